@@ -49,7 +49,7 @@ scenario("unit: where two texts differ", async () => {
 });
 
 scenario("unit: what is said before members are added and removed", async () => {
-  const { memberProblem, startLine, votersLeftText } = await load("cluster/cluster_actions.tsx", "cluster/commands.ts");
+  const { memberProblem, startLine, votersLeftText } = await load("cluster/cluster_actions.tsx", "connection/commands.ts");
   const line = startLine("4", "127.0.0.1:7084", "", "127.0.0.1:8081");
   equal(line, "cairn serve --id 4 --data-dir cairn-4 --http 127.0.0.1:8081 --raft 127.0.0.1:7084 --join 127.0.0.1:8081", "line");
   good(startLine("4", "10.0.0.4:7080", "", "10.0.0.1:8081").endsWith("--join 10.0.0.1:8081 --insecure"), "for other machines");

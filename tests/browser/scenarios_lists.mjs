@@ -33,7 +33,7 @@ scenario("unit: values and figures as a list and a chart show them", async () =>
 });
 
 scenario("unit: the rows of a list of values", async () => {
-  const { containsWords, folderRow, levelName, RowList, rowOf } = await load("values/value_rows.ts");
+  const { containsWords, folderRow, levelName, RowList, rowOf } = await load("base/value_rows.ts");
   const rows = new RowList();
   const put = (name, value, index) => rows.put(rowOf({ name, value, index }));
   const shown = () => Array.from({ length: rows.count }, (_, i) => `${rows.at(i).name}=${rows.at(i).text}`).join();

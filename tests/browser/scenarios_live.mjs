@@ -77,8 +77,8 @@ function setVisibility(page, value) {
 
 scenario("live: unit: rows that hold still, transactions, ages and searches", async () => {
   const { ago, commonName, groupText, linesOf, nodeSearch, RowList, rowOf, takePage } = await load(
-    "values/value_rows.ts",
-    "events/timeline.ts",
+    "base/value_rows.ts",
+    "past/timeline.ts",
     "base/format.ts",
   );
   const listOf = (text) => new RowList([...text].map((name) => rowOf({ name, value: "", index: 1 })));

@@ -13,7 +13,7 @@ async function all(items) {
 }
 
 scenario("unit: any bytes are one name, and only plain names are in the path", async () => {
-  const { formatPlace, namePath, parsePlace, visibleName } = await load("../client/requests.ts", "shell/place.ts", "base/bytes.ts");
+  const { formatPlace, namePath, parsePlace, visibleName } = await load("../client/requests.ts", "base/place.ts", "base/bytes.ts");
   const edges = [0x00, 0x61, 0x80, 0x8f, 0x90, 0x9f, 0xa0, 0xbb, 0xbf, 0xc0, 0xc2, 0xe0, 0xed, 0xef, 0xf0, 0xf4, 0xff];
   const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
   for (const bytes of edges.flatMap((a) => edges.flatMap((b) => edges.flatMap((c) => [[a, b, c], [a, b, c, 0x80]])))) {

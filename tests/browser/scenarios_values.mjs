@@ -35,10 +35,10 @@ async function putMany(base, count) {
 
 scenario("unit: places, colours of JSON, and several values", async () => {
   const { crumbsOf, exportLine, formatPlace, jsonParts, matchingItems, parsePlace, partsOf } = await load(
-    "shell/place.ts",
+    "base/place.ts",
     "parts/feed_view.tsx",
     "base/json_text.ts",
-    "values/marks.tsx",
+    "parts/marks.tsx",
     "shell/palette_items.ts",
   );
   const place = { view: "values", prefix: "app/", search: "a b", hidden: "", only: "", at: "", since: "", until: "", by: "", name: "app/x?y", version: 7 };

@@ -122,7 +122,7 @@ scenario("unit: while no node answers only that is told", async () => {
 });
 
 scenario("unit: members are started as they were before", async () => {
-  const { startStep } = await load("cluster/commands.ts");
+  const { startStep } = await load("connection/commands.ts");
   const commandOf = (raft, http) => startStep(member(2, { raft, http }), { node: 1, members: [] }, false).command;
   equal(commandOf("127.0.0.1:7081", "https://127.0.0.1:8081"), undefined, "no line that lacks its options");
   equal(commandOf("node-2:7080", "127.0.0.1:8081"), "docker compose -f deploy/compose.yml up -d node-2", "in Docker");

@@ -10,7 +10,7 @@ import { connection, fetchWithin, isBarred } from "../connection/connection";
 import { nodesText } from "../connection/members";
 import { mayAdminister } from "../connection/rights";
 import { currentStore, session, sessionToken, useGrants } from "../connection/session";
-import { formatPlace } from "../shell/place";
+import { formatPlace } from "../base/place";
 import { clientKey, combined, nameKey, type BusyName, type Client, type Load } from "./load";
 
 const interval_ms = 2000;

@@ -8,13 +8,13 @@ import {
   type Cluster,
   type Member,
 } from "../connection/api";
-import { startLine } from "./commands";
+import { startLine } from "../connection/commands";
 import { cairn } from "../connection/connection";
 import { CopyButton } from "../parts/copy";
 import { curlLine } from "../connection/curl";
 import { Confirm } from "../parts/dialog";
 import { count, counted } from "../base/format";
-import { Command } from "./incident_view";
+import { Command } from "../parts/command";
 import { isSilent, neverStarted, quorumOf } from "../connection/members";
 import { session } from "../connection/session";
 

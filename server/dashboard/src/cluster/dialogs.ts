@@ -1,7 +1,7 @@
 // Only administrators open these dialogs, so they aren't part of the first load.
 import { lazyView } from "../parts/lazy_view";
 
-const load = () => import("../shell/admin_views");
+const load = () => import("./admin_dialogs");
 
 export const AddDialog = lazyView(async () => (await load()).AddDialog);
 export const BackupDialog = lazyView(async () => (await load()).BackupDialog);

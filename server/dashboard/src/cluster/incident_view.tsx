@@ -1,14 +1,15 @@
 // What is wrong, what users notice and what to do: whole in the Cluster view, as a banner in all others.
 import { connection } from "../connection/connection";
-import { CopyButton } from "../parts/copy";
-import type { Step } from "./commands";
+import { Command } from "../parts/command";
+import type { Step } from "../connection/commands";
 import { span } from "../base/format";
-import { findIncidents, type Incident } from "./incidents";
-import { formatPlace } from "../shell/place";
+import { findIncidents } from "./incidents";
+import { formatPlace } from "../base/place";
 import { usePresent } from "./present";
 import { session, useManagesCluster } from "../connection/session";
 import { useNow, useStore } from "../base/store";
 import { all_stores } from "../stores/all_stores";
+import type { Incident } from "../parts/incident";
 
 function useIncidents(): Incident[] {
   const state = useStore(connection);
@@ -35,15 +36,6 @@ function Since({ incident: { since_ms, title } }: { incident: Incident }) {
   if (since_ms === null) return null;
   const seen = seen_ms.get(title) ?? now_ms;
   return <span class="since">{since_ms ? `for ${span(now_ms - since_ms)}` : `for at least ${span(now_ms - seen)}`}</span>;
-}
-
-export function Command({ text }: { text: string }) {
-  return (
-    <div class="command">
-      <pre tabIndex={0}>{text}</pre>
-      <CopyButton text={() => text} label="Copy" />
-    </div>
-  );
 }
 
 function Steps({ steps }: { steps: Step[] }) {

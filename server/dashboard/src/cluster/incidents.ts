@@ -1,6 +1,6 @@
 // What is wrong with the cluster, what users notice of it, and what to do: from what this page knows. Pure.
 import type { Cluster, Member } from "../connection/api";
-import { clientLine, dataDirectory, endpointOf, startStep, type Step } from "./commands";
+import { clientLine, dataDirectory, endpointOf, startStep } from "../connection/commands";
 import type { ConnectionState } from "../connection/connection";
 import { endpointOption, shellWord } from "../connection/curl";
 import { sizeText } from "../base/bytes";
@@ -11,20 +11,7 @@ import { lostWays, type LostWay } from "./links";
 import { neverStarted, nodesText, quorumOf, silentMembers, type Quorum } from "../connection/members";
 import { findStoreTroubles } from "../stores/troubles";
 import type { ListedStore } from "../stores/all_stores";
-
-export interface Incident {
-  /** outage: requests fail. waiting: somebody has begun something that isn't finished. */
-  severity: "outage" | "warning" | "waiting";
-  title: string;
-  /** Left out: not known. Null: it hasn't begun. */
-  since_ms?: number | null;
-  /** What it means for users. */
-  effect: string;
-  /** What ends it, in the order in which to try. */
-  steps: Step[];
-  /** What to do if these steps are impossible, and what it costs. */
-  last_resort?: { text: string; steps: Step[] };
-}
+import type { Incident } from "../parts/incident";
 
 export interface Situation extends Pick<ConnectionState, "status" | "refusal" | "cluster" | "views" | "answered_at_ms"> {
   /** The newest figures of each node that could be asked. */

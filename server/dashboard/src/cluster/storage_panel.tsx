@@ -12,7 +12,7 @@ import { mayRefresh, spend } from "../folders/allowance";
 import { percentText, storeUsage } from "../folders/limits";
 import { Meter } from "../folders/meter";
 import { canCount, countHere, isOutdated, stampNow, type Stamp } from "../folders/usage";
-import { formatPlace } from "../shell/place";
+import { formatPlace } from "../base/place";
 import { largestFolders, type Counter, type Filler } from "./largest_folders";
 
 const pages_max = 3;

@@ -1,8 +1,8 @@
 // Shows an unfinished upgrade: until when the members can go back, and how to finish it.
 import type { JSX } from "preact";
 import type { Cluster } from "../connection/api";
-import { clientLine } from "./commands";
-import { Command } from "./incident_view";
+import { clientLine } from "../connection/commands";
+import { Command } from "../parts/command";
 
 /** The versions up to this one rise as soon as all members support them. */
 const last_undelayed_version = 20;

@@ -14,8 +14,8 @@ import { isSilent } from "./members";
 import { fetchThere, openSocket, watchPolicy } from "./reach";
 import { fetchNode, keepStore, renewOrStrand, session, sessionToken } from "./session";
 import { Store } from "../base/store";
-import { chosen_store, nameStore } from "../shell/place";
-import { setFallback } from "../shell/reload";
+import { chosen_store, nameStore } from "../base/place";
+import { setFallback } from "../base/reload";
 
 export interface ConnectionState {
   /** Address of the node in use, such as http://127.0.0.1:8080. */

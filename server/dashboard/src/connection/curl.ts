@@ -1,5 +1,6 @@
 // Requests as lines for a shell. A token is never part of them: where one is needed, it is in CAIRN_TOKEN. Nor is it an
 // argument, which everybody on the machine could read.
+import { binaryOf, isText } from "cairn-client/names";
 import { inStore, type Request } from "cairn-client/requests";
 import { session, storeName } from "./session";
 
@@ -10,6 +11,12 @@ function quoted(text: string): string {
 /** A word for a shell, with quotes only where it needs them. */
 export function shellWord(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : quoted(text);
+}
+
+/** A name as a word for a shell, also one with control characters or bytes that aren't UTF-8. */
+export function nameWord(name: string): string {
+  if (isText(name) && !/\p{Cc}/u.test(name)) return name ? shellWord(name) : "''";
+  return `$'${binaryOf(name).replace(/[^\w./-]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`)}'`;
 }
 
 /**

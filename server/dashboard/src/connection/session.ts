@@ -5,7 +5,7 @@
 import { errorOf, hasStatus } from "cairn-client/error";
 import { parseJson } from "cairn-client/names";
 import type { Cluster, NewToken } from "./api";
-import { chosen_store, isBusy, landOn, reloadWithoutStore } from "../shell/place";
+import { chosen_store, isBusy, landOn, reloadWithoutStore } from "../base/place";
 import { fetchThere } from "./reach";
 import { mayAdminister, readablePrefixes, type Grant, type Grants } from "./rights";
 import { Store, useStore } from "../base/store";

@@ -4,7 +4,7 @@ import type { Bytes, Value } from "cairn-client/values";
 import { visibleName } from "../base/bytes";
 import { Dialog } from "../parts/dialog";
 import { Countdown } from "../parts/countdown";
-import { EndsWith } from "../leases/ends_with";
+import { EndsWith } from "../parts/ends_with";
 import { expiryOptions, type ExpiryInput } from "./expiry";
 import { changedParts, diffLines, lineCount, type Stretch } from "../base/line_diff";
 import { shownPair } from "./difference";

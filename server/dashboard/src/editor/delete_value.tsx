@@ -7,7 +7,7 @@ import { visibleName } from "../base/bytes";
 import { cairn } from "../connection/connection";
 import { CopyButton } from "../parts/copy";
 import { curlLine } from "../connection/curl";
-import { EndsWith } from "../leases/ends_with";
+import { EndsWith } from "../parts/ends_with";
 import { Confirm } from "../parts/dialog";
 import { isPermanent } from "./expiry";
 import { deleteValue } from "./value_edit";

@@ -17,7 +17,7 @@ import { useKey } from "../base/keys";
 import { kubernetesKind } from "../base/kubernetes";
 import { LeaseFacts } from "../leases/lease_facts";
 import { Menu } from "../parts/menu";
-import { closeValue, openValue, useQuestionOnLeaving, type Place } from "../shell/place";
+import { closeValue, openValue, useQuestionOnLeaving, type Place } from "../base/place";
 import { mayWrite } from "../connection/rights";
 import { useGrants } from "../connection/session";
 import { SidePanel } from "../parts/side_panel";

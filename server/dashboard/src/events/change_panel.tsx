@@ -12,8 +12,8 @@ import { readEntry, useRead, type LogEntry } from "../past/reading";
 import { UndoDialog } from "../past/restore_dialog";
 import { hiddenRefusal } from "../past/restore_plan";
 import { SidePanel } from "../parts/side_panel";
-import { closeValue, formatPlace } from "../shell/place";
-import { commonFolder, folderOf, kindOf } from "./timeline";
+import { closeValue, formatPlace } from "../base/place";
+import { commonFolder, folderOf, kindOf } from "../past/timeline";
 
 const badges = { created: "good", updated: "warn", deleted: "bad", expired: "bad" } as const;
 

@@ -3,8 +3,8 @@ import { nameFromBytes, nameToBytes } from "cairn-client/values";
 import { useStore } from "../base/store";
 import { session } from "../connection/session";
 import { FilterField, MomentField } from "../past/filter_field";
-import { filterBy, type Place } from "../shell/place";
-import { kinds, type Kind } from "./timeline";
+import { filterBy, type Place } from "../base/place";
+import { kinds, type Kind } from "../past/timeline";
 
 /** The search as the start of a name. People type control characters and other bytes as visibleName() shows them. */
 export function searchedPrefix({ prefix, search }: Pick<Place, "prefix" | "search">): string {

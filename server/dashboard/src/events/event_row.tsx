@@ -3,7 +3,7 @@ import { moment } from "../base/format";
 import { serverNow } from "../connection/clock";
 import { ChangedCell } from "../parts/changed_cell";
 import { NameCell } from "../parts/name_cell";
-import { commonName, groupText, type Gap, type Hole, type Line } from "./timeline";
+import { commonName, groupText, type Gap, type Hole, type Line } from "../past/timeline";
 
 function holeText(hole: Hole | Gap): string {
   if (hole.type === "gap") return "Events are missing here because they are no longer in the history.";

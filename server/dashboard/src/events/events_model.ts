@@ -14,8 +14,8 @@ import { cairn } from "../connection/connection";
 import { Feed, keptModel, newestIndex, response_bytes, type FeedOptions } from "../connection/feed";
 import { earliestMs, fixedMoment, isIndex } from "../past/moments";
 import { bytesOfChanges, historyProblem, readChanges } from "../past/reading";
-import { eventCount, takePage, type Entry, type Hole, type Write } from "./timeline";
-import { containsWords } from "../values/value_rows";
+import { eventCount, takePage, type Entry, type Hole, type Write } from "../past/timeline";
+import { containsWords } from "../base/value_rows";
 
 /** As the page's address has them; empty: not set. */
 export interface Search {

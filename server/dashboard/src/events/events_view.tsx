@@ -16,9 +16,9 @@ import { count, counted } from "../base/format";
 import { HoldNote, useHold, type Hold } from "../parts/hold";
 import { Menu } from "../parts/menu";
 import { timeText } from "../past/moments";
-import { formatPlace, openValue, type Place } from "../shell/place";
+import { formatPlace, openValue, type Place } from "../base/place";
 import { useStore } from "../base/store";
-import { eventCount, linesOf, type Entry, type Line } from "./timeline";
+import { eventCount, linesOf, type Entry, type Line } from "../past/timeline";
 import { ValuePanel } from "../editor/value_panel";
 import { VirtualList, type Column } from "../parts/virtual_list";
 

@@ -5,12 +5,11 @@ import { sizeText, visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
 import { problemText } from "../connection/api";
 import { cairn } from "../connection/connection";
-import { EndsWith } from "../leases/ends_with";
+import { EndsWith } from "../parts/ends_with";
 import { CopyButton } from "../parts/copy";
 import { Dialog } from "../parts/dialog";
 import { deleted_together_max, Deletion } from "./deletion";
-import type { FolderDialogProps } from "./folder_parts";
-import { commandLine, TaskStatus, useObstacle, useTask } from "./task";
+import { commandLine, TaskStatus, useObstacle, useTask, type FolderDialogProps } from "./task";
 import { tell } from "../parts/toast";
 
 /** For more values, the person has to type the folder's name. */

@@ -7,12 +7,12 @@ import { useStore } from "../base/store";
 import { cairn, connection } from "../connection/connection";
 import { CopyButton } from "../parts/copy";
 import { Dialog } from "../parts/dialog";
-import { exportLine } from "../values/marks";
-import { usageText, type FolderDialogProps } from "./folder_parts";
+import { exportLine } from "../parts/marks";
 import { storeUsage } from "./limits";
-import { commandLine, nameWord, TaskStatus, useTask } from "./task";
-import { useUsage } from "./usage";
+import { commandLine, TaskStatus, useTask, type FolderDialogProps } from "./task";
+import { useUsage, usageText } from "./usage";
 import { fileStem } from "../parts/target";
+import { nameWord } from "../connection/curl";
 
 const part_characters = 1 << 18;
 const file_name_max = 50;

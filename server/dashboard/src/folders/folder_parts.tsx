@@ -1,9 +1,7 @@
 // What a list shows of folders: their size, their limit, and the actions for the open one.
 import type { ComponentChildren, ComponentType } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import type { Usage } from "cairn-client/client";
 import { sizeText, visibleName } from "../base/bytes";
-import { counted } from "../base/format";
 import { useStore } from "../base/store";
 import { tokensRequest, type Token } from "../connection/api";
 import { cairn, connection } from "../connection/connection";
@@ -13,11 +11,8 @@ import type { MenuItem } from "../parts/menu";
 import { tell } from "../parts/toast";
 import { closestLimit, limitsOf, nearly_full_share, percentText, storeUsage, type Limit } from "./limits";
 import { Meter } from "./meter";
-import { useUsage } from "./usage";
-
-export function usageText({ values, bytes }: Usage): string {
-  return `${counted(values, "value")} · ${sizeText(bytes)}`;
-}
+import type { FolderDialogProps } from "./task";
+import { usageText, useUsage } from "./usage";
 
 /** For the row of a folder. Empty until it is known. */
 export function FolderSize({ prefix }: { prefix: string }) {
@@ -74,11 +69,6 @@ export function FolderFacts({ prefix }: { prefix: string }) {
       {use}
     </span>
   );
-}
-
-export interface FolderDialogProps {
-  prefix: string;
-  onClose(): void;
 }
 
 type Dialogs = typeof import("./dialogs");

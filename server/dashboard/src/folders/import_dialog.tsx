@@ -8,7 +8,6 @@ import { serverNow } from "../connection/clock";
 import { cairn, connection } from "../connection/connection";
 import { session } from "../connection/session";
 import { Dialog } from "../parts/dialog";
-import type { FolderDialogProps } from "./folder_parts";
 import { Faults, FileField, OtherFormat, readChosen, type Chosen } from "./import_file";
 import { batchesOf, becomesPermanent, growthOf, nameFaults, placeEntries, planImport, sourcesOf } from "./import_plan";
 import type { Current, Item, Placed, Source } from "./import_plan";
@@ -16,7 +15,7 @@ import { ImportPreview } from "./import_preview";
 import { ImportWriter, readCurrents } from "./import_run";
 import type { Fault } from "./import_text";
 import { limitsOf, storeUsage } from "./limits";
-import { TaskStatus, useObstacle, useTask, type Task } from "./task";
+import { TaskStatus, useObstacle, useTask, type Task, type FolderDialogProps } from "./task";
 import { tell } from "../parts/toast";
 
 type Show = (done: number, total: number) => void;

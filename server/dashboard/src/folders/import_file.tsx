@@ -1,10 +1,11 @@
 // The file of an import: choosing it, and why the page can't take it.
 import { sizeText, visibleName } from "../base/bytes";
 import { count } from "../base/format";
-import { Command } from "../cluster/incident_view";
+import { Command } from "../parts/command";
 import { faults_max, readImport, type ImportFile } from "./import_reader";
 import type { Fault } from "./import_text";
-import { commandLine, nameWord } from "./task";
+import { commandLine } from "./task";
+import { nameWord } from "../connection/curl";
 
 // The page holds the whole file, and the command line doesn't.
 const file_bytes_max = 64 << 20;

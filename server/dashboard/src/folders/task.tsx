@@ -1,11 +1,10 @@
 // What the dialogs of a folder share: work that takes several requests, its progress, and the same as a command.
 import { useEffect, useRef, useState } from "preact/hooks";
-import { binaryOf, isText } from "cairn-client/names";
 import { count } from "../base/format";
 import { useStore } from "../base/store";
 import { problemText } from "../connection/api";
 import { connection } from "../connection/connection";
-import { shellWord, targetOptions } from "../connection/curl";
+import { nameWord, targetOptions } from "../connection/curl";
 import { useLacksLeader } from "../connection/leader";
 import { recount } from "./usage";
 
@@ -78,14 +77,13 @@ export function useObstacle(): string {
   return lacks_leader ? "The cluster has no leader." : "";
 }
 
-/** A name as a word for a shell, also one with control characters or bytes that aren't UTF-8. */
-export function nameWord(name: string): string {
-  if (isText(name) && !/\p{Cc}/u.test(name)) return name ? shellWord(name) : "''";
-  return `$'${binaryOf(name).replace(/[^\w./-]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`)}'`;
-}
-
 /** `cairn` for the node in use. `name` is a file, name or prefix; `options` are quoted already. */
 export function commandLine(verb: string, name: string, options = ""): string {
   const all = `${options}${targetOptions(connection.get().base)}`;
   return name.startsWith("-") ? `cairn ${verb}${all} -- ${nameWord(name)}` : `cairn ${verb} ${nameWord(name)}${all}`;
+}
+
+export interface FolderDialogProps {
+  prefix: string;
+  onClose(): void;
 }

@@ -1,6 +1,8 @@
 // The sizes of the folders that are on the screen. Each costs a request, so it is read again only after a change.
 import { useEffect, useState } from "preact/hooks";
 import type { Usage } from "cairn-client/client";
+import { sizeText } from "../base/bytes";
+import { counted } from "../base/format";
 import { cairn, connection } from "../connection/connection";
 import { mayRead } from "../connection/rights";
 import { useGrants } from "../connection/session";
@@ -121,4 +123,8 @@ export function useUsage(prefix: string | null, is_open = false): Usage | null {
     };
   }, [wanted]);
   return known?.prefix === wanted ? known.usage : null;
+}
+
+export function usageText({ values, bytes }: Usage): string {
+  return `${counted(values, "value")} · ${sizeText(bytes)}`;
 }

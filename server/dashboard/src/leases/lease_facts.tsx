@@ -5,9 +5,9 @@ import { counted } from "../base/format";
 import { mayRead } from "../connection/rights";
 import { useGrants } from "../connection/session";
 import { Countdown, TimeLeft } from "../parts/countdown";
-import { formatPlace } from "../shell/place";
-import { readDetails, usePolled } from "./reading";
-import { useDeadline } from "./renewals";
+import { formatPlace } from "../base/place";
+import { readDetails, usePolled } from "../connection/lease_reads";
+import { useDeadline } from "../connection/renewals";
 
 const interval_ms = 5000;
 

@@ -11,11 +11,11 @@ import { mayRead, mayWrite } from "../connection/rights";
 import { useGrants } from "../connection/session";
 import { Countdown } from "../parts/countdown";
 import { SidePanel } from "../parts/side_panel";
-import { closeValue, formatPlace, type Place } from "../shell/place";
-import { readTied, restText } from "./ends_with";
+import { closeValue, formatPlace, type Place } from "../base/place";
+import { readTied, restText } from "../parts/ends_with";
 import { LeaseName } from "./lease_facts";
 import { etcdLeaseId, etcdQueueOf, holderText, inQueueOrder, lockRowOf, timeMeaning, type LockRow } from "./lock_rows";
-import { readDetails, readPage, usePolled } from "./reading";
+import { readDetails, readPage, usePolled } from "../connection/lease_reads";
 import { Release } from "./release";
 
 const interval_ms = 2000;

@@ -2,7 +2,7 @@
 import { binaryOf } from "cairn-client/names";
 import { decodeValue } from "cairn-client/values";
 import { previewOf } from "../base/preview";
-import type { Listed } from "./reading";
+import type { Listed } from "../connection/lease_reads";
 
 export interface LockRow extends Omit<Listed, "value" | "value_base64"> {
   /** The beginning of the value; undefined: it wasn't read. */

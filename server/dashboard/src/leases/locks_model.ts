@@ -5,9 +5,9 @@ import { hasReason, hasStatus } from "cairn-client/error";
 import { binaryOf } from "cairn-client/names";
 import { Store } from "../base/store";
 import { problemText } from "../connection/api";
-import { containsWords, nodeSearch } from "../values/value_rows";
+import { containsWords, nodeSearch } from "../base/value_rows";
 import { etcdPlaces, etcdQueueOf, lockRowOf, positionAfter, type LockRow } from "./lock_rows";
-import { Pace, readPage, repeat, retry_after_ms, type Page } from "./reading";
+import { Pace, readPage, repeat, retry_after_ms, type Page } from "../connection/lease_reads";
 
 export interface LocksState {
   rows: readonly LockRow[];

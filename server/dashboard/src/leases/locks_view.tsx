@@ -4,7 +4,7 @@ import { visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
 import { useStore } from "../base/store";
 import { connection, own_writes } from "../connection/connection";
-import { targetOptions } from "../connection/curl";
+import { targetOptions, nameWord } from "../connection/curl";
 import { mayRead, mayWrite } from "../connection/rights";
 import { useGrants } from "../connection/session";
 import { Countdown, TimeLeft } from "../parts/countdown";
@@ -13,13 +13,13 @@ import { HoldNote, useHold, type Hold } from "../parts/hold";
 import { Menu } from "../parts/menu";
 import { NameCell } from "../parts/name_cell";
 import { VirtualList, type Column } from "../parts/virtual_list";
-import { filterBy, openValue, type Place } from "../shell/place";
-import { MarkBar, useMarks, type Marks } from "../values/marks";
+import { filterBy, openValue, type Place } from "../base/place";
+import { MarkBar, useMarks, type Marks } from "../parts/marks";
 import { Ago, LockPanel, QueueBadge } from "./lock_panel";
 import { etcdLeaseId, etcdQueueOf, holderText, timeMeaning, type LockRow } from "./lock_rows";
 import { LocksModel, type LocksState } from "./locks_model";
-import { useDeadline } from "./renewals";
-import { nameWord } from "../folders/task";
+import { useDeadline } from "../connection/renewals";
+import "./leases.css";
 
 const columns: Column[] = [
   { cell: "cell-mark", heading: "Selected" },

@@ -7,7 +7,7 @@ import { cairn, connection } from "../connection/connection";
 import { curlLine } from "../connection/curl";
 import { CopyButton } from "../parts/copy";
 import { Confirm } from "../parts/dialog";
-import { EndsWith } from "./ends_with";
+import { EndsWith } from "../parts/ends_with";
 import { holderText, type LockRow } from "./lock_rows";
 
 interface Props {

@@ -2,7 +2,7 @@
 import { countdown } from "../base/format";
 import { useNow } from "../base/store";
 import { serverNow } from "../connection/clock";
-import { useDeadline, type Deadline } from "../leases/renewals";
+import { useDeadline, type Deadline } from "../connection/renewals";
 
 interface Props {
   expire: string;

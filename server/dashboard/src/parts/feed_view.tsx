@@ -5,12 +5,12 @@ import { visibleName } from "../base/bytes";
 import { connection } from "../connection/connection";
 import type { FeedState } from "../connection/feed";
 import { useKey } from "../base/keys";
-import { filterBy, formatPlace, type Place } from "../shell/place";
+import { filterBy, formatPlace, type Place } from "../base/place";
 import { readablePrefixes } from "../connection/rights";
 import { useGrants } from "../connection/session";
 import { Sign } from "./sign";
 import { useStore } from "../base/store";
-import { search_limit_text } from "../values/value_rows";
+import { search_limit_text } from "../base/value_rows";
 
 /** The folders that lead to a prefix, each with its last part. What follows the last slash isn't a whole one. Pure. */
 export function crumbsOf(prefix: string): { prefix: string; text: string }[] {

@@ -1,7 +1,7 @@
 // A view that isn't part of the first load.
 import type { ComponentType } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { reloadPage } from "../shell/reload";
+import { reloadPage } from "../base/reload";
 
 /** A component that calls `load` when it is first shown. */
 export function lazyView<Props extends object>(load: () => Promise<ComponentType<Props>>): ComponentType<Props> {

@@ -1,9 +1,7 @@
 // A line that says what has just been done, and goes. After a change of values it offers Undo.
+import type { ComponentType } from "preact";
 import { useKey } from "../base/keys";
 import { Store, useStore } from "../base/store";
-import { lazyView } from "./lazy_view";
-
-const UndoOwnChange = lazyView(async () => (await import("../past/views")).UndoOwnChange);
 
 export interface Done {
   text: string;
@@ -42,7 +40,7 @@ function UndoButton() {
   );
 }
 
-export function Toast() {
+export function Toast({ UndoDialog }: { UndoDialog: ComponentType<{ change: Done; onClose(): void }> }) {
   const done = useStore(told);
   const undone = useStore(undoing);
   return (
@@ -55,7 +53,7 @@ export function Toast() {
           </p>
         )}
       </div>
-      {undone && <UndoOwnChange change={undone} onClose={() => undoing.set(null)} />}
+      {undone && <UndoDialog change={undone} onClose={() => undoing.set(null)} />}
     </>
   );
 }

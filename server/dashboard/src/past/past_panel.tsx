@@ -10,7 +10,7 @@ import { downloadValue } from "../editor/value_file";
 import { copyAndTell } from "../parts/copy";
 import { Menu } from "../parts/menu";
 import { SidePanel } from "../parts/side_panel";
-import { closeValue, formatPlace, type Place } from "../shell/place";
+import { closeValue, formatPlace, type Place } from "../base/place";
 import { timeText } from "./moments";
 import { ReadFailure } from "./read_failure";
 import { useRead, usualConsistency } from "./reading";

@@ -4,7 +4,7 @@ import { changesPageOf, changesRequest, type ChangeFilter, type ChangesPage, typ
 import { isMissing } from "cairn-client/error";
 import { problemText } from "../connection/api";
 import { cairn, connection } from "../connection/connection";
-import type { Query } from "../leases/reading";
+import type { Query } from "../connection/lease_reads";
 
 /** The page holds no more than this of one write or folder. The command line has no such limit. */
 export const held_values_max = 50_000;

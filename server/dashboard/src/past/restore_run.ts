@@ -4,9 +4,9 @@ import { namePath, withQuery, type Operation } from "cairn-client/requests";
 import { visibleName } from "../base/bytes";
 import { cairn } from "../connection/connection";
 import { session } from "../connection/session";
-import { commonFolder } from "../events/timeline";
+import { commonFolder } from "./timeline";
 import { operations_max, readNames } from "../folders/transactions";
-import { readFirstNames, sortedNames } from "../leases/reading";
+import { readFirstNames, sortedNames } from "../connection/lease_reads";
 import { held_bytes_max, held_values_max, readChanges, type LogEntry } from "./reading";
 import { deletedNames, hiddenRefusal, isOverride, isTemporaryChange, omissionOfChange, planOf, revertSteps, too_large, undoSteps, type Plan, type Step, type Stored } from "./restore_plan";
 

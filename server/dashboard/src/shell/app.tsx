@@ -8,7 +8,7 @@ import { startChangeLog } from "../cluster/history_log";
 import { IncidentLine } from "../cluster/incident_view";
 import { lazyView } from "../parts/lazy_view";
 import { Palette } from "./palette";
-import { filterBy, formatPlace, isBusy, place, type Place, type View } from "./place";
+import { filterBy, formatPlace, isBusy, place, type Place, type View } from "../base/place";
 import { listPrefix, mayAdminister } from "../connection/rights";
 import { currentStore, session, startSession, useGrants, useManagesCluster } from "../connection/session";
 import { Account, RenewalNotice, SignInPage } from "./sign_in";
@@ -18,24 +18,24 @@ import { useStore } from "../base/store";
 import { chooseTheme, currentTheme } from "./theme";
 import { Toast } from "../parts/toast";
 import { ValuesView } from "../values/values_view";
-import { reloadPage } from "./reload";
+import { reloadPage } from "../base/reload";
 import { startStorePolling } from "../stores/all_stores";
 import { SuspendedNotice } from "./suspended_notice";
 
-const LocksView = lazyView(async () => (await import("../leases/locks_view")).LocksView);
-const EventsView = lazyView(async () => (await import("../past/views")).EventsView);
-const PastView = lazyView(async () => (await import("../past/views")).PastView);
-const ClientsView = lazyView(async () => (await import("./admin_views")).ClientsView);
-const TokensView = lazyView(async () => (await import("./admin_views")).TokensView);
-const StoresView = lazyView(async () => (await import("./admin_views")).StoresView);
+const LocksView = lazyView(async () => (await import("./lazy_views")).LocksView);
+const EventsView = lazyView(async () => (await import("./lazy_views")).EventsView);
+const PastView = lazyView(async () => (await import("./lazy_views")).PastView);
+const ClientsView = lazyView(async () => (await import("./lazy_views")).ClientsView);
+const TokensView = lazyView(async () => (await import("./lazy_views")).TokensView);
+const StoresView = lazyView(async () => (await import("./lazy_views")).StoresView);
+const UndoOwnChange = lazyView(async () => (await import("./lazy_views")).UndoOwnChange);
 
 /** Loads the rest of the page while the node that served it is still up. A part that fails says so when it is used. */
 async function preloadParts(): Promise<void> {
   const loaders = [
     () => import("../editor/dialogs"),
-    () => import("../past/views"),
-    () => import("./admin_views"),
-    () => import("../leases/locks_view"),
+    () => import("./lazy_views"),
+    () => import("../cluster/admin_dialogs"),
     () => import("../folders/dialogs"),
     () => import("../editor/yaml_check"),
   ];
@@ -219,7 +219,7 @@ export function App() {
       <main id="main" tabIndex={-1}>
         {must_sign_in ? <SignInPage /> : <Content here={here} />}
       </main>
-      <Toast />
+      <Toast UndoDialog={UndoOwnChange} />
     </>
   );
 }

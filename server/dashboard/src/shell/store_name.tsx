@@ -7,9 +7,9 @@ import { currentStore, session } from "../connection/session";
 import { Dialog } from "../parts/dialog";
 import { lazyView } from "../parts/lazy_view";
 import { Sign } from "../parts/sign";
-import { formatPlace, isBusy, place } from "./place";
+import { formatPlace, isBusy, place } from "../base/place";
 
-const StoreChooser = lazyView(async () => (await import("./admin_views")).StoreChooser);
+const StoreChooser = lazyView(async () => (await import("./lazy_views")).StoreChooser);
 
 /** Nothing for people who know only the default store. */
 export function StoreName({ may_choose }: { may_choose: boolean }) {

@@ -1,7 +1,7 @@
 // Says that the page's store is suspended, and how to resume it.
 import { hasReason } from "cairn-client/error";
 import { useStore } from "../base/store";
-import { Command } from "../cluster/incident_view";
+import { Command } from "../parts/command";
 import { connection } from "../connection/connection";
 import { endpointOption, shellWord } from "../connection/curl";
 import { currentStore, session } from "../connection/session";

@@ -1,7 +1,7 @@
 // Leads to the same view in another store. Enter chooses the first match.
 import { useState } from "preact/hooks";
 import { counted } from "../base/format";
-import { chosen_store, formatPlace, type View } from "../shell/place";
+import { chosen_store, formatPlace, type View } from "../base/place";
 import { matchingStores, StoreSearch, useStores } from "./store_list";
 
 export function StoreChooser({ view, onChosen }: { view: View; onChosen(): void }) {

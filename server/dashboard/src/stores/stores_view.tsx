@@ -7,7 +7,7 @@ import { percentText } from "../folders/limits";
 import { Meter } from "../folders/meter";
 import { Menu } from "../parts/menu";
 import { Sign } from "../parts/sign";
-import { formatPlace, useCreateRequest } from "../shell/place";
+import { formatPlace, useCreateRequest } from "../base/place";
 import { CreateStoreDialog, DeleteStoreDialog, QuotaDialog } from "./store_dialogs";
 import { matchingStores, StoreSearch, useStores } from "./store_list";
 import { loadStores, suspensionText, type ListedStore } from "./all_stores";

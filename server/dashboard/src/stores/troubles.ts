@@ -1,8 +1,8 @@
 // What can be wrong with a store, for the list of stores and for the incidents of every view. Pure.
 import { sizeText } from "../base/bytes";
 import { count } from "../base/format";
-import { endpointOf, type Step } from "../cluster/commands";
-import type { Incident } from "../cluster/incidents";
+import { endpointOf, type Step } from "../connection/commands";
+import type { Incident } from "../parts/incident";
 import type { Cluster } from "../connection/api";
 import { endpointOption } from "../connection/curl";
 import { nearly_full_share, percentText } from "../folders/limits";

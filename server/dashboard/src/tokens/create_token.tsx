@@ -8,7 +8,7 @@ import { cairn, connection } from "../connection/connection";
 import { CopyButton } from "../parts/copy";
 import { curlLine } from "../connection/curl";
 import { Confirm } from "../parts/dialog";
-import { useQuestionOnLeaving } from "../shell/place";
+import { useQuestionOnLeaving } from "../base/place";
 import { fetchThere } from "../connection/reach";
 import { currentStore, session, signInWithFirst, useManagesCluster } from "../connection/session";
 import { Sign } from "../parts/sign";

@@ -16,7 +16,7 @@ import { session, useGrants } from "../connection/session";
 import { Sign } from "../parts/sign";
 import { useStore } from "../base/store";
 import { VirtualList, type Column } from "../parts/virtual_list";
-import { useCreateRequest } from "../shell/place";
+import { useCreateRequest } from "../base/place";
 
 const columns: Column[] = [
   { cell: "cell-name", heading: "Name" },

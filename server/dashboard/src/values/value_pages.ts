@@ -4,7 +4,7 @@ import { withQuery } from "cairn-client/requests";
 import { decodeValue, type Expiry, type JsonBytes } from "cairn-client/values";
 import { cairn, connection } from "../connection/connection";
 import { response_bytes } from "../connection/feed";
-import { containsWords, folderRow, nodeSearch, rowOf, type Row } from "./value_rows";
+import { containsWords, folderRow, nodeSearch, rowOf, type Row } from "../base/value_rows";
 
 interface Listed {
   values: (JsonBytes & Expiry & { name: string; index: number; time?: string; by?: string })[];

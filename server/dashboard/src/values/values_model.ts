@@ -13,7 +13,7 @@ import { cairn, connection, own_writes, withSlowPolling } from "../connection/co
 import { bytesOfChange, Feed, keptModel, newestIndex, recentIndex, type FeedOptions } from "../connection/feed";
 import { signedIn } from "../connection/session";
 import { readPage, type Page } from "./value_pages";
-import { containsWords, folderRow, levelName, orderOf, RowList, rowOf } from "./value_rows";
+import { containsWords, folderRow, levelName, orderOf, RowList, rowOf } from "../base/value_rows";
 
 /** The names behind `after`, up to and including `last`; null: up to the end. */
 interface Range {

@@ -12,16 +12,16 @@ import { FeedNote, PlaceBar, ReadablePrefixes, SearchScope } from "../parts/feed
 import { FolderFacts, FolderSize, useFolderActions } from "../folders/folder_parts";
 import { count, counted } from "../base/format";
 import { HoldNote, useHold, type Hold } from "../parts/hold";
-import { MarkBar, useMarks, type Marks } from "./marks";
+import { MarkBar, useMarks, type Marks } from "../parts/marks";
 import { Menu } from "../parts/menu";
 import { NameCell } from "../parts/name_cell";
-import { goTo, openValue, place as current_place, type Place } from "../shell/place";
+import { goTo, openValue, place as current_place, type Place } from "../base/place";
 import { mayWrite, mayWriteBelow } from "../connection/rights";
 import { useGrants } from "../connection/session";
 import { Sign } from "../parts/sign";
 import { useStore } from "../base/store";
 import { ValuePanel } from "../editor/value_panel";
-import { levelName, RowList, type Row } from "./value_rows";
+import { levelName, RowList, type Row } from "../base/value_rows";
 import { valuesOf, type ValuesModel } from "./values_model";
 import { VirtualList, type Column } from "../parts/virtual_list";
 

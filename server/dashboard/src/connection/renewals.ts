@@ -1,9 +1,9 @@
 // Follows the renewals of the values whose countdowns are shown. Neighbors share one request.
 import { hasStatus } from "cairn-client/error";
 import { useEffect, useState } from "preact/hooks";
-import { serverNow } from "../connection/clock";
-import { connection } from "../connection/connection";
-import { Pace, readFirstNames, repeat, retry_after_ms, sortedNames } from "./reading";
+import { serverNow } from "./clock";
+import { connection } from "./connection";
+import { Pace, readFirstNames, repeat, retry_after_ms, sortedNames } from "./lease_reads";
 
 export interface Deadline {
   /** Missing: it is gone or permanent, or wasn't read yet. */

@@ -4,8 +4,8 @@ import { useEffect } from "preact/hooks";
 import { visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
 import { problemText } from "../connection/api";
-import { readableRoots, readFirstNames, readPage, sortedNames, usePolled, type Listed } from "./reading";
-import "./leases.css";
+import { readableRoots, readFirstNames, readPage, sortedNames, usePolled, type Listed } from "../connection/lease_reads";
+import "./ends_with.css";
 
 export interface Tied {
   /** The first of those that the token can read. */

@@ -1,9 +1,9 @@
 // The rows of a list of values, in name order: values, and folders of those whose names go on. Pure.
 import { binaryOf } from "cairn-client/names";
 import type { Bytes, Expiry, Value } from "cairn-client/values";
-import { visibleName } from "../base/bytes";
-import { kubernetesKind } from "../base/kubernetes";
-import { previewOf } from "../base/preview";
+import { visibleName } from "./bytes";
+import { kubernetesKind } from "./kubernetes";
+import { previewOf } from "./preview";
 
 export interface Row extends Expiry {
   /** Of a folder: with the slash at its end. A value with the same name is listed inside the folder. */

@@ -6,14 +6,14 @@ import { getRequest, transactionRequest, type Operation } from "cairn-client/req
 import { encodeValue, type Value } from "cairn-client/values";
 import { visibleName } from "../base/bytes";
 import { cairn, connection } from "../connection/connection";
-import { copyAndTell } from "../parts/copy";
+import { copyAndTell } from "./copy";
 import { curlLine } from "../connection/curl";
-import { Confirm } from "../parts/dialog";
+import { Confirm } from "./dialog";
 import { clickLink } from "../base/download";
 import { count, counted } from "../base/format";
-import { EndsWith } from "../leases/ends_with";
-import { tell } from "../parts/toast";
-import { fileStem } from "../parts/target";
+import { EndsWith } from "./ends_with";
+import { tell } from "./toast";
+import { fileStem } from "./target";
 
 export interface Marks {
   names: ReadonlySet<string>;

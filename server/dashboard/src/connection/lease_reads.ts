@@ -5,9 +5,9 @@ import { withQuery } from "cairn-client/requests";
 import type { Expiry, JsonBytes } from "cairn-client/values";
 import { useEffect, useState } from "preact/hooks";
 import { Allowance } from "../base/allowance";
-import { cairn, connection } from "../connection/connection";
-import { readablePrefixes } from "../connection/rights";
-import { session } from "../connection/session";
+import { cairn, connection } from "./connection";
+import { readablePrefixes } from "./rights";
+import { session } from "./session";
 
 /** A value in a list. The members after `index` need `details`. */
 export interface Listed extends JsonBytes, Expiry {

@@ -1,7 +1,7 @@
 // Shell commands for an operator of this cluster, as the documentation has them for each way to run Cairn. Pure.
-import { memberBase, type Cluster, type Member } from "../connection/api";
-import { shellWord, targetOptions } from "../connection/curl";
-import { neverStarted } from "../connection/members";
+import { memberBase, type Cluster, type Member } from "./api";
+import { shellWord, targetOptions } from "./curl";
+import { neverStarted } from "./members";
 
 export interface Step {
   text: string;

@@ -1,7 +1,7 @@
 // Where in the page we are, kept in the address behind '#', so that it can be linked and survives a reload.
 import { useLayoutEffect } from "preact/hooks";
 import { percentDecode, percentEncode } from "cairn-client/names";
-import { Store, useStore } from "../base/store";
+import { Store, useStore } from "./store";
 import { reloadPage } from "./reload";
 
 const views = ["cluster", "values", "locks", "events", "clients", "tokens", "stores"] as const;
