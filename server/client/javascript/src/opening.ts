@@ -4,7 +4,7 @@ import { ArgumentError } from "./arguments.js";
 import { Attempt, pause } from "./attempt.js";
 import { CairnError, hasStatus, maySucceedLater } from "./error.js";
 import { spreadPause, type CallOptions, type Nodes } from "./nodes.js";
-import { textsFrom, type Asked } from "./transport.js";
+import { textsFrom, type StreamRequest } from "./transport.js";
 import { isTlsFault, unreachable } from "./unreachable.js";
 
 /** `timeout` limits the wait for one node as it does in a call. The stream itself has no limit. */
@@ -26,12 +26,12 @@ export interface OpenStream {
   rest: AsyncGenerator<string>;
 }
 
-interface Failed {
+interface FailedAttempt {
   base: string;
   failure: unknown;
 }
 
-// Then the next node is asked, too.
+// After this time without a message, the client also tries the next node.
 const head_start_ms = 400;
 
 export function endedByNode(): Error {
@@ -45,18 +45,18 @@ function isFinal(error: unknown, nodes: Nodes): boolean {
   return error instanceof ArgumentError || (error instanceof CairnError && !maySucceedLater(error));
 }
 
-/** `failures`: of this node, since the stream was last open. */
+/** `failures` counts this node's failed attempts since the stream was last open. */
 async function tryNode(
   base: string,
   failures: number,
-  asked: Asked,
+  request: StreamRequest,
   nodes: Nodes,
   attempt: Attempt,
-): Promise<OpenStream | Failed> {
+): Promise<OpenStream | FailedAttempt> {
   try {
     if (failures > 0) await pause(spreadPause(failures - 1), attempt.signal);
     attempt.signal.throwIfAborted();
-    const rest = textsFrom(base, asked, nodes, attempt);
+    const rest = textsFrom(base, request, nodes, attempt);
     const { done, value: first } = await rest.next();
     if (done) throw endedByNode();
     return { base, attempt, first, rest };
@@ -66,7 +66,7 @@ async function tryNode(
   }
 }
 
-/** Null if none has ended in time. */
+/** Returns null if no attempt ends within `head_start_ms`. */
 async function firstResult<Result>(results: Promise<Result>[], signal?: AbortSignal): Promise<Result | null> {
   const waiting = new Attempt(signal);
   try {
@@ -81,12 +81,12 @@ async function firstResult<Result>(results: Promise<Result>[], signal?: AbortSig
  * which is asked last. Throws a refusal, or the reason of the signal. Wrong certificates on all nodes end only a stream
  * that was never open: others wait for the repair.
  */
-export async function openStream(nodes: Nodes, asked: Asked, options: StreamOptions, lost?: string): Promise<OpenStream> {
+export async function openStream(nodes: Nodes, request: StreamRequest, options: StreamOptions, lost?: string): Promise<OpenStream> {
   const { signal, onConnection } = options;
   const failures = new Map(lost === undefined ? [] : [[lost, 1]]);
   const failuresOf = (base: string) => failures.get(base) ?? 0;
   const untrusted = new Set<string>();
-  const pending = new Map<string, { attempt: Attempt; result: Promise<OpenStream | Failed> }>();
+  const pending = new Map<string, { attempt: Attempt; result: Promise<OpenStream | FailedAttempt> }>();
   try {
     while (true) {
       signal?.throwIfAborted();
@@ -94,7 +94,7 @@ export async function openStream(nodes: Nodes, asked: Asked, options: StreamOpti
       const [next] = idle.sort((one, other) => failuresOf(one) - failuresOf(other));
       if (next !== undefined) {
         const attempt = nodes.begin(signal);
-        pending.set(next, { attempt, result: tryNode(next, failuresOf(next), asked, nodes, attempt) });
+        pending.set(next, { attempt, result: tryNode(next, failuresOf(next), request, nodes, attempt) });
       }
       const results = [...pending.values()].map(({ result }) => result);
       const result = await firstResult(results, signal);

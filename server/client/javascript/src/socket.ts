@@ -4,11 +4,11 @@ import { errorOf } from "./error.js";
 import { toJson } from "./names.js";
 
 /** Waits for something from the node, and ends the attempt if that takes too long. */
-export type Await = <T>(work: Promise<T>) => Promise<T>;
+export type WithTimeout = <T>(work: Promise<T>) => Promise<T>;
 
-// A node allows this many on one WebSocket.
+// A node's limit for the subscriptions of one WebSocket.
 const subscriptions_max = 1000;
-// More waits only while the current values arrive: they can't be resumed in the middle.
+// Limit for a stream's unread messages. The initial values may exceed it, because they can't be resumed in the middle.
 const waiting_max = 10_000;
 
 interface Channel {
@@ -17,10 +17,10 @@ interface Channel {
   wake(): void;
 }
 
-/** It closes when its last stream ends. */
+/** The socket closes when its last stream ends. */
 export class SharedSocket {
   private readonly channels = new Map<number, Channel>();
-  /** Null once the socket is open. */
+  /** Messages to send when the socket opens; null once it is open. */
   private unsent: string[] | null = [];
   private last_id = 0;
   private is_closed = false;
@@ -40,14 +40,14 @@ export class SharedSocket {
   }
 
   /** The messages of one subscription, until the node or `attempt` ends it. Throws if the node refuses it. */
-  subscribe(subscribe: object, attempt: Attempt, inTime: Await): AsyncGenerator<string> {
+  subscribe(subscribe: object, attempt: Attempt, inTime: WithTimeout): AsyncGenerator<string> {
     const id = (this.last_id += 1);
     const channel: Channel = { waiting: [], wake: () => {} };
     this.channels.set(id, channel);
     if (this.channels.size >= subscriptions_max) this.onRetired();
     this.send({ id, subscribe });
     attempt.signal.addEventListener("abort", () => {
-      // The connection may be dead. The other streams find that out for themselves.
+      // The connection may be dead. The other streams detect that with their own timeouts.
       if (attempt.was_silent) this.onRetired();
       this.end(id);
     });
@@ -55,7 +55,7 @@ export class SharedSocket {
     return this.textsOf(id, channel, inTime);
   }
 
-  private async *textsOf(id: number, channel: Channel, inTime: Await): AsyncGenerator<string> {
+  private async *textsOf(id: number, channel: Channel, inTime: WithTimeout): AsyncGenerator<string> {
     while (this.channels.has(id) || channel.waiting.length > 0) {
       if (channel.waiting.length === 0) await inTime(new Promise<void>((done) => (channel.wake = done)));
       yield* channel.waiting.splice(0);
@@ -72,7 +72,7 @@ export class SharedSocket {
     if (!channel) return;
     if (error) channel.problem = (JSON.parse(text) as { error: Channel["problem"] }).error;
     else channel.waiting.push(text);
-    // A slow reader resumes from its cursor later, so that it holds up no other.
+    // A slow reader resumes from its cursor later, so that it delays no other stream.
     if (error || (channel.waiting.length > waiting_max && !text.endsWith('"cursor":"0"}'))) this.end(Number(digits));
     channel.wake();
   }

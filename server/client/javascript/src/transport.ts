@@ -3,17 +3,17 @@ import { withToken, type Attempt } from "./attempt.js";
 import { errorOf, hasStatus } from "./error.js";
 import type { Nodes } from "./nodes.js";
 import { inStore, streamPath, withQuery, type StreamKind } from "./requests.js";
-import { SharedSocket, type Await } from "./socket.js";
+import { SharedSocket, type WithTimeout } from "./socket.js";
 
-/** What to ask a node for, and how long to wait. */
-export interface Asked {
+/** The stream to request from a node, and its timeouts. */
+export interface StreamRequest {
   /** The parameters that nodes of every version know. */
   stream: { kind: StreamKind; name: string; prefix: boolean; cursor?: string };
   /** Id of the cluster that gave out the cursor; "0": unknown. */
   cluster: string;
-  /** For the first message. */
+  /** Timeout for the first message. */
   open_ms: number;
-  /** For each later one, from a node that sends heartbeats. */
+  /** Timeout for each later message, from a node that sends heartbeats. */
   silence_ms(): number;
 }
 
@@ -25,7 +25,7 @@ export const silence_ms_max = 20_000;
 const shared_sockets = new WeakMap<Nodes, Map<string, SharedSocket>>();
 
 /** The lines of a response. */
-async function* lineTexts(url: string, nodes: Nodes, attempt: Attempt, inTime: Await): AsyncGenerator<string> {
+async function* lineTexts(url: string, nodes: Nodes, attempt: Attempt, inTime: WithTimeout): AsyncGenerator<string> {
   const init = { headers: { Accept: "application/x-ndjson" }, signal: attempt.signal };
   const response = await withToken(nodes.token, (token) => inTime(nodes.fetch(url, init, token)));
   if (!response.ok || !response.body) throw await inTime(errorOf(response));
@@ -53,7 +53,7 @@ function prefersSockets(): boolean {
   return typeof WebSocket !== "undefined" && process?.versions?.node === undefined;
 }
 
-/** Null: a request has to do. */
+/** Returns null if a WebSocket can't carry the token; the caller then uses a plain request. */
 function socketFor(base: string, token: string | undefined, nodes: Nodes): SharedSocket | null {
   // Other characters can't be in the name of a subprotocol.
   if (token !== undefined && !/^[\w!#$%&'*+.^`|~-]*$/.test(token)) return null;
@@ -72,18 +72,18 @@ function socketFor(base: string, token: string | undefined, nodes: Nodes): Share
 }
 
 /** `newer` has the parameters that older nodes reject. */
-async function* textsAt(base: string, asked: Asked, newer: Record<string, string>, nodes: Nodes, attempt: Attempt): AsyncGenerator<string> {
+async function* textsAt(base: string, request: StreamRequest, newer: Record<string, string>, nodes: Nodes, attempt: Attempt): AsyncGenerator<string> {
   let has_message = false;
-  const inTime: Await = (work) => attempt.unlessSilent(has_message ? asked.silence_ms() : asked.open_ms, work);
+  const inTime: WithTimeout = (work) => attempt.unlessSilent(has_message ? request.silence_ms() : request.open_ms, work);
   const socket = nodes.options.openSocket || prefersSockets() ? socketFor(base, await nodes.token(), nodes) : null;
-  for await (const text of socket?.subscribe({ ...asked.stream, ...newer }, attempt, inTime) ?? []) {
+  for await (const text of socket?.subscribe({ ...request.stream, ...newer }, attempt, inTime) ?? []) {
     has_message = true;
     yield text;
   }
   attempt.signal.throwIfAborted();
   if (has_message) return;
   // Browsers don't say why a WebSocket failed. A request gets the error, or the stream if a proxy blocks WebSockets.
-  const { kind, name, prefix, cursor } = asked.stream;
+  const { kind, name, prefix, cursor } = request.stream;
   const url = withQuery(base + inStore(streamPath(kind, name, prefix, cursor), nodes.options.store), newer);
   for await (const text of lineTexts(url, nodes, attempt, inTime)) {
     has_message = true;
@@ -92,12 +92,12 @@ async function* textsAt(base: string, asked: Asked, newer: Record<string, string
 }
 
 /** The messages of the node at `base`, until it ends the stream. The caller ends `attempt`, which ends the stream. */
-export async function* textsFrom(base: string, asked: Asked, nodes: Nodes, attempt: Attempt): AsyncGenerator<string> {
+export async function* textsFrom(base: string, request: StreamRequest, nodes: Nodes, attempt: Attempt): AsyncGenerator<string> {
   try {
-    yield* textsAt(base, asked, { heartbeat: `${heartbeat_ms / 1000}s`, cluster: asked.cluster }, nodes, attempt);
+    yield* textsAt(base, request, { heartbeat: `${heartbeat_ms / 1000}s`, cluster: request.cluster }, nodes, attempt);
   } catch (error) {
     if (!hasStatus(error, 400)) throw error;
     // Older nodes reject both parameters. That isn't remembered, because the node may be upgraded before the next time.
-    yield* textsAt(base, { ...asked, silence_ms: () => silence_ms_max }, {}, nodes, attempt);
+    yield* textsAt(base, { ...request, silence_ms: () => silence_ms_max }, {}, nodes, attempt);
   }
 }

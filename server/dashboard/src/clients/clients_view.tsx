@@ -16,14 +16,14 @@ import { clientKey, combined, nameKey, type BusyName, type Client, type Load } f
 const interval_ms = 2000;
 const clients_max = 100;
 
-/** Of one member: its report, or why there is none. */
-interface Answer {
+/** A member's load report, or why there is none. */
+interface MemberLoad {
   id: number;
   load?: Load;
   problem?: string;
 }
 
-async function askMember({ id, http }: Member): Promise<Answer> {
+async function askMember({ id, http }: Member): Promise<MemberLoad> {
   const { base: present, cluster } = connection.get();
   const base = id === cluster?.node ? present : http && memberBase(http);
   if (!base || isBarred(base)) return { id, problem: "This page can't connect to it." };
@@ -40,8 +40,8 @@ async function askMember({ id, http }: Member): Promise<Answer> {
 }
 
 /** Null until the members were asked. */
-function useAnswers(is_wanted: boolean): Answer[] | null {
-  const [answers, setAnswers] = useState<Answer[] | null>(null);
+function useAnswers(is_wanted: boolean): MemberLoad[] | null {
+  const [answers, setAnswers] = useState<MemberLoad[] | null>(null);
   useEffect(() => {
     let is_stopped = !is_wanted;
     const loop = async () => {

@@ -7,16 +7,16 @@ export interface Counter {
   usageOf(prefix: string): Promise<Usage>;
 }
 
-export interface Filler {
+export interface FolderUsage {
   /** A folder, or what the names of several begin with if there were too many to count each. */
   prefix: string;
   usage: Usage;
   /** Its own largest folders, if it holds most of the store. */
-  inner: Filler[];
+  inner: FolderUsage[];
 }
 
 /** Folders that begin with `prefix`. */
-interface Group extends Filler {
+interface Group extends FolderUsage {
   folders: string[];
 }
 
@@ -45,7 +45,7 @@ function split(folders: string[]): string[][] {
 }
 
 /** A node counts any prefix at the same cost, and no folder is larger than its group. So only large groups are split. */
-async function largestOf(counter: Counter, folders: string[], wanted: number): Promise<Filler[]> {
+async function largestOf(counter: Counter, folders: string[], wanted: number): Promise<FolderUsage[]> {
   const groups: Group[] = [];
   let counted = 0;
   for (let parts = split(folders); parts.length > 0; ) {
@@ -64,7 +64,7 @@ async function largestOf(counter: Counter, folders: string[], wanted: number): P
 }
 
 /** What is shown in place of a folder: "/" says nothing, and nor does a folder that only holds another one. */
-async function looked(counter: Counter, filler: Filler, total_bytes: number, depth: number): Promise<Filler[]> {
+async function looked(counter: Counter, filler: FolderUsage, total_bytes: number, depth: number): Promise<FolderUsage[]> {
   const { prefix, usage } = filler;
   const is_nameless = /^\/+$/.test(prefix);
   if (depth === depth_max || !prefix.endsWith("/") || (!is_nameless && usage.bytes < total_bytes / 2)) return [filler];
@@ -74,15 +74,15 @@ async function looked(counter: Counter, filler: Filler, total_bytes: number, dep
   return lookedAtAll(counter, inner, total_bytes, depth + 1);
 }
 
-async function lookedAtAll(counter: Counter, fillers: Filler[], total_bytes: number, depth: number): Promise<Filler[]> {
-  const all: Filler[] = [];
+async function lookedAtAll(counter: Counter, fillers: FolderUsage[], total_bytes: number, depth: number): Promise<FolderUsage[]> {
+  const all: FolderUsage[] = [];
   for (const filler of fillers) all.push(...(await looked(counter, filler, total_bytes, depth)));
   return all;
 }
 
 /** The largest first. `readable` are the prefixes that the token can read. */
-export async function largestFolders(counter: Counter, readable: string[], total_bytes: number): Promise<Filler[]> {
-  const top: Filler[] = [];
+export async function largestFolders(counter: Counter, readable: string[], total_bytes: number): Promise<FolderUsage[]> {
+  const top: FolderUsage[] = [];
   for (const prefix of readable) {
     if (prefix === "") top.push(...(await largestOf(counter, await counter.foldersIn(""), shown_max)));
     else top.push({ prefix, usage: await counter.usageOf(prefix), inner: [] });

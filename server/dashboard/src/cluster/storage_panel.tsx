@@ -13,7 +13,7 @@ import { percentText, storeUsage } from "../folders/limits";
 import { Meter } from "../folders/meter";
 import { canCount, countHere, isOutdated, stampNow, type Stamp } from "../folders/usage";
 import { formatPlace } from "../base/place";
-import { largestFolders, type Counter, type Filler } from "./largest_folders";
+import { largestFolders, type Counter, type FolderUsage } from "./largest_folders";
 
 const pages_max = 3;
 const pause_min_ms = 3000;
@@ -24,7 +24,7 @@ interface Survey {
   stamp: Stamp;
   /** Of the store, at that time. */
   total: Usage;
-  fillers: Filler[];
+  fillers: FolderUsage[];
   /** A folder had too many entries to look at all. */
   is_partial: boolean;
   /** Why there are no fillers; empty: it has worked. */

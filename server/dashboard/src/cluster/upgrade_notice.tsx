@@ -4,7 +4,7 @@ import type { Cluster } from "../connection/api";
 import { clientLine } from "../connection/commands";
 import { Command } from "../parts/command";
 
-/** The versions up to this one rise as soon as all members support them. */
+/** Up to this version, a cluster upgrades as soon as all members support the next version. */
 const last_undelayed_version = 20;
 
 export function UpgradeNotice({ cluster }: { cluster: Cluster }): JSX.Element | null {

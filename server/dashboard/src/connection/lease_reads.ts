@@ -10,7 +10,7 @@ import { readablePrefixes } from "./rights";
 import { session } from "./session";
 
 /** A value in a list. The members after `index` need `details`. */
-export interface Listed extends JsonBytes, Expiry {
+export interface ListedValue extends JsonBytes, Expiry {
   name: string;
   index: number;
   time?: string;
@@ -21,7 +21,7 @@ export interface Listed extends JsonBytes, Expiry {
 }
 
 export interface Page {
-  values: Listed[];
+  values: ListedValue[];
   /** Only a request with `delimiter` gets folders. */
   folders?: string[];
   next?: string;
@@ -109,7 +109,7 @@ export async function repeat(signal: AbortSignal, step: () => Promise<number>): 
   }
 }
 
-export interface Polled<T> {
+export interface PollState<T> {
   /** The last one; undefined: there was none yet. */
   result?: T;
   /** Of the last attempt. */
@@ -121,8 +121,8 @@ export function usePolled<T extends { bytes: number }>(
   key: string,
   interval_ms: number,
   read: (signal: AbortSignal) => Promise<T>,
-): Polled<T> {
-  const [state, setState] = useState<Polled<T> & { key?: string }>({});
+): PollState<T> {
+  const [state, setState] = useState<PollState<T> & { key?: string }>({});
   useEffect(() => {
     const left = new AbortController();
     const pace = new Pace(500_000);
@@ -147,7 +147,7 @@ export async function readDetails(
   name: string,
   query: Query,
   signal: AbortSignal,
-): Promise<{ found?: Listed; bytes: number }> {
+): Promise<{ found?: ListedValue; bytes: number }> {
   const { values, bytes } = await readPage({ ...query, prefix: name, limit: 1, details: "true" }, signal);
   return { found: values.find((value) => value.name === name), bytes };
 }

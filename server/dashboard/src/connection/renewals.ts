@@ -12,7 +12,7 @@ export interface Deadline {
   read_at_ms: number;
 }
 
-interface Followed extends Deadline {
+interface TrackedDeadline extends Deadline {
   due_at_ms: number;
   /** Counts what the page learned in other ways, so that an older response can't undo it. */
   news: number;
@@ -23,14 +23,14 @@ const tick_ms = 250;
 const interval_min_ms = 1000;
 const interval_max_ms = 30_000;
 
-const followed = new Map<string, Followed>();
+const followed = new Map<string, TrackedDeadline>();
 const pace = new Pace(1_800_000);
 /** Nodes that can't select values by kind. They are asked for one name at a time. */
 const older_nodes = new Set<string>();
 let polling: AbortController | null = null;
 
 /** Holders renew well before the end, so the next reading is after a quarter of the time left. */
-function note(entry: Followed, expire: string | undefined, read_at_ms: number): void {
+function note(entry: TrackedDeadline, expire: string | undefined, read_at_ms: number): void {
   const left_ms = expire ? Date.parse(expire) - serverNow() : Infinity;
   const wait_ms = Math.min(interval_max_ms, Math.max(left_ms / 4, read_at_ms === 0 ? 0 : interval_min_ms));
   Object.assign(entry, { expire, read_at_ms, due_at_ms: performance.now() + wait_ms });

@@ -7,7 +7,7 @@ import { cairn } from "../connection/connection";
 
 /** What somebody has entered in the editor. */
 export interface ExpiryInput {
-  /** Empty: no new one. */
+  /** The new TTL; empty if none was entered. */
   ttl: string;
   /** The value loses the TTL and the lease that it has. */
   drops_expiry: boolean;
@@ -15,9 +15,9 @@ export interface ExpiryInput {
 
 export const no_input: ExpiryInput = { ttl: "", drops_expiry: false };
 
-/** For a write that replaces `before`; null: it creates the value. Pure. */
+/** Returns the options for a write that replaces `before`, or that creates the value if `before` is null. Pure. */
 export function expiryOptions(before: Expiry | null, { ttl, drops_expiry }: ExpiryInput): SetOptions {
-  // Also if it seems permanent: a program can add a TTL without changing the index.
+  // Keep the expiry even if the value seems permanent: a program can add a TTL without changing the index.
   if (before && !ttl && !drops_expiry) return { keepExpiry: true };
   return { ttl: ttl || undefined, lease: drops_expiry ? undefined : before?.lease };
 }
@@ -26,7 +26,7 @@ export function isPermanent({ expire, lease }: Expiry): boolean {
   return expire === undefined && lease === undefined;
 }
 
-/** What a deleted value had last; null: the nodes don't know any more. The history has no TTLs, but earlier lists do. */
+/** Returns the last expiry of a deleted value, or null if unknown. Versions have no TTLs, so it reads an earlier list. */
 export async function lastExpiry(name: string): Promise<Expiry | null> {
   try {
     const [deletion, last] = (await cairn.history(name)).versions;

@@ -14,13 +14,13 @@ import { Meter } from "./meter";
 import type { FolderDialogProps } from "./task";
 import { usageText, useUsage } from "./usage";
 
-/** For the row of a folder. Empty until it is known. */
+/** The size in a folder's row. It is empty until the size is known. */
 export function FolderSize({ prefix }: { prefix: string }) {
   const usage = useUsage(prefix);
   return <span class="folder-size">{usage && usageText(usage)}</span>;
 }
 
-/** Those of the person's token. Administrators see those of all tokens, as they were when the view was opened. */
+/** Returns the size limits of the session's token. Administrators get the limits of all tokens, read when the view opens. */
 function useLimits(): Limit[] {
   const own = useStore(session).session;
   const sees_all = own !== null && !own.provisional && mayAdminister(own.grants);
@@ -76,7 +76,7 @@ type Dialogs = typeof import("./dialogs");
 /** Items for the menu of a list, and the dialog that one of them has opened. */
 export function useFolderActions(prefix: string): { items: MenuItem[]; dialog: ComponentChildren } {
   const grants = useStore(session).session?.grants ?? null;
-  // The dialog keeps its folder, also if Back leads to another one.
+  // The dialog keeps its folder, even if Back leads to another one.
   const [opened, setOpened] = useState<{ Shown: ComponentType<FolderDialogProps>; prefix: string } | null>(null);
   const item = (label: string, name: keyof Dialogs, danger = false): MenuItem => ({
     label,

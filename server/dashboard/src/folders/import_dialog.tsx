@@ -8,9 +8,9 @@ import { serverNow } from "../connection/clock";
 import { cairn, connection } from "../connection/connection";
 import { session } from "../connection/session";
 import { Dialog } from "../parts/dialog";
-import { Faults, FileField, OtherFormat, readChosen, type Chosen } from "./import_file";
+import { Faults, FileField, OtherFormat, readChosen, type ChosenFile } from "./import_file";
 import { batchesOf, becomesPermanent, growthOf, nameFaults, placeEntries, planImport, sourcesOf } from "./import_plan";
-import type { Current, Item, Placed, Source } from "./import_plan";
+import type { CurrentValue, Item, PlacedEntry, Source } from "./import_plan";
 import { ImportPreview } from "./import_preview";
 import { ImportWriter, readCurrents } from "./import_run";
 import type { Fault } from "./import_text";
@@ -18,23 +18,23 @@ import { limitsOf, storeUsage } from "./limits";
 import { TaskStatus, useObstacle, useTask, type Task, type FolderDialogProps } from "./task";
 import { tell } from "../parts/toast";
 
-type Show = (done: number, total: number) => void;
+type ReportProgress = (done: number, total: number) => void;
 
 /** The space that a limit leaves for the names with a prefix. */
-interface Room {
+interface FreeCapacity {
   prefix: string;
   free_bytes: number;
   owner: string;
 }
 
 interface Comparison {
-  entries: Placed[];
-  currents: ReadonlyMap<string, Current>;
-  rooms: Room[];
+  entries: PlacedEntry[];
+  currents: ReadonlyMap<string, CurrentValue>;
+  rooms: FreeCapacity[];
   at_ms: number;
 }
 
-async function readRooms(signal: AbortSignal): Promise<Room[]> {
+async function readRooms(signal: AbortSignal): Promise<FreeCapacity[]> {
   // An older node has no limits.
   if (!storeUsage(connection.get().cluster)) return [];
   const store = storeUsage((await cairn.request({ method: "GET", path: "/v1/cluster" }, { signal })) as Cluster);
@@ -48,7 +48,7 @@ async function readRooms(signal: AbortSignal): Promise<Room[]> {
 }
 
 /** Empty: it fits. */
-function shortageOf(written: readonly Item[], rooms: readonly Room[]): string {
+function shortageOf(written: readonly Item[], rooms: readonly FreeCapacity[]): string {
   for (const { prefix, free_bytes, owner } of rooms) {
     const needed = written.reduce((sum, item) => sum + (item.entry.name.startsWith(prefix) ? growthOf(item) : 0), 0);
     const free = Math.max(0, free_bytes);
@@ -57,7 +57,7 @@ function shortageOf(written: readonly Item[], rooms: readonly Room[]): string {
   return "";
 }
 
-async function write(batches: Item[][], stop: AbortSignal, show: Show): Promise<void> {
+async function write(batches: Item[][], stop: AbortSignal, show: ReportProgress): Promise<void> {
   const total = batches.flat().length;
   const writer = new ImportWriter(cairn, serverNow, stop, (done) => show(done, total));
   if (batches.length > 1) show(0, total);
@@ -71,7 +71,7 @@ async function write(batches: Item[][], stop: AbortSignal, show: Show): Promise<
 }
 
 interface Progress {
-  file?: Chosen;
+  file?: ChosenFile;
   sources?: Source[];
   source?: Source;
   faults?: Fault[];
@@ -83,7 +83,7 @@ interface Progress {
 /** The steps from a file to its comparison with the cluster. */
 function useComparison(prefix: string, task: Task, obstacle: string) {
   const [state, setState] = useState<Progress>({});
-  const compareIn = async (file: Chosen, wanted: Source | undefined, stop: AbortSignal, show: Show) => {
+  const compareIn = async (file: ChosenFile, wanted: Source | undefined, stop: AbortSignal, show: ReportProgress) => {
     const sources = sourcesOf(file.entries, prefix);
     const source = wanted === undefined ? (sources[0] ?? null) : wanted;
     const entries = placeEntries(file.entries, prefix, source);
@@ -104,7 +104,7 @@ function useComparison(prefix: string, task: Task, obstacle: string) {
       setState({});
       void task.start(async (stop, show) => compareIn(await readChosen(file), undefined, stop, show));
     },
-    compare: (source = state.source) => void task.start((stop, show) => compareIn(state.file as Chosen, source, stop, show)),
+    compare: (source = state.source) => void task.start((stop, show) => compareIn(state.file as ChosenFile, source, stop, show)),
     markUsed: () => setState({ ...state, is_used: true }),
   };
 }

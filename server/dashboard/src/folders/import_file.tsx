@@ -11,12 +11,12 @@ import { nameWord } from "../connection/curl";
 const file_bytes_max = 64 << 20;
 const entries_max = 200_000;
 
-export interface Chosen extends Omit<ImportFile, "format"> {
+export interface ChosenFile extends Omit<ImportFile, "format"> {
   name: string;
   format: ImportFile["format"] | "large";
 }
 
-export async function readChosen(file: File): Promise<Chosen> {
+export async function readChosen(file: File): Promise<ChosenFile> {
   const read = file.size > file_bytes_max ? null : readImport(file.name, new Uint8Array(await file.arrayBuffer()));
   if (read && read.entries.length <= entries_max) return { ...read, name: file.name };
   return { name: file.name, format: "large", entries: [], faults: [] };
@@ -32,7 +32,7 @@ const kinds = {
 };
 
 /** For a file that the page doesn't read. */
-export function OtherFormat({ file: { name, format }, prefix }: { file: Chosen; prefix: string }) {
+export function OtherFormat({ file: { name, format }, prefix }: { file: ChosenFile; prefix: string }) {
   if (format === "cairn") return null;
   const path = name.startsWith("-") ? `./${name}` : name;
   if (format === "document") {

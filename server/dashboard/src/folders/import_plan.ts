@@ -32,13 +32,13 @@ export function sourcesOf(entries: readonly Entry[], folder: string): Source[] {
   return inside > 0 ? [null, ...shared, ""] : [...shared, "", null];
 }
 
-export interface Placed extends Entry {
+export interface PlacedEntry extends Entry {
   /** It is left out, because its name stays and is not in the folder. */
   is_outside: boolean;
 }
 
 /** A lease that is in the file moves with its values. Any other keeps its name. */
-export function placeEntries(entries: readonly Entry[], folder: string, source: Source): Placed[] {
+export function placeEntries(entries: readonly Entry[], folder: string, source: Source): PlacedEntry[] {
   const names = new Set(entries.map(({ name }) => name));
   const moved = (name: string) => (source === null || isEtcdLease(name) || !names.has(name) ? name : folder + name.slice(source.length));
   return entries.map((entry) => {
@@ -58,7 +58,7 @@ function nameBytes(name: string): number {
   return isAscii(name) ? name.length : binaryOf(name).length;
 }
 
-export function nameFaults(entries: readonly Placed[], grants: Grants): Fault[] {
+export function nameFaults(entries: readonly PlacedEntry[], grants: Grants): Fault[] {
   const faults: Fault[] = [];
   for (const { line, name, lease, is_outside } of entries) {
     for (const used of is_outside ? [] : lease === undefined ? [name] : [name, lease]) {
@@ -76,7 +76,7 @@ export function storedBytes(name: string, value: Bytes, lease = ""): number {
 }
 
 /** A value of the cluster. */
-export interface Current extends Expiry {
+export interface CurrentValue extends Expiry {
   index: number;
   stored_bytes: number;
   /** Null: it differs from the file's, and there was too much to keep. */
@@ -88,15 +88,15 @@ export function isSameValue(one: Bytes | null, other: Bytes): boolean {
   return one.length === other.length && one.every((byte, i) => byte === other[i]);
 }
 
-export function hasSameEnding({ expire_ms, ttl, lease }: Entry, current: Current): boolean {
+export function hasSameEnding({ expire_ms, ttl, lease }: Entry, current: CurrentValue): boolean {
   if (ttl !== undefined || lease !== current.lease) return false;
   if (expire_ms === undefined || current.expire === undefined) return expire_ms === undefined && current.expire === undefined;
   return Math.abs(expire_ms - Date.parse(current.expire)) <= same_expiry_ms;
 }
 
 export interface Item {
-  entry: Placed;
-  current: Current | undefined;
+  entry: PlacedEntry;
+  current: CurrentValue | undefined;
   /** keep: it differs, but isn't to be replaced. */
   action: "create" | "change" | "keep" | "unchanged" | "skip";
   /** Why it is skipped. */
@@ -108,7 +108,7 @@ export const isWritten = ({ action }: Item) => action === "create" || action ===
 export const isExpired = ({ expire_ms }: Entry, now_ms: number) => expire_ms !== undefined && expire_ms <= now_ms;
 
 /** Why the lease of a value can't take it; empty: it can. `planned` is what the import does with the lease. */
-function leaseObstacle(lease: string, planned: Item | undefined, current: Current | undefined, now_ms: number): string {
+function leaseObstacle(lease: string, planned: Item | undefined, current: CurrentValue | undefined, now_ms: number): string {
   const after = planned && isWritten(planned) ? planned.entry : current;
   const what = `its lease ${visibleName(lease)}`;
   if (after) return after.lease === undefined ? "" : `${what} has a lease itself`;
@@ -116,9 +116,9 @@ function leaseObstacle(lease: string, planned: Item | undefined, current: Curren
 }
 
 /** One item for each entry. `currents` has those of their names and leases that exist. */
-export function planImport(entries: readonly Placed[], currents: ReadonlyMap<string, Current>, replaces: boolean, now_ms: number): Item[] {
+export function planImport(entries: readonly PlacedEntry[], currents: ReadonlyMap<string, CurrentValue>, replaces: boolean, now_ms: number): Item[] {
   // Of several lines with a name the first counts, or when replacing the last.
-  const counting = new Map<string, Placed>();
+  const counting = new Map<string, PlacedEntry>();
   for (const entry of entries) {
     const other = counting.get(entry.name);
     if (!other || (!isExpired(entry, now_ms) && (replaces || isExpired(other, now_ms)))) counting.set(entry.name, entry);

@@ -3,7 +3,7 @@ import type { Client } from "cairn-client/client";
 import { CairnError, hasStatus } from "cairn-client/error";
 import type { Operation } from "cairn-client/requests";
 import { sizeText, visibleName } from "../base/bytes";
-import { isExpired, isSameValue, storedBytes, valueBytes, type Current, type Item, type Placed } from "./import_plan";
+import { isExpired, isSameValue, storedBytes, valueBytes, type CurrentValue, type Item, type PlacedEntry } from "./import_plan";
 import { ttl_max_ms, type Entry } from "./import_reader";
 import { operations_max, readNames } from "./transactions";
 
@@ -14,17 +14,17 @@ const reads_at_once = 4;
 /** Those names and leases of the entries that exist. */
 export async function readCurrents(
   client: Client,
-  entries: readonly Placed[],
+  entries: readonly PlacedEntry[],
   stop: AbortSignal,
   show: (done: number, total: number) => void,
-): Promise<Map<string, Current>> {
+): Promise<Map<string, CurrentValue>> {
   const wanted = new Map<string, Entry[]>();
   for (const entry of entries.filter(({ is_outside }) => !is_outside)) {
     for (const name of [entry.name, entry.lease ?? entry.name]) if (!wanted.has(name)) wanted.set(name, []);
     wanted.get(entry.name)?.push(entry);
   }
   const names = [...wanted.keys()];
-  const currents = new Map<string, Current>();
+  const currents = new Map<string, CurrentValue>();
   let kept_bytes = 0;
   for (let done = 0; done < names.length; done += reads_at_once * operations_max) {
     if (done > 0) show(done, names.length);

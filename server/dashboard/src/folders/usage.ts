@@ -16,7 +16,7 @@ export interface Stamp {
   index: number;
 }
 
-interface Counted {
+interface CachedUsage {
   /** Null: not known. */
   usage: Usage | null;
   /** Null: it is to be read. */
@@ -34,7 +34,7 @@ const refresh_min_ms = 1000;
 const same_totals_ms = 30_000;
 const open_weight = 20;
 
-const shown = new Map<string, Counted>();
+const shown = new Map<string, CachedUsage>();
 let asked = 0;
 let timer: ReturnType<typeof setTimeout> | undefined;
 
@@ -55,7 +55,7 @@ export function canCount(): boolean {
   return document.visibilityState === "visible" && status === "connected" && storeUsage(cluster) !== null;
 }
 
-async function read(prefix: string, counted: Counted): Promise<void> {
+async function read(prefix: string, counted: CachedUsage): Promise<void> {
   const stamp = stampNow();
   counted.is_asked = true;
   asked += 1;
@@ -76,7 +76,7 @@ export function countHere(prefix: string, signal?: AbortSignal): Promise<Usage> 
 function readNext(): void {
   if (!canCount()) return;
   const now = stampNow();
-  const urgency = ({ stamp, is_open }: Counted) => (now.at_ms - (stamp?.at_ms ?? 0)) * (is_open ? open_weight : 1);
+  const urgency = ({ stamp, is_open }: CachedUsage) => (now.at_ms - (stamp?.at_ms ?? 0)) * (is_open ? open_weight : 1);
   const due = [...shown].filter(([, { stamp, is_asked }]) => !is_asked && (!stamp || isOutdated(stamp, now)));
   for (const [prefix, counted] of due.sort(([, a], [, b]) => urgency(b) - urgency(a))) {
     if (asked >= asked_max || (counted.stamp && !mayRefresh())) return;

@@ -2,16 +2,16 @@
 import { binaryOf } from "cairn-client/names";
 import { decodeValue } from "cairn-client/values";
 import { previewOf } from "../base/preview";
-import type { Listed } from "../connection/lease_reads";
+import type { ListedValue } from "../connection/lease_reads";
 
-export interface LockRow extends Omit<Listed, "value" | "value_base64"> {
+export interface LockRow extends Omit<ListedValue, "value" | "value_base64"> {
   /** The beginning of the value; undefined: it wasn't read. */
   text?: string;
   /** It has ended, and only keeps its place while the list holds still. */
   is_gone?: boolean;
 }
 
-export function lockRowOf({ value, value_base64, ...rest }: Listed): LockRow {
+export function lockRowOf({ value, value_base64, ...rest }: ListedValue): LockRow {
   const content = decodeValue({ value, value_base64 });
   return { ...rest, text: content === null ? undefined : previewOf(content) };
 }
@@ -29,7 +29,7 @@ export function etcdQueueOf({ name, lease }: Pick<LockRow, "name" | "lease">): s
 }
 
 /** The keys under the prefix of a lock are its queue, in this order. The first holds the lock. */
-export function inQueueOrder<Row extends Listed | LockRow>(rows: readonly Row[]): Row[] {
+export function inQueueOrder<Row extends ListedValue | LockRow>(rows: readonly Row[]): Row[] {
   return [...rows].sort((a, b) => (a.create_index ?? 0) - (b.create_index ?? 0));
 }
 

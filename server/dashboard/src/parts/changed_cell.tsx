@@ -3,7 +3,7 @@ import { ago } from "../base/format";
 import { useNow } from "../base/store";
 import { serverNow } from "../connection/clock";
 
-export interface Written {
+export interface LastWrite {
   index: number;
   /** By the cluster's clock. */
   at_ms?: number;
@@ -13,7 +13,7 @@ export interface Written {
 
 const exact = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "medium" });
 
-export function ChangedCell({ index, at_ms, by }: Written) {
+export function ChangedCell({ index, at_ms, by }: LastWrite) {
   useNow(10_000);
   const who = by ? ` by ${by}` : "";
   const when = at_ms ? ago(at_ms, serverNow()) : `index ${index}`;

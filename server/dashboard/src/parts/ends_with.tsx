@@ -4,18 +4,18 @@ import { useEffect } from "preact/hooks";
 import { visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
 import { problemText } from "../connection/api";
-import { readableRoots, readFirstNames, readPage, sortedNames, usePolled, type Listed } from "../connection/lease_reads";
+import { readableRoots, readFirstNames, readPage, sortedNames, usePolled, type ListedValue } from "../connection/lease_reads";
 import "./ends_with.css";
 
-export interface Tied {
+export interface TiedValues {
   /** The first of those that the token can read. */
-  values: Listed[];
+  values: ListedValue[];
   /** The token can read no others. */
   is_all: boolean;
   bytes: number;
 }
 
-export async function readTied(lease: string, limit: number, signal: AbortSignal): Promise<Tied> {
+export async function readTied(lease: string, limit: number, signal: AbortSignal): Promise<TiedValues> {
   const read = (prefix: string) => readPage({ lease, prefix, limit, keys_only: "true" }, signal);
   const pages = await Promise.all(readableRoots().map(read));
   const values = pages.flatMap((page) => page.values);
@@ -27,7 +27,7 @@ export async function readTied(lease: string, limit: number, signal: AbortSignal
 }
 
 /** About the tied values that aren't listed; empty: there are none. */
-export function restText(total: number, { values, is_all }: Tied): string {
+export function restText(total: number, { values, is_all }: TiedValues): string {
   const rest = total - values.length;
   const is_limited = !readableRoots().includes("");
   if (rest <= 0 || (is_all && !is_limited)) return "";
@@ -36,7 +36,7 @@ export function restText(total: number, { values, is_all }: Tied): string {
   return is_limited ? `${amount}, which may include values that your token can't read` : amount;
 }
 
-type Deleted = { names: readonly string[]; prefix?: undefined } | { prefix: string; names?: undefined };
+type DeletionTarget = { names: readonly string[]; prefix?: undefined } | { prefix: string; names?: undefined };
 
 const lease_query = { only: "leases", details: "true" };
 const pages_max = 50;
@@ -45,8 +45,8 @@ const names_shown_max = 6;
 const interval_ms = 2000;
 
 /** The deleted values that have tied ones. */
-async function findLeases({ names, prefix }: Deleted, signal: AbortSignal) {
-  const leases: Listed[] = [];
+async function findLeases({ names, prefix }: DeletionTarget, signal: AbortSignal) {
+  const leases: ListedValue[] = [];
   const wanted = new Set(names);
   let left = sortedNames(wanted);
   let after: string | undefined;
@@ -68,9 +68,9 @@ async function findLeases({ names, prefix }: Deleted, signal: AbortSignal) {
   return { leases, bytes, is_whole };
 }
 
-async function readEnds(deleted: Deleted, signal: AbortSignal) {
+async function readEnds(deleted: DeletionTarget, signal: AbortSignal) {
   const { leases, bytes, is_whole } = await findLeases(deleted, signal);
-  const read = async (lease: Listed) => ({ lease, tied: await readTied(lease.name, names_shown_max, signal) });
+  const read = async (lease: ListedValue) => ({ lease, tied: await readTied(lease.name, names_shown_max, signal) });
   const shown = await Promise.all(leases.slice(0, leases_shown_max).map(read));
   return {
     shown,
@@ -81,7 +81,7 @@ async function readEnds(deleted: Deleted, signal: AbortSignal) {
   };
 }
 
-function TiedNames({ lease, tied }: { lease: Listed; tied: Tied }) {
+function TiedNames({ lease, tied }: { lease: ListedValue; tied: TiedValues }) {
   const rest = restText(lease.tied ?? 0, tied);
   return (
     <ul class="names">
@@ -96,7 +96,7 @@ function TiedNames({ lease, tied }: { lease: Listed; tied: Tied }) {
 }
 
 /** It stays current while it is shown. `onShown`: it has said what it can, so the deletion may go ahead. */
-export function EndsWith(props: Deleted & { onShown?(): void }) {
+export function EndsWith(props: DeletionTarget & { onShown?(): void }) {
   const { names, prefix, onShown } = props;
   const { result, error } = usePolled(JSON.stringify(names ?? prefix), interval_ms, (signal) => readEnds(props, signal));
   const is_shown = result !== undefined || error !== undefined;

@@ -71,7 +71,7 @@ export async function readEntries(indexes: readonly number[], signal: AbortSigna
   return { index: indexes.at(-1) ?? 0, changes: [...changes.values()], hidden, is_whole };
 }
 
-export interface Read<Result> {
+export interface ReadState<Result> {
   /** The result is undefined during the read, and after a failure. */
   result?: Result;
   error?: unknown;
@@ -79,7 +79,7 @@ export interface Read<Result> {
 }
 
 /** Calls `read` once, and again when `key` changes. */
-export function useRead<Result>(key: unknown, read: (signal: AbortSignal) => Promise<Result>): Read<Result> {
+export function useRead<Result>(key: unknown, read: (signal: AbortSignal) => Promise<Result>): ReadState<Result> {
   const [round, setRound] = useState(0);
   const [outcome, setOutcome] = useState<{ key: unknown; round: number; result?: Result; error?: unknown } | null>(null);
   useEffect(() => {
@@ -91,6 +91,6 @@ export function useRead<Result>(key: unknown, read: (signal: AbortSignal) => Pro
     );
     return () => abort.abort();
   }, [key, round]);
-  const { result, error } = outcome !== null && outcome.key === key && outcome.round === round ? outcome : ({} as Partial<Read<Result>>);
+  const { result, error } = outcome !== null && outcome.key === key && outcome.round === round ? outcome : ({} as Partial<ReadState<Result>>);
   return { result, error, again: () => setRound(round + 1) };
 }

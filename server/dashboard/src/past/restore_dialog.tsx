@@ -89,9 +89,9 @@ interface Props {
   title: string;
   verb: "Undo" | "Revert";
   command: string;
-  /** The advice for work that has stopped halfway. */
+  /** Explains how to finish an undo or a revert that has stopped halfway. */
   to_finish: string;
-  /** A plan is written without a question if it is one transaction and leaves nothing out. */
+  /** Skips the confirmation if the plan is one transaction and leaves nothing out. */
   is_confirmed?: boolean;
   plan(signal: AbortSignal): Promise<Plan>;
   onClose(): void;

@@ -7,40 +7,40 @@ import { mayWrite, type Grants } from "../connection/rights";
 import { isEtcdLease, isSameValue, storedBytes } from "../folders/import_plan";
 import { splitIntoBatches } from "../folders/transactions";
 
-export interface Stored extends Expiry {
+export interface StoredValue extends Expiry {
   value: Bytes;
   index: number;
 }
 
-/** One name that differs from what it was. */
+/** The change that restores one value. */
 export interface Step {
   name: string;
   /** Null: there is no value now. */
-  current: Stored | null;
+  current: StoredValue | null;
   /** Null: there was no value. */
   wanted: Bytes | null;
-  /** Why it is left out; empty: it is written. */
+  /** Why this step is skipped; empty if it is written. */
   omission: string;
-  /** It was written again after the write that is to be undone. */
+  /** The value changed again after the write that is being undone. */
   is_newer?: boolean;
 }
 
 export interface Plan {
   steps: Step[];
-  /** Why nothing may be written; empty: it may. */
+  /** Why the plan is refused; empty if it can run. */
   refusal: string;
-  /** The page can't do it, but the command line can. */
+  /** The plan is too large for the dashboard, and needs the command line. */
   needs_command?: boolean;
 }
 
-/** One deletion of a folder can remove this many values. Small ones take 79 transactions. */
+/** One deletion of a folder can remove this many values. Restoring them takes at least 79 transactions. */
 const steps_max = 10_000;
 
 export const too_large: Plan = { steps: [], refusal: "This is too much for the dashboard. Use the command line:", needs_command: true };
 
 export const isWritten = ({ omission }: Step) => omission === "";
 
-/** Locks, leases and other values that end belong to running programs. They are neither revived nor touched. */
+/** Locks, leases and other expiring values belong to running programs, so a restore skips them. */
 function omissionOf(name: string, before: Expiry | null, now: Expiry | null): string {
   if (isEtcdLease(name)) return "an etcd lease";
   if (now?.lease !== undefined) return "tied to a lease";
@@ -64,12 +64,12 @@ export function isOverride(before: Expiry | null | undefined, now: Expiry | null
   return Boolean(before) && !ends(before) && now?.expire !== undefined && now.lease === undefined;
 }
 
-/** Whether it only creates, renews or ends a temporary value, such as a lock. */
+/** Whether the change only creates, renews or ends a temporary value, such as a lock. */
 export function isTemporaryChange(change: PastChange): boolean {
   return (change.type === "deleted" || ends(change)) && (change.type === "created" || ends(change.previous));
 }
 
-/** Why the history alone rules out taking this change back; empty: it doesn't. */
+/** Returns why this change can't be undone, whatever the current value is; empty if there is no such reason. */
 export function omissionOfChange(change: PastChange): string {
   return change.expired ? "expired" : omissionOf(change.name, change.previous ?? null, change.type === "deleted" || change.expiryChanged || isOverride(change.previous, change) ? null : change);
 }
@@ -78,7 +78,7 @@ export function omissionOfChange(change: PastChange): string {
  * `currents` has the present values of the names for which omissionOfChange() is empty. `deleted_again` has those that are
  * missing now, and that a client has written or deleted since.
  */
-export function undoSteps(changes: readonly PastChange[], currents: ReadonlyMap<string, Stored>, deleted_again: ReadonlySet<string>): Step[] {
+export function undoSteps(changes: readonly PastChange[], currents: ReadonlyMap<string, StoredValue>, deleted_again: ReadonlySet<string>): Step[] {
   return changes.flatMap((change): Step[] => {
     const { name, type, previous } = change;
     const wanted = previous?.value ?? null;
@@ -98,10 +98,10 @@ export function undoSteps(changes: readonly PastChange[], currents: ReadonlyMap<
 }
 
 /** Both maps have all values of the folder. `overridden` has the names with an override. */
-export function revertSteps(past: ReadonlyMap<string, Stored>, currents: ReadonlyMap<string, Stored>, overridden?: ReadonlySet<string>): Step[] {
+export function revertSteps(past: ReadonlyMap<string, StoredValue>, currents: ReadonlyMap<string, StoredValue>, overridden?: ReadonlySet<string>): Step[] {
   return [...new Set([...past.keys(), ...currents.keys()])].sort().flatMap((name) => {
     const [before, current] = [past.get(name) ?? null, currents.get(name) ?? null];
-    // The same index means that the value has at most got a TTL, which the revert takes back.
+    // The same index means that the value is unchanged except perhaps for a new TTL, which the revert removes.
     const omission = omissionOf(name, before, overridden?.has(name) || (!ends(before) && current?.index === before?.index) ? null : current);
     const step = { name, current, wanted: before?.value ?? null, omission };
     return isSame(current?.value ?? null, step.wanted) && ends(before) === ends(current) ? [] : [step];
@@ -135,7 +135,7 @@ export function hiddenRefusal(hidden: number): string {
   return `This write also changed ${counted(hidden, "value")} that your token can't read, so you can't undo it.`;
 }
 
-/** One list for each transaction. Deletions come first, because they make room under a size limit. */
+/** One list for each transaction. Deletions come first, because they free capacity under a size limit. */
 export function transactionsOf(steps: readonly Step[]): Step[][] {
   const written = steps.filter(isWritten);
   const ordered = [...written.filter(({ wanted }) => wanted === null), ...written.filter(({ wanted }) => wanted !== null)];

@@ -8,14 +8,14 @@ import { commonFolder } from "./timeline";
 import { operations_max, readNames } from "../folders/transactions";
 import { readFirstNames, sortedNames } from "../connection/lease_reads";
 import { held_bytes_max, held_values_max, readChanges, type LogEntry } from "./reading";
-import { deletedNames, hiddenRefusal, isOverride, isTemporaryChange, omissionOfChange, planOf, revertSteps, too_large, undoSteps, type Plan, type Step, type Stored } from "./restore_plan";
+import { deletedNames, hiddenRefusal, isOverride, isTemporaryChange, omissionOfChange, planOf, revertSteps, too_large, undoSteps, type Plan, type Step, type StoredValue } from "./restore_plan";
 
 const names_at_once = 4 * operations_max;
 // With more names than this, one search of their folder covers them all.
 const single_searches_max = 16;
 const search_pages_max = 200;
 
-/** Those of the names that other values are tied to. */
+/** Returns the names that other values are tied to. */
 async function readLeases(names: readonly string[], signal: AbortSignal): Promise<Set<string>> {
   const leases = new Set<string>();
   for (let left = sortedNames(names); left.length > 0; ) {
@@ -27,9 +27,9 @@ async function readLeases(names: readonly string[], signal: AbortSignal): Promis
   return leases;
 }
 
-/** Those of the names that exist. Null: they are more than the page holds. */
-async function readCurrents(names: readonly string[], signal: AbortSignal): Promise<Map<string, Stored> | null> {
-  const currents = new Map<string, Stored>();
+/** Returns the current values of the names that exist, or null if they exceed the page's memory limit. */
+async function readCurrents(names: readonly string[], signal: AbortSignal): Promise<Map<string, StoredValue> | null> {
+  const currents = new Map<string, StoredValue>();
   let bytes = 0;
   for (let done = 0; done < names.length; done += names_at_once) {
     const part = names.slice(done, done + names_at_once);
@@ -43,7 +43,10 @@ async function readCurrents(names: readonly string[], signal: AbortSignal): Prom
   return currents;
 }
 
-/** Those of the names that a client has changed after the index, other than for a later lock. Null: their folder has too many changes to search. */
+/**
+ * Returns the names that a client changed after the index `since`, ignoring locks created later.
+ * Returns null if their folder has too many changes to search.
+ */
 async function readChangedSince(names: readonly string[], since: number, signal: AbortSignal): Promise<Set<string> | null> {
   const wanted = new Set(names);
   const changed = new Set<string>();
@@ -63,9 +66,9 @@ async function readChangedSince(names: readonly string[], since: number, signal:
   return changed;
 }
 
-/** `at` undefined: now. Null: the folder is more than the page holds. */
-async function readFolder(prefix: string, at: number | undefined, signal: AbortSignal): Promise<Map<string, Stored> | null> {
-  const values = new Map<string, Stored>();
+/** Returns the folder's values at the index `at` (default: now), or null if they exceed the page's memory limit. */
+async function readFolder(prefix: string, at: number | undefined, signal: AbortSignal): Promise<Map<string, StoredValue> | null> {
+  const values = new Map<string, StoredValue>();
   let bytes = 0;
   for await (const value of cairn.list(prefix, { at, signal })) {
     values.set(value.name, value);
@@ -90,7 +93,7 @@ export async function planUndo({ index, changes, hidden, is_whole }: LogEntry, s
   return deleted_again ? completePlan(undoSteps(changes, currents, deleted_again), signal) : too_large;
 }
 
-async function readOverridden(past: Map<string, Stored>, currents: Map<string, Stored>, signal: AbortSignal): Promise<Set<string>> {
+async function readOverridden(past: Map<string, StoredValue>, currents: Map<string, StoredValue>, signal: AbortSignal): Promise<Set<string>> {
   const names = new Set<string>();
   for (const [name, before] of past) {
     if (!isOverride(before, currents.get(name))) continue;

@@ -7,14 +7,14 @@ import { cairn, connection } from "../connection/connection";
 import { mayAdminister } from "../connection/rights";
 import { session } from "../connection/session";
 
-interface Ages {
+interface StoreAges {
   /** The age of its newest confirmed backup; null: it has none. Missing if the node doesn't know. */
   backup_age_seconds?: number | null;
   /** How far its history reaches back, if that is short for lack of disk space. */
   short_history_seconds?: number;
 }
 
-export type ListedStore = StoreInfo & Ages;
+export type ListedStore = StoreInfo & StoreAges;
 
 /** Such as "suspended" or "moved to HOST"; empty if the store serves clients. */
 export function suspensionText({ suspended, move }: StoreInfo): string {
@@ -43,7 +43,7 @@ let request_count = 0;
 
 async function readStores(): Promise<ListedStore[]> {
   const consistency = connection.get().cluster?.ready === false ? "local" : undefined;
-  const { stores } = (await cairn.request({ method: "GET", path: withQuery("/v1/stores", { consistency }) })) as { stores: Ages[] };
+  const { stores } = (await cairn.request({ method: "GET", path: withQuery("/v1/stores", { consistency }) })) as { stores: StoreAges[] };
   return stores.map((store) => ({ ...store, ...storeOf(store) }));
 }
 

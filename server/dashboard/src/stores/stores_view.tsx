@@ -13,7 +13,7 @@ import { matchingStores, StoreSearch, useStores } from "./store_list";
 import { loadStores, suspensionText, type ListedStore } from "./all_stores";
 import { troublesOf, usedShare } from "./troubles";
 
-type Asked = { what: "create" } | { what: "quota" | "delete"; store: ListedStore };
+type OpenDialog = { what: "create" } | { what: "quota" | "delete"; store: ListedStore };
 
 /** The sort key of each column. A first click puts the lowest key first, which is the largest figure or the oldest backup. */
 const sort_keys = {
@@ -32,7 +32,7 @@ function backupText({ backup_age_seconds: age_s }: ListedStore): string {
   return age_s === undefined ? "–" : age_s === null ? "never" : `${span(age_s * 1000)} ago`;
 }
 
-function Row({ store, onAsk }: { store: ListedStore; onAsk(asked: Asked): void }) {
+function Row({ store, onAsk }: { store: ListedStore; onAsk(asked: OpenDialog): void }) {
   const { name, leader, values, bytes, maxBytes } = store;
   const actions = [
     { label: "Change quota…", onSelect: () => onAsk({ what: "quota", store }) },
@@ -64,7 +64,7 @@ function Row({ store, onAsk }: { store: ListedStore; onAsk(asked: Asked): void }
   );
 }
 
-function Table({ stores, onAsk }: { stores: ListedStore[]; onAsk(asked: Asked): void }) {
+function Table({ stores, onAsk }: { stores: ListedStore[]; onAsk(asked: OpenDialog): void }) {
   const [{ by, sign }, setOrder] = useState<{ by: Heading; sign: number }>({ by: "Name", sign: 1 });
   const key = sort_keys[by];
   const sorted = [...stores].sort((a, b) => (key(a) === key(b) ? 0 : key(a) < key(b) ? -sign : sign));
@@ -100,7 +100,7 @@ function Stores() {
   const { stores, at_ms, problem } = useStores();
   const reload = () => void loadStores();
   const [search, setSearch] = useState("");
-  const [asked, setAsked] = useState<Asked | null>(null);
+  const [asked, setAsked] = useState<OpenDialog | null>(null);
   useCreateRequest(() => setAsked({ what: "create" }));
   // The page is drawn again every second, and there can be a thousand rows.
   const table = useMemo(() => <Table stores={matchingStores(stores, search)} onAsk={setAsked} />, [stores, search]);

@@ -6,7 +6,7 @@ import { cairn, connection } from "../connection/connection";
 import { response_bytes } from "../connection/feed";
 import { containsWords, folderRow, nodeSearch, rowOf, type Row } from "../base/value_rows";
 
-interface Listed {
+interface ListResponse {
   values: (JsonBytes & Expiry & { name: string; index: number; time?: string; by?: string })[];
   folders?: string[];
   next?: string;
@@ -36,7 +36,7 @@ async function list({ prefix, search, after, limit }: PageQuery, signal: AbortSi
   const kind = search ? { search: nodeSearch(search) || undefined } : { delimiter: "/" };
   const path = withQuery("/v1/values", { prefix, ...kind, after: after || undefined, limit, consistency });
   const ask = async (details?: "true") =>
-    (await cairn.request({ method: "GET", path: withQuery(path, { details }) }, { signal, timeout: patience })) as Listed;
+    (await cairn.request({ method: "GET", path: withQuery(path, { details }) }, { signal, timeout: patience })) as ListResponse;
   // Older nodes reject `details`.
   return ask("true").catch((error: unknown) => (hasStatus(error, 400) ? ask() : Promise.reject(error)));
 }
