@@ -29,19 +29,23 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //   7  the members have a founding id (raft/core/configuration.h); keep_expiry; results and earlier
 //      versions have their lease; times of writes are UTC (write_times.h); revoked tokens are
 //      remembered; tying needs write access to the lease; a token can't take another's idempotency
-//      key
+//      key. Existing ties stay, even if their writer lacked that access
 //   8  replicated limits (limits.h); max_bytes on grants; earlier versions and idempotency results
 //      are taken from whoever has the most (shares.h)
 //   9  grants for backups (tokens.h)
 //  10  any names (text.h); create index and version of values; the commands of the etcd API
-//      (etcd/commands.h); tokens for client certificates
+//      (etcd/commands.h); tokens for client certificates. Older values start at version 1, with
+//      their index as create index. Older names under .etcd-leases/ stay, hidden from etcd clients
 //  11  a new leader restarts etcd's leases; revoking one needs the rights for its keys; a million
-//      keys in one command of the etcd API (etcd/leases.h)
+//      keys in one command of the etcd API (etcd/leases.h). Earlier restores gave indexes of 16
+//      digits; restoring a backup from before such a restore now gives lower ones
 //  12  a large delete forgets earlier versions as it goes (state_machine.h)
 //  13  the command to forget the past; members copy history from each other
 //  14  stores (catalog.h); snapshots say which entries left overdue values
-//  15  stores can be frozen (freeze.h); the catalog has reservations
-//  16  the command to evict old versions and idempotency results
+//  15  stores can be frozen (freeze.h); the catalog has reservations. Both order the deletion of a
+//      store and the binding of a certificate with concurrent changes. After a restart, every
+//      store serves its committed entries without a leader
+//  16  the command to evict old versions and idempotency results, so stores share their memory
 //  17  forgetting also erases the values in idempotency results; giving a permanent value a TTL is
 //      an event (Event::only_adds_ttl)
 //  18  grants for backups of all stores; the times of backups, and a store's own name (catalog.h)

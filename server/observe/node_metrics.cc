@@ -125,6 +125,8 @@ void add_queue_metrics(const Replica& replica, const StoreGauges& gauges, Metric
         std::size_t depth;
         std::optional<std::size_t> limit;
     };
+    // `sum` covers all stores, and `max` is the store with the longest queue. Queued writes wait
+    // for the leader, and held replies are for followers.
     const std::array<Queue, 6> queues{{
         {"writes_queued", gauges.queued.sum, limits.held_max},
         {"writes_committing", gauges.committing.sum, {}},
