@@ -198,7 +198,7 @@ void encode_version(Version version, std::string& out) {
     command.AppendToString(&out);
 }
 
-void encode_version(Version version, const Limits& limits, const StateMachine& machine,
+void encode_version(Version version, const Limits& limits, const StateSummary& machine,
                     std::string& out) {
     server::v1::Command command;
     server::v1::VersionCommand& message = *command.mutable_version();

@@ -29,7 +29,7 @@ class Transaction;
 
 namespace cairn::fsm {
 
-class StateMachine;
+class StateSummary;
 
 // The key under which the outcome is kept, and a hash of the request that detects another one with
 // the same key. Without a key, nothing is kept.
@@ -70,7 +70,7 @@ void encode_forget(Index index, std::string& out);
 void encode_version(Version version, std::string& out);
 // With what version 7 adds to the state from the knowledge of this node, the leader, and from
 // version 8 on with the limits. `version` may be the current one.
-void encode_version(Version version, const Limits& limits, const StateMachine& machine,
+void encode_version(Version version, const Limits& limits, const StateSummary& machine,
                     std::string& out);
 
 // Creates all of these tokens or none. Their deadline_ns is the time to live, 0: permanent. A login

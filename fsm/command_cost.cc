@@ -84,13 +84,13 @@ Field body_of(std::string_view command) {
 struct WorkCounter {
     void add_range(const NameRange& names, bool deletes) {
         if (names.is_one()) {
-            work += deletes ? machine.tied_count(names.first) : 0;
+            work += deletes ? machine.leases().tied_count(names.first) : 0;
             return;
         }
         for (RangeCursor cursor(machine.values(), names); cursor.get() != nullptr && work <= limit;
              cursor.next()) {
             work += 1 + cursor.get()->bytes().size() / compared_bytes_per_value +
-                    (deletes ? machine.tied_count(cursor.get()->name()) : 0);
+                    (deletes ? machine.leases().tied_count(cursor.get()->name()) : 0);
         }
     }
 
@@ -140,13 +140,13 @@ struct WorkCounter {
             for_each_part(command.bytes, add_request, add_compare);
             add_parts();
         } else if (command.number == server::v1::EtcdCommand::kRevokeLeaseFieldNumber) {
-            work += machine.tied_count(lease_name(static_cast<LeaseId>(command.varint)));
+            work += machine.leases().tied_count(lease_name(static_cast<LeaseId>(command.varint)));
         }
     }
 
     // Any command can expire an overdue lease that it names.
     void add_name(std::string_view name, bool deletes) {
-        work += deletes || has_overdue ? machine.tied_count(name) : 0;
+        work += deletes || has_overdue ? machine.leases().tied_count(name) : 0;
     }
 
     void add_operation(const Field& operation) {
@@ -171,7 +171,7 @@ struct WorkCounter {
                 ++work;  // it may end with its lease, so that one more can expire
             } else {
                 --count;
-                work += machine.tied_count(stored->name());
+                work += machine.leases().tied_count(stored->name());
             }
         }
     }
@@ -191,7 +191,7 @@ struct WorkCounter {
 std::size_t work_of_entry(const StateMachine& machine, std::int64_t stamp_ns,
                           std::string_view command, std::size_t limit) {
     const std::int64_t now_ns = std::max(stamp_ns, machine.time_ns());
-    const bool has_ties = !machine.tied_by_lease().empty();
+    const bool has_ties = !machine.leases().ties().empty();
     WorkCounter counter{
         machine, limit,
         has_ties && !machine.deadlines().empty() && machine.deadlines().begin()->at_ns <= now_ns};
@@ -211,9 +211,9 @@ std::size_t work_of_entry(const StateMachine& machine, std::int64_t stamp_ns,
     } else if (body.number == Command::kClockFieldNumber) {
         more_expiring = backlog_values_per_clock;
     } else if (body.number == Command::kForgetFieldNumber) {
-        counter.work = machine.size() + machine.history().size() +
-                       machine.kept().outcomes().size() +
-                       (machine.history_bytes() + machine.kept().bytes()) / sizeof(PastValue);
+        counter.work =
+            machine.size() + machine.history().size() + machine.kept().outcomes().size() +
+            (machine.sizes().versions_bytes + machine.kept().bytes()) / sizeof(PastValue);
     }
     if (counter.has_overdue && !machine.is_suspended() && !is_etcd_command(command)) {
         counter.add_expiry(machine.expiring_per_entry() + more_expiring, now_ns);
@@ -246,31 +246,32 @@ TokenId sender_of(std::string_view command) {
     return sender;
 }
 
-CommandCost CostEstimator::cost_of(std::string_view command) const {
+CommandCost CostEstimator::cost_of(const StateMachine* machine, std::string_view command) const {
     const Field body = first_field(command);
     CommandCost cost;
     std::string_view key;
     if (body.number == Command::kTransactionFieldNumber) {
-        cost = cost_of_transaction(body.bytes);
+        cost = cost_of_transaction(machine, body.bytes);
         key = find_field(body.bytes, TransactionCommand::kIdempotencyKeyFieldNumber).bytes;
     } else if (body.number == Command::kEtcdFieldNumber) {
-        add_cost_of_txn(txn_in(body.bytes), cost);
+        add_cost_of_txn(machine, txn_in(body.bytes), cost);
     } else if (body.number == Command::kValueFieldNumber) {
         const Field input = find_field(body.bytes, ValueCommand::kInputFieldNumber);
         if (first_field(input.bytes).number == Input::kSetFieldNumber) {
             return cost;
         }
-        cost.returned_bytes = bytes_of(name_in(body.bytes));
+        cost.returned_bytes = bytes_of(machine, name_in(body.bytes));
         key = find_field(body.bytes, ValueCommand::kIdempotencyKeyFieldNumber).bytes;
     }
-    if (!key.empty()) {
+    if (!key.empty() && machine != nullptr) {
         cost.returned_bytes =
-            std::max(cost.returned_bytes, replayed_bytes(key, sender_of(command)));
+            std::max(cost.returned_bytes, replayed_bytes(*machine, key, sender_of(command)));
     }
     return cost;
 }
 
-CommandCost CostEstimator::cost_of_transaction(std::string_view transaction) const {
+CommandCost CostEstimator::cost_of_transaction(const StateMachine* machine,
+                                               std::string_view transaction) const {
     CommandCost cost{.operations = 0};
     std::size_t put_bytes = 0;  // the largest so far; a get may read it
     for_each_operation(transaction, [&](const Field& operation) {
@@ -279,11 +280,11 @@ CommandCost CostEstimator::cost_of_transaction(std::string_view transaction) con
                                ? transaction_operations_max
                                : 1;
         if (operation.number == Operation::kGetFieldNumber) {
-            cost.returned_bytes += std::max(put_bytes, bytes_of(name_in(operation.bytes)));
+            cost.returned_bytes += std::max(put_bytes, bytes_of(machine, name_in(operation.bytes)));
         } else if (operation.number == Operation::kPutFieldNumber) {
             put_bytes = std::max(put_bytes, operation.bytes.size());
             if (find_field(operation.bytes, Operation::Put::kPrevIndexFieldNumber).number != 0) {
-                cost.returned_bytes += bytes_of(name_in_put(operation.bytes));
+                cost.returned_bytes += bytes_of(machine, name_in_put(operation.bytes));
             }
         }
     });
@@ -291,7 +292,8 @@ CommandCost CostEstimator::cost_of_transaction(std::string_view transaction) con
     return cost;
 }
 
-void CostEstimator::add_cost_of_txn(std::string_view txn, CommandCost& cost) const {
+void CostEstimator::add_cost_of_txn(const StateMachine* machine, std::string_view txn,
+                                    CommandCost& cost) const {
     using etcdserverpb::DeleteRangeRequest;
     using etcdserverpb::RequestOp;
     std::size_t operations = 0;
@@ -305,11 +307,12 @@ void CostEstimator::add_cost_of_txn(std::string_view txn, CommandCost& cost) con
             name_in(request.bytes),
             is_put ? ""
                    : find_field(request.bytes, DeleteRangeRequest::kRangeEndFieldNumber).bytes};
-        const Usage usage = names.is_one() ? Usage() : usage_of(machine_.values(), names);
+        const Usage usage =
+            names.is_one() || machine == nullptr ? Usage() : usage_of(machine->values(), names);
         operations += std::clamp<std::size_t>(usage.values, 1, transaction_operations_max);
         if (is_range || find_field(request.bytes, prev_kv).number != 0) {
             const std::size_t bytes =
-                names.is_one() || !knows_values() ? bytes_of(names.first) : usage.bytes;
+                names.is_one() || machine == nullptr ? bytes_of(machine, names.first) : usage.bytes;
             cost.returned_bytes += std::max(bytes, is_range ? put_bytes : 0);
         }
         put_bytes = std::max(put_bytes, is_put ? request.bytes.size() : 0);
@@ -322,52 +325,54 @@ std::size_t CostEstimator::slot_of(std::string_view name) {
     return std::hash<std::string_view>()(name) % slots;
 }
 
-std::size_t CostEstimator::bytes_of(std::string_view name) const {
-    if (!knows_values()) {
+std::size_t CostEstimator::bytes_of(const StateMachine* machine, std::string_view name) const {
+    if (machine == nullptr) {
         return returned_bytes_max;
     }
-    const Stored* const stored = machine_.values().find(name);
+    const Stored* const stored = machine->values().find(name);
     const Written& written = written_[slot_of(name)];
     return std::max(stored == nullptr ? 0 : stored->bytes().size(),
-                    written.index > machine_.applied_index() ? written.bytes : 0);
+                    written.index > machine->applied_index() ? written.bytes : 0);
 }
 
 // A retry returns the kept output, even if its values are gone.
-std::size_t CostEstimator::replayed_bytes(std::string_view key, TokenId sender) const {
-    const auto bytes_under = [this](std::string_view kept_key) {
-        const KeptOutcome* const kept = machine_.kept().find(kept_key, machine_.time_ns());
+std::size_t CostEstimator::replayed_bytes(const StateMachine& machine, std::string_view key,
+                                          TokenId sender) {
+    const auto bytes_under = [&machine](std::string_view kept_key) {
+        const KeptOutcome* const kept = machine.kept().find(kept_key, machine.time_ns());
         return kept == nullptr ? 0 : kept->output.value_bytes();
     };
-    const TokenId owner = machine_.tokens()->owner_of(sender);
+    const TokenId owner = machine.tokens()->owner_of(sender);
     return std::max(bytes_under(key), owner == 0 ? 0 : bytes_under(private_key(owner, key)));
 }
 
-void CostEstimator::note(std::string_view command, Index index) {
+void CostEstimator::note(std::string_view command, Index index, Index applied_index) {
     if (command.size() < noted_bytes_min) {
         return;
     }
     const Field body = first_field(command);
     if (body.number == Command::kValueFieldNumber) {
-        note_value(name_in(body.bytes), body.bytes.size(), index);
+        note_value(name_in(body.bytes), body.bytes.size(), index, applied_index);
     } else if (body.number == Command::kTransactionFieldNumber) {
         for_each_operation(body.bytes, [&](const Field& operation) {
             if (operation.number == Operation::kPutFieldNumber) {
-                note_value(name_in_put(operation.bytes), operation.bytes.size(), index);
+                note_value(name_in_put(operation.bytes), operation.bytes.size(), index,
+                           applied_index);
             }
         });
     } else if (body.number == Command::kEtcdFieldNumber) {
         for_each_request(txn_in(body.bytes), [&](const Field& request) {
             if (request.number == etcdserverpb::RequestOp::kRequestPutFieldNumber) {
-                note_value(name_in(request.bytes), request.bytes.size(), index);
+                note_value(name_in(request.bytes), request.bytes.size(), index, applied_index);
             }
         });
     }
 }
 
-void CostEstimator::note_value(std::string_view name, std::size_t bytes, Index index) {
+void CostEstimator::note_value(std::string_view name, std::size_t bytes, Index index,
+                               Index applied_index) {
     Written& written = written_[slot_of(name)];
-    written = {index,
-               std::max(bytes, written.index > machine_.applied_index() ? written.bytes : 0)};
+    written = {index, std::max(bytes, written.index > applied_index ? written.bytes : 0)};
 }
 
 }  // namespace cairn::fsm

@@ -31,19 +31,16 @@ std::size_t work_of_compares(const StateMachine& machine, const etcdserverpb::Tx
 // Whether the command can't change the tokens, the catalog, the freeze or the version.
 bool only_changes_data(std::string_view command);
 
-// For the thread that owns the state machine. While that is lent, all values count as large.
+// For one thread. `machine` is null while the data is elsewhere; all values count as large then.
 class CostEstimator {
  public:
     // Values of smaller commands count only once they are applied.
     static constexpr std::size_t noted_bytes_min = 512;
 
-    explicit CostEstimator(const StateMachine& machine) : machine_(machine) {}
-
     // If it is applied after the current state and all noted commands.
-    CommandCost cost_of(std::string_view command) const;
-    bool knows_values() const { return !machine_.is_lent(); }
+    CommandCost cost_of(const StateMachine* machine, std::string_view command) const;
     // The command will be the entry at `index`.
-    void note(std::string_view command, Index index);
+    void note(std::string_view command, Index index, Index applied_index);
 
  private:
     // The largest value that is being written to any name with the same hash.
@@ -54,13 +51,15 @@ class CostEstimator {
     static constexpr std::size_t slots = 4096;
     static std::size_t slot_of(std::string_view name);
 
-    CommandCost cost_of_transaction(std::string_view transaction) const;
-    void add_cost_of_txn(std::string_view txn, CommandCost& cost) const;
-    std::size_t bytes_of(std::string_view name) const;
-    std::size_t replayed_bytes(std::string_view key, TokenId sender) const;
-    void note_value(std::string_view name, std::size_t bytes, Index index);
+    CommandCost cost_of_transaction(const StateMachine* machine,
+                                    std::string_view transaction) const;
+    void add_cost_of_txn(const StateMachine* machine, std::string_view txn,
+                         CommandCost& cost) const;
+    std::size_t bytes_of(const StateMachine* machine, std::string_view name) const;
+    static std::size_t replayed_bytes(const StateMachine& machine, std::string_view key,
+                                      TokenId sender);
+    void note_value(std::string_view name, std::size_t bytes, Index index, Index applied_index);
 
-    const StateMachine& machine_;
     std::vector<Written> written_ = std::vector<Written>(slots);
 };
 

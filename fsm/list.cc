@@ -140,8 +140,8 @@ Page list_selected(const StateMachine& machine, const ListQuery& query,
 }
 
 Selection tied_to(const StateMachine& machine, std::string_view lease) {
-    const auto tied = machine.tied_by_lease().find(lease);
-    if (tied == machine.tied_by_lease().end()) {
+    const auto tied = machine.leases().ties().find(lease);
+    if (tied == machine.leases().ties().end()) {
         return {};
     }
     return {{tied->second.begin(), tied->second.end()}};
@@ -162,7 +162,7 @@ std::optional<Selection> gather(const StateMachine& machine, const Kinds& kinds)
         }
     }
     if (kinds.leases || kinds.tied) {
-        for (const auto& [name, tied] : machine.tied_by_lease()) {
+        for (const auto& [name, tied] : machine.leases().ties()) {
             if (!has_room_for((kinds.leases ? 1 : 0) + (kinds.tied ? tied.size() : 0))) {
                 return std::nullopt;
             }
@@ -184,7 +184,7 @@ Page list_kinds(const StateMachine& machine, const ListQuery& query) {
         return list_selected(machine, query, *few);
     }
     // Leases are in the order of their names, too: walking along is cheaper than searching.
-    const auto& leases = machine.tied_by_lease();
+    const auto& leases = machine.leases().ties();
     auto next_lease = leases.lower_bound(std::max(query.prefix, query.after));
     const auto is_lease = [&](std::string_view name) {
         while (next_lease != leases.end() && next_lease->first < name) {
@@ -221,7 +221,7 @@ Page list(const StateMachine& machine, const ListQuery& query) {
     if (query.details) {
         for (ListItem& item : page.items) {
             item.notes = machine.notes_of(item.name, item.value.index);
-            page.tied_counts.push_back(machine.tied_count(item.name));
+            page.tied_counts.push_back(machine.leases().tied_count(item.name));
         }
         page.work += page.items.size();
     }

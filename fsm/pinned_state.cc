@@ -17,21 +17,21 @@ constexpr std::size_t event_bytes_max = std::size_t{16} << 20;
 
 }  // namespace
 
-StateMachine::PinnedState::PinnedState(const StateMachine& machine)
+PinnedState::PinnedState(const StateMachine& machine)
     : header_{machine.applied_index_,          machine.time_ns_,
               machine.utc_offset_ns_,          machine.values_.size(),
               machine.kept_.outcomes().size(), machine.version_},
-      limits_{machine.limits_, machine.versions_grace_bytes_},
+      limits_{machine.limits_, machine.earlier_.grace_bytes()},
       fields_(snapshot::fields_of(machine)),
       catalog_(machine.catalog_),
       tokens_(machine.tokens_),
       event_{machine.applied_index_} {
     outcomes_.last = machine.applied_index_;
-    const DeletedInOrder& deleted = machine.deleted_.in_order();
+    const DeletedInOrder& deleted = machine.earlier_.deleted().in_order();
     deletions_.last = deleted.empty() ? 0 : deleted.rbegin()->first;
 }
 
-void StateMachine::PinnedState::preserve(const Stored& stored, Change change) {
+void PinnedState::preserve(const Stored& stored, Change change) {
     const bool pinned = stored.index() <= header_.applied_index;
     const bool unread = phase_ <= Phase::values && stored.name() > read_name_;
     if (!pinned || !unread) {
@@ -48,8 +48,7 @@ void StateMachine::PinnedState::preserve(const Stored& stored, Change change) {
     changed_bytes_ += bytes - std::exchange(place->second.bytes, bytes);
 }
 
-bool StateMachine::PinnedState::read(const StateMachine& machine, std::size_t bytes_max,
-                                     std::string& out) {
+bool PinnedState::read(const StateMachine& machine, std::size_t bytes_max, std::string& out) {
     Part part{out, std::max<std::size_t>(bytes_max, 1)};
     while (phase_ != Phase::done && part.bytes_left > 0) {
         switch (phase_) {
@@ -79,7 +78,7 @@ bool StateMachine::PinnedState::read(const StateMachine& machine, std::size_t by
     return phase_ != Phase::done;
 }
 
-void StateMachine::PinnedState::read_header(const StateMachine& machine, Part& part) {
+void PinnedState::read_header(const StateMachine& machine, Part& part) {
     snapshot::append_header(header_, part.out);
     snapshot::add_header(header_, digest_);
     part.spend(snapshot::header_bytes);
@@ -110,7 +109,7 @@ void StateMachine::PinnedState::read_header(const StateMachine& machine, Part& p
     phase_ = Phase::values;
 }
 
-void StateMachine::PinnedState::read_values(const StateMachine& machine, Part& part) {
+void PinnedState::read_values(const StateMachine& machine, Part& part) {
     auto live = machine.values_.upper_bound(read_name_);
     while (part.bytes_left > 0) {
         if (write_record(part)) {
@@ -140,8 +139,8 @@ void StateMachine::PinnedState::read_values(const StateMachine& machine, Part& p
     }
 }
 
-void StateMachine::PinnedState::read_deletions(const StateMachine& machine, Part& part) {
-    const DeletedInOrder& all = machine.deleted_.in_order();
+void PinnedState::read_deletions(const StateMachine& machine, Part& part) {
+    const DeletedInOrder& all = machine.earlier_.deleted().in_order();
     auto live = all.upper_bound(deletions_.read);
     while (part.bytes_left > 0) {
         if (write_record(part)) {
@@ -166,7 +165,7 @@ void StateMachine::PinnedState::read_deletions(const StateMachine& machine, Part
     }
 }
 
-void StateMachine::PinnedState::read_outcomes(const StateMachine& machine, Part& part) {
+void PinnedState::read_outcomes(const StateMachine& machine, Part& part) {
     const KeptOutcomes& kept = machine.kept_.outcomes();
     auto live = kept.upper_bound(outcomes_.read);
     while (part.bytes_left > 0) {
@@ -195,7 +194,7 @@ void StateMachine::PinnedState::read_outcomes(const StateMachine& machine, Part&
     }
 }
 
-void StateMachine::PinnedState::read_tokens(Part& part) {
+void PinnedState::read_tokens(Part& part) {
     if (tokens_ != nullptr) {
         bytes_ = Bytes(std::exchange(tokens_, nullptr)->encode());
         snapshot::append_tokens_head(bytes_.size(), part.out);
@@ -210,7 +209,7 @@ void StateMachine::PinnedState::read_tokens(Part& part) {
     }
 }
 
-void StateMachine::PinnedState::read_events(const StateMachine& machine, Part& part) {
+void PinnedState::read_events(const StateMachine& machine, Part& part) {
     const History& history = machine.history_;
     std::size_t age = history.size_after(event_);
     while (part.bytes_left > 0) {
@@ -255,7 +254,7 @@ void StateMachine::PinnedState::read_events(const StateMachine& machine, Part& p
     }
 }
 
-bool StateMachine::PinnedState::write_overdue(const History& history, Index index, Part& part) {
+bool PinnedState::write_overdue(const History& history, Index index, Part& part) {
     const Index found = history.overdue_before(std::min(overdue_index_, event_.index));
     if (found <= index || header_.version < stores_version) {
         return false;
@@ -268,7 +267,7 @@ bool StateMachine::PinnedState::write_overdue(const History& history, Index inde
     return true;
 }
 
-void StateMachine::PinnedState::write_extras(const Event& event, Part& part) {
+void PinnedState::write_extras(const Event& event, Part& part) {
     const Value* const prev_value = event.prev_value ? &*event.prev_value : nullptr;
     const std::string fields = snapshot::fields_of(event.value, prev_value);
     std::string leases;
@@ -285,7 +284,7 @@ void StateMachine::PinnedState::write_extras(const Event& event, Part& part) {
     }
 }
 
-bool StateMachine::PinnedState::write_record(Part& part) {
+bool PinnedState::write_record(Part& part) {
     if (bytes_ != nullptr) {
         write_bytes(part);
         return true;
@@ -303,7 +302,7 @@ bool StateMachine::PinnedState::write_record(Part& part) {
     return true;
 }
 
-void StateMachine::PinnedState::write_outcome(Index index, const KeptOutcome& outcome, Part& part) {
+void PinnedState::write_outcome(Index index, const KeptOutcome& outcome, Part& part) {
     const std::size_t before = part.out.size();
     snapshot::append_outcome_head(index, outcome, part.out);
     snapshot::add_outcome_head(index, outcome, digest_);
@@ -313,7 +312,7 @@ void StateMachine::PinnedState::write_outcome(Index index, const KeptOutcome& ou
     }
 }
 
-void StateMachine::PinnedState::write_bytes(Part& part) {
+void PinnedState::write_bytes(Part& part) {
     std::string_view rest = std::string_view(*bytes_).substr(bytes_written_);
     // The digest takes multiples of 8 bytes.
     const std::size_t cut = std::max<std::size_t>(part.bytes_left & ~std::size_t{7}, 8);

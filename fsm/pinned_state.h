@@ -24,7 +24,7 @@
 
 namespace cairn::fsm {
 
-class StateMachine::PinnedState {
+class PinnedState {
  public:
     explicit PinnedState(const StateMachine& machine);
 

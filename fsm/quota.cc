@@ -56,7 +56,8 @@ std::uint64_t StateMachine::Quota::freed_bytes(std::string_view prefix) const {
     };
     const auto count_removed = [&](std::string_view name) {
         count(machine_.values_.find(name));
-        if (const auto tied = machine_.tied_.find(name); tied != machine_.tied_.end()) {
+        if (const auto tied = machine_.leases_.ties().find(name);
+            tied != machine_.leases_.ties().end()) {
             std::ranges::for_each(tied->second, count);
         }
     };

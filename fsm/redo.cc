@@ -139,7 +139,8 @@ bool Redo::end_entry() {
     const bool has_run = command.empty() || run(command);
     side_effects_.Clear();
     if (machine_.version_ >= limits_version) {
-        machine_.forget_versions(forgotten_versions_per_entry + std::size_t{2} * position_);
+        machine_.earlier_.trim(machine_.versions_context(),
+                               forgotten_versions_per_entry + std::size_t{2} * position_);
     }
     return has_run && !lacks_events_ && matched_ == caused_.size() &&
            machine_.version_ <= latest_version;

@@ -134,7 +134,7 @@ void SnapshotLoader::on_limits() {
     }
     const snapshot::LimitsRecord record = snapshot::decode_limits(record_);
     machine_.set_limits(record.limits);
-    machine_.versions_grace_bytes_ = record.versions_grace_bytes;
+    machine_.earlier_.set_grace_bytes(record.versions_grace_bytes);
     digest_.add(record_);
     wait_for_tag();
     if (header_.version >= etcd_version) {
@@ -350,9 +350,9 @@ bool SnapshotLoader::is_name_in_order(std::string_view name) const {
     if (past_.exists()) {
         return name == last_name_;
     }
-    return values_ < header_.values
-               ? name > last_name_
-               : machine_.values_.find(name) == nullptr && machine_.deleted_.find(name) == nullptr;
+    return values_ < header_.values ? name > last_name_
+                                    : machine_.values_.find(name) == nullptr &&
+                                          machine_.earlier_.deleted().find(name) == nullptr;
 }
 
 void SnapshotLoader::on_outcome_head() {
@@ -459,7 +459,7 @@ void SnapshotLoader::on_value() {
     PastValue version{std::move(record.bytes), record.index, std::move(record.notes),
                       std::move(record.lease)};
     if (record.is_older) {
-        machine_.history_bytes_ += budget_bytes(version);
+        machine_.earlier_.count_loaded(version);
         if (past_.add(std::move(version))) {
             return fail("too many versions of a value");
         }
@@ -471,7 +471,7 @@ void SnapshotLoader::on_value() {
         if (!deleted.past.exists()) {
             return fail("a deletion of nothing");
         }
-        machine_.add_deleted(std::move(deleted));
+        machine_.earlier_.add_deleted(std::move(deleted));
     } else {
         value.bytes = std::move(version.bytes);
         value.lease = std::move(version.lease);

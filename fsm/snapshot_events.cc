@@ -41,7 +41,8 @@ bool SnapshotLoader::is_event(const snapshot::EventHead& head) const {
 
 // Events before version 7 were written without leases. Only those of current values are known.
 Bytes SnapshotLoader::lease_if_current(std::string_view name, Index index) const {
-    const Stored* const stored = machine_.tied_.empty() ? nullptr : machine_.values_.find(name);
+    const Stored* const stored =
+        machine_.leases_.ties().empty() ? nullptr : machine_.values_.find(name);
     return stored != nullptr && stored->index() == index ? stored->lease() : nullptr;
 }
 

@@ -40,7 +40,8 @@ StateMachine& StateMachine::operator=(StateMachine&&) noexcept = default;
 
 Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view command,
                            std::vector<Event>& events, bool is_awaited) {
-    FSM_INVARIANT(index > applied_index_ && !is_dropped());
+    FSM_INVARIANT(index > applied_index_);
+    const bool was_suspended = is_suspended();
     const std::size_t expiring = expiring_per_entry();
     applied_index_ = index;
     side_effects_ = SideEffects::none;
@@ -66,8 +67,10 @@ Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view 
         write_times_.note_empty_entry(index, time_ns_);
     }
     if (version_ >= limits_version) {
-        forget_versions(forgotten_versions_per_entry + 2 * (events.size() - first_event));
+        earlier_.trim(versions_context(),
+                      forgotten_versions_per_entry + 2 * (events.size() - first_event));
     }
+    FSM_INVARIANT(!was_suspended || events.size() == first_event);
     for (std::size_t i = first_event; i < events.size(); ++i) {
         events[i].at_index = index;
         events[i].at_position = static_cast<std::uint32_t>(i - first_event);
@@ -141,7 +144,8 @@ void StateMachine::expire_tokens(std::int64_t now_ns) {
 
 void StateMachine::set_limits(const Limits& limits) {
     limits_ = limits;
-    versions_grace_bytes_ = history_bytes_ - std::min(history_bytes_, limits.versions_bytes_max);
+    earlier_.set_grace_bytes(earlier_.bytes() -
+                             std::min(earlier_.bytes(), limits.versions_bytes_max));
     kept_.set_limits(limits);
 }
 
@@ -150,57 +154,35 @@ void StateMachine::evict(const Limits& sizes) {
     side_effects_ = SideEffects::command;
     kept_.expire(time_ns_, pinned_outcomes(), count_max);
     kept_.shrink_to(sizes, pinned_outcomes(), count_max);
-    if (sizes.versions_bytes_max < history_bytes_) {
-        const Limits limits = std::exchange(limits_, sizes);
-        versions_grace_bytes_ = 0;
-        forget_versions(count_max);
-        limits_ = limits;
+    if (sizes.versions_bytes_max < earlier_.bytes()) {
+        earlier_.set_grace_bytes(0);
+        earlier_.trim({values_, version_, sizes.versions_bytes_max, pinned_.get()}, count_max);
     }
 }
 
-StateMachine StateMachine::drop() {
-    StateMachine old = std::exchange(*this, {});
-    dropped_ = Totals{old.usage()};
-    bytes_ = old.bytes_;
-    tokens_ = old.tokens_;
-    catalog_ = old.catalog_;
-    freeze_ = old.freeze_;
-    early_revocations_ = old.early_revocations_;
-    limits_ = old.limits_;
-    version_ = old.version_;
-    applied_index_ = old.applied_index_;
-    revision_ = old.revision_;
-    forgotten_index_ = old.forgotten_index_;
-    time_ns_ = old.time_ns_;
-    utc_offset_ns_ = old.utc_offset_ns_;
-    history_.reset(applied_index_);
-    return old;
+void StateMachine::forget_until(Index index) {
+    forgotten_index_ = std::max(forgotten_index_, index);
+    history_.forget(index);
+    if (version_ >= erased_results_version) {
+        kept_.erase_values(index, values_, pinned_outcomes());
+    }
+    earlier_.forget_until(versions_context(), index);
 }
 
-StateMachine StateMachine::lend() {
-    StateMachine lent = drop();
-    is_lent_ = true;
-    dropped_ = lent.totals();
-    history_bytes_ = lent.history_bytes_;
-    write_times_ = lent.write_times_;
-    return lent;
+StateSizes StateMachine::sizes() const {
+    return {.usage = values_.usage(),
+            .content_bytes = bytes_,
+            .versions_bytes = earlier_.bytes(),
+            .outcomes = kept_.outcomes().size(),
+            .outcome_bytes = kept_.bytes(),
+            .events = history_.size(),
+            .event_bytes = history_.bytes(),
+            .pinned_bytes = pinned_ ? pinned_->bytes() : 0};
 }
 
-StateMachine::Totals StateMachine::totals() const {
-    return dropped_.value_or(Totals{values_.usage(), kept_.outcomes().size(), kept_.bytes(),
-                                    history_.size(), history_.bytes(),
-                                    pinned_ ? pinned_->bytes() : 0});
-}
-
-std::uint64_t StateMachine::free_bytes() const {
-    const std::uint64_t held = usage().bytes + totals().pinned_bytes;
-    return std::max(memory_bytes_max_.value_or(limits_.data_bytes_max), held) - held;
-}
-
-std::uint64_t StateMachine::excess_bytes() const {
-    const std::uint64_t allowed =
-        std::max(memory_bytes_max_.value_or(limits_.data_bytes_max), usage().bytes) - usage().bytes;
-    return std::max(totals().pinned_bytes, allowed) - allowed;
+ValueNotes StateMachine::notes() const {
+    return {.time_ns = version_ >= attributes_version ? utc_of(time_ns_, utc_offset_ns_) : time_ns_,
+            .by = author_};
 }
 
 void StateMachine::note_change(std::string_view name) {
@@ -239,80 +221,19 @@ Index StateMachine::overdue_index(const Stored& stored) const {
                       lease == nullptr ? 0 : history_.overdue_index(lease->deadline_ns()));
 }
 
-void StateMachine::tie(const Stored& stored) {
-    if (const Bytes& lease = stored.lease()) {
-        tied_[std::string(*lease)].insert(&stored);
-    }
-}
-
-void StateMachine::untie(const Stored& stored) {
-    const Bytes& lease = stored.lease();
-    const auto found = lease ? tied_.find(*lease) : tied_.end();
-    if (found != tied_.end() && found->second.erase(&stored) > 0 && found->second.empty()) {
-        tied_.erase(found);
-    }
-}
-
-std::size_t StateMachine::tied_count(std::string_view lease) const {
-    const auto tied = tied_.find(lease);
-    return tied == tied_.end() ? 0 : tied->second.size();
-}
-
-std::vector<std::string> StateMachine::tied_names(std::string_view lease) const {
-    std::vector<std::string> names;
-    if (const auto tied = tied_.find(lease); tied != tied_.end()) {
-        for (const Stored* const stored : tied->second) {
-            names.emplace_back(stored->name());
-        }
-    }
-    return names;
-}
-
-bool StateMachine::may_write_tied(const Token& token, std::string_view lease) const {
-    const auto tied = tied_.find(lease);
-    if (tied == tied_.end()) {
-        return true;
-    }
-    for (auto next = tied->second.begin(); next != tied->second.end();) {
-        const auto grant = std::ranges::find_if(token.grants, [&](const Grant& each) {
-            return (*next)->name().starts_with(each.prefix) &&
-                   token.allows(Access::write, each.prefix);
-        });
-        if (grant == token.grants.end()) {
-            return false;
-        }
-        next = tied->second.upper_bound(*grant);
-    }
-    return true;
-}
-
-void StateMachine::count_lease(const Stored& stored, int change) {
-    if (!is_reserved(stored.name())) {
-        return;
-    }
-    const auto held =
-        leases_by_author_.try_emplace(std::string(stored.notes().by.or_empty())).first;
-    held->second += static_cast<std::uint64_t>(change);
-    if (held->second == 0) {
-        leases_by_author_.erase(held);
-    }
-}
-
 void StateMachine::track(Stored& stored) {
-    count_lease(stored, 1);
-    version_shares_.update(stored, 0);
-    tie(stored);
+    earlier_.on_stored(stored);
+    leases_.add(stored);
     bytes_ += size_of(stored);
     move_deadline(stored, 0, stored.deadline_ns());
 }
 
 std::unique_ptr<Stored> StateMachine::extract(const Stored& stored) {
-    count_lease(stored, -1);
-    untie(stored);
+    leases_.remove(stored);
     bytes_ -= size_of(stored);
     move_deadline(stored, stored.deadline_ns(), 0);
     std::unique_ptr<Stored> extracted = values_.extract(stored);
-    version_shares_.remove(*extracted);
+    earlier_.on_extracted(*extracted);
     return extracted;
 }
 
@@ -335,11 +256,7 @@ std::string StateMachine::relocate(std::string_view after, std::size_t count) {
 
 void StateMachine::create(std::string_view name, StoredValue&& value, std::vector<Event>& events) {
     if (keeps_versions()) {
-        if (DeletedValue* const found = deleted_.empty() ? nullptr : deleted_.find(name)) {
-            DeletedValue deleted = take_deleted(*found);
-            value.past = std::move(deleted.past);
-            remember(std::move(deleted.deletion), value.past);
-        }
+        earlier_.revive(versions_context(), name, value.past);
         value.notes = notes();
     }
     events.push_back(
@@ -357,14 +274,13 @@ void StateMachine::replace(Stored& stored, StoredValue&& value, std::vector<Even
         value.overwrites = stored.overwrites() + 1;
     }
     note_change(stored.name());
-    count_lease(stored, -1);
     events.push_back({.kind = Event::Kind::updated,
                       .name = std::string(stored.name()),
                       .value = content_of(value),
                       .overdue_index = overdue_index(stored)});
     move_deadline(stored, stored.deadline_ns(), value.deadline_ns);
     bytes_ -= size_of(stored);
-    untie(stored);
+    leases_.remove(stored);
     const std::uint64_t old_bytes = stored.data_bytes();
     StoredValue old = stored.take();
     std::int64_t past_grown_bytes = 0;
@@ -372,18 +288,17 @@ void StateMachine::replace(Stored& stored, StoredValue&& value, std::vector<Even
     if (keeps_versions()) {
         value.notes = notes();
         value.past = std::move(old.past);
-        past_grown_bytes = remember(to_past(old), value.past);
+        past_grown_bytes = earlier_.keep_replaced(versions_context(), old, value.past);
     }
     stored.put(std::move(value));
     values_.note_change(stored, old_bytes);
-    version_shares_.update(stored, past_grown_bytes);
-    count_lease(stored, 1);
-    tie(stored);
+    earlier_.on_stored(stored, past_grown_bytes);
+    leases_.add(stored);
     bytes_ += size_of(stored);
 }
 
 Value StateMachine::remove(const Stored& stored, bool expired, std::vector<Event>& events) {
-    deleted_.prefetch(stored.name());
+    earlier_.deleted().prefetch(stored.name());
     note_change(stored.name());
     if (pinned_) {
         pinned_->preserve(stored, PinnedState::Change::ends);
@@ -392,15 +307,22 @@ Value StateMachine::remove(const Stored& stored, bool expired, std::vector<Event
     const std::unique_ptr<Stored> removed = extract(stored);
     Value value = removed->value();
     if (keeps_versions()) {
-        keep_deletion(std::string(removed->name()), removed->take(), expired);
+        PastValue deletion{.index = applied_index_, .notes = notes()};
+        deletion.notes.expired = expired;
+        if (expired) {
+            deletion.notes.by = nullptr;
+        }
+        earlier_.keep_deletion(versions_context(), std::string(removed->name()), removed->take(),
+                               std::move(deletion));
     }
     events.push_back({.kind = Event::Kind::deleted,
                       .expired = expired,
                       .name = std::string(removed->name()),
                       .value = value,
                       .overdue_index = overdue});
-    if (version_ >= large_deletes_version && has_too_many_versions(versions_excess_bytes_max)) {
-        forget_versions(2);
+    if (version_ >= large_deletes_version &&
+        earlier_.exceeds(limits_.versions_bytes_max, versions_excess_bytes_max)) {
+        earlier_.trim(versions_context(), 2);
     }
     const std::size_t first_tied = events.size();
     remove_tied(removed->name(), expired, events);
@@ -418,12 +340,7 @@ void StateMachine::reserve_events(std::size_t count, std::vector<Event>& events)
 }
 
 void StateMachine::remove_tied(std::string_view lease, bool expired, std::vector<Event>& events) {
-    const auto tied = tied_.find(lease);
-    if (tied == tied_.end()) {
-        return;
-    }
-    const std::vector<const Stored*> ending(tied->second.begin(), tied->second.end());
-    tied_.erase(tied);
+    const std::vector<const Stored*> ending = leases_.take_tied(lease);
     reserve_events(ending.size(), events);
     for (std::size_t i = 0; i < ending.size(); ++i) {
         if (i + 3 < ending.size()) {
@@ -503,7 +420,7 @@ std::uint64_t StateMachine::digest() const {
     }
     if (version_ >= limits_version) {
         std::string limits;
-        snapshot::append_limits({limits_, versions_grace_bytes_}, limits);
+        snapshot::append_limits({limits_, earlier_.grace_bytes()}, limits);
         digest.add(limits);
     }
     if (version_ >= etcd_version) {
@@ -523,7 +440,7 @@ std::uint64_t StateMachine::digest() const {
         snapshot::take_apart(stored, version_, records);
         add_all(stored.name());
     }
-    for (const auto& [number, deleted] : deleted_.in_order()) {
+    for (const auto& [number, deleted] : earlier_.deleted().in_order()) {
         snapshot::take_apart(deleted, records);
         add_all(deleted.name);
     }
@@ -555,10 +472,6 @@ void StateMachine::end_snapshot() {
 
 PinnedOutcomes* StateMachine::pinned_outcomes() {
     return pinned_ ? pinned_->outcomes() : nullptr;
-}
-
-PinnedDeletions* StateMachine::pinned_deletions() {
-    return pinned_ ? pinned_->deletions() : nullptr;
 }
 
 }  // namespace cairn::fsm

@@ -43,17 +43,13 @@
 #include <utility>
 #include <vector>
 
-#include "fsm/catalog.h"
-#include "fsm/deleted_values.h"
-#include "fsm/freeze.h"
+#include "fsm/earlier_versions.h"
 #include "fsm/history.h"
 #include "fsm/idempotency.h"
-#include "fsm/limits.h"
+#include "fsm/lease_index.h"
+#include "fsm/state_summary.h"
 #include "fsm/stored_values.h"
-#include "fsm/tokens.h"
 #include "fsm/types.h"
-#include "fsm/version_shares.h"
-#include "fsm/write_times.h"
 
 namespace cairn::fsm {
 
@@ -84,7 +80,7 @@ constexpr std::uint64_t versions_excess_bytes_max = std::uint64_t{1} << 20;
 
 struct Reading;
 
-class StateMachine {
+class StateMachine : public StateSummary {
  public:
     StateMachine();
     ~StateMachine();
@@ -108,14 +104,14 @@ class StateMachine {
 
     std::optional<Value> get(std::string_view name) const;
 
-    // Answers a command that is a transaction of gets and checks (fsm/transaction.h) from the
-    // current state, without an entry. Its idempotency key is ignored. An entry has been applied.
-    Reading read(std::string_view command) const;
-
     // The versions of a name, newest first; the first can be a deletion. Their times are UTC.
-    std::vector<PastValue> versions(std::string_view name) const;
+    std::vector<PastValue> versions(std::string_view name) const {
+        return earlier_.of(values_, write_times_, name);
+    }
     // Of the version that entry `index` wrote, with its time in UTC. Empty if it is no longer kept.
-    ValueNotes notes_of(std::string_view name, Index index) const;
+    ValueNotes notes_of(std::string_view name, Index index) const {
+        return earlier_.notes_of(values_, write_times_, name, index);
+    }
 
     // Including those that are overdue. Readers use list() in list.h.
     const StoredValues& values() const { return values_; }
@@ -124,33 +120,11 @@ class StateMachine {
     // The first entry after which it was; 0: it isn't.
     Index overdue_index(const Stored& stored) const;
 
-    Index applied_index() const { return applied_index_; }
-    std::int64_t time_ns() const { return time_ns_; }
-    // The same time in UTC; 0 until a leader has told its clock.
-    std::int64_t utc_ns() const {
-        return utc_offset_ns_ == 0 ? 0 : utc_of(time_ns_, utc_offset_ns_);
-    }
-    // From version 10 on: the last entry that changed a value in some NameRange, raised the version
-    // to 10, or began a restored cluster. Before: 0.
-    Index revision() const { return revision_; }
-    // The etcd API refuses earlier revisions; 0: none.
-    Index compact_index() const { return compact_index_; }
-    // No node may keep the changes up to this entry, or the versions that they ended; 0: none.
-    Index forgotten_index() const { return forgotten_index_; }
     // Whether the last entry changed more than its events say; see redo.h.
     bool has_side_effects() const { return side_effects_ != SideEffects::none; }
-    // Of the values that end with this one, including overdue ones.
-    std::size_t tied_count(std::string_view lease) const;
-    std::vector<std::string> tied_names(std::string_view lease) const;
-    // The time depends on the token's grants, not on the number of values.
-    bool may_write_tied(const Token& token, std::string_view lease) const;
     // The indexes that list() selects values from. They include overdue ones.
-    const auto& tied_by_lease() const { return tied_; }
+    const LeaseIndex& leases() const { return leases_; }
     const auto& deadlines() const { return deadlines_; }
-    // UTC minus log time, to show a deadline as a time of day. Deadlines don't depend on it.
-    std::int64_t utc_offset_ns() const { return utc_offset_ns_; }
-    // More than latest_version: the last entry needs a later program. The state is worthless then.
-    Version version() const { return version_; }
     // The next deadline, or 0 when nothing expires. Not after time_ns() if has_overdue(): then the
     // next entry is due at once.
     std::int64_t next_deadline_ns() const;
@@ -165,73 +139,14 @@ class StateMachine {
     }
     // The number of values, including overdue ones.
     std::size_t size() const { return usage().values; }
-    Usage usage() const { return dropped_ ? dropped_->usage : values_.usage(); }
-    // The sizes of its parts, which are also known while it is lent.
-    struct Totals {
-        Usage usage;
-        std::size_t outcomes = 0;
-        std::uint64_t outcome_bytes = 0;
-        std::size_t events = 0;
-        std::size_t event_bytes = 0;
-        std::uint64_t pinned_bytes = 0;  // of the values that a snapshot in progress keeps
-    };
-    Totals totals() const;
-    // The values and those that a snapshot in progress keeps: how far they are below the limit for
-    // the data, and how far the snapshot takes them beyond it.
-    std::uint64_t free_bytes() const;
-    std::uint64_t excess_bytes() const;
-    // Replaces that limit in these two, for a store that shares the memory. It isn't replicated.
-    void limit_memory(std::optional<std::uint64_t> bytes) { memory_bytes_max_ = bytes; }
+    Usage usage() const { return values_.usage(); }
     // The size of their names and values.
     std::uint64_t bytes() const { return bytes_; }
-    const Limits& limits() const { return limits_; }
     const IdempotencyTable& kept() const { return kept_; }
-    std::uint64_t history_bytes() const { return history_bytes_; }
+    StateSizes sizes() const;
     // The recent events. They aren't in digest().
     const History& history() const { return history_; }
     void limit_history(const HistoryOptions& options) { history_.limit(options); }
-    // Never null. Another pointer after each change; any thread may keep it.
-    const SharedTokens& tokens() const { return tokens_; }
-
-    // Never null. Another pointer after each change.
-    const SharedCatalog& catalog() const { return catalog_; }
-    const std::string& store_name() const { return catalog_->own_name(); }
-    const Freeze& freeze() const { return freeze_; }
-    bool is_suspended() const { return freeze_.suspension.is_suspended; }
-    const WriteTimes& write_times() const { return write_times_; }
-    // Administrators' tokens that were revoked before version 7, as far as this node has seen it.
-    // Not replicated until the leader raises the version.
-    const RevokedTokens& early_revocations() const { return early_revocations_; }
-
-    // For a restored cluster, before its first entry: all nodes must do the same.
-    void remove_tokens();
-    void raise_to_latest_version();
-    void add_ancestor(std::uint64_t founding_id);
-    void set_tokens(TokenTable tokens);
-    void set_suspension(Suspension suspension) { freeze_.suspension = std::move(suspension); }
-    // Does nothing before cluster version 18.
-    void set_store_name(std::string name);
-    // Ends the changes of the catalog that were under way, also a freeze, and removes the stores
-    // that `is_lost`.
-    void remove_stores(const std::function<bool(const StoreEntry&)>& is_lost);
-    void forget_history();
-    // Right before apply() of an entry that skips indexes, which other clusters may have used.
-    void leap_to(Index index);
-    // Adds a value of another store, without an event. The version is at least 10, the name is new
-    // and storable, the index has been applied, and the lease exists and has none itself.
-    void inherit(std::string_view name, Value value);
-
-    // Moves the state out, to make room for a newer one. Only the tokens, the catalog, the limits,
-    // the version, the indexes, the times and the total sizes stay. Nothing may be applied or read
-    // afterwards.
-    StateMachine drop();
-    bool is_dropped() const { return dropped_.has_value(); }
-    // Like drop(), but the result will be assigned back, with its snapshot in progress. Until then
-    // this object also has the freeze, the write times and the totals. drop() ends the loan.
-    StateMachine lend();
-    bool is_lent() const { return is_lent_; }
-    // Dropped for good: a snapshot will replace it.
-    bool is_discarded() const { return is_dropped() && !is_lent_; }
 
     // Copies the next `count` values after the name `after` to new memory, so that the allocator
     // can close its holes. Changes nothing else. Returns the next `after`; empty: that was all.
@@ -252,25 +167,18 @@ class StateMachine {
     bool snapshot_in_progress() const { return pinned_ != nullptr; }
 
  private:
+    friend class PinnedState;
     friend class Redo;
     friend class SnapshotLoader;
+    friend class StateEditor;
+    friend Reading read_transaction(const StateMachine& machine, std::string_view command);
     class EtcdCommands;
     class Interpreter;  // parses commands and carries them out; keeps protobuf out of this header
-    class PinnedState;  // the snapshot in progress
     class Quota;        // whether a write may grow the data
     class WriteEngine;  // the conditions and effects of writes
 
     // `attributes`: deadlines or the UTC offset. `command`: whatever the entry's command does.
     enum class SideEffects : std::uint8_t { none, attributes, command };
-    struct NameOrder {
-        using is_transparent = void;
-        bool operator()(const Stored* a, const Stored* b) const { return a->name() < b->name(); }
-        // A grant is equivalent to the names that it covers.
-        bool operator()(const Grant& a, const Stored* b) const {
-            return a.prefix < b->name().substr(0, a.prefix.size());
-        }
-        bool operator()(const Stored* a, const Grant& b) const { return a->name() < b.prefix; }
-    };
     struct Deadline {
         std::int64_t at_ns = 0;
         const Stored* stored = nullptr;
@@ -311,80 +219,32 @@ class StateMachine {
     void set_deadline(Stored& stored, std::int64_t deadline_ns);
     // Sets the deadline, with an event if the value had none.
     void touch(Stored& stored, std::int64_t deadline_ns, std::vector<Event>& events);
-    void tie(const Stored& stored);
-    void untie(const Stored& stored);
-    void count_lease(const Stored& stored, int change);
     void note_change(std::string_view name);
 
     // ---- earlier versions, from cluster version 5 on
     bool keeps_versions() const { return version_ >= transactions_version; }
     // Of what the current entry writes.
     ValueNotes notes() const;
-    // Moves what is kept of a replaced or removed value out of it.
-    PastValue to_past(StoredValue& value) const;
-    // As in versions(), until `use` returns false.
-    template <typename Use>
-    void for_each_version(std::string_view name, Use use) const;
-    // `old` is the version before the current one, `past` what came before that. Returns by how
-    // many bytes `past` has grown.
-    std::int64_t remember(PastValue old, Past& past);
-    void keep_deletion(std::string name, StoredValue&& removed, bool expired);
-    bool has_too_many_versions(std::uint64_t margin_bytes = 0) const {
-        return history_bytes_ - std::min(history_bytes_, versions_grace_bytes_ + margin_bytes) >
-               limits_.versions_bytes_max;
+    EarlierVersions::Context versions_context() {
+        return {values_, version_, limits_.versions_bytes_max, pinned_.get()};
     }
-    // The rule before version 8. False if that wasn't enough.
-    bool make_room_among_deleted();
-    // The rule since: at most `count`, in the order of VersionShares.
-    void forget_versions(std::size_t count);
-    void forget(DeletedValue& deleted);
     // Raises forgotten_index(). The time depends on the number of values.
     void forget_until(Index index);
-    // Drops the versions that had ended by `index`; `next` follows the newest. Returns their bytes.
-    std::uint64_t forget_ended(Past& past, Index next, Index index);
-    // The caller accounts for its past.
-    DeletedValue take_deleted(DeletedValue& deleted);
-    void add_deleted(DeletedValue deleted);
     PinnedOutcomes* pinned_outcomes();
-    PinnedDeletions* pinned_deletions();
 
     StoredValues values_;
-    std::optional<Totals> dropped_;
-    bool is_lent_ = false;
     std::set<Deadline, DeadlineOrder> deadlines_;  // those of values_ that aren't permanent
-    // By the name of a lease, the values that end with it.
-    std::map<std::string, std::set<const Stored*, NameOrder>, std::less<>> tied_;
-    // The number of reserved names by ValueNotes::by; none is 0.
-    std::map<std::string, std::uint64_t, std::less<>> leases_by_author_;
-    DeletedValues deleted_;
-    std::uint64_t history_bytes_ = 0;  // of all earlier versions and deleted names
-    // What they had beyond their limit when it was set. It shrinks with each new version, so that a
-    // smaller limit, as after an upgrade, deletes nothing by itself.
-    std::uint64_t versions_grace_bytes_ = 0;
-    VersionShares version_shares_;
-    Limits limits_;
-    std::optional<std::uint64_t> memory_bytes_max_;
+    LeaseIndex leases_;
+    EarlierVersions earlier_;
     Bytes author_;                  // name of the token that sent the current command
     Bytes last_author_;             // shared by the values that one token writes
     bool is_cluster_full_ = false;  // according to the current command
-    WriteTimes write_times_;
-    RevokedTokens early_revocations_;
     History history_;
     IdempotencyTable kept_;
-    SharedTokens tokens_ = std::make_shared<const TokenTable>();
-    SharedCatalog catalog_ = std::make_shared<const Catalog>();
-    Freeze freeze_;
     std::uint64_t bytes_ = 0;
-    Index applied_index_ = 0;
-    Index revision_ = 0;
-    Index compact_index_ = 0;
-    Index forgotten_index_ = 0;
     // What the last entry did besides its events.
     SideEffects side_effects_ = SideEffects::none;
-    std::vector<std::string> renewed_;  // without etcd's leases
-    std::int64_t time_ns_ = 0;
-    std::int64_t utc_offset_ns_ = 0;
-    Version version_ = 1;
+    std::vector<std::string> renewed_;     // without etcd's leases
     std::unique_ptr<PinnedState> pinned_;  // null while no snapshot is taken
 };
 

@@ -258,7 +258,7 @@ Output transaction_output(const Write& write, const Write::Outcome& outcome,
             .value = Value{Bytes(serialized), index}};
 }
 
-Reading StateMachine::read(std::string_view command) const {
+Reading read_transaction(const StateMachine& machine, std::string_view command) {
     const auto refused = [](Status status) {
         return Reading{.output = {.status = status, .kind = Output::Kind::transaction}};
     };
@@ -270,11 +270,12 @@ Reading StateMachine::read(std::string_view command) const {
     if (!write) {
         return refused(Status::invalid);
     }
-    if (const Status rights = check_rights(*write, parsed.sender(), *tokens_, version_);
+    if (const Status rights =
+            check_rights(*write, parsed.sender(), *machine.tokens(), machine.version());
         rights != Status::ok) {
         return refused(rights);
     }
-    Write::Outcome outcome = WriteEngine::read(*this, *write);
+    Write::Outcome outcome = StateMachine::WriteEngine::read(machine, *write);
     if (outcome.refusal != Status::ok) {
         return refused(outcome.refusal);
     }
@@ -284,7 +285,7 @@ Reading StateMachine::read(std::string_view command) const {
         reading.values.push_back(result.found ? std::exchange(result.found->bytes, empty)
                                               : nullptr);
     }
-    reading.output = transaction_output(*write, outcome, *this);
+    reading.output = transaction_output(*write, outcome, machine);
     return reading;
 }
 

@@ -63,7 +63,7 @@ std::string transaction_fault(const server::v1::Transaction& transaction);
 // The first cluster version that has all it uses.
 Version version_needed(const server::v1::Transaction& transaction);
 
-// Whether it has only gets and checks: see StateMachine::read().
+// Whether it has only gets and checks: see read_transaction().
 bool only_reads(const server::v1::Transaction& transaction);
 
 // The rights that it needs. Views of the transaction.
@@ -84,5 +84,9 @@ struct Reading {
     Output output;              // as from transaction_output(), but its values are empty
     std::vector<Bytes> values;  // for each result, or null
 };
+
+// Answers a command that is a transaction of gets and checks from the current state, without an
+// entry. Its idempotency key is ignored. An entry has been applied.
+Reading read_transaction(const StateMachine& machine, std::string_view command);
 
 }  // namespace cairn::fsm

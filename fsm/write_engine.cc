@@ -143,7 +143,7 @@ void StateMachine::WriteEngine::check(const Operation& operation) {
         check_kept_lease(operation);
     }
     if (operation.action == Action::put && operation.condition == Write::Condition() &&
-        machine_.tied_.empty()) {
+        machine_.leases_.ties().empty()) {
         return;  // nothing below can fail, so the name needn't be looked up
     }
     const Index current = index_of(operation.name);
@@ -178,8 +178,9 @@ void StateMachine::WriteEngine::check_lease(const Operation& put) {
             }
         }
     }
-    const std::size_t count = machine_.tied_count(put.lease) + new_ties_.at(put.lease);
-    const bool is_lease = machine_.tied_.contains(put.name) || new_ties_.contains(put.name);
+    const std::size_t count = machine_.leases().tied_count(put.lease) + new_ties_.at(put.lease);
+    const bool is_lease =
+        machine_.leases_.ties().contains(put.name) || new_ties_.contains(put.name);
     if (!exists) {
         fail(put, put.lease, Reason::no_lease);
     } else if (is_tied || is_lease) {
@@ -205,8 +206,8 @@ void StateMachine::WriteEngine::check_kept_lease(const Operation& put) {
 // Also counts the values that end with the names that the operation deletes.
 bool StateMachine::WriteEngine::deletes_too_many(const Operation& operation, bool exists) {
     const auto ends_too_many = [this](std::string_view name) {
-        const auto tied = machine_.tied_.find(name);
-        if (tied == machine_.tied_.end() || machine_.version_ < short_turns_version) {
+        const auto tied = machine_.leases_.ties().find(name);
+        if (tied == machine_.leases_.ties().end() || machine_.version_ < short_turns_version) {
             return false;
         }
         ending_values_ += tied->second.size();

@@ -151,8 +151,7 @@ Status StateMachine::EtcdCommands::grant_lease(LeaseId id, std::int64_t ttl_s) {
         return refuse(ttl_s > lease_ttl_s_max ? Refusal::ttl_too_large : Refusal::lease_exists);
     }
     if (sender_ != nullptr) {
-        const auto held = machine_.leases_by_author_.find(sender_->name);
-        if ((held == machine_.leases_by_author_.end() ? 0 : held->second) >= leases_max(*sender_)) {
+        if (machine_.leases_.granted_by(sender_->name) >= leases_max(*sender_)) {
             return Status::grant_full;
         }
     }

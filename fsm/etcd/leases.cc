@@ -73,7 +73,7 @@ bool may_change_lease(const Token* token, const Stored& lease, bool revokes,
     const bool needs_keys = token != nullptr && machine.version() >= etcd_leases_version &&
                             (revokes || !lease.notes().by);
     return may_use_lease(token, lease) &&
-           (!needs_keys || machine.may_write_tied(*token, lease.name()));
+           (!needs_keys || machine.leases().may_write_tied(*token, lease.name()));
 }
 
 std::uint64_t leases_max(const Token& token) {

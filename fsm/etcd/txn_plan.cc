@@ -80,7 +80,7 @@ void TxnPlan::add_delete(const etcdserverpb::DeleteRangeRequest& remove) {
         {.action = Write::Action::remove_range, .name = names.first, .range_end = names.end});
     for (RangeCursor cursor(machine_.values(), names); cursor.get() != nullptr; cursor.next()) {
         const Stored& stored = *cursor.get();
-        deleted_ += 1 + machine_.tied_count(stored.name());
+        deleted_ += 1 + machine_.leases().tied_count(stored.name());
         if (deleted_ > etcd_keys_max(machine_.version())) {
             return refuse(Refusal::too_many_keys);
         }

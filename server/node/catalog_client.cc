@@ -176,8 +176,9 @@ Procedure<bool> CatalogClient::freeze(StoreChange& change, fsm::StoreId store,
         output = done->answer.output;
     } else if (change.check(co_await read_barrier(store, deadline_ns)) &&
                !metadata_.was_deleted(store)) {
-        const fsm::StateMachine& state = stores_.replica_of(store)->state_machine();
-        output = fsm::Freeze().run(command, state.size(), *state.tokens());
+        const Replica& replica = *stores_.replica_of(store);
+        output =
+            fsm::Freeze().run(command, replica.sizes().usage.values, *replica.summary().tokens());
     }
     if (metadata_.was_deleted(store) && change.request.failure != Failure::none) {
         change.check(Failure::none);

@@ -114,7 +114,7 @@ void CatalogFollower::show() {
         fsm::SharedTokens tokens =
             store->replica() != nullptr ? store->replica()->tokens().visible() : nullptr;
         const bool is_suspended =
-            store->replica() != nullptr && store->replica()->state_machine().is_suspended();
+            store->replica() != nullptr && store->replica()->summary().is_suspended();
         if (!store->visible || store->visible->tokens != tokens ||
             store->visible->is_suspended != is_suspended) {
             store->visible = std::make_shared<const VisibleStore>(entry->name, store->view(),

@@ -93,8 +93,7 @@ Procedure<bool> ClusterAccess::bind(Asked<Write>& asked, v1::Command command) {
     bool is_bound = co_await node_.catalog.confirm_tokens(change, asked.deadline_ns);
     const auto has_it = [&](const HostedStore* store) {
         return store->id() != asked.store && store->visible &&
-               store->replica()->state_machine().tokens()->find_by_certificate(certificate) !=
-                   nullptr;
+               store->replica()->summary().tokens()->find_by_certificate(certificate) != nullptr;
     };
     if (is_bound && std::ranges::any_of(node_.stores.running(), has_it)) {
         asked.answer.output = {.status = fsm::Status::conflict, .kind = fsm::Output::Kind::tokens};

@@ -45,19 +45,19 @@ class ClusterMetadata {
     bool take_configuration_change() { return replica_.take_configuration_change(); }
     void hand_over_leadership() { replica_.leadership().hand_over(); }
 
-    fsm::Index index() const { return replica_.state_machine().applied_index(); }
-    fsm::Version version() const { return replica_.state_machine().version(); }
+    fsm::Index index() const { return replica_.summary().applied_index(); }
+    fsm::Version version() const { return replica_.summary().version(); }
     bool has_caught_up() const { return replica_.has_caught_up(); }
     // Whether the cluster has neither a version nor data yet.
-    bool is_new() const { return version() == 1 && replica_.state_machine().size() == 0; }
+    bool is_new() const { return version() == 1 && replica_.sizes().usage.values == 0; }
     // The limit for the data is for all stores together.
-    const fsm::Limits& limits() const { return replica_.state_machine().limits(); }
+    const fsm::Limits& limits() const { return replica_.summary().limits(); }
     fsm::Limits limits_of(const fsm::StoreEntry& store) const;
     void set_limits(const fsm::Limits& wanted) { replica_.set_limits(wanted); }
     const TokenKeeper& tokens() const { return replica_.tokens(); }
 
     // It lists the stores that can be created and deleted.
-    const fsm::SharedCatalog& catalog() const { return replica_.state_machine().catalog(); }
+    const fsm::SharedCatalog& catalog() const { return replica_.summary().catalog(); }
     // All stores that clients can use, by id. The pointers are valid until the catalog changes.
     std::vector<const fsm::StoreEntry*> published() const;
     // Also finds a store that is being created. Null if there is none.
@@ -77,8 +77,8 @@ class ClusterMetadata {
     fsm::Index snapshot_index() const { return replica_.snapshots().last_index(); }
     // About the size of the next snapshot.
     std::uint64_t state_bytes() const {
-        const fsm::StateMachine& state = replica_.state_machine();
-        return state.usage().bytes + state.history_bytes() + state.totals().event_bytes;
+        const fsm::StateSizes sizes = replica_.sizes();
+        return sizes.usage.bytes + sizes.versions_bytes + sizes.event_bytes;
     }
     void take_snapshot() { replica_.snapshots().take_including(index()); }
 

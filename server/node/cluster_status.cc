@@ -33,7 +33,7 @@ ClusterStatus NodeHost::cluster_status(const Replica& store) const {
     if (const fsm::StoreEntry* const entry = metadata_.catalog()->find(store.id())) {
         status.store = entry->name;
     }
-    status.is_suspended = store.state_machine().is_suspended();
+    status.is_suspended = store.summary().is_suspended();
     status.now_utc_ns = node_.clock.utc_ns();
     status.backup_age = metadata_.backup_age(store.id(), status.now_utc_ns);
     status.founding_id = store.lineage().founding_id();
@@ -42,14 +42,14 @@ ClusterStatus NodeHost::cluster_status(const Replica& store) const {
     status.leader = core.leader_id();
     status.term = core.term();
     status.commit_index = core.commit_index();
-    status.applied_index = store.state_machine().applied_index();
+    status.applied_index = store.summary().applied_index();
     status.last_index = core.log().last_index();
     status.ready = core.leader_id() != 0 && status.applied_index == status.commit_index;
     status.leader_since_utc_ns = store.leadership().since_utc_ns();
     status.started_utc_ns = started_utc_ns_;
     status.snapshot_index = store.snapshots().last_index();
     status.disk_ns = node_.storage.recent_append_ns();
-    status.data = usage_of(store.state_machine(), {});
+    status.data = usage_of(store.state());
     if (const fsm::StoreEntry* const entry = metadata_.find(store.id());
         entry != nullptr && store.is_damaged()) {
         status.data.max_bytes = health_.status_of(*entry).max_bytes;
@@ -144,8 +144,8 @@ MemberStatus NodeHost::member_status(const Replica& store, raft::NodeId id,
 }
 
 void NodeHost::answer_status(const Replica& store, AskedPointer<GetStatus> asked, Failure failure) {
-    asked->served.index = store.state_machine().applied_index();
-    asked->served.revision = store.state_machine().revision();
+    asked->served.index = store.summary().applied_index();
+    asked->served.revision = store.summary().revision();
     ClusterStatus& status = asked->answer = cluster_status(store);
     // A confirmed read proves that the cluster works; otherwise it's what this node believes.
     const bool linearizable = asked->served.consistency != Consistency::local;
@@ -173,7 +173,7 @@ std::string NodeHost::why_not_ready(const Replica& store, Failure failure) const
     if (store.is_damaged()) {
         return std::string(store_is_damaged);
     }
-    if (store.state_machine().is_discarded()) {
+    if (store.state().is_discarded()) {
         return "This node is loading a snapshot.";
     }
     if (failure == Failure::timeout || failure == Failure::no_leader) {
@@ -183,7 +183,7 @@ std::string NodeHost::why_not_ready(const Replica& store, Failure failure) const
     if (disk_.is_stalled() || node_.storage.is_full()) {
         return disk_.is_stalled() ? "The disk is stalled." : "The disk is full.";
     }
-    if (store.state_machine().is_suspended()) {
+    if (store.summary().is_suspended()) {
         return "The store is suspended.";
     }
     if (store.tokens().visible()) {

@@ -63,7 +63,7 @@ FileEraser::FileEraser(StoreSet& stores, Procedures& procedures, Uploads& upload
 FileEraser::Indexes FileEraser::forgotten() const {
     Indexes indexes;
     for (const Replica* const replica : stores_.on_disk()) {
-        if (const fsm::Index index = replica->state_machine().forgotten_index(); index != 0) {
+        if (const fsm::Index index = replica->summary().forgotten_index(); index != 0) {
             indexes[replica->id()] = index;
         }
     }
@@ -111,7 +111,7 @@ Procedure<bool> FileEraser::replace_snapshots(Indexes round) {
     for (const auto& [id, index] : round) {
         if (Replica* const replica = stores_.replica_of(id);
             replica != nullptr && erased_[id] != index) {
-            waiting[id] = replica->state_machine().applied_index();
+            waiting[id] = replica->summary().applied_index();
             replica->snapshots().release_log_until(waiting[id]);
         }
     }
@@ -151,7 +151,7 @@ Procedure<bool> FileEraser::purge_log() {
             // be dropped, and an idle store would then never reach its index.
             Replica* const replica = stores_.replica_of(id);
             if (replica != nullptr && !replica->is_damaged() &&
-                replica->state_machine().applied_index() >= last_index) {
+                replica->summary().applied_index() >= last_index) {
                 replica->snapshots().release_log_until(std::max<raft::Index>(last_index, 1));
             }
         }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "fsm/command.h"
+#include "fsm/state_editor.h"
 #include "server/base/byte_size.h"
 
 namespace cairn::server {
@@ -56,13 +57,13 @@ void FirstState::prepare(const Plan& plan) {
     fsm::encode_version(plan.version, plan.limits, state_, command);
     std::vector<fsm::Event> expired;
     state_.apply(state_.applied_index() + 1, state_.time_ns(), command, expired);
-    state_.remove_stores([](const fsm::StoreEntry& /*store*/) { return true; });
-    state_.set_store_name(plan.name);
+    fsm::StateEditor(state_).remove_stores([](const fsm::StoreEntry& /*store*/) { return true; });
+    fsm::StateEditor(state_).set_store_name(plan.name);
     if (plan.suspension) {
-        state_.set_suspension(*plan.suspension);
+        fsm::StateEditor(state_).set_suspension(*plan.suspension);
     }
     const std::int64_t now_ns = state_.time_ns();
-    state_.set_tokens(
+    fsm::StateEditor(state_).set_tokens(
         plan.tokens ? plan.tokens->for_store(state_.applied_index(), now_ns, plan.tokens_time_ns)
                     : state_.tokens()->for_store(state_.applied_index(), now_ns, now_ns));
 
@@ -73,7 +74,7 @@ void FirstState::prepare(const Plan& plan) {
     if (is_restored || plan.is_name_used) {
         // The first leader then continues above all earlier indexes
         // (server/store/snapshot/new_cluster.h).
-        state_.forget_history();
+        fsm::StateEditor(state_).forget_history();
         meta_.configuration.inherited_index = meta_.last_included_index;
     }
 }

@@ -26,9 +26,8 @@ std::uint64_t snapshot_reserve_bytes(const StoreSet& stores) {
     std::uint64_t sum = 0;
     std::uint64_t largest = 0;
     stores.for_each([&](const Replica& each) {
-        const fsm::StateMachine& state = each.state_machine();
-        const std::uint64_t bytes =
-            state.usage().bytes + state.history_bytes() + state.totals().outcome_bytes;
+        const fsm::StateSizes sizes = each.sizes();
+        const std::uint64_t bytes = sizes.usage.bytes + sizes.versions_bytes + sizes.outcome_bytes;
         sum += bytes;
         largest = std::max(largest, bytes);
     });

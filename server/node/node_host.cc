@@ -136,7 +136,7 @@ void NodeHost::route(EndStreams end, ReplyChannel& channel) {
 
 void NodeHost::start(AskedPointer<GetMetrics> asked) {
     if (const Replica* const replica = stores_.replica_of(asked->store)) {
-        asked->served.index = replica->state_machine().applied_index();
+        asked->served.index = replica->summary().applied_index();
     }
     options_.on_metrics(std::move(asked));
 }

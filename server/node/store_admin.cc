@@ -69,8 +69,8 @@ Procedure<bool> StoreAdmin::run(Asked<ListStores>& asked) {
         asked.answer.push_back(node_.health.status_of(*store));
         const Replica* const replica = node_.stores.replica_of(store->id);
         if (replica != nullptr && confirmed_utc_ns.contains(store->id) &&
-            !replica->state_machine().is_dropped()) {
-            const fsm::StateMachine& state = replica->state_machine();
+            replica->state().data() != nullptr) {
+            const fsm::StateSummary& state = replica->summary();
             asked.answer.back().position = {replica->lineage().founding_id(), state.applied_index(),
                                             state.time_ns(), confirmed_utc_ns[store->id]};
         }
@@ -191,13 +191,13 @@ Procedure<bool> StoreAdmin::remove(StoreChange& change, fsm::StoreId store, bool
 
 void StoreAdmin::tick() {
     node_.stores.for_each([this](const Replica& replica) {
-        const fsm::StoreId successor = replica.state_machine().freeze().successor;
+        const fsm::StoreId successor = replica.summary().freeze().successor;
         const bool is_decided = successor == fsm::Freeze::deletion ||
                                 (successor != 0 && node_.metadata.was_deleted(successor));
         if (is_decided && replica.leads() && ending_.insert(replica.id()).second) {
             node_.procedures.spawn(end_freeze(replica.id(), successor));
         }
-        const fsm::StateMachine& state = replica.state_machine();
+        const fsm::StateSummary& state = replica.summary();
         if (replica.leads() && state.version() >= fsm::cluster_backup_version &&
             state.store_name().empty()) {
             const fsm::StoreEntry* const entry = node_.metadata.catalog()->find(replica.id());

@@ -4,6 +4,7 @@
 
 #include <spdlog/spdlog.h>
 
+#include "raft/core/invariant.h"
 #include "raft/core/quorum.h"
 #include "server/base/byte_size.h"
 #include "server/base/duration.h"
@@ -190,7 +191,7 @@ Procedure<bool> StoreCreator::choose_access(Creation& creation) {
         }
         co_return creation.replaces_lost || creation.check(failure);
     }
-    const fsm::StateMachine& state = node_.stores.replica_of(replaced)->state_machine();
+    const fsm::StateSummary& state = node_.stores.replica_of(replaced)->summary();
     if (creation.plan.tokens) {
         creation.plan.tokens = state.tokens();
         creation.plan.tokens_time_ns = state.time_ns();
@@ -258,8 +259,7 @@ Procedure<bool> StoreCreator::reach_majority(Creation& creation) {
 }
 
 Procedure<bool> StoreCreator::reserve_tokens(Creation& creation) {
-    const fsm::SharedTokens tokens =
-        node_.stores.replica_of(creation.entry.id)->state_machine().tokens();
+    const fsm::SharedTokens tokens = node_.stores.replica_of(creation.entry.id)->summary().tokens();
     // The reservation keeps all others waiting, so it doesn't get the time of a restore.
     const std::int64_t deadline_ns = node_.procedures.now_ns() + 15 * ns_per_s;
     co_return !creation.query.keeps_tokens || tokens->empty() ||
@@ -300,6 +300,9 @@ Procedure<bool> StoreCreator::publish(Creation& creation) {
         co_return creation.refuse(
             {StoreRefusal::changed, "The cluster's members have changed meanwhile; try again."});
     }
+    const Replica& replica = *node_.stores.replica_of(entry.id);
+    RAFT_ASSERT(replica.core().commit_index() > creation.first->meta().last_included_index);
+    RAFT_ASSERT(!creation.query.move || replica.summary().is_suspended());
     v1::StoreCommand command;
     command.set_publish(entry.id);
     command.set_keeps_max_bytes(!creation.query.max_bytes &&
@@ -391,7 +394,7 @@ bool StoreCreator::may_keep(Creation& creation, const fsm::TokenTable& tokens) c
     }
     const std::vector<const fsm::Token*> kept = tokens.tokens();
     const auto has_any = [&](const HostedStore* store) {
-        const fsm::TokenTable& others = *store->replica()->state_machine().tokens();
+        const fsm::TokenTable& others = *store->replica()->summary().tokens();
         return store->visible && store->id() != creation.entry.replaces &&
                std::ranges::any_of(kept, [&](const fsm::Token* token) {
                    return others.find(token->id) != nullptr ||
@@ -445,7 +448,7 @@ bool StoreCreator::is_abandoned(const fsm::StoreEntry& entry) const {
     // The clients of a frozen store are waiting.
     const Replica* const replaced = node_.stores.replica_of(entry.replaces);
     const bool has_frozen =
-        replaced != nullptr && replaced->state_machine().freeze().successor == entry.id;
+        replaced != nullptr && replaced->summary().freeze().successor == entry.id;
     const std::int64_t silence_ns_max =
         has_frozen ? 2 * options_.membership.hear_ns : 10 * ns_per_s;
     const std::int64_t heard_ns = node_.metadata.node().last_heard_ns(entry.founder);

@@ -73,13 +73,12 @@ void StoreHealth::watch_capacity(const HostedStore& store, Watched& watched) {
         return;
     }
     watched.warn_full_ns = now_ns_ + full_lasts_ns;
-    const std::string used = byte_size_text(replica.state_machine().usage().bytes);
+    const std::string used = byte_size_text(replica.sizes().usage.bytes);
     if (watched.free_bytes < cluster_free_bytes()) {
         spdlog::warn(
             "store {} is full: it has {} of its quota of {}, and has refused a write; delete "
             "values, or raise the quota with cairn store update",
-            store.visible->name, used,
-            byte_size_text(replica.state_machine().limits().data_bytes_max));
+            store.visible->name, used, byte_size_text(replica.summary().limits().data_bytes_max));
     } else {
         spdlog::warn(
             "the cluster is full: it has {} of {}, and has refused a write to store {}, which has "
@@ -108,9 +107,8 @@ std::uint64_t StoreHealth::cluster_free_bytes() const {
 }
 
 std::uint64_t StoreHealth::free_bytes(const Replica& replica) const {
-    const std::uint64_t limit = replica.state_machine().limits().data_bytes_max;
-    return std::min(limit - std::min(limit, replica.state_machine().usage().bytes),
-                    cluster_free_bytes());
+    const std::uint64_t limit = replica.summary().limits().data_bytes_max;
+    return std::min(limit - std::min(limit, replica.sizes().usage.bytes), cluster_free_bytes());
 }
 
 StoreStatus StoreHealth::status_of(const fsm::StoreEntry& store) const {
@@ -128,8 +126,8 @@ StoreStatus StoreHealth::status_of(const fsm::StoreEntry& store) const {
     if (const Replica* const replica = stores_.replica_of(store.id)) {
         const auto watched = watched_.find(store.id);
         status.leader = replica->core().leader_id();
-        status.usage = replica->state_machine().usage();
-        status.suspension = replica->state_machine().freeze().suspension;
+        status.usage = replica->sizes().usage;
+        status.suspension = replica->summary().freeze().suspension;
         status.short_history_ns = replica->disk_history().status().short_ns;
         status.is_full = watched != watched_.end() && now_ns_ < watched->second.full_until_ns &&
                          free_bytes(*replica) <= watched->second.free_bytes;

@@ -38,9 +38,9 @@ void StoreMemory::turn(std::int64_t steady_ns) {
     if (state_.used.event_bytes > options_.history.bytes_max) {
         const std::uint64_t level =
             level_of(options_.history.bytes_max,
-                     [](const Replica& replica) { return replica.history().bytes(); });
+                     [](const Replica& replica) { return replica.sizes().event_bytes; });
         stores_.for_each([level](Replica& replica) {
-            if (replica.history().bytes() > level) {
+            if (replica.sizes().event_bytes > level) {
                 replica.shrink_history(level);
             }
         });
@@ -52,13 +52,9 @@ void StoreMemory::turn(std::int64_t steady_ns) {
 }
 
 void StoreMemory::evict(std::int64_t steady_ns) {
-    const auto versions = [](const Replica& each) { return each.state_machine().history_bytes(); };
-    const auto outcomes = [](const Replica& each) {
-        return each.state_machine().totals().outcomes;
-    };
-    const auto outcome_bytes = [](const Replica& each) {
-        return each.state_machine().totals().outcome_bytes;
-    };
+    const auto versions = [](const Replica& each) { return each.sizes().versions_bytes; };
+    const auto outcomes = [](const Replica& each) { return each.sizes().outcomes; };
+    const auto outcome_bytes = [](const Replica& each) { return each.sizes().outcome_bytes; };
     const fsm::Limits& limits = limits_;
     const fsm::Limits level{.versions_bytes_max = level_of(limits.versions_bytes_max, versions),
                             .outcomes_max = level_of(limits.outcomes_max, outcomes),
@@ -67,19 +63,21 @@ void StoreMemory::evict(std::int64_t steady_ns) {
     std::erase_if(evictions_, [this](const auto& each) {
         const Replica* const replica = stores_.replica_of(each.first);
         return replica == nullptr || !replica->leads() ||
-               replica->state_machine().applied_index() >= each.second;
+               replica->summary().applied_index() >= each.second;
     });
     stores_.for_each([&](Replica& replica) {
-        const fsm::StateMachine& state = replica.state_machine();
+        const fsm::StateMachine* const data = replica.state().data();
         // Results expire only with an entry, which an idle store doesn't get.
-        const bool has_expired = lacks_outcomes && !state.kept().outcomes().empty() &&
-                                 state.kept().outcomes().begin()->second.deadline_ns <=
+        const bool has_expired = lacks_outcomes && data != nullptr &&
+                                 !data->kept().outcomes().empty() &&
+                                 data->kept().outcomes().begin()->second.deadline_ns <=
                                      replica.node().log_time_ns(steady_ns);
         const bool has_too_much = versions(replica) > level.versions_bytes_max ||
                                   outcomes(replica) > level.outcomes_max ||
                                   outcome_bytes(replica) > level.outcome_bytes_max;
-        if ((!has_expired && !has_too_much) || state.version() < fsm::eviction_version ||
-            !replica.may_propose() || evictions_.contains(replica.id())) {
+        if ((!has_expired && !has_too_much) ||
+            replica.summary().version() < fsm::eviction_version || !replica.may_propose() ||
+            evictions_.contains(replica.id())) {
             return;
         }
         v1::Command command;

@@ -6,6 +6,7 @@
 
 #include <spdlog/spdlog.h>
 
+#include "raft/core/invariant.h"
 #include "server/base/duration.h"
 
 namespace cairn::server {
@@ -38,6 +39,7 @@ Replica* StoreSet::replica_of(fsm::StoreId id) const {
 }
 
 HostedStore& StoreSet::add(fsm::StoreId id, std::shared_ptr<raft::SnapshotStore> snapshots) {
+    RAFT_ASSERT(!stores_.contains(id) && !deleted_.contains(id));
     stores_[id] = std::make_unique<HostedStore>(
         ClusterMetadata::setup_of(id, core_options_, options_, node_.view), std::move(snapshots),
         node_, static_cast<StoreScheduler&>(*this));
@@ -56,6 +58,7 @@ void StoreSet::start(HostedStore& store, raft::CoreStart log, fsm::StateMachine 
 }
 
 void StoreSet::close(HostedStore& store, fsm::Index catalog_index) {
+    RAFT_ASSERT(store.id() != ClusterMetadata::group() && catalog_index >= store.id());
     store.deleted_at = tombstones_[store.id()] = catalog_index;
     std::erase(due_, &store);
     std::erase(joining_, &store);
@@ -117,7 +120,7 @@ void StoreSet::take_turn(HostedStore& store) {
     has_changed_ =
         has_changed_ || replica == nullptr ||
         (store.visible && (store.visible->tokens != replica->tokens().visible() ||
-                           store.visible->is_suspended != replica->state_machine().is_suspended()));
+                           store.visible->is_suspended != replica->summary().is_suspended()));
 }
 
 // ---- the disk

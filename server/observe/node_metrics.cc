@@ -30,7 +30,7 @@ struct StoreGauge {
 
 struct StoreGauges {
     void add(const Replica& replica) {
-        const fsm::StateMachine& state = replica.state_machine();
+        const fsm::StateSizes sizes = replica.sizes();
         const raft::Core& core = replica.core();
         log_bytes.add(core.log().bytes());
         queued.add(replica.writes().queued());
@@ -39,14 +39,14 @@ struct StoreGauges {
         held_bytes.add(replica.writes().held_bytes());
         reply_bytes.add(replica.writes().reply_bytes());
         waiting_reads.add(replica.reads().waiting());
-        history_events.add(state.totals().events);
-        history_bytes.add(state.totals().event_bytes);
+        history_events.add(sizes.events);
+        history_bytes.add(sizes.event_bytes);
         history_disk_bytes.add(replica.disk_history().status().bytes);
-        values.add(state.size());
-        values_bytes.add(state.bytes());
-        data_bytes.add(state.usage().bytes);
-        outcomes.add(state.totals().outcomes);
-        outcome_bytes.add(state.totals().outcome_bytes);
+        values.add(sizes.usage.values);
+        values_bytes.add(sizes.content_bytes);
+        data_bytes.add(sizes.usage.bytes);
+        outcomes.add(sizes.outcomes);
+        outcome_bytes.add(sizes.outcome_bytes);
         snapshot_bytes.add(replica.snapshots().statistics().last_bytes);
         snapshot_ns = std::max(snapshot_ns, replica.snapshots().statistics().last_duration_ns);
         for (const raft::Progress& peer : core.progress()) {
@@ -188,7 +188,7 @@ void add_state_metrics(const Replica& replica, const StoreGauges& gauges, const 
               gauges.data_bytes.sum);
     out.gauge("cairn_data_limit_bytes",
               "Smallest --max-data-bytes of the voters; missing until all members support it.");
-    out.add(usage_of(replica.state_machine(), {}).max_bytes, {});
+    out.add(usage_of(replica.state()).max_bytes, {});
     out.gauge("cairn_idempotency_keys", "Idempotency keys whose outcome is kept.",
               gauges.outcomes.sum);
     out.gauge("cairn_idempotency_bytes", "Memory used by the outcomes of idempotency keys.",

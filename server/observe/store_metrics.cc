@@ -51,11 +51,11 @@ void add_metrics_of_store(const MeasuredStore& store, MetricsBuilder& out) {
                 "Leader changes of the store seen by this node.");
     out.add(replica.leadership().changes(), labels);
     out.gauge("cairn_store_applied_index", "Last log index of the store applied on this node.");
-    out.add(replica.state_machine().applied_index(), labels);
+    out.add(replica.summary().applied_index(), labels);
     out.gauge("cairn_store_values", "Number of values in the store.");
-    out.add(replica.state_machine().size(), labels);
+    out.add(replica.sizes().usage.values, labels);
     out.gauge("cairn_store_data_bytes", "Size of the store's values, as the limit counts it.");
-    out.add(replica.state_machine().usage().bytes, labels);
+    out.add(replica.sizes().usage.bytes, labels);
     out.gauge("cairn_store_data_limit_bytes", "Quota of the store, or else the cluster's limit.");
     out.add(store.status.max_bytes, labels);
     out.counter("cairn_store_writes_total", "Finished writes of this node's clients in the store.");

@@ -46,15 +46,14 @@ void HeapCompactor::check() {
 
 void HeapCompactor::relocate_some() {
     Replica* const replica = stores_.replica_of(relocated_store_);
-    if (replica != nullptr && replica->state_machine().is_lent()) {
-        // Waiting for it would let one store keep the holes of all others.
-        has_skipped_ = true;
-    }
     // The cache would put each value into the hole that the one before it has left.
     const bool had_cache = use_thread_cache(false);
-    relocated_up_to_ =
+    const std::optional<std::string> reached =
         replica != nullptr ? replica->relocate_values(relocated_up_to_, relocated_per_turn) : "";
     use_thread_cache(had_cache);
+    // Waiting for data that is away would let one store keep the holes of all others.
+    has_skipped_ = has_skipped_ || !reached;
+    relocated_up_to_ = reached.value_or("");
     if (relocated_up_to_.empty()) {
         const auto next = stores_.all().upper_bound(relocated_store_);
         relocated_store_ = next == stores_.all().end() ? 0 : next->first;

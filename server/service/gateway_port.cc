@@ -184,11 +184,13 @@ bool GatewayPort::send_from_history() {
         behind_.erase(next);
         return true;
     }
-    if (!next->second.huge_batch.expired() || replica->state_machine().is_lent()) {
+    const std::shared_ptr<EventBatch> batch =
+        next->second.huge_batch.expired()
+            ? replica->events_after(next->second.sent, batch_events_max)
+            : nullptr;
+    if (!batch) {
         return false;
     }
-    const std::shared_ptr<EventBatch> batch =
-        replica->events_after(next->second.sent, batch_events_max);
     batch->applied_ns = next->second.since_ns;
     if (batch->events.size() == batch_events_max) {
         next->second.sent = fsm::Cursor::after(batch->events.back());

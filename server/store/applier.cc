@@ -6,6 +6,7 @@
 
 #include "fsm/command_cost.h"
 #include "fsm/name_range.h"
+#include "fsm/state_editor.h"
 #include "server/store/apply_entry.h"
 
 namespace cairn::server {
@@ -16,7 +17,7 @@ namespace {
 fsm::Output apply_and_count(const raft::Entry& entry, bool is_awaited, fsm::StateMachine& state,
                             std::vector<fsm::Event>& events, std::size_t& event_bytes) {
     if (entry.index > state.applied_index() + 1) {
-        state.leap_to(entry.index);
+        fsm::StateEditor(state).leap_to(entry.index);
     }
     const std::size_t first_event = events.size();
     fsm::Output output = apply_entry(entry, state, events, is_awaited);
@@ -28,22 +29,22 @@ fsm::Output apply_and_count(const raft::Entry& entry, bool is_awaited, fsm::Stat
 
 }  // namespace
 
-bool Applier::prepare(const raft::Entry& entry) {
+bool Applier::prepare(const fsm::StateMachine& data, const raft::Entry& entry) {
     if (long_result_) {
         return true;
     }
     const bool is_command = entry.kind == raft::EntryKind::command;
-    std::size_t values = fsm::work_of_entry(state_machine_, entry.stamp_ns,
+    std::size_t values = fsm::work_of_entry(data, entry.stamp_ns,
                                             is_command ? entry.payload.view() : std::string_view(),
                                             lender_.short_values_max());
     if (entry.kind == raft::EntryKind::no_op) {  // it restarts etcd's leases
-        values += state_machine_.values().usage_of_prefix(fsm::reserved_prefix).values;
+        values += data.values().usage_of_prefix(fsm::reserved_prefix).values;
     }
     if (!lender_.is_long(values)) {
         return true;
     }
     const auto result = std::make_shared<LongResult>();
-    result->previous_index = state_machine_.applied_index();
+    result->previous_index = data.applied_index();
     result->began_ns = clock_.steady_ns();
     lender_.submit(
         [entry, result](fsm::StateMachine& state) {
@@ -54,26 +55,26 @@ bool Applier::prepare(const raft::Entry& entry) {
     return false;
 }
 
-fsm::Output Applier::apply(const raft::Entry& entry, bool is_awaited) {
+fsm::Output Applier::apply(fsm::StateMachine& data, const raft::Entry& entry, bool is_awaited) {
     began_ns_ = work_ == 0 ? clock_.steady_ns() : began_ns_;
     if (entry.index > prefetched_index_) {
-        prefetch_from(entry.index);
+        prefetch_from(data, entry.index);
     }
     const std::shared_ptr<LongResult> result = std::move(long_result_);
-    if (entry.index > (result ? result->previous_index : state_machine_.applied_index()) + 1) {
+    if (entry.index > (result ? result->previous_index : data.applied_index()) + 1) {
         history_.skip_to(entry.index - 1, 0);
     }
     first_event_ = events_.size();
-    fsm::Output output =
-        result ? std::move(result->output)
-               : apply_and_count(entry, is_awaited, state_machine_, events_, event_bytes_);
+    fsm::Output output = result ? std::move(result->output)
+                                : apply_and_count(entry, is_awaited, data, events_, event_bytes_);
     if (result) {
         events_ = std::move(result->events);
         event_bytes_ = result->event_bytes;
         began_ns_ = result->began_ns;
         work_ = work_max_;  // another event could reallocate all these
     }
-    history_.on_applied(entry.payload.view());
+    RAFT_ASSERT(entry.index <= core_.commit_index() && entry.index == data.applied_index());
+    history_.on_applied(data, entry.payload.view());
     constexpr std::size_t unit_bytes = 4096;
     work_ += 1 + events_.size() - first_event_ +
              (entry.payload.size() + output.value_bytes()) / unit_bytes;
@@ -99,8 +100,8 @@ std::size_t Applier::end_turn() {
     return std::exchange(event_bytes_, 0);
 }
 
-raft::Index Applier::same_tokens_index() {
-    const std::int64_t expiry_ns = state_machine_.tokens()->next_deadline_ns();
+raft::Index Applier::same_tokens_index(const fsm::TokenTable& tokens) {
+    const std::int64_t expiry_ns = tokens.next_deadline_ns();
     raft::Index& index = same_tokens_index_;
     index = std::max(index, core_.handed_out_commit());
     for (const raft::Index last = std::min(core_.commit_index(), index + work_max_); index < last;
@@ -115,14 +116,14 @@ raft::Index Applier::same_tokens_index() {
     return index;
 }
 
-void Applier::prefetch_from(raft::Index first) {
+void Applier::prefetch_from(const fsm::StateMachine& data, raft::Index first) {
     std::array<std::string_view, fsm::StateMachine::prefetched_max> commands;
     prefetched_index_ = std::min(core_.commit_index(), first + commands.size() - 1);
     std::size_t count = 0;
     for (raft::Index index = first; index <= prefetched_index_; ++index) {
         commands[count++] = core_.log().at(index).payload.view();
     }
-    state_machine_.prefetch(std::span(commands).first(count));
+    data.prefetch(std::span(commands).first(count));
 }
 
 }  // namespace cairn::server

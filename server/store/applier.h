@@ -8,12 +8,12 @@
 #include <span>
 #include <vector>
 
-#include "fsm/state_machine.h"
 #include "raft/base/statistics.h"
 #include "raft/core/core.h"
 #include "server/base/clock.h"
 #include "server/store/history/history_keeper.h"
 #include "server/store/state_lender.h"
+#include "server/store/store_state.h"
 
 namespace cairn::server {
 
@@ -27,21 +27,16 @@ class Applier {
     };
 
     // `work_max` is ReplicaOptions::applied_per_turn_max.
-    Applier(const raft::Core& core, fsm::StateMachine& state_machine, HistoryKeeper& history,
-            StateLender& lender, Clock& clock, std::size_t work_max)
-        : core_(core),
-          state_machine_(state_machine),
-          history_(history),
-          lender_(lender),
-          clock_(clock),
-          work_max_(work_max) {}
+    Applier(const raft::Core& core, HistoryKeeper& history, StateLender& lender, Clock& clock,
+            std::size_t work_max)
+        : core_(core), history_(history), lender_(lender), clock_(clock), work_max_(work_max) {}
 
     // Whether apply() would be quick. If not, it submits the entry to the lender, which isn't busy.
-    bool prepare(const raft::Entry& entry);
+    bool prepare(const fsm::StateMachine& data, const raft::Entry& entry);
     // The state includes such an entry now. It must be the next for apply(), in this turn.
     bool has_long_result() const { return long_result_ != nullptr; }
     // See StateMachine::apply().
-    fsm::Output apply(const raft::Entry& entry, bool is_awaited);
+    fsm::Output apply(fsm::StateMachine& data, const raft::Entry& entry, bool is_awaited);
     // The events of the last entry.
     std::span<const fsm::Event> last_events() const {
         return std::span(events_).subspan(first_event_);
@@ -54,7 +49,7 @@ class Applier {
     std::size_t end_turn();
     // While the state is lent: the last committed entry up to which its tokens and catalog stay the
     // same.
-    raft::Index same_tokens_index();
+    raft::Index same_tokens_index(const fsm::TokenTable& tokens);
 
     const Statistics& statistics() const { return statistics_; }
 
@@ -67,10 +62,9 @@ class Applier {
         std::int64_t began_ns = 0;
     };
 
-    void prefetch_from(raft::Index first);
+    void prefetch_from(const fsm::StateMachine& data, raft::Index first);
 
     const raft::Core& core_;
-    fsm::StateMachine& state_machine_;
     HistoryKeeper& history_;
     StateLender& lender_;
     Clock& clock_;

@@ -31,7 +31,7 @@ struct NodeState {
     bool is_healthy(raft::NodeId member) const {
         return std::ranges::find(unhealthy, member) == unhealthy.end();
     }
-    // For fsm::StateMachine::limit_memory() of the store that uses `own`. Each snapshot that the
+    // For StoreState::limit_memory() of the store that uses `own`. Each snapshot that the
     // node takes may keep old values in the memory that the data leaves.
     std::optional<std::uint64_t> state_bytes_max(const MemoryUse& own) const {
         return data_bytes_max == fsm::Limits::none

@@ -32,16 +32,15 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
       view_(surroundings.view),
       clock_(surroundings.clock),
       request_turn_(std::move(surroundings.request_turn)),
-      state_machine_(std::move(state)),
+      state_(std::move(state)),
       node_(std::move(core), storage_, transport_, *this, clock_.steady_ns()),
-      admission_(node_.core(), transport_, state_machine_, options.writes,
+      admission_(node_.core(), transport_, state_, options.writes,
                  options.snapshots.log_memory_bytes_max),
-      writes_(node_, transport_, state_machine_, admission_, options.writes,
-              options.random_seed >> 2U),
-      history_keeper_(state_machine_, options.disk_history, clock_, request_turn_),
-      history_reads_(state_machine_, history_keeper_, host_.permits),
+      writes_(node_, transport_, state_, admission_, options.writes, options.random_seed >> 2U),
+      history_keeper_(state_, options.disk_history, clock_, request_turn_),
+      history_reads_(state_, history_keeper_, host_.permits),
       history_copier_(node_, transport_, history_keeper_, history_reads_),
-      reads_(node_, state_machine_, lender_, history_reads_, view_, clock_, options.reads,
+      reads_(node_, state_, lender_, history_reads_, view_, clock_, options.reads,
              {.status =
                   [this](AskedPointer<GetStatus> asked, Failure failure) {
                       host_.answer_status(*this, std::move(asked), failure);
@@ -49,7 +48,7 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
               .backup = std::bind_front(&Replica::open_backup, this),
               .on_tokens = [this] { tokens_.on_confirmed(); }},
              request_turn_, host_.permits),
-      snapshots_(node_, storage_, state_machine_, surroundings.runner, options.snapshots,
+      snapshots_(node_, storage_, state_, surroundings.runner, options.snapshots,
                  options.cluster_id, std::bind_front(&Replica::install, this), request_turn_,
                  host_.permits),
       log_sender_(node_, surroundings.runner, options.log_files, host_.permits.log_reads,
@@ -57,16 +56,15 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
       backups_(snapshots_, surroundings.runner, options.backups, options.cluster_id, request_turn_,
                host_.permits),
       lineage_(node_, transport_, options.lineage, clock_.steady_ns()),
-      versions_(node_, transport_, state_machine_, writes_, options.supported_version),
-      clock_keeper_(node_, state_machine_, writes_, clock_),
-      applier_(node_.core(), state_machine_, history_keeper_, lender_, clock_,
-               options.applied_per_turn_max),
+      versions_(node_, transport_, state_, writes_, options.supported_version),
+      clock_keeper_(node_, state_, writes_, clock_),
+      applier_(node_.core(), history_keeper_, lender_, clock_, options.applied_per_turn_max),
       leadership_(node_, transport_, host_, clock_, snapshots_.log_prefix,
                   {surroundings.hand_over_pause_ns, options.reads.hold_ns}, request_turn_),
-      tokens_(node_.core(), state_machine_, options.operator_token, options.needs_tokens,
+      tokens_(node_.core(), state_, options.operator_token, options.needs_tokens,
               std::bind_front(&Replica::submit, this)),
       steady_ns_(clock_.steady_ns()) {
-    adopt_state();
+    adopt_state(*state_.data());
     view_.founding_id = lineage_.founding_id();
     snapshots_.preparation = {.begin = [this] { history_keeper_.seal(); },
                               .is_running = [this] { return history_keeper_.is_sealing(); }};
@@ -135,7 +133,7 @@ void Replica::start(AskedPointer<Write> write) {
 
 // Whatever the tenants hold, the cluster's administrators must be able to sign in.
 bool Replica::has_memory_for(const Write& write) const {
-    return !fsm::changes_tokens(write.command) || !state_machine_.tokens()->is_of_store() ||
+    return !fsm::changes_tokens(write.command) || !summary().tokens()->is_of_store() ||
            fsm::token_revoked_by(write.command) != 0 ||
            is_fair_share(reported_.token_bytes, host_.used.token_bytes, 0, options_.token_bytes_max,
                          3);
@@ -143,7 +141,7 @@ bool Replica::has_memory_for(const Write& write) const {
 
 void Replica::start(const AskedPointer<GetStatus>& asked) {
     if (!host_.is_disk_stalled && !storage_.is_full() && lineage_.refusal().empty() &&
-        !state_machine_.is_discarded() && !is_damaged_) {
+        !state_.is_discarded() && !is_damaged_) {
         reads_.submit(asked);
     } else {
         // Not ready, whatever the leader says; it may be unreachable.
@@ -167,7 +165,7 @@ void Replica::start(const AskedPointer<ReadRanges>& asked) {
 
 void Replica::open_backup(AskedPointer<CreateBackup> asked, Failure failure) {
     if (failure == Failure::none) {
-        backups_.open(std::move(asked), state_machine_.applied_index());
+        backups_.open(std::move(asked), summary().applied_index());
     } else {
         answer(asked, failure);
     }
@@ -180,7 +178,7 @@ void Replica::turn() {
     lender_.turn();
     clock_keeper_.turn(may_propose(), history_keeper_.awaits_clock(), steady_ns_);
     history_keeper_.set_share(host_.used.backlog_bytes - reported_.backlog_bytes);
-    state_machine_.limit_memory(host_.state_bytes_max(reported_));
+    state_.limit_memory(host_.state_bytes_max(reported_));
     admission_.start_turn(steady_ns_, host_, reported_);
     writes_.start_turn(steady_ns_, host_.lacks_disk_room);
     // Not the turn's time: a lease is valid only for reads that came before.
@@ -190,7 +188,7 @@ void Replica::turn() {
 
     snapshots_.turn(steady_ns_, !lender_.is_busy());
     log_sender_.turn(steady_ns_);
-    lineage_.turn(state_machine_.version(), steady_ns_);
+    lineage_.turn(summary().version(), steady_ns_);
 
     if (versions_.turn(steady_ns_)) {
         request_turn_();
@@ -212,7 +210,7 @@ void Replica::turn() {
 bool Replica::apply_committed() {
     const bool has_more = node_.process(
         applier_.has_long_result() ||
-        (!state_machine_.is_dropped() && admission_.may_apply() && history_keeper_.may_apply()));
+        (state_.data() != nullptr && admission_.may_apply() && history_keeper_.may_apply()));
     RAFT_ASSERT(!applier_.has_long_result());
     const std::size_t event_bytes = applier_.end_turn();
     auto events = reads_.publish(applier_.events(), steady_ns_);
@@ -227,6 +225,7 @@ void Replica::report_use(const MemoryUse& use) {
     for (const auto part : {&MemoryUse::data_bytes, &MemoryUse::unapplied_bytes,
                             &MemoryUse::log_bytes, &MemoryUse::write_bytes, &MemoryUse::event_bytes,
                             &MemoryUse::backlog_bytes, &MemoryUse::token_bytes}) {
+        RAFT_ASSERT(host_.used.*part >= reported_.*part);
         host_.used.*part += use.*part - reported_.*part;
     }
     reported_ = use;
@@ -234,18 +233,19 @@ void Replica::report_use(const MemoryUse& use) {
 
 void Replica::show_state() {
     const raft::Core& core = node_.core();
+    RAFT_ASSERT(!core.is_leader() || !state_.is_discarded());
     view_.leader.store(core.leader_id(), std::memory_order_relaxed);
     view_.term.store(core.term(), std::memory_order_relaxed);
-    view_.revision.store(state_machine_.revision(), std::memory_order_relaxed);
-    view_.applied_index.store(state_machine_.applied_index(), std::memory_order_relaxed);
-    report_use({.data_bytes = state_machine_.usage().bytes,
+    view_.revision.store(summary().revision(), std::memory_order_relaxed);
+    view_.applied_index.store(summary().applied_index(), std::memory_order_relaxed);
+    report_use({.data_bytes = sizes().usage.bytes,
                 .unapplied_bytes = log_memory_bytes(core.log(), core.handed_out_commit()),
-                .log_bytes = log_memory_bytes(core.log()) + state_machine_.excess_bytes(),
+                .log_bytes = log_memory_bytes(core.log()) + state_.excess_bytes(),
                 .write_bytes = writes_.memory_bytes(),
-                .event_bytes = state_machine_.totals().event_bytes,
+                .event_bytes = sizes().event_bytes,
                 .backlog_bytes = history_keeper_.backlog_bytes(),
-                .token_bytes = state_machine_.tokens()->memory_bytes()});
-    const std::uint64_t quota_bytes = state_machine_.limits().data_bytes_max;
+                .token_bytes = summary().tokens()->memory_bytes()});
+    const std::uint64_t quota_bytes = summary().limits().data_bytes_max;
     const bool is_quota_nearer = host_.data_bytes_max != fsm::Limits::none &&
                                  quota_bytes < host_.data_bytes_max &&
                                  quota_bytes <= reported_.data_bytes + host_.free_data_bytes();
@@ -262,7 +262,7 @@ bool Replica::has_caught_up() const {
     const raft::Core& core = node_.core();
     return has_caught_up_ || (core.leader_id() != 0 && tokens_.are_known() &&
                               !core.has_more_committed() && !core.lacks_lost_entries() &&
-                              core.log().matches(state_machine_.applied_index(), core.term()));
+                              core.log().matches(summary().applied_index(), core.term()));
 }
 
 // The steady time at which it needs a turn although nothing has happened.
@@ -270,7 +270,7 @@ std::int64_t Replica::next_turn_ns() {
     const bool is_idle = lender_.is_idle() && writes_.idle() && writes_.reply_bytes() == 0 &&
                          snapshots_.is_idle() && log_sender_.is_idle() && backups_.is_idle() &&
                          history_reads_.is_idle() && leadership_.is_idle() && tokens_.are_known();
-    const std::int64_t deadline_ns = leads() ? state_machine_.next_deadline_ns() : 0;
+    const std::int64_t deadline_ns = leads() ? state_.next_deadline_ns() : 0;
     const std::int64_t left_ns =
         deadline_ns == 0
             ? idle_turn_interval_ns
@@ -281,10 +281,10 @@ std::int64_t Replica::next_turn_ns() {
 }
 
 void Replica::serve_reads() {
-    history_copier_.turn(state_machine_.version(), steady_ns_);
+    history_copier_.turn(summary().version(), steady_ns_);
     reads_.serve(steady_ns_);
-    if (state_machine_.is_lent()) {
-        reads_.serve_without_values(applier_.same_tokens_index());
+    if (state_.is_lent()) {
+        reads_.serve_without_values(applier_.same_tokens_index(*summary().tokens()));
     }
     if (history_reads_.turn(steady_ns_, history_copier_.is_copying()) || reads_.has_ranges()) {
         request_turn_();
@@ -308,7 +308,7 @@ void Replica::tick(std::int64_t steady_ns, std::int64_t utc_ns) {
     }
     if (lineage_.tick(steady_ns, utc_ns)) {
         node_.set_may_campaign(!host_.is_disk_stalled && lineage_.may_lead() &&
-                               !state_machine_.is_discarded());
+                               !state_.is_discarded());
         node_.on_tick(steady_ns);
     }
     const raft::Core& core = node_.core();
@@ -327,7 +327,7 @@ void Replica::tick(std::int64_t steady_ns, std::int64_t utc_ns) {
 
 void Replica::set_limits(const fsm::Limits& wanted) {
     // A write that follows the change of a quota must not overtake it.
-    if (versions_.set_limits(wanted) && wanted != state_machine_.limits()) {
+    if (versions_.set_limits(wanted) && wanted != summary().limits()) {
         if (may_propose()) {
             versions_.maybe_change_limits(steady_ns_);
         }
@@ -336,10 +336,12 @@ void Replica::set_limits(const fsm::Limits& wanted) {
 }
 
 void Replica::shrink_history(std::size_t bytes) {
-    state_machine_.limit_history({options_.history.events_max, bytes});
-    state_machine_.limit_history(options_.history);
+    if (fsm::StateMachine* const data = state_.data()) {
+        data->limit_history({options_.history.events_max, bytes});
+        data->limit_history(options_.history);
+    }
     MemoryUse use = reported_;
-    use.event_bytes = history().bytes();
+    use.event_bytes = sizes().event_bytes;
     report_use(use);
 }
 
@@ -357,25 +359,25 @@ void Replica::on_persisted(raft::Sequence sequence) {
 bool Replica::may_propose() const {
     const raft::Core& core = node_.core();
     return core.leads_with_commit() && !core.is_transferring() &&
-           core.log().matches(state_machine_.applied_index(), core.term());
+           core.log().matches(summary().applied_index(), core.term());
 }
 
-void Replica::adopt_state() {
-    state_machine_.limit_history(options_.history);
+void Replica::adopt_state(fsm::StateMachine& data) {
+    data.limit_history(options_.history);
     note_version();
 }
 
 void Replica::note_version() {
-    if (version_ == state_machine_.version()) {
+    if (version_ == summary().version()) {
         return;
     }
     if (version_ != 0) {
-        spdlog::info("{}the cluster version is now {}", log_prefix(), state_machine_.version());
+        spdlog::info("{}the cluster version is now {}", log_prefix(), summary().version());
     }
-    version_ = state_machine_.version();
+    version_ = summary().version();
     if (version_ > options_.supported_version) {
         options_.on_unsupported("can't apply log entry " +
-                                std::to_string(state_machine_.applied_index()) + ": " +
+                                std::to_string(summary().applied_index()) + ": " +
                                 fsm::newer_version_text(version_));
     }
     writes_.allow_batches(version_ >= fsm::short_turns_version);
@@ -383,7 +385,8 @@ void Replica::note_version() {
 
 bool Replica::on_committed(const raft::Entry& entry) {
     const fsm::Output output =
-        applier_.apply(entry, writes_.awaits_outputs() || options_.on_applied);
+        applier_.apply(data_to_apply(), entry, writes_.awaits_outputs() || options_.on_applied);
+    RAFT_ASSERT(summary().version() >= version_);
     note_version();
     tokens_.on_applied(entry.payload.view());
     if (options_.on_applied) {
@@ -404,27 +407,30 @@ void Replica::install(std::optional<fsm::StateMachine> state, const std::string&
         options_.on_unsupported("can't load the leader's snapshot: " + error);
         return;
     }
-    const fsm::Index last = state_machine_.applied_index();
-    state_machine_ = std::move(*state);
-    adopt_state();
+    const fsm::Index last = summary().applied_index();
+    state_.put(std::move(*state));
+    adopt_state(*state_.data());
     tokens_.on_applied();
-    history_keeper_.skip_to(state_machine_.applied_index(), state_machine_.utc_ns());
-    reads_.on_installed(last);
-    writes_.on_installed(state_machine_.applied_index());
+    history_keeper_.skip_to(summary().applied_index(), summary().utc_ns());
+    reads_.on_installed(*state_.data(), last);
+    writes_.on_installed(summary().applied_index());
 }
 
 std::shared_ptr<EventBatch> Replica::events_after(const fsm::Cursor& place,
                                                   std::size_t events_max) const {
+    const fsm::StateMachine* const data = state_.data();
+    if (data == nullptr) {
+        return nullptr;
+    }
     auto batch = std::make_shared<EventBatch>();
     batch->history_lost =
-        !history().replay(place.index, place.position, "", true, batch->events, events_max);
+        !data->history().replay(place.index, place.position, "", true, batch->events, events_max);
     batch->is_late = true;
     batch->store = id();
-    batch->utc_offset_ns = state_machine_.utc_offset_ns();
+    batch->utc_offset_ns = summary().utc_offset_ns();
     const bool has_all = batch->events.size() < events_max;
     // The entry of the last one may have more events.
-    batch->applied_index =
-        has_all ? state_machine_.applied_index() : batch->events.back().at_index - 1;
+    batch->applied_index = has_all ? summary().applied_index() : batch->events.back().at_index - 1;
     return batch;
 }
 

@@ -17,7 +17,6 @@
 #include <vector>
 
 #include "cairn/server/v1/command.pb.h"
-#include "fsm/state_machine.h"
 #include "raft/core/node.h"
 #include "server/base/clock.h"
 #include "server/store/applier.h"
@@ -32,6 +31,7 @@
 #include "server/store/snapshot/backup_service.h"
 #include "server/store/snapshot/log_sender.h"
 #include "server/store/snapshot/snapshot_service.h"
+#include "server/store/store_state.h"
 #include "server/store/token_keeper.h"
 #include "server/store/write/admission.h"
 #include "server/store/write/clock_keeper.h"
@@ -122,9 +122,10 @@ class Replica final : public raft::NodeHandler {
     void set_name(const std::string& name);
     // Drops the oldest changes in memory down to this size. They may grow again afterwards.
     void shrink_history(std::size_t bytes);
-    // See fsm::StateMachine::relocate().
-    std::string relocate_values(std::string_view after, std::size_t count) {
-        return state_machine_.relocate(after, count);
+    // See fsm::StateMachine::relocate(). Returns nullopt while the data is away.
+    std::optional<std::string> relocate_values(std::string_view after, std::size_t count) {
+        fsm::StateMachine* const data = state_.data();
+        return data != nullptr ? std::optional(data->relocate(after, count)) : std::nullopt;
     }
     // Answers everything that waits and rejects later requests.
     void stop();
@@ -145,17 +146,18 @@ class Replica final : public raft::NodeHandler {
     // Whether the configuration or the leader has changed since the last call.
     bool take_configuration_change() { return std::exchange(has_configuration_changed_, false); }
     // For channels that missed something: the next events after a place, at most `events_max`. If
-    // that many, there may be more. Not while the state is lent.
+    // that many, there may be more. Returns null while the data is away.
     std::shared_ptr<EventBatch> events_after(const fsm::Cursor& place,
                                              std::size_t events_max) const;
 
-    const fsm::StateMachine& state_machine() const { return state_machine_; }
+    const StoreState& state() const { return state_; }
+    const fsm::StateSummary& summary() const { return state_.summary(); }
+    fsm::StateSizes sizes() const { return state_.sizes(); }
     const raft::Core& core() const { return node_.core(); }
     const raft::Node& node() const { return node_; }
     // A caller that changes the group through it asks for a turn.
     raft::Node& node() { return node_; }
     void request_turn() { request_turn_(); }
-    const fsm::History& history() const { return state_machine_.history(); }
     const HistoryKeeper& disk_history() const { return history_keeper_; }
     HistoryKeeper& disk_history() { return history_keeper_; }
     const HistoryReads& history_reads() const { return history_reads_; }
@@ -172,7 +174,9 @@ class Replica final : public raft::NodeHandler {
     const TokenKeeper& tokens() const { return tokens_; }
 
     // raft::NodeHandler
-    bool is_ready_for(const raft::Entry& entry) override { return applier_.prepare(entry); }
+    bool is_ready_for(const raft::Entry& entry) override {
+        return applier_.prepare(data_to_apply(), entry);
+    }
     bool on_committed(const raft::Entry& entry) override;
     void on_read(const raft::ReadState& read) override { reads_.on_read(read); }
     void on_leadership_changed() override;
@@ -204,6 +208,11 @@ class Replica final : public raft::NodeHandler {
 
     // Returns whether more entries wait for the next turn.
     bool apply_committed();
+    // apply_committed() asks for entries only while the data is here.
+    fsm::StateMachine& data_to_apply() {
+        RAFT_ASSERT(state_.data() != nullptr);
+        return *state_.data();
+    }
     bool has_memory_for(const Write& write) const;
     void report_use(const MemoryUse& use);
     void show_state();
@@ -211,7 +220,7 @@ class Replica final : public raft::NodeHandler {
     std::int64_t next_turn_ns();
     void serve_reads();
     // Prepares a state machine that was loaded or installed.
-    void adopt_state();
+    void adopt_state(fsm::StateMachine& data);
     void note_version();
     void install(std::optional<fsm::StateMachine> state, const std::string& error);
 
@@ -223,8 +232,8 @@ class Replica final : public raft::NodeHandler {
     Clock& clock_;
     std::function<void()> request_turn_;
 
-    fsm::StateMachine state_machine_;
-    StateLender lender_{state_machine_, options_.long_jobs, request_turn_};
+    StoreState state_;
+    StateLender lender_{state_, options_.long_jobs, request_turn_};
     raft::Node node_;
     Admission admission_;
     WriteQueue writes_;

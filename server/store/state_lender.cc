@@ -5,14 +5,14 @@
 namespace cairn::server {
 
 void StateLender::submit(Work work, Done done) {
-    RAFT_ASSERT(!is_busy() && !state_.is_dropped());
+    RAFT_ASSERT(!is_busy() && state_.data() != nullptr);
     loan_ = std::make_shared<Loan>(std::move(work), std::move(done));
     request_turn_();
 }
 
 void StateLender::turn() {
     if (loan_ && !loan_->state) {
-        state_.is_dropped() ? end() : begin();
+        state_.is_discarded() ? end() : begin();
     } else if (loan_ && loan_->has_ended) {
         end();
     }
@@ -32,7 +32,7 @@ void StateLender::end() {
     const std::shared_ptr<Loan> loan = std::exchange(loan_, nullptr);
     const bool is_valid = state_.is_lent();
     if (is_valid) {
-        state_ = std::move(*loan->state);
+        state_.put(std::move(*loan->state));
     } else {
         dispose(loan);
     }

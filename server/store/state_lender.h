@@ -1,5 +1,5 @@
 // Lends a store's state machine to another thread for an entry or a read that takes long, so that
-// only this store waits. Its Raft group goes on meanwhile; see fsm::StateMachine::lend().
+// only this store waits. Its Raft group goes on meanwhile; see store_state.h.
 //
 // Owned by the replica, on the Raft thread. There is one job at a time, and the state is back for a
 // whole turn between two jobs, so that nothing in the store starves.
@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "fsm/state_machine.h"
+#include "server/store/store_state.h"
 
 namespace cairn::server {
 
@@ -30,8 +30,7 @@ class StateLender {
     // `is_valid` is false if the leader's snapshot has replaced the state meanwhile.
     using Done = std::function<void(bool is_valid)>;
 
-    StateLender(fsm::StateMachine& state, LongJobOptions options,
-                std::function<void()> request_turn)
+    StateLender(StoreState& state, LongJobOptions options, std::function<void()> request_turn)
         : state_(state), options_(std::move(options)), request_turn_(std::move(request_turn)) {}
 
     std::size_t short_values_max() const { return options_.short_values_max; }
@@ -61,7 +60,7 @@ class StateLender {
     void end();
     void collect_garbage();
 
-    fsm::StateMachine& state_;
+    StoreState& state_;
     const LongJobOptions options_;
     const std::function<void()> request_turn_;
     std::shared_ptr<Loan> loan_;

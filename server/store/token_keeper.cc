@@ -27,11 +27,11 @@ raft::Index last_change_of_tokens(const raft::Log& log) {
 
 }  // namespace
 
-TokenKeeper::TokenKeeper(const raft::Core& core, const fsm::StateMachine& state_machine,
+TokenKeeper::TokenKeeper(const raft::Core& core, const StoreState& state,
                          std::optional<fsm::Token> operator_token, bool needs_tokens,
                          std::function<void(AnyRequest, ReplyChannel&)> submit)
     : core_(core),
-      state_machine_(state_machine),
+      state_(state),
       operator_token_(std::move(operator_token)),
       needs_tokens_(needs_tokens),
       submit_(std::move(submit)),
@@ -54,9 +54,10 @@ void TokenKeeper::tick(std::int64_t steady_ns) {
 }
 
 void TokenKeeper::on_applied(std::string_view command) {
-    changed_index_ = fsm::changes_tokens(command) ? state_machine_.applied_index() : changed_index_;
+    changed_index_ =
+        fsm::changes_tokens(command) ? state_.summary().applied_index() : changed_index_;
     static const fsm::SharedTokens unknown;
-    const fsm::SharedTokens& tokens = state_machine_.tokens();
+    const fsm::SharedTokens& tokens = state_.summary().tokens();
     // After a restore without tokens, a revoked one in the file must not leave the cluster open.
     const bool is_open = tokens->empty() && (needs_tokens_ || is_operator_token_revoked());
     const fsm::SharedTokens& visible = are_known() && !is_open ? tokens : unknown;
@@ -66,8 +67,8 @@ void TokenKeeper::on_applied(std::string_view command) {
 }
 
 bool TokenKeeper::is_operator_token_revoked() const {
-    return operator_token_ && (state_machine_.tokens()->is_revoked(operator_token_->id) ||
-                               state_machine_.early_revocations().contains(operator_token_->id));
+    return operator_token_ && (state_.summary().tokens()->is_revoked(operator_token_->id) ||
+                               state_.summary().early_revocations().contains(operator_token_->id));
 }
 
 bool TokenKeeper::revokes_operator_token(const Write& write) const {
@@ -75,13 +76,13 @@ bool TokenKeeper::revokes_operator_token(const Write& write) const {
 }
 
 void TokenKeeper::maybe_create_operator_token(std::int64_t steady_ns) {
-    if (!operator_token_ || state_machine_.version() < fsm::tokens_version || !are_known() ||
+    if (!operator_token_ || state_.summary().version() < fsm::tokens_version || !are_known() ||
         is_creating_token_ || steady_ns < create_token_after_ns_) {
         return;
     }
-    const fsm::Token* const existing = state_machine_.tokens()->find(operator_token_->id);
+    const fsm::Token* const existing = state_.summary().tokens()->find(operator_token_->id);
     if (existing != nullptr && existing->is_permanent_admin() &&
-        (existing->is_from_file || state_machine_.version() < fsm::strict_access_version)) {
+        (existing->is_from_file || state_.summary().version() < fsm::strict_access_version)) {
         return;
     }
     create_token_after_ns_ = steady_ns + operator_retry_ns;
@@ -103,7 +104,7 @@ void TokenKeeper::maybe_create_operator_token(std::int64_t steady_ns) {
 }
 
 bool TokenKeeper::allows(fsm::TokenId sender, fsm::Access access) const {
-    const fsm::TokenTable& tokens = *state_machine_.tokens();
+    const fsm::TokenTable& tokens = *state_.summary().tokens();
     const fsm::Token* const token = tokens.find(sender);
     return tokens.trusts(sender) || (token != nullptr && token->allows(access, {}));
 }

@@ -9,16 +9,16 @@
 #include <functional>
 #include <optional>
 
-#include "fsm/state_machine.h"
 #include "raft/core/core.h"
 #include "server/store/backend.h"
+#include "server/store/store_state.h"
 
 namespace cairn::server {
 
 class TokenKeeper {
  public:
     // `submit` passes a request to the replica. See ReplicaOptions for the two before it.
-    TokenKeeper(const raft::Core& core, const fsm::StateMachine& state_machine,
+    TokenKeeper(const raft::Core& core, const StoreState& state,
                 std::optional<fsm::Token> operator_token, bool needs_tokens,
                 std::function<void(AnyRequest, ReplyChannel&)> submit);
 
@@ -28,7 +28,7 @@ class TokenKeeper {
     void on_confirmed();
     void tick(std::int64_t steady_ns);
 
-    bool are_known() const { return state_machine_.applied_index() >= needed_index_; }
+    bool are_known() const { return state_.summary().applied_index() >= needed_index_; }
     // Null: nobody can be served yet.
     const fsm::SharedTokens& visible() const { return visible_; }
     // The last applied entry that a restart would have to wait for; 0: none.
@@ -42,7 +42,7 @@ class TokenKeeper {
     void maybe_create_operator_token(std::int64_t steady_ns);
 
     const raft::Core& core_;
-    const fsm::StateMachine& state_machine_;
+    const StoreState& state_;
     const std::optional<fsm::Token> operator_token_;
     const bool needs_tokens_;
     std::function<void(AnyRequest, ReplyChannel&)> submit_;

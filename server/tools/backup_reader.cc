@@ -6,6 +6,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "fsm/state_editor.h"
 #include "raft/base/crc32c.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
@@ -23,7 +24,7 @@ void drop_expired_tokens(LoadedSnapshot& backup, std::int64_t utc_ns) {
     if (tokens.size() != backup.state.tokens()->size()) {
         // Nodes that have kept different tokens must get different cluster ids.
         backup.content.crc = raft::crc32c(tokens.encode(), backup.content.crc);
-        backup.state.set_tokens(std::move(tokens));
+        fsm::StateEditor(backup.state).set_tokens(std::move(tokens));
     }
 }
 

@@ -9,6 +9,7 @@
 
 #include "fsm/command.h"
 #include "fsm/name_range.h"
+#include "fsm/state_editor.h"
 #include "fsm/text.h"
 #include "fsm/write_engine.h"
 #include "mvccpb/kv.pb.h"
@@ -55,7 +56,7 @@ std::string EtcdImport::begin(std::int64_t revision) {
     fsm::encode_version(fsm::etcd_version, command);
     std::vector<fsm::Event> none;
     machine.apply(static_cast<fsm::Index>(revision), log_time_ns, command, none);
-    machine.forget_history();
+    fsm::StateEditor(machine).forget_history();
     return {};
 }
 
@@ -65,9 +66,10 @@ bool EtcdImport::has_lease(fsm::LeaseId id) const {
 
 void EtcdImport::add_lease(fsm::LeaseId id, std::int64_t granted_ttl_s) {
     if (!has_lease(id)) {
-        machine.inherit(fsm::lease_name(id),
-                        {fsm::Bytes(std::to_string(granted_ttl_s)), machine.applied_index(),
-                         machine.time_ns() + fsm::lease_ttl_ns(granted_ttl_s)});
+        fsm::StateEditor(machine).inherit(
+            fsm::lease_name(id),
+            {fsm::Bytes(std::to_string(granted_ttl_s)), machine.applied_index(),
+             machine.time_ns() + fsm::lease_ttl_ns(granted_ttl_s)});
         ++leases;
     }
 }
@@ -95,11 +97,11 @@ std::string EtcdImport::add_key(const EtcdKey& found) {
     }
     if (found.lease != 0) {
         value.lease = fsm::Bytes(fsm::lease_name(found.lease));
-        if (machine.tied_count(*value.lease) == fsm::tied_values_max_of(*value.lease)) {
+        if (machine.leases().tied_count(*value.lease) == fsm::tied_values_max_of(*value.lease)) {
             return refuse("has a lease with more than 1000000 keys, which is the limit in Cairn");
         }
     }
-    machine.inherit(found.name, std::move(value));
+    fsm::StateEditor(machine).inherit(found.name, std::move(value));
     ++keys;
     return {};
 }

@@ -11,6 +11,7 @@
 #include <spdlog/fmt/fmt.h>
 #include <spdlog/fmt/ranges.h>
 
+#include "fsm/state_editor.h"
 #include "raft/disk/data_directory.h"
 #include "server/base/printable.h"
 #include "server/settings/initial_cluster.h"
@@ -298,9 +299,10 @@ ClusterBeginning Recovery::beginning_of(fsm::StoreId id, const VerifiedStore& st
 
 // Writes the first snapshot of each store that remains.
 std::vector<ClusterBeginning> Recovery::prepare_stores() {
-    old_.state.add_ancestor(old_.configuration.founding_id);
-    old_.state.remove_stores(
-        [this](const fsm::StoreEntry& store) { return !old_.has_data_of(store.id); });
+    fsm::StateEditor(old_.state).add_ancestor(old_.configuration.founding_id);
+    fsm::StateEditor(old_.state).remove_stores([this](const fsm::StoreEntry& store) {
+        return !old_.has_data_of(store.id);
+    });
     const std::string directory = aside_ + "/new-stores";
     if (exists(raft::stores_directory_of(path_))) {
         check(directory, files_.create_directories(directory));
@@ -309,7 +311,7 @@ std::vector<ClusterBeginning> Recovery::prepare_stores() {
     for (const auto& [id, entry] : old_.state.catalog()->stores()) {
         VerifiedStore& store = old_.stores.at(id);
         beginnings.push_back(beginning_of(id, store));
-        store.state.forget_history();
+        fsm::StateEditor(store.state).forget_history();
         check(write_first_snapshot(files_,
                                    raft::snapshot_directory_of(fmt::format("{}/{}", directory, id)),
                                    beginnings.back(), store.state));

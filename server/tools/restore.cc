@@ -8,6 +8,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "fsm/state_editor.h"
 #include "raft/disk/data_directory.h"
 #include "server/base/backup_trailer.h"
 #include "server/base/progress_line.h"
@@ -187,15 +188,16 @@ std::string restore_backup(raft::FileSystem& files, const std::string& directory
         configuration.details.push_back({founder.id, founder.raft.text(), 0, false});
         members.emplace_back(founder.id, founder.raft.text());
     }
-    backup.state.remove_stores(
-        [&stores](const fsm::StoreEntry& store) { return !stores.contains(store.id); });
-    backup.state.raise_to_latest_version();
-    backup.state.add_ancestor(backup.meta.configuration.founding_id);
-    backup.state.set_store_name("");
-    backup.state.set_suspension({});
+    fsm::StateEditor(backup.state).remove_stores([&stores](const fsm::StoreEntry& store) {
+        return !stores.contains(store.id);
+    });
+    fsm::StateEditor(backup.state).raise_to_latest_version();
+    fsm::StateEditor(backup.state).add_ancestor(backup.meta.configuration.founding_id);
+    fsm::StateEditor(backup.state).set_store_name("");
+    fsm::StateEditor(backup.state).set_suspension({});
     // A store's tokens lack the cluster's administrators, and must not gain their rights.
     if (backup.state.tokens()->is_of_store()) {
-        backup.state.remove_tokens();
+        fsm::StateEditor(backup.state).remove_tokens();
     }
     const raft::SnapshotMeta& meta = backup.meta;
     const bool has_tokens = !backup.state.tokens()->empty();
@@ -220,12 +222,13 @@ std::string restore_backup(raft::FileSystem& files, const std::string& directory
     for (auto& [store_id, store] : stores) {
         beginnings.push_back(restored_store_beginning(beginning, store_id, store.meta));
         const ProgressLine progress("writing store", beginnings.size(), stores.size());
-        store.state.remove_stores(
-            [](const fsm::StoreEntry& /*store*/) { return true; });  // thaws it
+        fsm::StateEditor(store.state).remove_stores([](const fsm::StoreEntry& /*store*/) {
+            return true;
+        });  // thaws it
         if (store.state.is_suspended()) {
-            store.state.raise_to_latest_version();
+            fsm::StateEditor(store.state).raise_to_latest_version();
         }
-        store.state.forget_history();
+        fsm::StateEditor(store.state).forget_history();
         std::string error = write_first_snapshot(
             files, raft::snapshot_directory_of(store_directory_of(directory, store_id)),
             beginnings.back(), store.state);

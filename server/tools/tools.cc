@@ -13,6 +13,7 @@
 #include <spdlog/fmt/ranges.h>
 #include <unistd.h>
 
+#include "fsm/state_editor.h"
 #include "raft/disk/data_directory.h"
 #include "raft/disk/shared_lock.h"
 #include "server/base/byte_size.h"
@@ -232,8 +233,8 @@ std::ptrdiff_t restore_store_tokens(RestoreSource& source, bool keeps_tokens) {
     for (auto& [id, store] : source.stores) {
         count += count_access_tokens(store.state);
         if (!keeps_tokens) {
-            store.state.remove_tokens();
-            store.state.set_tokens(store.state.tokens()->for_store(0, 0, 0));
+            fsm::StateEditor(store.state).remove_tokens();
+            fsm::StateEditor(store.state).set_tokens(store.state.tokens()->for_store(0, 0, 0));
         }
         warn_of_revived_tokens(store.state);
     }
@@ -426,7 +427,7 @@ int run_restore(const RestoreOptions& options) {
         count_access_tokens(backup->state) + restore_store_tokens(source, options.keep_tokens);
     backup->content = content_with_stores(backup->content, source.stores);
     if (!options.keep_tokens) {
-        backup->state.remove_tokens();
+        fsm::StateEditor(backup->state).remove_tokens();
     }
     warn_of_revived_tokens(backup->state);
     text += fmt::format(

@@ -59,7 +59,7 @@ void Administrator::act() {
         }
         // All stores compete for the same certificate, which changes every second.
         if (world_.swarm.binds_certificates && token.deadline_ns == 0 && random_.chance(5000) &&
-            node.is_running() && node.replica().state_machine().version() >= fsm::freeze_version) {
+            node.is_running() && node.replica().summary().version() >= fsm::freeze_version) {
             token.certificate = "host-" + std::to_string(world_.queue.now_ns() / second);
             change.spans_stores = true;
         }

@@ -494,7 +494,7 @@ void Clients::on_past_list(Client& client, const server::Asked<server::List>& li
         require(list.query.at == server::Moment{index}, "a list of the past is at ", index);
         check(client, list);
         const server::Replica* const replica = node.replica_of(world_.store());
-        if (replica != nullptr && fsm::Cursor{index} < replica->history().oldest()) {
+        if (replica != nullptr && fsm::Cursor{index} < replica->state().oldest_in_memory().place) {
             world_.trace.sometimes(node.has_skipped(world_.store(), index)
                                        ? "list from copied history"
                                        : "list from the disk");

@@ -453,8 +453,7 @@ void Faults::bring_everybody_up() {
     }
     fsm::Version version = 0;
     for (const auto& [id, node] : nodes_) {
-        version =
-            std::max(version, node->is_running() ? node->replica().state_machine().version() : 0);
+        version = std::max(version, node->is_running() ? node->replica().summary().version() : 0);
     }
     for (const auto& [id, node] : nodes_) {
         if (node->is_running()) {

@@ -200,7 +200,7 @@ void HistoryClient::list_page(const server::ListChanges& query, std::size_t end,
         const std::vector<fsm::Event>& changes = page.answer.changes;
         const server::Replica* const replica = nodes_.at(at)->replica_of(world_.store());
         if (!changes.empty() && replica != nullptr &&
-            fsm::Cursor::before(changes.back()) < replica->history().oldest()) {
+            fsm::Cursor::before(changes.back()) < replica->state().oldest_in_memory().place) {
             world_.trace.sometimes("changes listed from the disk");
         }
         if (!page.answer.next && query.after) {

@@ -294,7 +294,7 @@ class LivesRun {
         return members == leading->replica().core().configuration() && !members.is_joint() &&
                members.founding_id != 0 && members.is_voter(id) &&
                members.detail(id)->disk_id == node.disk_id() &&
-               node.replica().state_machine().version() == fsm::latest_version;
+               node.replica().summary().version() == fsm::latest_version;
     }
 
     // It must last, because a request of a process that is gone can still evict a member.

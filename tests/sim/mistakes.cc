@@ -105,7 +105,7 @@ class MistakeRun final : public BatchListener {
             backups.back().insert(histories_.back().begin(), histories_.back().end());
             const std::size_t values = state_of(backups.back()).size();
             for (const raft::NodeId id : all_) {
-                require(nodes_[id]->replica().state_machine().size() == values, "node ", id,
+                require(nodes_[id]->replica().sizes().usage.values == values, "node ", id,
                         " lacks values after a restore");
             }
         }
@@ -277,7 +277,7 @@ class MistakeRun final : public BatchListener {
         const auto is_settled = [&](raft::NodeId id) {
             const server::Replica& replica = nodes_[id]->replica();
             return histories_.back().size() >= entries && replica.lineage().founding_id() != 0 &&
-                   replica.state_machine().applied_index() == histories_.back().rbegin()->first;
+                   replica.summary().applied_index() == histories_.back().rbegin()->first;
         };
         for (int attempt = 0; !std::ranges::all_of(ids, is_settled); ++attempt) {
             require(attempt < 200, "the nodes don't come to rest");

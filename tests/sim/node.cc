@@ -267,9 +267,8 @@ void SimNode::add_handlers(server::NodeOptions& options) {
     // A new cluster doesn't wait for founders that never started. It is upgraded then.
     options.on_unsupported = [this, version = options.supported_version](const std::string& why) {
         const bool is_unreadable =
-            (flipped_ || has_failing_disk_) && has_replica([](const server::Replica& each) {
-                return each.state_machine().is_discarded();
-            });
+            (flipped_ || has_failing_disk_) &&
+            has_replica([](const server::Replica& each) { return each.state().is_discarded(); });
         require(version < fsm::latest_version || is_unreadable, "node ", id_, " stops: ", why);
         world_.trace.sometimes(is_unreadable ? "snapshot unreadable" : "old program left behind");
         die();

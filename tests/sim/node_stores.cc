@@ -91,7 +91,7 @@ void SimNode::observe(const server::Replica& replica) {
                        .configuration = core.configuration(),
                        .hard_state = core.hard_state(),
                        .entries = {}},
-                      replica.state_machine());
+                      *replica.state().data());
         }
         // SimRunner sees only the default store's snapshots. The next start checks this claim.
         durable_.stores[store].snapshot_index = replica.snapshots().last_index();
@@ -110,7 +110,7 @@ void SimNode::on_applied(fsm::StoreId store, const raft::Entry& entry, const fsm
         own.skipped.emplace_back(own.applied_index, entry.index - 1);
     }
     own.applied_index = entry.index;
-    const fsm::StateMachine& state = replica_of(store)->state_machine();
+    const fsm::StateMachine& state = *replica_of(store)->state().data();
     if (state.version() > 1) {
         world_.trace.sometimes("cluster version raised");
     }
@@ -135,7 +135,7 @@ void SimNode::on_request(const server::AnyRequest& request) {
         if constexpr (requires { asked->store; }) {
             if (const server::Replica* const replica = replica_of(asked->store)) {
                 tracked(asked->store)
-                    .forget_check.on_request(request, replica->state_machine().applied_index());
+                    .forget_check.on_request(request, replica->summary().applied_index());
             }
         }
     };

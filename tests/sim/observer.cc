@@ -197,20 +197,20 @@ void Observer::check_commit(Watched& one, const raft::Core& core) {
 }
 
 void Observer::check_applied(Watched& one, const server::Replica& replica) {
-    const fsm::StateMachine& machine = replica.state_machine();
-    const raft::Index applied = machine.applied_index();
+    const server::StoreState& state = replica.state();
+    const raft::Index applied = state.summary().applied_index();
     require(applied >= one.applied, "node ", replica.node().core().id(), " applied backwards");
     require(applied <= reference_.last_index(), "node ", replica.node().core().id(),
             " applied what isn't committed");
     one.applied = applied;
-    if (machine.is_lent()) {
+    if (state.is_lent()) {
         trace_.sometimes("state lent");
     }
-    if (machine.is_discarded()) {
+    if (state.is_discarded()) {
         require(!replica.leads(), "node ", replica.node().core().id(), " leads without a state");
         trace_.sometimes("state dropped");
     }
-    if (machine.excess_bytes() > 0) {
+    if (state.excess_bytes() > 0) {
         trace_.sometimes("snapshot kept values beyond the limit");
     }
     for (const Applied& entry : one.newly_applied) {
@@ -245,7 +245,7 @@ void Observer::on_applied(raft::NodeId id, const raft::Entry& entry, const fsm::
 }
 
 void Observer::check_same_state(raft::NodeId id, const server::Replica& replica) {
-    const fsm::StateMachine& machine = replica.state_machine();
+    const fsm::StateMachine& machine = *replica.state().data();
     require(machine.applied_index() == reference_.last_index(), "node ", id, " applied ",
             machine.applied_index(), " of ", reference_.last_index());
     require(machine.digest() == reference_.machine().digest(), "node ", id,
@@ -306,8 +306,8 @@ void Observer::check_bounds(const server::Replica& replica) {
         "the replies that wait are too large: ", reply_bytes, " bytes");
     require(replica.reads().waiting() <= swarm_.reads_waiting_max, "too many reads wait");
     require(core.pending_reads() <= swarm_.pending_reads_max, "too many rounds of reads wait");
-    require(replica.history().size() <= swarm_.history_events_max &&
-                replica.history().bytes() <= swarm_.history_bytes_max,
+    require(replica.sizes().events <= swarm_.history_events_max &&
+                replica.sizes().event_bytes <= swarm_.history_bytes_max,
             "the history is too large");
     for (const raft::Progress& progress : core.progress()) {
         require(progress.inflight_messages() <= swarm_.inflight_messages_max &&

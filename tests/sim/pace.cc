@@ -83,8 +83,7 @@ class PaceRun final : public BatchListener {
         sick_->empty_disk();
         pass(20 * second);
         const server::Replica& replica = sick_->replica();
-        require(replica.state_machine().applied_index() == digests_.rbegin()->first,
-                "it stays behind");
+        require(replica.summary().applied_index() == digests_.rbegin()->first, "it stays behind");
         const std::uint64_t installed = replica.snapshots().statistics().installed;
         require(installed == (sickness_ == Sickness::returning ? 1 : 0), "it needs ", installed,
                 " snapshots");

@@ -258,8 +258,8 @@ void Reference::check_limits(const fsm::Limits& limits, std::uint64_t data_bytes
     }
     require(model_.usage("").bytes <= std::max(data_bytes, limits.data_bytes_max), "entry ", index,
             " grows the data beyond the limit");
-    require(!has_model_of_versions() || machine_.history_bytes() == model_.past.bytes(),
-            "the earlier versions at ", index, " take ", machine_.history_bytes(),
+    require(!has_model_of_versions() || machine_.sizes().versions_bytes == model_.past.bytes(),
+            "the earlier versions at ", index, " take ", machine_.sizes().versions_bytes,
             " bytes instead of ", model_.past.bytes());
     require(machine_.kept().outcomes().size() == model_.results.size(),
             "another number of idempotency results at ", index);

@@ -1,6 +1,7 @@
 // Reference: the first state of a store besides the default one, and the leap that may follow it.
 #include "fsm/catalog.h"
 #include "fsm/command.h"
+#include "fsm/state_editor.h"
 #include "tests/sim/reference.h"
 
 namespace cairn::sim {
@@ -41,9 +42,9 @@ void Reference::append_origin(const raft::Entry& entry, const fsm::SharedTokens&
     log_.back().is_inherited = is_inherited;
     origin_index_ = entry.index;
     first_index_ = entry.index + 1;
-    machine_.remove_stores([](const fsm::StoreEntry& /*store*/) { return true; });
-    machine_.set_tokens(*tokens);
-    machine_.forget_history();
+    fsm::StateEditor(machine_).remove_stores([](const fsm::StoreEntry& /*store*/) { return true; });
+    fsm::StateEditor(machine_).set_tokens(*tokens);
+    fsm::StateEditor(machine_).forget_history();
     etcd_.add_revision(entry.index);
     rights_.clear();
     successor_ = 0;
@@ -63,7 +64,7 @@ void Reference::advance_to(raft::Index index) {
     require(!log_.empty() && log_.back().is_inherited, "the observer missed entry ",
             last_index() + 1);
     first_index_ = index;
-    machine_.leap_to(index);
+    fsm::StateEditor(machine_).leap_to(index);
     etcd_.add_revision(index);
 }
 

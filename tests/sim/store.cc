@@ -8,7 +8,7 @@ namespace cairn::sim {
 namespace {
 
 bool has_overdue_values(const server::Replica& leading) {
-    const std::int64_t deadline_ns = leading.state_machine().next_deadline_ns();
+    const std::int64_t deadline_ns = leading.state().next_deadline_ns();
     return deadline_ns != 0 && deadline_ns + 1 * second < leading.core().clock_ns();
 }
 
@@ -134,8 +134,8 @@ void SimStore::describe_unrest(raft::NodeId id, const raft::Core& leading,
         unrest << "node " << id << " is down or lacks the store; ";
         return;
     }
-    const fsm::StateMachine& state = replica->state_machine();
-    if (state.is_lent() || state.applied_index() < reference().last_index()) {
+    const fsm::StateSummary& state = replica->summary();
+    if (replica->state().data() == nullptr || state.applied_index() < reference().last_index()) {
         unrest << "node " << id << " has applied " << state.applied_index() << " of "
                << reference().last_index() << "; ";
     }

@@ -351,7 +351,7 @@ void Watchers::take(Watcher& watcher, const std::string& message) {
     next.node = watcher.at;
     // The node may have deleted the store since it made the message.
     const server::Replica* const replica = nodes_.at(watcher.at)->replica_of(world_.store());
-    next.applied_index = replica != nullptr ? replica->state_machine().applied_index()
+    next.applied_index = replica != nullptr ? replica->summary().applied_index()
                                             : world_.observer.reference().last_index();
     if (next.kind == Told::gap) {
         world_.trace.sometimes("stream told of a gap");

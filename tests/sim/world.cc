@@ -35,7 +35,7 @@ std::string describe(const server::Replica& replica) {
     line << " role " << static_cast<int>(core.role()) << " term " << core.term() << " leader "
          << core.leader_id() << " log " << core.log().base().index << ".."
          << core.log().last_index() << " (term " << core.log().last_term() << ") commit "
-         << core.commit_index() << " applied " << replica.state_machine().applied_index()
+         << core.commit_index() << " applied " << replica.summary().applied_index()
          << " configuration";
     const raft::Configuration& configuration = core.configuration();
     for (const raft::NodeId member : configuration.members()) {

@@ -58,7 +58,7 @@ bool MachineNode::deliver() {
 
 void MachineNode::carry_out(Asked<Write>& write) {
     if (write.query.only_reads) {
-        fsm::Reading reading = machine.read(write.query.command);
+        fsm::Reading reading = fsm::read_transaction(machine, write.query.command);
         write.answer.output = std::move(reading.output);
         write.answer.read_values = std::move(reading.values);
         return;

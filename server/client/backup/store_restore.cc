@@ -14,6 +14,7 @@
 #include <spdlog/fmt/ranges.h>
 #include <unistd.h>
 
+#include "fsm/state_editor.h"
 #include "fsm/state_machine.h"
 #include "server/base/moment.h"
 #include "server/base/parse_result.h"
@@ -77,7 +78,7 @@ server::ParseResult<std::unique_ptr<raft::File>> open_backup(const StoreRestoreO
     }
     if (source.is_continuous) {
         std::fputs(source.text.c_str(), stderr);
-        state.forget_history();
+        fsm::StateEditor(state).forget_history();
         return make_backup(state, source.backup->meta.cluster_id, "");
     }
     backup.piped = std::move(source.piped);

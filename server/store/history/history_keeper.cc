@@ -30,43 +30,42 @@ fsm::TimedCursor beginning_at(fsm::Index index, std::int64_t utc_ns) {
 
 }  // namespace
 
-HistoryKeeper::HistoryKeeper(const fsm::StateMachine& state_machine, DiskHistoryOptions options,
-                             Clock& clock, std::function<void()> request_turn)
-    : state_machine_(state_machine),
+HistoryKeeper::HistoryKeeper(const StoreState& state, DiskHistoryOptions options, Clock& clock,
+                             std::function<void()> request_turn)
+    : state_(state),
       options_(std::move(options)),
       clock_(clock),
       request_turn_(std::move(request_turn)),
       archive_(std::make_shared<history::Archive>(options_.archive)),
       now_ns_(clock.steady_ns()) {
-    const fsm::TimedCursor state =
-        beginning_at(state_machine.applied_index(), state_machine.utc_ns());
-    status_.oldest = pending_.after = pending_.last = state;
-    retention_.erased_index = state_machine.forgotten_index();
+    const fsm::TimedCursor start =
+        beginning_at(state.summary().applied_index(), state.summary().utc_ns());
+    status_.oldest = pending_.after = pending_.last = start;
+    retention_.erased_index = state.summary().forgotten_index();
     if (options_.run) {
         ++unreported_holes_;
-        submit([state](history::Archive& archive) { archive.open(state); },
+        submit([start](history::Archive& archive) { archive.open(start); },
                [this] { --unreported_holes_; });
     }
 }
 
-void HistoryKeeper::note_entry(std::string_view command) {
+void HistoryKeeper::note_entry(const fsm::StateMachine& data, std::string_view command) {
     if (pending_.after.time_ns == 0) {
-        pending_.after.time_ns = state_machine_.utc_ns();
+        pending_.after.time_ns = state_.summary().utc_ns();
     }
-    if (!state_machine_.has_side_effects()) {
+    if (!data.has_side_effects()) {
         return;
     }
     const bool sets_clock =
-        !command.empty() && (has_leaped_ || state_machine_.utc_offset_ns() != utc_offset_ns_);
+        !command.empty() && (has_leaped_ || state_.summary().utc_offset_ns() != utc_offset_ns_);
     const std::string clock_step = sets_clock ? record_clock_step() : "";
     if (is_on()) {
         const std::size_t bytes = pending_.side_effects.size();
         const std::int64_t utc_ns =
-            fsm::utc_of(state_machine_.time_ns(), state_machine_.utc_offset_ns());
+            fsm::utc_of(state_.summary().time_ns(), state_.summary().utc_offset_ns());
         history::append_record(
-            history::record_of_side_effects(state_machine_.applied_index(), utc_ns),
-            fsm::Redo::side_effects_of(state_machine_, command) + clock_step,
-            pending_.side_effects);
+            history::record_of_side_effects(state_.summary().applied_index(), utc_ns),
+            fsm::Redo::side_effects_of(data, command) + clock_step, pending_.side_effects);
         pending_bytes_ += pending_.side_effects.size() - bytes;
     }
 }
@@ -75,11 +74,11 @@ void HistoryKeeper::note_entry(std::string_view command) {
 std::string HistoryKeeper::record_clock_step() {
     v1::SideEffects effects;
     v1::ClockStep& step = *effects.mutable_clock_step();
-    step.set_index(state_machine_.applied_index());
-    step.set_before_ns(utc_offset_ns_ == 0 ? 0
-                                           : fsm::utc_of(state_machine_.time_ns(), utc_offset_ns_));
-    step.set_after_ns(state_machine_.utc_ns());
-    utc_offset_ns_ = state_machine_.utc_offset_ns();
+    step.set_index(state_.summary().applied_index());
+    step.set_before_ns(
+        utc_offset_ns_ == 0 ? 0 : fsm::utc_of(state_.summary().time_ns(), utc_offset_ns_));
+    step.set_after_ns(state_.summary().utc_ns());
+    utc_offset_ns_ = state_.summary().utc_offset_ns();
     has_leaped_ = false;
     timeline_.add(step);
     pending_.timeline.add(step);
@@ -91,7 +90,7 @@ void HistoryKeeper::append(std::shared_ptr<const std::vector<fsm::Event>> events
     if (!is_on()) {
         return;
     }
-    pending_.last = {{state_machine_.applied_index()}, state_machine_.utc_ns()};
+    pending_.last = {{state_.summary().applied_index()}, state_.summary().utc_ns()};
     if (events) {
         pending_bytes_ += sizeof(fsm::Event) * (events->capacity() - events->size() + 1);
         pending_bytes_ += bytes;
@@ -101,7 +100,7 @@ void HistoryKeeper::append(std::shared_ptr<const std::vector<fsm::Event>> events
 
 void HistoryKeeper::skip_to(fsm::Index index, std::int64_t utc_ns) {
     has_leaped_ = utc_ns == 0;
-    utc_offset_ns_ = has_leaped_ ? 0 : state_machine_.utc_offset_ns();
+    utc_offset_ns_ = has_leaped_ ? 0 : state_.summary().utc_offset_ns();
     if (is_on()) {
         flush();
         pending_.after = pending_.last = beginning_at(index, utc_ns);
@@ -118,7 +117,7 @@ void HistoryKeeper::turn(std::int64_t now_ns, fsm::Index inherited_index) {
     if (std::exchange(progress_, archive_->progress()) != progress_) {
         progress_ns_ = now_ns;
     }
-    const fsm::Index erased_index = std::max(state_machine_.forgotten_index(), inherited_index);
+    const fsm::Index erased_index = std::max(state_.summary().forgotten_index(), inherited_index);
     const bool erases = std::exchange(retention_.erased_index, erased_index) != erased_index;
     const bool is_idle = pending_.last.place == pending_.after.place;
     const std::int64_t interval_ns =

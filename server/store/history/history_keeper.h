@@ -13,10 +13,10 @@
 #include <string_view>
 #include <vector>
 
-#include "fsm/state_machine.h"
 #include "server/base/clock.h"
 #include "server/budget/fair_share.h"
 #include "server/history/archive.h"
+#include "server/store/store_state.h"
 
 namespace cairn::server {
 
@@ -34,15 +34,15 @@ struct DiskHistoryOptions {
 
 class HistoryKeeper {
  public:
-    HistoryKeeper(const fsm::StateMachine& state_machine, DiskHistoryOptions options, Clock& clock,
+    HistoryKeeper(const StoreState& state, DiskHistoryOptions options, Clock& clock,
                   std::function<void()> request_turn);
 
     bool is_on() const { return options_.run && options_.archive.keep_ns > 0; }
 
     // After each entry.
-    void on_applied(std::string_view command) {
-        if (state_machine_.has_side_effects() || pending_.after.time_ns == 0) {
-            note_entry(command);
+    void on_applied(const fsm::StateMachine& data, std::string_view command) {
+        if (data.has_side_effects() || pending_.after.time_ns == 0) {
+            note_entry(data, command);
         }
     }
     // After the entries of a turn, with their events or null, and their memory_bytes().
@@ -79,17 +79,17 @@ class HistoryKeeper {
     // Whether the store was restored, and still has the time of day of its backup.
     bool awaits_clock() const {
         return has_leaped_ ||
-               (inherited_index_ != 0 && state_machine_.applied_index() <= inherited_index_);
+               (inherited_index_ != 0 && state_.summary().applied_index() <= inherited_index_);
     }
 
  private:
-    void note_entry(std::string_view command);
+    void note_entry(const fsm::StateMachine& data, std::string_view command);
     std::string record_clock_step();
     void flush(bool is_after_hole = false);
     void submit(std::function<void(history::Archive&)> work, std::function<void()> done);
     bool is_stuck() const;
 
-    const fsm::StateMachine& state_machine_;
+    const StoreState& state_;
     const DiskHistoryOptions options_;
     Clock& clock_;
     std::function<void()> request_turn_;
@@ -97,7 +97,7 @@ class HistoryKeeper {
     history::ArchiveStatus status_;
     history::Retention retention_;
     history::Timeline timeline_;
-    std::int64_t utc_offset_ns_ = state_machine_.utc_offset_ns();  // after the last step; 0: none
+    std::int64_t utc_offset_ns_ = state_.summary().utc_offset_ns();  // after the last step; 0: none
     fsm::Index inherited_index_ = 0;
     bool has_leaped_ = false;   // and no entry has set the clock since
     history::Applied pending_;  // not yet submitted

@@ -31,7 +31,7 @@ std::optional<fsm::Index> HistoryReads::oldest_on_disk() const {
 }
 
 fsm::TimedCursor HistoryReads::oldest() const {
-    const fsm::TimedCursor& in_memory = state_machine_.history().oldest_timed();
+    const fsm::TimedCursor in_memory = state_.oldest_in_memory();
     const fsm::TimedCursor& on_disk = keeper_.status().oldest;
     return keeper_.timeline().corrected(has_disk() && on_disk.place <= in_memory.place ? on_disk
                                                                                        : in_memory);
@@ -50,20 +50,20 @@ bool HistoryReads::turn(std::int64_t now_ns, bool is_copying) {
             waiting_.push(user, {std::move(parked.read), Next::disk});
         }
     }
-    const auto is_ready = [this](const Active& active) {
-        return (active.next == Next::step || active.next == Next::too_old) &&
-               !state_machine_.is_dropped();
+    const fsm::StateMachine* const data = state_.data();
+    const auto is_ready = [](const Active& active) {
+        return active.next == Next::step || active.next == Next::too_old;
     };
     for (std::size_t work_left = past_work_per_turn; work_left > 0;) {
         admit();
         const auto ready = std::ranges::find_if(active_, is_ready);
-        if (ready == active_.end()) {
+        if (data == nullptr || ready == active_.end()) {
             read_disk();
             return false;
         }
         Active active = std::move(*ready);
         active_.erase(ready);
-        advance(active, work_left);
+        advance(*data, active, work_left);
         work_left -= std::min(work_left, past_step_work_min);
         if (active.next != Next::done) {
             active_.push_back(std::move(active));
@@ -115,10 +115,10 @@ void HistoryReads::admit() {
     }
 }
 
-void HistoryReads::advance(Active& active, std::size_t& work_left) {
+void HistoryReads::advance(const fsm::StateMachine& data, Active& active, std::size_t& work_left) {
     const fsm::ScanProgress progress = active.next == Next::step
-                                           ? active.read->step(state_machine_, work_left)
-                                           : active.read->on_too_old(state_machine_, oldest());
+                                           ? active.read->step(data, work_left)
+                                           : active.read->on_too_old(data, oldest());
     active.next = progress == fsm::ScanProgress::done   ? Next::done
                   : progress == fsm::ScanProgress::more ? Next::step
                   : has_disk()                          ? Next::disk

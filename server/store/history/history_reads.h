@@ -18,6 +18,7 @@
 #include "server/store/backend.h"
 #include "server/store/history/history_keeper.h"
 #include "server/store/semaphore.h"
+#include "server/store/store_state.h"
 #include "server/store/write/shared_limit.h"
 
 namespace cairn::server {
@@ -46,9 +47,8 @@ class HistoryRead {
 
 class HistoryReads {
  public:
-    HistoryReads(const fsm::StateMachine& state_machine, HistoryKeeper& keeper,
-                 const NodePermits& permits = {})
-        : state_machine_(state_machine), keeper_(keeper), permits_(permits.history_reads) {}
+    HistoryReads(const StoreState& state, HistoryKeeper& keeper, const NodePermits& permits = {})
+        : state_(state), keeper_(keeper), permits_(permits.history_reads) {}
 
     // Its first step is in the next turn(). The pool for clients limits the number of reads.
     void start(std::shared_ptr<HistoryRead> read);
@@ -74,11 +74,11 @@ class HistoryReads {
 
     void expire(std::int64_t now_ns);
     void admit();
-    void advance(Active& active, std::size_t& work_left);
+    void advance(const fsm::StateMachine& data, Active& active, std::size_t& work_left);
     void read_disk();
     void on_disk_read(const std::shared_ptr<HistoryRead>& read, history::Progress progress);
 
-    const fsm::StateMachine& state_machine_;
+    const StoreState& state_;
     HistoryKeeper& keeper_;
     Semaphore permits_;
     Semaphore::Permit next_permit_;  // one request at a time, so that the stores take turns

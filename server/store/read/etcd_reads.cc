@@ -33,7 +33,7 @@ void read_ahead(fsm::TxnReader& reader, const fsm::StateMachine& state, std::siz
 void add_tied_names(const fsm::StateMachine& state, const GetLease& query,
                     GetLease::Answer& found) {
     const fsm::Token* const sender = state.tokens()->find(query.sender);
-    found.names = state.tied_names(fsm::lease_name(query.id));
+    found.names = state.leases().tied_names(fsm::lease_name(query.id));
     std::erase_if(found.names, [sender](const std::string& name) {
         return sender != nullptr && !sender->allows(fsm::Access::read, name);
     });
@@ -87,23 +87,23 @@ class EtcdReads::DiskStep final : public HistoryRead {
     bool has_asked_ = false;
 };
 
-std::shared_ptr<fsm::TxnReader> EtcdReads::reader_for(const ReadRanges& query) const {
-    return std::make_shared<fsm::TxnReader>(*query.txn, state_machine_, oldest_on_disk(),
-                                            query.is_page);
+std::shared_ptr<fsm::TxnReader> EtcdReads::reader_for(const fsm::StateMachine& data,
+                                                      const ReadRanges& query) const {
+    return std::make_shared<fsm::TxnReader>(*query.txn, data, oldest_on_disk(), query.is_page);
 }
 
 std::optional<fsm::Index> EtcdReads::oldest_on_disk() const {
     return history_ == nullptr ? std::nullopt : history_->oldest_on_disk();
 }
 
-bool EtcdReads::is_long(const GetLease& query) const {
+bool EtcdReads::is_long(const fsm::StateMachine& data, const GetLease& query) const {
     return lender_ != nullptr && query.with_names &&
-           lender_->is_long(state_machine_.tied_count(fsm::lease_name(query.id)));
+           lender_->is_long(data.leases().tied_count(fsm::lease_name(query.id)));
 }
 
-bool EtcdReads::has_long_compares(const ReadRanges& query) const {
-    return lender_ != nullptr && lender_->is_long(fsm::work_of_compares(
-                                     state_machine_, *query.txn, lender_->short_values_max()));
+bool EtcdReads::has_long_compares(const fsm::StateMachine& data, const ReadRanges& query) const {
+    return lender_ != nullptr &&
+           lender_->is_long(fsm::work_of_compares(data, *query.txn, lender_->short_values_max()));
 }
 
 void EtcdReads::compare_in_job(Unfinished range) {
@@ -145,7 +145,7 @@ bool EtcdReads::has_room() {
 
 template <class Query>
 bool EtcdReads::is_refused(AskedPointer<Query>& asked) const {
-    if (state_machine_.version() >= fsm::etcd_version) {
+    if (state_.summary().version() >= fsm::etcd_version) {
         return false;
     }
     asked->error = no_etcd_yet;
@@ -153,14 +153,14 @@ bool EtcdReads::is_refused(AskedPointer<Query>& asked) const {
     return true;
 }
 
-std::size_t EtcdReads::serve(AskedPointer<ReadRanges> asked) {
+std::size_t EtcdReads::serve(const fsm::StateMachine& data, AskedPointer<ReadRanges> asked) {
     if (is_refused(asked)) {
         return 1;
     }
     std::shared_ptr<fsm::TxnReader> reader =
-        has_long_compares(asked->query) ? nullptr : reader_for(asked->query);
+        has_long_compares(data, asked->query) ? nullptr : reader_for(data, asked->query);
     std::size_t work_left = reader ? first_step_work : 0;
-    if (reader && reader->step(state_machine_, work_left)) {
+    if (reader && reader->step(data, work_left)) {
         asked->answer = std::move(reader->reading());
         answer(asked);
     } else if (reader && waiting_.empty() && has_room()) {
@@ -174,11 +174,12 @@ std::size_t EtcdReads::serve(AskedPointer<ReadRanges> asked) {
 }
 
 bool EtcdReads::turn(std::int64_t now_ns) {
-    for (; state_machine_.is_discarded() && !reading_.empty(); reading_.pop_back()) {
+    for (; state_.is_discarded() && !reading_.empty(); reading_.pop_back()) {
         waiting_.push_front(std::move(reading_.back().asked));
     }
     start_waiting(now_ns);
-    if (!wants_turn()) {
+    const fsm::StateMachine* const data = state_.data();
+    if (data == nullptr || reading_.empty()) {
         return false;
     }
     Unfinished next = std::move(reading_.front());
@@ -186,7 +187,7 @@ bool EtcdReads::turn(std::int64_t now_ns) {
     if (next.asked->deadline_ns <= now_ns) {
         answer(next.asked, Failure::timeout);
     } else {
-        step(std::move(next));
+        step(*data, std::move(next));
     }
     return !is_idle();
 }
@@ -197,14 +198,15 @@ void EtcdReads::start_waiting(std::int64_t now_ns) {
             answer(line->front(), Failure::timeout);
         }
     }
-    const bool wants_large = !waiting_large_.empty() && !state_machine_.is_dropped();
-    const bool wants_small = !waiting_.empty() && !state_machine_.is_dropped();
+    const fsm::StateMachine* const data = state_.data();
+    const bool wants_large = !waiting_large_.empty() && data != nullptr;
+    const bool wants_small = !waiting_.empty() && data != nullptr;
     const bool may_be_large = wants_large && permits_.large_range.try_acquire(next_large_permit_);
     if (may_be_large && has_room()) {
-        start_first(waiting_large_, true);
+        start_first(*data, waiting_large_, true);
     }
     if (wants_small && has_room()) {
-        start_first(waiting_, false);
+        start_first(*data, waiting_, false);
     }
     // Other stores may wait for what this one can't use.
     if (!wants_large) {
@@ -215,23 +217,24 @@ void EtcdReads::start_waiting(std::int64_t now_ns) {
     }
 }
 
-void EtcdReads::start_first(Line& line, bool is_large) {
-    const bool needs_job = has_long_compares(line.front()->query);
+void EtcdReads::start_first(const fsm::StateMachine& data, Line& line, bool is_large) {
+    const bool needs_job = has_long_compares(data, line.front()->query);
     if (needs_job && lender_->is_busy()) {
         return;
     }
-    std::shared_ptr<fsm::TxnReader> reader = needs_job ? nullptr : reader_for(line.front()->query);
+    std::shared_ptr<fsm::TxnReader> reader =
+        needs_job ? nullptr : reader_for(data, line.front()->query);
     Unfinished range{std::move(line.front()), std::move(reader), std::move(next_permit_),
                      is_large ? std::move(next_large_permit_) : nullptr};
     line.pop_front();
     needs_job ? compare_in_job(std::move(range)) : reading_.push_back(std::move(range));
 }
 
-void EtcdReads::step(Unfinished range) {
+void EtcdReads::step(const fsm::StateMachine& data, Unfinished range) {
     std::size_t work_left = later_step_work;
-    const bool is_done = range.reader->step(state_machine_, work_left);
+    const bool is_done = range.reader->step(data, work_left);
     const std::size_t bytes = range.reader->held_bytes();
-    const bool fits = bytes <= bytes_max_ || bytes - bytes_max_ <= state_machine_.free_bytes();
+    const bool fits = bytes <= bytes_max_ || bytes - bytes_max_ <= state_.free_bytes();
     if (is_done || (!fits && range.reader->refuse(fsm::Refusal::result_too_large))) {
         range.asked->answer = std::move(range.reader->reading());
         answer(range.asked);
@@ -264,13 +267,14 @@ void EtcdReads::stop() {
     }
 }
 
-std::size_t EtcdReads::serve(AskedPointer<GetLease> asked, std::int64_t log_time_ns) {
+std::size_t EtcdReads::serve(const fsm::StateMachine& data, AskedPointer<GetLease> asked,
+                             std::int64_t log_time_ns) {
     if (is_refused(asked)) {
         return 1;
     }
-    const fsm::TokenTable& tokens = *state_machine_.tokens();
+    const fsm::TokenTable& tokens = *state_.summary().tokens();
     const fsm::Token* const sender = tokens.find(asked->query.sender);
-    const fsm::Stored* const lease = state_machine_.values().find(fsm::lease_name(asked->query.id));
+    const fsm::Stored* const lease = data.values().find(fsm::lease_name(asked->query.id));
     GetLease::Answer& found = asked->answer;
     found.is_forbidden = (sender == nullptr && !tokens.trusts(asked->query.sender)) ||
                          (lease != nullptr && !fsm::may_use_lease(sender, *lease));
@@ -278,32 +282,32 @@ std::size_t EtcdReads::serve(AskedPointer<GetLease> asked, std::int64_t log_time
     if (found.exists) {
         found.granted_ttl_s = fsm::granted_ttl_s(*lease);
         // Like etcd's, whose clock always has moved on, it is rounded down.
-        const std::int64_t now_ns = std::max(log_time_ns, state_machine_.time_ns()) + 1;
+        const std::int64_t now_ns = std::max(log_time_ns, state_.summary().time_ns()) + 1;
         found.left_s = lease->deadline_ns() == 0
                            ? found.granted_ttl_s
                            : std::clamp<std::int64_t>((lease->deadline_ns() - now_ns) / ns_per_s, 0,
                                                       found.granted_ttl_s);
     }
-    if (found.exists && is_long(asked->query)) {
+    if (found.exists && is_long(data, asked->query)) {
         list_in_job(std::move(asked));
         return 1;
     }
     std::size_t work = 1;
     if (found.exists && asked->query.with_names) {
-        add_tied_names(state_machine_, asked->query, found);
-        work += state_machine_.tied_count(lease->name());
+        add_tied_names(data, asked->query, found);
+        work += data.leases().tied_count(lease->name());
     }
     answer(asked);
     return work;
 }
 
-std::size_t EtcdReads::serve(AskedPointer<ListLeases> asked) {
+std::size_t EtcdReads::serve(const fsm::StateMachine& data, AskedPointer<ListLeases> asked) {
     if (is_refused(asked)) {
         return 1;
     }
-    const fsm::TokenTable& tokens = *state_machine_.tokens();
+    const fsm::TokenTable& tokens = *state_.summary().tokens();
     const fsm::Token* const sender = tokens.find(asked->query.sender);
-    const fsm::StoredValues& values = state_machine_.values();
+    const fsm::StoredValues& values = data.values();
     std::size_t work = 0;
     for (auto lease = values.upper_bound(
              std::max<std::string_view>(asked->query.after, fsm::reserved_prefix));

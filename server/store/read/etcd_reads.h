@@ -17,36 +17,39 @@
 #include <optional>
 #include <utility>
 
-#include "fsm/state_machine.h"
 #include "server/store/backend.h"
 #include "server/store/history/history_reads.h"
 #include "server/store/state_lender.h"
+#include "server/store/store_state.h"
 
 namespace cairn::server {
 
 class EtcdReads {
  public:
     // `history` is stopped first; without it, only memory has the past.
-    explicit EtcdReads(const fsm::StateMachine& state_machine, std::size_t bytes_max = SIZE_MAX,
+    explicit EtcdReads(const StoreState& state, std::size_t bytes_max = SIZE_MAX,
                        HistoryReads* history = nullptr, NodePermits permits = {},
                        StateLender* lender = nullptr)
-        : state_machine_(state_machine),
+        : state_(state),
           bytes_max_(bytes_max),
           history_(history),
           lender_(lender),
           permits_(std::move(permits)) {}
 
     // If not, the request has to wait for a later turn.
-    bool can_serve(const GetLease& query) const { return !is_long(query) || !lender_->is_busy(); }
+    bool can_serve(const fsm::StateMachine& data, const GetLease& query) const {
+        return !is_long(data, query) || !lender_->is_busy();
+    }
     // These return their work, in units of the time for one value.
-    std::size_t serve(AskedPointer<ReadRanges> asked);
-    std::size_t serve(AskedPointer<GetLease> asked, std::int64_t log_time_ns);
-    std::size_t serve(AskedPointer<ListLeases> asked);
+    std::size_t serve(const fsm::StateMachine& data, AskedPointer<ReadRanges> asked);
+    std::size_t serve(const fsm::StateMachine& data, AskedPointer<GetLease> asked,
+                      std::int64_t log_time_ns);
+    std::size_t serve(const fsm::StateMachine& data, AskedPointer<ListLeases> asked);
 
     // Goes on with a long range. Returns whether it needs another turn. The time is steady.
     bool turn(std::int64_t now_ns);
     bool is_idle() const { return reading_.empty() && waiting_.empty() && waiting_large_.empty(); }
-    bool wants_turn() const { return !reading_.empty() && !state_machine_.is_lent(); }
+    bool wants_turn() const { return !reading_.empty() && !state_.is_lent(); }
     void stop();
 
  private:
@@ -64,17 +67,18 @@ class EtcdReads {
     bool is_refused(AskedPointer<Query>& asked) const;
     // Whether another range can begin. It then takes next_permit_.
     bool has_room();
-    bool is_long(const GetLease& query) const;
-    bool has_long_compares(const ReadRanges& query) const;
+    bool is_long(const fsm::StateMachine& data, const GetLease& query) const;
+    bool has_long_compares(const fsm::StateMachine& data, const ReadRanges& query) const;
     void compare_in_job(Unfinished range);
     void list_in_job(AskedPointer<GetLease> asked);
     std::optional<fsm::Index> oldest_on_disk() const;
-    std::shared_ptr<fsm::TxnReader> reader_for(const ReadRanges& query) const;
+    std::shared_ptr<fsm::TxnReader> reader_for(const fsm::StateMachine& data,
+                                               const ReadRanges& query) const;
     void start_waiting(std::int64_t now_ns);
-    void start_first(Line& line, bool is_large);
-    void step(Unfinished range);
+    void start_first(const fsm::StateMachine& data, Line& line, bool is_large);
+    void step(const fsm::StateMachine& data, Unfinished range);
 
-    const fsm::StateMachine& state_machine_;
+    const StoreState& state_;
     const std::size_t bytes_max_;
     HistoryReads* const history_;
     StateLender* const lender_;  // null: no read counts as long

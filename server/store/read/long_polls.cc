@@ -9,26 +9,26 @@
 namespace cairn::server {
 
 // Fills in the current value; returns whether it is another than the client knows.
-bool ReadService::look_up(Asked<Get>& get) const {
+bool ReadService::look_up(const fsm::StateMachine& data, Asked<Get>& get) const {
     Get::Answer& found = get.answer;
-    found.value = state_machine_.get(get.query.name);
+    found.value = data.get(get.query.name);
     if (get.query.details) {
-        found.notes = found.value ? state_machine_.notes_of(get.query.name, found.value->index)
-                                  : fsm::ValueNotes{};
-        found.tied_count = state_machine_.tied_count(get.query.name);
+        found.notes =
+            found.value ? data.notes_of(get.query.name, found.value->index) : fsm::ValueNotes{};
+        found.tied_count = data.leases().tied_count(get.query.name);
         get.served.now_utc_ns = now_utc_ns();
     }
-    get.served.index = state_machine_.applied_index();
-    get.served.utc_offset_ns = state_machine_.utc_offset_ns();
+    get.served.index = state_.summary().applied_index();
+    get.served.utc_offset_ns = state_.summary().utc_offset_ns();
     return (found.value ? found.value->index : 0) != get.query.known_index;
 }
 
 // Listing the folder is cheaper than searching many events.
-bool ReadService::may_have_changed(const Get& folder) {
+bool ReadService::may_have_changed(const fsm::StateMachine& data, const Get& folder) {
     constexpr std::size_t searched_events_max = 20'000;
-    const fsm::History& history = state_machine_.history();
+    const fsm::History& history = data.history();
     const fsm::Cursor place{folder.known_index};
-    if (place.index == 0 || place.index > state_machine_.applied_index() ||
+    if (place.index == 0 || place.index > state_.summary().applied_index() ||
         place < history.oldest() || history.size_after(place) > searched_events_max) {
         return true;
     }
@@ -40,7 +40,7 @@ bool ReadService::may_have_changed(const Get& folder) {
 
 // All polled prefixes of a name also begin the last polled prefix that sorts up to that name. So
 // the search takes few steps, however many polls wait.
-void ReadService::answer_folders_of(const fsm::Event& event) {
+void ReadService::answer_folders_of(const fsm::StateMachine& data, const fsm::Event& event) {
     for (std::string_view rest = event.name;;) {
         const auto end = polls_.upper_bound(Name::result_type(true, rest));
         if (end == polls_.begin() || !(*std::prev(end))->query.is_prefix) {
@@ -53,7 +53,7 @@ void ReadService::answer_folders_of(const fsm::Event& event) {
         }
         for (auto next = polls_.lower_bound(Name::result_type(true, rest)); next != end;) {
             if (const auto poll = next++; (*poll)->query.known_index < event.at_index) {
-                answer_changed(poll, next);
+                answer_changed(data, poll, next);
             }
         }
         if (rest.empty()) {
@@ -63,29 +63,31 @@ void ReadService::answer_folders_of(const fsm::Event& event) {
     }
 }
 
-void ReadService::answer_changed(const std::vector<fsm::Event>& events) {
+void ReadService::answer_changed(const fsm::StateMachine& data,
+                                 const std::vector<fsm::Event>& events) {
     if (polls_.empty()) {
         return;
     }
     if (events.size() > ReadLimits().long_polls_max) {  // then there are fewer polls than events
-        return answer_changed(polls_.begin(), polls_.end());
+        return answer_changed(data, polls_.begin(), polls_.end());
     }
     std::set<std::string_view> names;
     for (const fsm::Event& event : events) {
-        answer_folders_of(event);
+        answer_folders_of(data, event);
         if (polls_.find(Name::result_type(false, event.name)) != polls_.end()) {
             names.insert(event.name);
         }
     }
     for (const std::string_view name : names) {
         const auto [first, last] = polls_.equal_range(Name::result_type(false, name));
-        answer_changed(first, last);
+        answer_changed(data, first, last);
     }
 }
 
-void ReadService::answer_changed(LongPolls::iterator first, LongPolls::iterator last) {
+void ReadService::answer_changed(const fsm::StateMachine& data, LongPolls::iterator first,
+                                 LongPolls::iterator last) {
     while (first != last) {
-        if ((*first)->query.is_prefix || look_up(**first)) {
+        if ((*first)->query.is_prefix || look_up(data, **first)) {
             Poll poll = *first;
             first = polls_.erase(first);
             poll->answer.unchanged = false;
@@ -97,8 +99,8 @@ void ReadService::answer_changed(LongPolls::iterator first, LongPolls::iterator 
 }
 
 void ReadService::end_poll(Poll poll, Failure failure) {
-    poll->answer.unchanged =
-        poll->query.is_prefix || state_machine_.is_dropped() || !look_up(*poll);
+    const fsm::StateMachine* const data = state_.data();
+    poll->answer.unchanged = poll->query.is_prefix || data == nullptr || !look_up(*data, *poll);
     answer(poll, failure);
 }
 
@@ -114,7 +116,7 @@ void ReadService::end_wait(const EndWait& end) {
 }
 
 void ReadService::sweep_polls() {
-    if (state_machine_.is_lent()) {
+    if (state_.is_lent()) {
         return;  // the entry may change their values
     }
     auto& polls = polls_.get<by_deadline>();

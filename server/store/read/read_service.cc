@@ -72,12 +72,12 @@ bool asks(const Read& read) {
 
 }  // namespace
 
-ReadService::ReadService(raft::Node& node, const fsm::StateMachine& state_machine,
-                         StateLender& lender, HistoryReads& history, StoreView& view, Clock& clock,
+ReadService::ReadService(raft::Node& node, const StoreState& state, StateLender& lender,
+                         HistoryReads& history, StoreView& view, Clock& clock,
                          const ReadLimits& limits, Confirmed confirmed,
                          std::function<void()> request_turn, const NodePermits& permits)
     : node_(node),
-      state_machine_(state_machine),
+      state_(state),
       history_(history),
       view_(view),
       clock_(clock),
@@ -85,7 +85,7 @@ ReadService::ReadService(raft::Node& node, const fsm::StateMachine& state_machin
       confirmed_(std::move(confirmed)),
       request_turn_(std::move(request_turn)),
       queue_(node, limits),
-      etcd_(state_machine, limits.range_bytes_max, &history, permits, &lender),
+      etcd_(state, limits.range_bytes_max, &history, permits, &lender),
       is_catching_up_(node.core().needs_copy()),
       recovered_index_(node.core().has_more_committed() ? node.core().commit_index() : 0) {
     show_freshness();
@@ -100,7 +100,7 @@ ReadOptions ReadService::raised_if_catching_up(ReadOptions options) const {
 }
 
 bool ReadService::is_in_doubt(const Read& read, fsm::Index given, fsm::Index min_index) const {
-    const fsm::Index applied_index = state_machine_.applied_index();
+    const fsm::Index applied_index = state_.summary().applied_index();
     return !read.linearizable && given > applied_index && min_index <= applied_index;
 }
 
@@ -211,7 +211,7 @@ void ReadService::submit(std::shared_ptr<StreamOpen> open) {
                                                               : first_part_doubt_ns;
     open->served.consistency = read.linearizable ? Consistency::linearizable : Consistency::local;
     read.request = std::move(open);
-    if (read.linearizable || needed_index <= state_machine_.applied_index()) {
+    if (read.linearizable || needed_index <= state_.summary().applied_index()) {
         queue(std::move(read));
         return;
     }
@@ -299,11 +299,12 @@ void ReadService::serve(std::int64_t now_ns) {
     if (etcd_.turn(now_ns)) {
         request_turn_();
     }
-    if (queue_.idle() || state_machine_.is_dropped()) {
+    const fsm::StateMachine* const data = state_.data();
+    if (data == nullptr || queue_.idle()) {
         return;
     }
     ready_.clear();
-    queue_.take_ready(state_machine_.applied_index(), reads_max, ready_);
+    queue_.take_ready(state_.summary().applied_index(), reads_max, ready_);
     if (ready_.size() == reads_max || queue_.wants_turn()) {
         request_turn_();  // there may be more to serve, or to confirm
     }
@@ -319,18 +320,18 @@ void ReadService::serve(std::int64_t now_ns) {
             asks<List, GetUsage, Write, ReadRanges, GetLease, ListLeases>(read);
         if (open != nullptr && open->is_cancelled) {
             fail(read, Failure::dropped);
-        } else if (read.linearizable && state_machine_.freeze().is_frozen() &&
+        } else if (read.linearizable && state_.summary().freeze().is_frozen() &&
                    !asks<ConfirmTokens, GetStatus>(read)) {
             // Its successor may have taken writes already.
             with_request(read, [](const auto& request) { request->error = store_is_frozen; });
             fail(read, Failure::dropped);
-        } else if (state_machine_.is_suspended() &&
+        } else if (state_.summary().is_suspended() &&
                    !asks<ConfirmTokens, GetStatus, CreateBackup, ReadHistory>(read)) {
             fail(read, Failure::suspended);
         } else if (may_be_long && looked_at_ >= looked_at_max) {
             queue_for_next_turn(std::move(read));
         } else {
-            serve(read);
+            serve(*data, read);
         }
     }
     if (!ready_.empty()) {
@@ -343,29 +344,34 @@ void ReadService::serve_without_values(raft::Index same_tokens_index) {
     freshness_.on_busy();
     queue_.take_without_values(same_tokens_index, ready_);
     for (Read& read : ready_) {
-        serve(read);
+        with_request(read, [&](auto& request) {
+            note_served(*request, read.lease);
+            finish(request, Failure::none);
+        });
     }
     ready_.clear();
 }
 
-void ReadService::serve(Read& read) {
+void ReadService::serve(const fsm::StateMachine& data, Read& read) {
+    RAFT_ASSERT(read.doubt_from_ns || read.needed_index <= data.applied_index());
     with_request(read, [&](const auto& request) { note_served(*request, read.lease); });
-    std::visit([&](auto& request) { serve(request, read); }, read.request);
+    std::visit([&](auto& request) { serve(data, request, read); }, read.request);
 }
 
-void ReadService::serve(Probe /*probe*/, Read& /*read*/) {
+void ReadService::serve(const fsm::StateMachine& /*data*/, Probe /*probe*/, Read& /*read*/) {
     if (now_ns_ < doubts_until_ns_) {
         request_turn_();  // the probe may have settled some
     }
 }
 
-void ReadService::serve(AskedPointer<Get>& get, Read& read) {
+void ReadService::serve(const fsm::StateMachine& data, AskedPointer<Get>& get, Read& read) {
     count_served(*get);
     if (get->query.at) {
         get->served.now_utc_ns = now_utc_ns();
         return history_.start(read_past(std::move(get), history_));
     }
-    const bool has_changed = get->query.is_prefix ? may_have_changed(get->query) : look_up(*get);
+    const bool has_changed =
+        get->query.is_prefix ? may_have_changed(data, get->query) : look_up(data, *get);
     get->answer.unchanged = !has_changed && get->query.wait_ms != 0;
     if (!get->answer.unchanged || read.wait_until_ns <= now_ns_) {
         answer(get);
@@ -378,52 +384,60 @@ void ReadService::serve(AskedPointer<Get>& get, Read& read) {
     }
 }
 
-void ReadService::serve(AskedPointer<List>& list, Read& /*read*/) {
+void ReadService::serve(const fsm::StateMachine& data, AskedPointer<List>& list, Read& /*read*/) {
     count_served(*list);
     const List& query = list->query;
     list->served.now_utc_ns = query.details || query.at ? now_utc_ns() : 0;
     if (query.at) {
         return history_.start(read_past(std::move(list), history_));
     }
-    list->answer = fsm::list(state_machine_, {.prefix = query.prefix,
-                                              .after = query.after,
-                                              .limit = query.limit,
-                                              .delimiter = query.delimiter,
-                                              .search = query.search,
-                                              .details = query.details,
-                                              .only = query.only,
-                                              .lease = query.lease});
+    list->answer = fsm::list(data, {.prefix = query.prefix,
+                                    .after = query.after,
+                                    .limit = query.limit,
+                                    .delimiter = query.delimiter,
+                                    .search = query.search,
+                                    .details = query.details,
+                                    .only = query.only,
+                                    .lease = query.lease});
     looked_at_ += list->answer.work;
     answer(list);
 }
 
-void ReadService::serve(AskedPointer<ListVersions>& list, Read& /*read*/) {
+void ReadService::serve(const fsm::StateMachine& data, AskedPointer<ListVersions>& list,
+                        Read& /*read*/) {
     count_served(*list);
-    list->answer = state_machine_.versions(list->query.name);
+    list->answer = data.versions(list->query.name);
     answer(list);
 }
 
-void ReadService::serve(AskedPointer<GetUsage>& usage, Read& /*read*/) {
+void ReadService::serve(const fsm::StateMachine& data, AskedPointer<GetUsage>& usage,
+                        Read& /*read*/) {
     count_served(*usage);
-    usage->answer = usage_of(state_machine_, usage->query.prefix);
+    usage->answer = usage_of(state_);
+    if (!usage->query.prefix.empty()) {
+        usage->answer.usage = data.values().usage_of_prefix(usage->query.prefix);
+    }
     looked_at_ += usage_work;
     answer(usage);
 }
 
-void ReadService::serve(AskedPointer<ListChanges>& list, Read& /*read*/) {
+void ReadService::serve(const fsm::StateMachine& /*data*/, AskedPointer<ListChanges>& list,
+                        Read& /*read*/) {
     count_served(*list);
     list->served.now_utc_ns = now_utc_ns();
     history_.start(read_past(list, history_));
 }
 
-void ReadService::serve(AskedPointer<ReadHistory>& asked, Read& /*read*/) {
+void ReadService::serve(const fsm::StateMachine& /*data*/, AskedPointer<ReadHistory>& asked,
+                        Read& /*read*/) {
     asked->served.now_utc_ns = now_utc_ns();
     history_.start(read_past(asked, view_.founding_id));
 }
 
-void ReadService::serve(AskedPointer<Write>& transaction, Read& /*read*/) {
+void ReadService::serve(const fsm::StateMachine& data, AskedPointer<Write>& transaction,
+                        Read& /*read*/) {
     count_served(*transaction);
-    fsm::Reading reading = state_machine_.read(transaction->query.command);
+    fsm::Reading reading = fsm::read_transaction(data, transaction->query.command);
     // A refused one has no values, but was parsed and checked all the same.
     const std::size_t operations =
         reading.values.empty() ? fsm::transaction_operations_max : reading.values.size();
@@ -433,35 +447,38 @@ void ReadService::serve(AskedPointer<Write>& transaction, Read& /*read*/) {
     answer(transaction);
 }
 
-void ReadService::serve(AskedPointer<ReadRanges>& ranges, Read& /*read*/) {
+void ReadService::serve(const fsm::StateMachine& data, AskedPointer<ReadRanges>& ranges,
+                        Read& /*read*/) {
     count_served(*ranges);
-    looked_at_ += etcd_.serve(std::move(ranges));
+    looked_at_ += etcd_.serve(data, std::move(ranges));
     if (!etcd_.is_idle()) {
         request_turn_();
     }
 }
 
-void ReadService::serve(AskedPointer<GetLease>& get, Read& read) {
-    if (!etcd_.can_serve(get->query)) {
+void ReadService::serve(const fsm::StateMachine& data, AskedPointer<GetLease>& get, Read& read) {
+    if (!etcd_.can_serve(data, get->query)) {
         return queue_for_next_turn(std::move(read));
     }
     count_served(*get);
-    looked_at_ += etcd_.serve(std::move(get), node_.log_time_ns(now_ns_));
+    looked_at_ += etcd_.serve(data, std::move(get), node_.log_time_ns(now_ns_));
 }
 
-void ReadService::serve(AskedPointer<ListLeases>& list, Read& /*read*/) {
+void ReadService::serve(const fsm::StateMachine& data, AskedPointer<ListLeases>& list,
+                        Read& /*read*/) {
     count_served(*list);
-    looked_at_ += etcd_.serve(std::move(list));
+    looked_at_ += etcd_.serve(data, std::move(list));
 }
 
-void ReadService::serve(std::shared_ptr<StreamOpen>& open, Read& /*read*/) {
+void ReadService::serve(const fsm::StateMachine& data, std::shared_ptr<StreamOpen>& open,
+                        Read& /*read*/) {
     open->founding_id = view_.founding_id;
     if (std::ranges::find(listeners_, open->channel) == listeners_.end()) {
         listeners_.push_back(open->channel);
     }
     const fsm::Index inherited_index = node_.core().configuration().inherited_index;
     if (const std::optional<std::size_t> work =
-            fill_stream_part(state_machine_, inherited_index, history_.has_disk(), *open)) {
+            fill_stream_part(data, inherited_index, history_.has_disk(), *open)) {
         looked_at_ += *work;
         answer(open);
     } else {
@@ -470,15 +487,16 @@ void ReadService::serve(std::shared_ptr<StreamOpen>& open, Read& /*read*/) {
 }
 
 template <class Query>
-void ReadService::serve(AskedPointer<Query>& asked, Read& /*read*/) {
+void ReadService::serve(const fsm::StateMachine& /*data*/, AskedPointer<Query>& asked,
+                        Read& /*read*/) {
     finish(asked, Failure::none);
 }
 
 void ReadService::note_served(Request& request, bool has_lease) const {
     Served& served = request.served;
-    served.index = state_machine_.applied_index();
-    served.revision = state_machine_.revision();
-    served.utc_offset_ns = state_machine_.utc_offset_ns();
+    served.index = state_.summary().applied_index();
+    served.revision = state_.summary().revision();
+    served.utc_offset_ns = state_.summary().utc_offset_ns();
     if (served.consistency == Consistency::lease && !has_lease) {
         served.consistency = Consistency::linearizable;
     }
@@ -490,8 +508,8 @@ std::int64_t ReadService::now_utc_ns() const {
         return 0;
     }
     const std::int64_t log_time_ns =
-        std::max(node_.log_time_ns(clock_.steady_ns()), state_machine_.time_ns());
-    return fsm::utc_of(log_time_ns, state_machine_.utc_offset_ns());
+        std::max(node_.log_time_ns(clock_.steady_ns()), state_.summary().time_ns());
+    return fsm::utc_of(log_time_ns, state_.summary().utc_offset_ns());
 }
 
 void ReadService::count_served(const Request& request) {
@@ -536,11 +554,15 @@ std::shared_ptr<const std::vector<fsm::Event>> ReadService::publish(std::vector<
         return nullptr;
     }
     published_ns_ = now_ns;
-    answer_changed(events);
+    const fsm::StateMachine* const data = state_.data();
+    RAFT_ASSERT(data != nullptr || events.empty());
+    if (data != nullptr) {
+        answer_changed(*data, events);
+    }
     const auto batch = std::make_shared<EventBatch>();
     batch->events.swap(events);
-    batch->applied_index = state_machine_.applied_index();
-    batch->utc_offset_ns = state_machine_.utc_offset_ns();
+    batch->applied_index = state_.summary().applied_index();
+    batch->utc_offset_ns = state_.summary().utc_offset_ns();
     batch->applied_ns = now_ns;
     batch->store = view_.id;
     for (ReplyChannel* listener : listeners_) {
@@ -550,15 +572,15 @@ std::shared_ptr<const std::vector<fsm::Event>> ReadService::publish(std::vector<
     return {batch, batch->events.empty() ? nullptr : &batch->events};
 }
 
-void ReadService::on_installed(fsm::Index last) {
-    answer_changed(polls_.begin(), polls_.end());
+void ReadService::on_installed(const fsm::StateMachine& data, fsm::Index last) {
+    answer_changed(data, polls_.begin(), polls_.end());
     for (ReplyChannel* listener : listeners_) {
         listener->installed(view_.id, last);
     }
 }
 
 void ReadService::sweep(std::int64_t now_ns, std::int64_t leaderless_ns) {
-    freshness_.advance(now_ns, is_probed(), leaderless_ns, state_machine_.applied_index());
+    freshness_.advance(now_ns, is_probed(), leaderless_ns, state_.summary().applied_index());
     show_freshness();
     std::vector<Read> expired;
     queue_.take_expired(now_ns, leaderless_ns, expired);
@@ -589,9 +611,9 @@ void ReadService::stop() {
     }
 }
 
-GetUsage::Answer usage_of(const fsm::StateMachine& state_machine, std::string_view prefix) {
-    const std::uint64_t max_bytes = state_machine.limits().data_bytes_max;
-    return {prefix.empty() ? state_machine.usage() : state_machine.values().usage_of_prefix(prefix),
+GetUsage::Answer usage_of(const StoreState& state) {
+    const std::uint64_t max_bytes = state.summary().limits().data_bytes_max;
+    return {state.sizes().usage,
             max_bytes == fsm::Limits::none ? std::nullopt : std::optional(max_bytes)};
 }
 

@@ -23,13 +23,13 @@
 #include <boost/multi_index/ordered_index.hpp>
 #include <boost/multi_index_container.hpp>
 
-#include "fsm/state_machine.h"
 #include "server/base/clock.h"
 #include "server/store/backend.h"
 #include "server/store/history/history_reads.h"
 #include "server/store/read/etcd_reads.h"
 #include "server/store/read/freshness.h"
 #include "server/store/read/read_queue.h"
+#include "server/store/store_state.h"
 
 namespace cairn::server {
 
@@ -43,7 +43,7 @@ class ReadService {
         std::function<void()> on_tokens;  // the state has the current tokens
     };
 
-    ReadService(raft::Node& node, const fsm::StateMachine& state_machine, StateLender& lender,
+    ReadService(raft::Node& node, const StoreState& state, StateLender& lender,
                 HistoryReads& history, StoreView& view, Clock& clock, const ReadLimits& limits,
                 Confirmed confirmed, std::function<void()> request_turn,
                 const NodePermits& permits = {});
@@ -76,7 +76,7 @@ class ReadService {
     std::shared_ptr<const std::vector<fsm::Event>> publish(std::vector<fsm::Event>& events,
                                                            std::int64_t now_ns);
     // A snapshot replaced the state as it was at entry `last`.
-    void on_installed(fsm::Index last);
+    void on_installed(const fsm::StateMachine& data, fsm::Index last);
     void serve(std::int64_t now_ns);
     // While the state is lent; see ReadQueue::take_without_values().
     void serve_without_values(raft::Index same_tokens_index);
@@ -130,22 +130,22 @@ class ReadService {
     bool is_current() const { return now_ns_ < freshness_.current_until_ns(); }
     void show_freshness();
     void sweep_polls();
-    void serve(Read& read);
-    void serve(Probe probe, Read& read);
-    void serve(AskedPointer<Get>& get, Read& read);
-    void serve(AskedPointer<List>& list, Read& read);
-    void serve(AskedPointer<ListVersions>& list, Read& read);
-    void serve(AskedPointer<GetUsage>& usage, Read& read);
-    void serve(AskedPointer<ListChanges>& list, Read& read);
-    void serve(AskedPointer<ReadHistory>& asked, Read& read);
-    void serve(AskedPointer<Write>& transaction, Read& read);
-    void serve(AskedPointer<ReadRanges>& ranges, Read& read);
-    void serve(AskedPointer<GetLease>& get, Read& read);
-    void serve(AskedPointer<ListLeases>& list, Read& read);
-    void serve(std::shared_ptr<StreamOpen>& open, Read& read);
+    void serve(const fsm::StateMachine& data, Read& read);
+    void serve(const fsm::StateMachine& data, Probe probe, Read& read);
+    void serve(const fsm::StateMachine& data, AskedPointer<Get>& get, Read& read);
+    void serve(const fsm::StateMachine& data, AskedPointer<List>& list, Read& read);
+    void serve(const fsm::StateMachine& data, AskedPointer<ListVersions>& list, Read& read);
+    void serve(const fsm::StateMachine& data, AskedPointer<GetUsage>& usage, Read& read);
+    void serve(const fsm::StateMachine& data, AskedPointer<ListChanges>& list, Read& read);
+    void serve(const fsm::StateMachine& data, AskedPointer<ReadHistory>& asked, Read& read);
+    void serve(const fsm::StateMachine& data, AskedPointer<Write>& transaction, Read& read);
+    void serve(const fsm::StateMachine& data, AskedPointer<ReadRanges>& ranges, Read& read);
+    void serve(const fsm::StateMachine& data, AskedPointer<GetLease>& get, Read& read);
+    void serve(const fsm::StateMachine& data, AskedPointer<ListLeases>& list, Read& read);
+    void serve(const fsm::StateMachine& data, std::shared_ptr<StreamOpen>& open, Read& read);
     // The other reads only wait for their confirmation.
     template <class Query>
-    void serve(AskedPointer<Query>& asked, Read& read);
+    void serve(const fsm::StateMachine& data, AskedPointer<Query>& asked, Read& read);
     void note_served(Request& request, bool has_lease) const;
     void count_served(const Request& request);
     void fail(Read& read, Failure failure);
@@ -154,15 +154,16 @@ class ReadService {
     void finish(AskedPointer<ConfirmTokens>& confirm, Failure failure);
     void finish(AskedPointer<GetStatus>& status, Failure failure);
     void finish(AskedPointer<CreateBackup>& backup, Failure failure);
-    bool look_up(Asked<Get>& get) const;
-    bool may_have_changed(const Get& folder);
-    void answer_folders_of(const fsm::Event& event);
-    void answer_changed(const std::vector<fsm::Event>& events);
-    void answer_changed(LongPolls::iterator first, LongPolls::iterator last);
+    bool look_up(const fsm::StateMachine& data, Asked<Get>& get) const;
+    bool may_have_changed(const fsm::StateMachine& data, const Get& folder);
+    void answer_folders_of(const fsm::StateMachine& data, const fsm::Event& event);
+    void answer_changed(const fsm::StateMachine& data, const std::vector<fsm::Event>& events);
+    void answer_changed(const fsm::StateMachine& data, LongPolls::iterator first,
+                        LongPolls::iterator last);
     void end_poll(Poll poll, Failure failure);
 
     raft::Node& node_;
-    const fsm::StateMachine& state_machine_;
+    const StoreState& state_;
     HistoryReads& history_;
     StoreView& view_;
     Clock& clock_;
@@ -188,6 +189,6 @@ class ReadService {
     Statistics statistics_;
 };
 
-GetUsage::Answer usage_of(const fsm::StateMachine& state_machine, std::string_view prefix);
+GetUsage::Answer usage_of(const StoreState& state);
 
 }  // namespace cairn::server

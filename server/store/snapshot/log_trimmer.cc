@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <limits>
 
+#include "raft/core/invariant.h"
 #include "server/store/write/admission.h"
 
 namespace cairn::server {
@@ -41,9 +42,17 @@ LogTrimmer::LogTrimmer(raft::Node& node, raft::Storage& storage, const SnapshotL
     }
 }
 
-void LogTrimmer::plan(raft::Index snapshot_index, std::size_t kept_bytes_max) {
+void LogTrimmer::plan(raft::Index snapshot_index) {
     if (snapshot_index >= node_.core().log().base().index) {
-        trim_to_ = free_target(node_.core().log(), limits_, snapshot_index, kept_bytes_max);
+        trim_to_ = free_target(node_.core().log(), limits_, snapshot_index, SIZE_MAX);
+    }
+}
+
+void LogTrimmer::shrink(raft::Index snapshot_index, std::size_t kept_bytes_max) {
+    const raft::Log& log = node_.core().log();
+    const raft::Index target = free_target(log, limits_, snapshot_index, kept_bytes_max);
+    if (std::min(target, log.stable_index()) > log.base().index) {
+        trim_to_ = target;
     }
 }
 
@@ -64,8 +73,9 @@ bool LogTrimmer::turn(raft::Index snapshot_index, raft::Index sent_index, std::i
     // Entries that this node's own disk didn't have at the last trim must not slow down writers.
     if (!trim_to_ && log_memory_bytes(log, 0, std::min(snapshot_index, log.stable_index())) >
                          limits_.log_memory_bytes_max / 8) {
-        plan(snapshot_index);
+        shrink(snapshot_index, SIZE_MAX);
     }
+    RAFT_ASSERT(trim_to_.value_or(0) <= snapshot_index);
     if (trim_to_ && trim(first_needed(*trim_to_, sent_index, now_ns))) {
         return true;
     }

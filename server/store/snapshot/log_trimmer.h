@@ -22,8 +22,11 @@ class LogTrimmer {
     LogTrimmer(raft::Node& node, raft::Storage& storage, const SnapshotLimits& limits,
                raft::Index snapshot_index);
 
-    // Keeps at most about `kept_bytes_max` of memory before the snapshot.
-    void plan(raft::Index snapshot_index, std::size_t kept_bytes_max = SIZE_MAX);
+    // Plans to free the entries that the snapshot includes, except for the newest.
+    void plan(raft::Index snapshot_index);
+    // Keeps at most about `kept_bytes_max` of memory before the snapshot. It does nothing if no
+    // entry can go, because each job for the disk splits a batch of appends.
+    void shrink(raft::Index snapshot_index, std::size_t kept_bytes_max);
     // Frees the entries up to here on disk, whoever needs them. A snapshot must include them.
     void release_until(raft::Index index);
     // Returns whether another turn is needed. `sent_index` is SnapshotSender::oldest_index().

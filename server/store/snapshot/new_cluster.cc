@@ -5,6 +5,7 @@
 #include <memory>
 #include <vector>
 
+#include "fsm/state_editor.h"
 #include "raft/disk/snapshot_store.h"
 
 namespace cairn::server {
@@ -118,7 +119,7 @@ std::string write_cluster_beginning(raft::FileSystem& files, const std::string& 
         state.apply(inherited_entry(beginning.last).index, beginning.last.stamp_ns, {}, none);
     }
     // The old cluster may have gone on after this state, so its cursors can't be continued.
-    state.forget_history();
+    fsm::StateEditor(state).forget_history();
     std::string error = write_first_snapshot(files, snapshot_directory, beginning, state);
     return error.empty() ? write_log(files, log_directory, beginning, sizes, stores) : error;
 }

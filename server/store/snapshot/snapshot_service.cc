@@ -9,20 +9,19 @@
 
 namespace cairn::server {
 
-SnapshotService::SnapshotService(raft::Node& node, raft::Storage& storage,
-                                 fsm::StateMachine& state_machine, SnapshotRunner& runner,
-                                 const SnapshotLimits& limits, std::uint64_t cluster_id,
-                                 Install install, std::function<void()> request_turn,
-                                 const NodePermits& permits)
+SnapshotService::SnapshotService(raft::Node& node, raft::Storage& storage, StoreState& state,
+                                 SnapshotRunner& runner, const SnapshotLimits& limits,
+                                 std::uint64_t cluster_id, Install install,
+                                 std::function<void()> request_turn, const NodePermits& permits)
     : node_(node),
       storage_(storage),
-      state_machine_(state_machine),
+      state_(state),
       runner_(runner),
       limits_(limits),
       cluster_id_(cluster_id),
       install_(std::move(install)),
       request_turn_(std::move(request_turn)),
-      last_index_(std::min(node.core().log().base().index, state_machine.applied_index())),
+      last_index_(std::min(node.core().log().base().index, state.summary().applied_index())),
       trimmer_(node, storage, limits, last_index_),
       permits_(permits.snapshots),
       installs_(permits.installs),
@@ -42,9 +41,9 @@ void SnapshotService::turn(std::int64_t now_ns, bool may_load) {
     if (unreleased_index_ != 0 && unreleased_index_ <= last_index_) {
         trimmer_.release_until(std::exchange(unreleased_index_, 0));
     }
-    if (!state_machine_.is_lent()) {
-        maybe_begin();
-        write_slices(since_last_turn_ns);
+    if (fsm::StateMachine* const data = state_.data()) {
+        maybe_begin(*data);
+        write_slices(*data, since_last_turn_ns);
     } else if (!taking_) {
         permit_.reset();  // other stores can use it
     }
@@ -55,7 +54,7 @@ void SnapshotService::turn(std::int64_t now_ns, bool may_load) {
 }
 
 void SnapshotService::take(Taken done) {
-    if (state_machine_.applied_index() == last_index_ && !is_damaged_) {
+    if (state_.summary().applied_index() == last_index_ && !is_damaged_) {
         done(last_index_, {});  // nothing has changed since
         return;
     }
@@ -104,11 +103,11 @@ void SnapshotService::on_damaged(const std::string& detail) {
     }
 }
 
-void SnapshotService::maybe_begin() {
+void SnapshotService::maybe_begin(fsm::StateMachine& data) {
     if (taking_) {
         return;
     }
-    const raft::Index applied = state_machine_.applied_index();
+    const raft::Index applied = state_.summary().applied_index();
     if (!waiting_.empty() && applied <= last_index_ && !is_damaged_) {
         answer_waiting(last_index_, {});  // the leader sent one meanwhile
     }
@@ -124,16 +123,16 @@ void SnapshotService::maybe_begin() {
     if (!due || !is_possible || now_ns_ < retry_at_ns_) {
         permit_.reset();
     } else if (permits_.try_acquire(permit_)) {
-        begin();
+        begin(data);
     }
 }
 
 // Members differ in how long a log they accept, so that they rarely take snapshots at the same time
 // and a quorum stays fast.
 bool SnapshotService::is_log_long() const {
-    const std::uint64_t entries = state_machine_.applied_index() - last_index_;
+    const std::uint64_t entries = state_.summary().applied_index() - last_index_;
     const std::uint64_t entries_due =
-        std::max<std::uint64_t>(limits_.entries_between, state_machine_.size());
+        std::max<std::uint64_t>(limits_.entries_between, state_.sizes().usage.values);
     const double fill = trimmer_.fill(last_index_);
     if (2 * entries < entries_due && 2 * fill < 1) {
         return false;
@@ -144,9 +143,9 @@ bool SnapshotService::is_log_long() const {
     return static_cast<double>(entries) >= share * static_cast<double>(entries_due) || fill > share;
 }
 
-void SnapshotService::begin() {
+void SnapshotService::begin(fsm::StateMachine& data) {
     const raft::LogPosition position =
-        node_.core().log().position_at(state_machine_.applied_index());
+        node_.core().log().position_at(state_.summary().applied_index());
     auto taking = std::make_shared<Taking>();
     taking->began_ns = now_ns_;
     taking->meta = meta_of(position, node_.core().configurations().at(position.index));
@@ -161,7 +160,7 @@ void SnapshotService::begin() {
         return;
     }
     preparation.begin();
-    state_machine_.begin_snapshot();
+    data.begin_snapshot();
 }
 
 raft::SnapshotMeta SnapshotService::meta_of(const raft::LogPosition& last_included,
@@ -197,7 +196,7 @@ bool SnapshotService::run_taking(
 }
 
 // A turn writes at most a few slices, so that it doesn't take long.
-void SnapshotService::write_slices(std::int64_t since_last_turn_ns) {
+void SnapshotService::write_slices(fsm::StateMachine& data, std::int64_t since_last_turn_ns) {
     if (!taking_) {
         return;
     }
@@ -212,17 +211,17 @@ void SnapshotService::write_slices(std::int64_t since_last_turn_ns) {
     constexpr std::int64_t ns_per_slice = 5'000'000;
     constexpr std::int64_t slices_max = 8;
     std::int64_t slices = std::min(since_last_turn_ns / ns_per_slice, slices_max);
-    while (write_slice() && --slices > 0) {
+    while (write_slice(data) && --slices > 0) {
     }
 }
 
-bool SnapshotService::write_slice() {
+bool SnapshotService::write_slice(fsm::StateMachine& data) {
     if (taking_->unwritten_bytes > limits_.unwritten_bytes_max) {
         return false;  // a job that ends requests another turn
     }
     auto slice = std::make_shared<std::string>();
     slice->reserve(limits_.slice_bytes + 4096);  // it may become a little longer
-    const bool more = state_machine_.read_snapshot(limits_.slice_bytes, *slice);
+    const bool more = data.read_snapshot(limits_.slice_bytes, *slice);
     const std::size_t bytes = slice->size();
     if (bytes == 0 && more) {
         request_turn_();  // there was much to skip, and nothing to write
@@ -244,7 +243,7 @@ bool SnapshotService::write_slice() {
         request_turn_();
     } else {
         taking->read_all = true;
-        state_machine_.end_snapshot();
+        data.end_snapshot();
         commit();
     }
     return queued && more;
@@ -301,8 +300,8 @@ std::shared_ptr<SnapshotService::Taking> SnapshotService::end_taking() {
     taking->abandoned = true;
     permit_.reset();
     // Another thread frees a deleted store, with the values that the snapshot has kept.
-    if (state_machine_.snapshot_in_progress() && !is_closed_) {
-        state_machine_.end_snapshot();
+    if (fsm::StateMachine* const data = state_.data(); data != nullptr && !is_closed_) {
+        data->end_snapshot();
     }
     return taking;
 }
@@ -402,7 +401,7 @@ void SnapshotService::on_received(const raft::InstallSnapshot& chunk, Received& 
         storage_.reset_log(group, chunk.last_included.index + 1);
     }
     node_.set_may_campaign(false);
-    loading_ = std::make_shared<Loading>(std::move(received.reader), state_machine_.drop());
+    loading_ = std::make_shared<Loading>(std::move(received.reader), state_.discard());
     is_loading_queued_ = false;
     request_turn_();
 }

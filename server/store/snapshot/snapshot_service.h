@@ -6,7 +6,7 @@
 // received at a time. Slices and windows limit the memory.
 //
 // A node has no memory for two states. Once a received snapshot is verified and on disk, the log
-// continues after it, the old state is dropped (fsm::StateMachine::drop), and the new one is
+// continues after it, the old state is dropped (StoreState::discard), and the new one is
 // loaded. The node is then like one that starts with this file, but it takes entries and votes.
 //
 // If a snapshot can't be written, the log grows until a retry succeeds, or up to its limit
@@ -22,7 +22,6 @@
 #include <vector>
 
 #include "fsm/snapshot.h"
-#include "fsm/state_machine.h"
 #include "raft/core/node.h"
 #include "raft/core/storage.h"
 #include "raft/disk/snapshot_store.h"
@@ -30,6 +29,7 @@
 #include "server/store/snapshot/snapshot_limits.h"
 #include "server/store/snapshot/snapshot_sender.h"
 #include "server/store/snapshot/state_loader.h"
+#include "server/store/store_state.h"
 
 namespace cairn::server {
 
@@ -39,7 +39,7 @@ class SnapshotService {
     using Install =
         std::function<void(std::optional<fsm::StateMachine> state, const std::string& error)>;
 
-    SnapshotService(raft::Node& node, raft::Storage& storage, fsm::StateMachine& state_machine,
+    SnapshotService(raft::Node& node, raft::Storage& storage, StoreState& state,
                     SnapshotRunner& runner, const SnapshotLimits& limits, std::uint64_t cluster_id,
                     Install install, std::function<void()> request_turn,
                     const NodePermits& permits = {});
@@ -71,7 +71,7 @@ class SnapshotService {
     bool is_idle() const { return !is_taking() && sender_.is_idle() && !loading_; }
     // Frees entries before the snapshot, down to about this memory.
     void shrink_log(std::size_t kept_bytes) {
-        trimmer_.plan(last_index_, kept_bytes);
+        trimmer_.shrink(last_index_, kept_bytes);
         request_turn_();
     }
 
@@ -129,13 +129,13 @@ class SnapshotService {
     // Runs a job of taking_ unless an earlier one failed.
     bool run_taking(std::function<boost::system::error_code(raft::SnapshotStore&)> work,
                     std::function<void()> done);
-    void maybe_begin();
+    void maybe_begin(fsm::StateMachine& data);
     bool is_log_long() const;
-    void begin();
+    void begin(fsm::StateMachine& data);
     void answer_waiting(raft::Index index, const std::string& error);
-    void write_slices(std::int64_t since_last_turn_ns);
+    void write_slices(fsm::StateMachine& data, std::int64_t since_last_turn_ns);
     // Returns whether another slice can follow at once.
-    bool write_slice();
+    bool write_slice(fsm::StateMachine& data);
     void commit();
     void finish_taking(const std::string& error);
     void note_written(raft::Index index);
@@ -151,7 +151,7 @@ class SnapshotService {
 
     raft::Node& node_;
     raft::Storage& storage_;
-    fsm::StateMachine& state_machine_;
+    StoreState& state_;
     SnapshotRunner& runner_;
     const SnapshotLimits limits_;
     const std::uint64_t cluster_id_;

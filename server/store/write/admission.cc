@@ -12,15 +12,13 @@ std::size_t log_memory_bytes(const raft::Log& log, raft::Index after, raft::Inde
     return log.bytes_after(after) - log.bytes_after(last) + (last - after) * entry_memory_bytes;
 }
 
-Admission::Admission(const raft::Core& core, raft::Transport& transport,
-                     const fsm::StateMachine& machine, const WriteLimits& limits,
-                     std::size_t log_bytes_max)
+Admission::Admission(const raft::Core& core, raft::Transport& transport, const StoreState& state,
+                     const WriteLimits& limits, std::size_t log_bytes_max)
     : core_(core),
       transport_(transport),
-      machine_(machine),
+      state_(state),
       limits_(limits),
       log_bytes_max_(log_bytes_max),
-      estimator_(machine),
       queued_(limits.held_max),
       queued_bytes_(limits.held_bytes_max),
       work_(limits.work_max),
@@ -51,7 +49,7 @@ bool Admission::admit_queued(const Writer& writer, std::size_t bytes, Ticket& ti
 }
 
 Admission::Cost Admission::cost_of(fsm::TokenId owner, std::string_view command) const {
-    const fsm::CommandCost cost = estimator_.cost_of(command);
+    const fsm::CommandCost cost = estimator_.cost_of(state_.data(), command);
     const std::size_t bytes = command.size() + cost.returned_bytes;
     return {.writer = {owner, limits_.is_large(bytes)},
             .bytes = bytes,
@@ -62,7 +60,7 @@ Admission::Cost Admission::cost_of(fsm::TokenId owner, std::string_view command)
 
 bool Admission::admits(const Cost& cost, std::string_view command) {
     // Other writes enter the log while the state is lent, so that leases are renewed in time.
-    if (cost.returned_bytes > 0 && !estimator_.knows_values()) {
+    if (cost.returned_bytes > 0 && state_.is_lent()) {
         return false;
     }
     if (!work_.admits(cost.writer, cost.work) ||
@@ -85,7 +83,7 @@ Admission::Ticket Admission::take(const Cost& cost, std::string& command, raft::
         heaviest_bytes_ = std::max(heaviest_bytes_, paced_bytes_[cost.writer.owner] += bytes);
         log_.free_bytes -= std::min(log_.free_bytes, bytes);
     }
-    estimator_.note(command, index);
+    estimator_.note(command, index, state_.summary().applied_index());
     if (const std::uint64_t growth_bytes = command.size() + fsm::value_overhead_bytes;
         growth_bytes > free_data_bytes_) {
         fsm::append_cluster_full(command);
@@ -101,7 +99,7 @@ Admission::Ticket Admission::take(const Cost& cost, std::string& command, raft::
 // ---- the memory of the log
 
 void Admission::measure_logs(std::int64_t now_ns) {
-    const std::size_t excess_bytes = machine_.excess_bytes();
+    const std::size_t excess_bytes = state_.excess_bytes();
     const std::size_t used_bytes = log_memory_bytes(core_.log()) + excess_bytes + others_log_bytes_;
     log_ = {log_bytes_max_ - std::min(log_bytes_max_, used_bytes), log_bytes_max_};
     may_apply_ = log_.free_bytes > 0 || excess_bytes <= log_bytes_max_ / 4;

@@ -27,6 +27,7 @@
 #include "raft/core/core.h"
 #include "raft/core/transport.h"
 #include "server/store/node_state.h"
+#include "server/store/store_state.h"
 #include "server/store/write/shared_limit.h"
 #include "server/store/write/write_limits.h"
 
@@ -60,7 +61,7 @@ class Admission {
     };
 
     // The arguments by reference outlive it, except `limits`. `log_bytes_max` is for all stores.
-    Admission(const raft::Core& core, raft::Transport& transport, const fsm::StateMachine& machine,
+    Admission(const raft::Core& core, raft::Transport& transport, const StoreState& state,
               const WriteLimits& limits, std::size_t log_bytes_max);
 
     // Before anything is proposed in a turn. `own` is this store's part of `node.used`.
@@ -106,7 +107,7 @@ class Admission {
 
     const raft::Core& core_;
     raft::Transport& transport_;
-    const fsm::StateMachine& machine_;
+    const StoreState& state_;
     const WriteLimits limits_;
     const std::size_t log_bytes_max_;
     fsm::CostEstimator estimator_;

@@ -14,14 +14,15 @@ void ClockKeeper::turn(bool may_propose, bool must_set_clock, std::int64_t stead
     // A new leader checks at once: after an outage, the first writes would keep a wrong time.
     if (core.is_leader() && std::exchange(checked_term_, core.term()) != core.term()) {
         proposed_index_ = 0;
-    } else if (!may_propose || state_machine_.applied_index() < proposed_index_) {
+    } else if (!may_propose || state_.summary().applied_index() < proposed_index_) {
         return;
     }
     const std::int64_t now_ns = node_.log_time_ns(steady_ns);
     const std::int64_t offset_ns = clock_.utc_ns() - now_ns;
     const bool has_new_offset =
-        must_set_clock || std::llabs(offset_ns - state_machine_.utc_offset_ns()) > utc_tolerance_ns;
-    const std::int64_t deadline_ns = state_machine_.next_deadline_ns();
+        must_set_clock ||
+        std::llabs(offset_ns - state_.summary().utc_offset_ns()) > utc_tolerance_ns;
+    const std::int64_t deadline_ns = state_.next_deadline_ns();
     if (!has_new_offset && (deadline_ns == 0 || deadline_ns > now_ns || !may_propose)) {
         return;
     }

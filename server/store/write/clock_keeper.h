@@ -6,18 +6,17 @@
 
 #include <cstdint>
 
-#include "fsm/state_machine.h"
 #include "raft/core/node.h"
 #include "server/base/clock.h"
+#include "server/store/store_state.h"
 #include "server/store/write/write_queue.h"
 
 namespace cairn::server {
 
 class ClockKeeper {
  public:
-    ClockKeeper(raft::Node& node, const fsm::StateMachine& state_machine, WriteQueue& writes,
-                Clock& clock)
-        : node_(node), state_machine_(state_machine), writes_(writes), clock_(clock) {}
+    ClockKeeper(raft::Node& node, const StoreState& state, WriteQueue& writes, Clock& clock)
+        : node_(node), state_(state), writes_(writes), clock_(clock) {}
 
     // Before the writes of a turn. See Replica::may_propose(). `must_set_clock`: it replicates the
     // time of day however small the difference is, which marks where a restored history begins.
@@ -25,7 +24,7 @@ class ClockKeeper {
 
  private:
     raft::Node& node_;
-    const fsm::StateMachine& state_machine_;
+    const StoreState& state_;
     WriteQueue& writes_;
     Clock& clock_;
     raft::Term checked_term_ = 0;     // the last in which this node, as leader, checked the clock

@@ -71,11 +71,10 @@ std::string_view not_available_before(fsm::Version needed) {
 }  // namespace
 
 VersionKeeper::VersionKeeper(const raft::Node& node, const raft::Transport& transport,
-                             const fsm::StateMachine& state_machine, WriteQueue& writes,
-                             fsm::Version supported)
+                             const StoreState& state, WriteQueue& writes, fsm::Version supported)
     : node_(node),
       transport_(transport),
-      state_machine_(state_machine),
+      state_(state),
       writes_(writes),
       supported_(supported),
       began_empty_(node.core().log().last_index() == 0 && !node.core().needs_copy()) {}
@@ -86,7 +85,7 @@ void VersionKeeper::submit(AskedPointer<Write> write, bool revokes_operator_toke
         revokes_operator_token ? fsm::strict_access_version : write->query.needed_version;
     const std::string_view refusal =
         revokes_operator_token ? no_revocation_yet : not_available_before(needed);
-    if (state_machine_.version() >= needed) {
+    if (state_.summary().version() >= needed) {
         writes_.submit(std::move(write), now_ns);
         return;
     }
@@ -109,7 +108,7 @@ void VersionKeeper::submit(AskedPointer<Write> write, bool revokes_operator_toke
 bool VersionKeeper::turn(std::int64_t now_ns) {
     bool has_passed_on = false;
     for (Waiting& waiting : std::exchange(waiting_, {})) {
-        if (state_machine_.version() >= waiting.needed) {
+        if (state_.summary().version() >= waiting.needed) {
             writes_.submit(std::move(waiting.write), now_ns);
             has_passed_on = true;
         } else if (now_ns >= waiting.until_ns) {
@@ -131,17 +130,17 @@ fsm::Version VersionKeeper::assumed_version(raft::NodeId member, bool all_had_ti
     }
     const raft::Member* const detail = core.configuration().detail(member);
     const bool was_never_seen = began_empty_ && (detail == nullptr || detail->disk_id == 0);
-    const bool is_empty = state_machine_.size() == 0 && core.log().first_index() == 1;
-    const bool is_new = state_machine_.version() == 1 && (was_never_seen || is_empty);
+    const bool is_empty = state_.sizes().usage.values == 0 && core.log().first_index() == 1;
+    const bool is_new = state_.summary().version() == 1 && (was_never_seen || is_empty);
     return all_had_time && is_new ? supported_ : 0;
 }
 
 // Members that aren't connected count with the version that they had last.
 void VersionKeeper::maybe_raise(bool all_had_time, bool is_due, std::int64_t now_ns) {
     const raft::Core& core = node_.core();
-    if (state_machine_.version() >= cluster_version_.value_or(supported_) ||
+    if (state_.summary().version() >= cluster_version_.value_or(supported_) ||
         (!all_had_time && raised_in_term_ == core.term() &&
-         proposed_version_ > state_machine_.version())) {
+         proposed_version_ > state_.summary().version())) {
         return;
     }
     if (cluster_version_) {
@@ -149,7 +148,7 @@ void VersionKeeper::maybe_raise(bool all_had_time, bool is_due, std::int64_t now
     }
     // A new cluster has no earlier release to go back to.
     const bool is_new =
-        state_machine_.version() == 1 && (began_empty_ || state_machine_.size() == 0);
+        state_.summary().version() == 1 && (began_empty_ || state_.sizes().usage.values == 0);
     fsm::Version version =
         is_due || is_new ? supported_ : std::min(supported_, fsm::last_undelayed_version);
     const std::vector<raft::PeerStatus> peers = transport_.peers();
@@ -160,24 +159,24 @@ void VersionKeeper::maybe_raise(bool all_had_time, bool is_due, std::int64_t now
             version = std::min(version, known != 0 ? known : assumed_version(member, all_had_time));
         }
     }
-    if (version > state_machine_.version()) {
+    if (version > state_.summary().version()) {
         propose(version, now_ns);
     }
 }
 
 void VersionKeeper::maybe_change_limits(std::int64_t now_ns) {
-    const fsm::Limits wanted = wanted_limits_.value_or(state_machine_.limits());
+    const fsm::Limits wanted = wanted_limits_.value_or(state_.summary().limits());
     const bool is_proposed = raised_in_term_ == node_.core().term() && proposed_limits_ == wanted;
-    if (state_machine_.version() >= fsm::limits_version && wanted != state_machine_.limits() &&
+    if (state_.summary().version() >= fsm::limits_version && wanted != state_.summary().limits() &&
         !is_proposed) {
-        propose(state_machine_.version(), now_ns);
+        propose(state_.summary().version(), now_ns);
     }
 }
 
 void VersionKeeper::propose(fsm::Version version, std::int64_t now_ns) {
-    const fsm::Limits wanted = wanted_limits_.value_or(state_machine_.limits());
+    const fsm::Limits wanted = wanted_limits_.value_or(state_.summary().limits());
     std::string command;
-    fsm::encode_version(version, wanted, state_machine_, command);
+    fsm::encode_version(version, wanted, state_.summary(), command);
     if (writes_.propose_internal(command, now_ns)) {
         raised_in_term_ = node_.core().term();
         proposed_version_ = version;

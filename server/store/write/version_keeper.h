@@ -10,10 +10,10 @@
 #include <string_view>
 #include <vector>
 
-#include "fsm/state_machine.h"
 #include "raft/core/node.h"
 #include "raft/core/transport.h"
 #include "server/store/backend.h"
+#include "server/store/store_state.h"
 #include "server/store/write/write_queue.h"
 
 namespace cairn::server {
@@ -21,9 +21,8 @@ namespace cairn::server {
 class VersionKeeper {
  public:
     // `supported` is this program's highest version.
-    VersionKeeper(const raft::Node& node, const raft::Transport& transport,
-                  const fsm::StateMachine& state_machine, WriteQueue& writes,
-                  fsm::Version supported);
+    VersionKeeper(const raft::Node& node, const raft::Transport& transport, const StoreState& state,
+                  WriteQueue& writes, fsm::Version supported);
 
     // Passes a write on once the cluster has the version that it needs. If that is not about to
     // happen, it fails as unsupported.
@@ -58,7 +57,7 @@ class VersionKeeper {
 
     const raft::Node& node_;
     const raft::Transport& transport_;
-    const fsm::StateMachine& state_machine_;
+    const StoreState& state_;
     WriteQueue& writes_;
     const fsm::Version supported_;
     const bool began_empty_;         // the cluster was founded while this process ran

@@ -51,12 +51,12 @@ Failure failure_of(v1::ForwardReply::Outcome outcome) {
 
 }  // namespace
 
-WriteQueue::WriteQueue(raft::Node& node, raft::Transport& transport,
-                       const fsm::StateMachine& machine, Admission& admission,
-                       const WriteLimits& limits, std::uint64_t first_forward_id)
+WriteQueue::WriteQueue(raft::Node& node, raft::Transport& transport, const StoreState& state,
+                       Admission& admission, const WriteLimits& limits,
+                       std::uint64_t first_forward_id)
     : node_(node),
       transport_(transport),
-      machine_(machine),
+      state_(state),
       limits_(limits),
       admission_(admission),
       replies_(transport, limits),
@@ -110,10 +110,10 @@ void WriteQueue::admit(Pending write) {
 }
 
 fsm::TokenId WriteQueue::owner_of(std::string_view command) {
-    const fsm::TokenId sender = machine_.tokens()->empty() ? 0 : fsm::sender_of(command);
+    const fsm::TokenId sender = state_.summary().tokens()->empty() ? 0 : fsm::sender_of(command);
     // A token that is unknown may be known at the next write.
     if (sender != 0 && (sender != last_owner_.first || last_owner_.second == 0)) {
-        last_owner_ = {sender, machine_.tokens()->owner_of(sender)};
+        last_owner_ = {sender, state_.summary().tokens()->owner_of(sender)};
     }
     return sender == 0 ? 0 : last_owner_.second;
 }
@@ -375,6 +375,7 @@ void WriteQueue::on_committed(const raft::Entry& entry, const fsm::Output& outpu
            (committing_.front().index <= entry.index || committing_.front().term < entry.term)) {
         Pending& write = committing_.front();
         if (write.index == entry.index && write.term == entry.term) {
+            RAFT_ASSERT(write.index <= node_.core().commit_index());
             write.commit_ns = now_ns_ - write.started_ns;
             statistics_.commit.observe(write.commit_ns);
             finish(write, Failure::none, &output, entry.index);

@@ -20,13 +20,13 @@
 #include <vector>
 
 #include "cairn/server/v1/command.pb.h"
-#include "fsm/state_machine.h"
 #include "raft/base/statistics.h"
 #include "raft/core/node.h"
 #include "raft/core/transport.h"
 #include "server/budget/fair_queue.h"
 #include "server/store/backend.h"
 #include "server/store/gathering.h"
+#include "server/store/store_state.h"
 #include "server/store/write/admission.h"
 #include "server/store/write/held_replies.h"
 #include "server/store/write/write_limits.h"
@@ -37,7 +37,7 @@ class WriteQueue {
  public:
     // `first_forward_id` must differ between runs of the program, so that a late answer to an
     // earlier run isn't taken for one to this run.
-    WriteQueue(raft::Node& node, raft::Transport& transport, const fsm::StateMachine& machine,
+    WriteQueue(raft::Node& node, raft::Transport& transport, const StoreState& state,
                Admission& admission, const WriteLimits& limits, std::uint64_t first_forward_id);
 
     void submit(AskedPointer<Write> asked, std::int64_t now_ns);
@@ -156,7 +156,7 @@ class WriteQueue {
 
     raft::Node& node_;
     raft::Transport& transport_;
-    const fsm::StateMachine& machine_;
+    const StoreState& state_;
     const WriteLimits limits_;
     Admission& admission_;
     HeldReplies replies_;

@@ -189,7 +189,7 @@ TEST_CASE("etcd: before version 11, a write deletes, ties or looks at no more th
           Refusal::too_many_keys);
     CHECK(teams.refusal(txn_of({delete_op("k/", "k/5")})) == Refusal::none);
     CHECK(teams.result.txn().responses(0).response_delete_range().deleted() == 10'000);
-    CHECK(teams.machine.tied_count(lease_name(7)) == 0);
+    CHECK(teams.machine.leases().tied_count(lease_name(7)) == 0);
 }
 
 TEST_CASE("etcd: a new leader restarts the leases, from version 11 on") {
@@ -243,7 +243,7 @@ TEST_CASE("etcd: a large delete keeps the newest versions that fit") {
         teams.fill(10'000);
         teams.refusal(txn_of({delete_op("k/", "k0")}));
         CHECK(teams.machine.size() == 0);
-        CHECK(teams.machine.history_bytes() <= 10'000);
+        CHECK(teams.machine.sizes().versions_bytes <= 10'000);
         CHECK(teams.machine.versions("k/09999").size() == 2);
     }
 }
@@ -255,19 +255,16 @@ TEST_CASE("etcd: a snapshot counts the values that it keeps until it has written
     teams.fill(100, value);
     teams.machine.begin_snapshot();
     teams.refusal(txn_of({delete_op("k/", "k0")}));
-    CHECK(teams.machine.free_bytes() == 10 * each_bytes);
-    CHECK(teams.machine.excess_bytes() == 0);
+    CHECK(teams.machine.sizes().free_bytes(110 * each_bytes) == 10 * each_bytes);
+    CHECK(teams.machine.sizes().excess_bytes(110 * each_bytes) == 0);
     teams.fill(30, value);
-    CHECK(teams.machine.free_bytes() == 0);
-    CHECK(teams.machine.excess_bytes() == 20 * each_bytes);
-    teams.machine.limit_memory(60 * each_bytes);
-    CHECK(teams.machine.excess_bytes() == 70 * each_bytes);
-    teams.machine.limit_memory(200 * each_bytes);
-    CHECK(teams.machine.free_bytes() == 70 * each_bytes);
-    teams.machine.limit_memory(std::nullopt);
+    CHECK(teams.machine.sizes().free_bytes(110 * each_bytes) == 0);
+    CHECK(teams.machine.sizes().excess_bytes(110 * each_bytes) == 20 * each_bytes);
+    CHECK(teams.machine.sizes().excess_bytes(60 * each_bytes) == 70 * each_bytes);
+    CHECK(teams.machine.sizes().free_bytes(200 * each_bytes) == 70 * each_bytes);
     std::string bytes;
     teams.machine.read_snapshot(SIZE_MAX, bytes);
-    CHECK(teams.machine.free_bytes() == 80 * each_bytes);
+    CHECK(teams.machine.sizes().free_bytes(110 * each_bytes) == 80 * each_bytes);
 }
 
 TEST_CASE("etcd: deleted keys are returned in order, also those that end with a named lease") {
@@ -499,8 +496,10 @@ TEST_CASE("etcd: only puts and grants need room on the disk") {
 TEST_CASE("etcd: the estimated cost of a command covers what it returns") {
     EtcdTeams teams;
     teams.fill(20, std::string(1'000, 'x'));
-    CostEstimator estimator(teams.machine);
-    const auto cost = [&](const TxnRequest& txn) { return estimator.cost_of(etcd_command(txn)); };
+    CostEstimator estimator;
+    const auto cost = [&](const TxnRequest& txn) {
+        return estimator.cost_of(&teams.machine, etcd_command(txn));
+    };
     const RequestOp put = put_op("k/00000");
     CHECK(cost(txn_of({put})).operations == 1);
     CHECK(cost(txn_of({put})).returned_bytes == 0);
@@ -513,9 +512,9 @@ TEST_CASE("etcd: the estimated cost of a command covers what it returns") {
     const RequestOp large = put_op("new", std::string(50'000, 'x'));
     CHECK(cost(txn_of({large, range_op("new")})).returned_bytes >= 50'000);
     CHECK(cost(txn_of({range_op("new")})).returned_bytes == 0);
-    estimator.note(etcd_command(txn_of({large})), teams.machine.applied_index() + 1);
+    estimator.note(etcd_command(txn_of({large})), teams.machine.applied_index() + 1, 0);
     CHECK(cost(txn_of({range_op("new")})).returned_bytes >= 50'000);
-    CHECK(estimator.cost_of(grant_command(1)).operations == 1);
+    CHECK(estimator.cost_of(&teams.machine, grant_command(1)).operations == 1);
 }
 
 TEST_CASE("etcd: a snapshot has the newest 100,000 events of a longer history") {

@@ -9,6 +9,7 @@
 #include "fsm/command.h"
 #include "fsm/list.h"
 #include "fsm/snapshot.h"
+#include "fsm/state_editor.h"
 #include "fsm/transaction.h"
 #include "tests/support/past_list.h"
 
@@ -307,7 +308,7 @@ TEST_CASE("revocation: a token from a file stays revoked, however many others fo
     m.reload();
     CHECK(m.create_from_file(file) == Status::forbidden);
     CHECK(m.create_from_file(token_with(revoked_tokens_max)) == Status::forbidden);
-    m.state.remove_tokens();
+    StateEditor(m.state).remove_tokens();
     m.reload();
     CHECK(m.create_from_file(file) == Status::forbidden);
     CHECK(m.state.tokens()->empty());

@@ -41,9 +41,9 @@ TEST_CASE("forget: what had ended by then is gone, also after a restart") {
     REQUIRE(teams.versions("changed") == 3);
     REQUIRE(teams.versions("deleted early") == 2);
     REQUIRE(teams.versions("deleted late") == 3);
-    const std::uint64_t bytes = teams.machine.history_bytes();
+    const std::uint64_t bytes = teams.machine.sizes().versions_bytes;
     REQUIRE(forget(teams, index) == Status::ok);
-    CHECK(teams.machine.history_bytes() < bytes);
+    CHECK(teams.machine.sizes().versions_bytes < bytes);
     const std::uint64_t digest = teams.machine.digest();
     for (int start = 0; start < 2; ++start) {
         CHECK(teams.machine.digest() == digest);
@@ -59,7 +59,7 @@ TEST_CASE("forget: what had ended by then is gone, also after a restart") {
     CHECK(forget(teams, index - 3) == Status::ok);
     CHECK(teams.machine.forgotten_index() == index);
     CHECK(forget(teams, teams.machine.applied_index()) == Status::ok);
-    CHECK(teams.machine.history_bytes() == 0);
+    CHECK(teams.machine.sizes().versions_bytes == 0);
     CHECK(teams.machine.size() == 2);
 }
 

@@ -5,6 +5,7 @@
 #include <doctest/doctest.h>
 
 #include "cairn/server/v1/command.pb.h"
+#include "fsm/state_editor.h"
 #include "tests/unit/fsm/teams.h"
 
 namespace {
@@ -16,7 +17,8 @@ using cairn::server::v1::FreezeCommand;
 
 struct FreezeRig : Teams {
     FreezeRig() {
-        machine.set_tokens(machine.tokens()->for_store(machine.applied_index(), now_ns, now_ns));
+        StateEditor(machine).set_tokens(
+            machine.tokens()->for_store(machine.applied_index(), now_ns, now_ns));
     }
     Status change(void (FreezeCommand::*set_field)(StoreId), StoreId id) {
         Command command;

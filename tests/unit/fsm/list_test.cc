@@ -8,6 +8,7 @@
 #include <doctest/doctest.h>
 
 #include "fsm/command.h"
+#include "fsm/state_editor.h"
 #include "tests/support/past_list.h"
 
 namespace cairn::fsm {
@@ -98,7 +99,7 @@ TEST_CASE("past list: none when the history doesn't go back so far") {
     CHECK_FALSE(kept.past(2));
     CHECK(kept.past(3) == Names{{"a", 3}});
     CHECK(kept.past(5) == Names{{"a", 5}});
-    kept.machine.forget_history();
+    StateEditor(kept.machine).forget_history();
     CHECK_FALSE(kept.past(4));
     CHECK(kept.past(5) == Names{{"a", 5}});
 }

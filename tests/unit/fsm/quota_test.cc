@@ -174,7 +174,7 @@ TEST_CASE("a transaction that only reads gets the same answer without the log") 
         command_of(Operations(), light)};
     for (const std::string& command : commands) {
         const Output logged = teams.apply(command);
-        const Reading reading = teams.machine.read(command);
+        const Reading reading = read_transaction(teams.machine, command);
         CHECK(reading.output.status == logged.status);
         server::v1::TransactionOutput output;
         REQUIRE(output.ParseFromString(
@@ -188,8 +188,8 @@ TEST_CASE("a transaction that only reads gets the same answer without the log") 
         }
         CHECK(output.SerializeAsString() == logged.value.value_or(Value()).bytes.or_empty());
     }
-    CHECK(teams.machine.read(command_of(Operations().remove("tied"), light)).output.status ==
-          Status::invalid);
+    CHECK(read_transaction(teams.machine, command_of(Operations().remove("tied"), light))
+              .output.status == Status::invalid);
 }
 
 }  // namespace

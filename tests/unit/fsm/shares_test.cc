@@ -35,7 +35,7 @@ TEST_CASE("versions: those of a team that idles go first, from the oldest") {
         CHECK(teams.versions("l") == all_versions);
         CHECK(teams.versions("h10") == all_versions - 5);
         CHECK(teams.versions("h11") == all_versions);
-        CHECK(teams.machine.history_bytes() == small.versions_bytes_max);
+        CHECK(teams.machine.sizes().versions_bytes == small.versions_bytes_max);
     }
 }
 
@@ -63,7 +63,7 @@ TEST_CASE("versions: no flood of others, of large values or of deleted names tak
             if (deletes) {
                 teams.run(sender, Operations().remove(name));
             }
-            REQUIRE(teams.machine.history_bytes() <= small.versions_bytes_max);
+            REQUIRE(teams.machine.sizes().versions_bytes <= small.versions_bytes_max);
         }
         CHECK(teams.versions("config") == all_versions);
         CHECK(teams.versions("gone") == (deletes ? 0 : 2));
@@ -78,13 +78,13 @@ TEST_CASE("versions: an upgrade to a smaller budget deletes none; later writes d
     teams.limit(small);
     teams.reload();
     teams.set(light, "new", 850);
-    CHECK(teams.machine.history_bytes() == 200'000);
+    CHECK(teams.machine.sizes().versions_bytes == 200'000);
     teams.set(light, "new", 850);
-    CHECK(teams.machine.history_bytes() == 199'000);
+    CHECK(teams.machine.sizes().versions_bytes == 199'000);
     for (int name = 0; name < 10; ++name) {
         overwrite(teams, heavy, "later" + std::to_string(name), 850);
     }
-    CHECK(teams.machine.history_bytes() == small.versions_bytes_max);
+    CHECK(teams.machine.sizes().versions_bytes == small.versions_bytes_max);
 }
 
 TEST_CASE("versions: one entry forgets only so many, and the next ones do the rest") {
@@ -96,9 +96,9 @@ TEST_CASE("versions: one entry forgets only so many, and the next ones do the re
     }
     teams.set(light, "large", budget / 2 - 1000);
     teams.set(light, "large", 0);
-    CHECK(teams.machine.history_bytes() > budget);
+    CHECK(teams.machine.sizes().versions_bytes > budget);
     teams.apply("");
-    CHECK(teams.machine.history_bytes() <= budget);
+    CHECK(teams.machine.sizes().versions_bytes <= budget);
     CHECK(teams.versions("large") == 2);
 }
 
@@ -221,7 +221,7 @@ TEST_CASE("shares: an eviction shrinks a store once, and needs its cluster versi
         }
         REQUIRE(teams.versions("h") == all_versions);
         CHECK(teams.apply(evict).status == Status::ok);
-        CHECK(teams.machine.history_bytes() == 4000);
+        CHECK(teams.machine.sizes().versions_bytes == 4000);
         CHECK(teams.machine.kept().outcomes().size() == 2);
     }
 }
@@ -258,7 +258,7 @@ TEST_CASE("shares: a node that starts from a snapshot, or moves its values, forg
             relocated_up_to = restarted.machine.relocate(relocated_up_to, 3);
         }
         REQUIRE(restarted.machine.digest() == live.machine.digest());
-        REQUIRE(restarted.machine.history_bytes() == live.machine.history_bytes());
+        REQUIRE(restarted.machine.sizes().versions_bytes == live.machine.sizes().versions_bytes);
     }
 }
 

@@ -18,6 +18,7 @@
 #include "fsm/command.h"
 #include "fsm/list.h"
 #include "fsm/snapshot.h"
+#include "fsm/state_editor.h"
 #include "fsm/state_machine.h"
 #include "tests/support/value_model.h"
 
@@ -237,8 +238,8 @@ class Snapshots {
         REQUIRE(loaded);
         machine = std::make_unique<StateMachine>(std::move(*loaded));
         if (machine->version() < attributes_version) {  // without recent events, or their leases
-            machine->forget_history();
-            replica.forget_history();
+            StateEditor(*machine).forget_history();
+            StateEditor(replica).forget_history();
         }
     }
 

@@ -487,7 +487,7 @@ TEST_CASE("history: the versions of a name, over deletions, expiry and snapshots
     const StateMachine copy = reloaded(m.machine);
     CHECK(text(copy.versions("a")) == known);
     CHECK(copy.digest() == m.machine.digest());
-    CHECK(copy.history_bytes() == m.machine.history_bytes());
+    CHECK(copy.sizes().versions_bytes == m.machine.sizes().versions_bytes);
 }
 
 TEST_CASE("history: at least the last ten versions are kept, and it says where it ends") {
@@ -500,7 +500,7 @@ TEST_CASE("history: at least the last ten versions are kept, and it says where i
         REQUIRE(versions.back().notes.is_truncated ==
                 (versions.size() <= static_cast<std::size_t>(i)));
     }
-    CHECK(reloaded(m.machine).history_bytes() == m.machine.history_bytes());
+    CHECK(reloaded(m.machine).sizes().versions_bytes == m.machine.sizes().versions_bytes);
 }
 
 TEST_CASE("history: its memory is limited; deleted names go first") {
@@ -513,14 +513,16 @@ TEST_CASE("history: its memory is limited; deleted names go first") {
         m.put(name, large);
         Operations one;
         m.run(one.remove(name));
-        REQUIRE(m.machine.history_bytes() <= Limits{}.versions_bytes_max + large.size() + 1000);
+        REQUIRE(m.machine.sizes().versions_bytes <=
+                Limits{}.versions_bytes_max + large.size() + 1000);
     }
     CHECK(text(m.machine.versions("kept")) == "2#3 1#2 ");
     CHECK(m.machine.versions("n0").empty());
     CHECK(m.machine.versions("n99").size() == 2);
     for (int i = 0; i < 100; ++i) {
         m.put("n" + std::to_string(i % 20), large + std::to_string(i));
-        REQUIRE(m.machine.history_bytes() <= Limits{}.versions_bytes_max + large.size() + 1000);
+        REQUIRE(m.machine.sizes().versions_bytes <=
+                Limits{}.versions_bytes_max + large.size() + 1000);
     }
     CHECK(m.machine.versions("n19").back().notes.is_truncated);
     CHECK(reloaded(m.machine).digest() == m.machine.digest());
@@ -542,7 +544,7 @@ TEST_CASE("history: a snapshot has the versions of its moment, whatever happens 
     for (int round = 0; round < 15; ++round) {
         change(round);
         const std::uint64_t digest = m.machine.digest();
-        const std::uint64_t history_bytes = m.machine.history_bytes();
+        const std::uint64_t history_bytes = m.machine.sizes().versions_bytes;
         std::string bytes;
         m.machine.begin_snapshot();
         for (int part = 0; m.machine.read_snapshot(60, bytes); ++part) {
@@ -553,7 +555,7 @@ TEST_CASE("history: a snapshot has the versions of its moment, whatever happens 
         m.machine.end_snapshot();
         const StateMachine loaded = loaded_from(bytes);
         REQUIRE(loaded.digest() == digest);
-        REQUIRE(loaded.history_bytes() == history_bytes);
+        REQUIRE(loaded.sizes().versions_bytes == history_bytes);
     }
 }
 

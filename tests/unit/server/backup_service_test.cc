@@ -37,7 +37,7 @@ struct Rig {
           service(snapshots, runner, limits, 77, [this] { turn_wanted = true; }) {
         node.committed_hook = [this](const raft::Entry& entry) {
             std::vector<fsm::Event> events;
-            state.apply(entry.index, entry.stamp_ns, entry.payload.view(), events);
+            state.data()->apply(entry.index, entry.stamp_ns, entry.payload.view(), events);
         };
         node.lead();
     }
@@ -46,7 +46,7 @@ struct Rig {
             raft::Payload::copy_of(set_command(name, std::string(500, 'v')))};
         REQUIRE(node.node.propose(payloads, now).error == raft::ProposeError::none);
         node.settle();
-        return state.applied_index();
+        return state.summary().applied_index();
     }
     void turn() {
         turn_wanted = false;
@@ -64,7 +64,7 @@ struct Rig {
     AskedPointer<CreateBackup> open() {
         auto asked = make_asked(CreateBackup{});
         asked->accept(port, now);
-        service.open(asked, state.applied_index());
+        service.open(asked, state.summary().applied_index());
         return asked;
     }
     AskedPointer<ReadPiece> ask(const std::shared_ptr<const Download>& download,
@@ -103,7 +103,7 @@ struct Rig {
     raft::test::MemoryFileSystem files;
     std::unique_ptr<raft::SnapshotStore> store;
     TestNode node;
-    fsm::StateMachine state;
+    StoreState state;
     HeldRunner runner;
     FakePort port;
     bool turn_wanted = false;
@@ -125,7 +125,7 @@ TEST_CASE("backup: the bytes are a snapshot of all that was applied, whatever ha
     for (int i = 0; i < 30; ++i) {
         rig.write("name" + std::to_string(i));
     }
-    const raft::Index index = rig.state.applied_index();
+    const raft::Index index = rig.state.summary().applied_index();
     const auto asked = rig.open();
     rig.settle();
     const auto download = take(rig, asked);

@@ -19,15 +19,15 @@ TEST_CASE("replica: the leader raises the cluster version once every member supp
             {{1, 1, 1, raft::EntryKind::command, raft::Payload::copy_of(set_command("n", "v"))}});
     rig.pass(2000 * ms);
     REQUIRE(rig.replica.leads());
-    CHECK(rig.replica.state_machine().version() == 1);
+    CHECK(rig.replica.summary().version() == 1);
     raft::PeerStatus learner;
     learner.id = 2;
     rig.transport.statuses = {learner};  // it has not connected yet
     rig.pass(2000 * ms);
-    CHECK(rig.replica.state_machine().version() == 1);
+    CHECK(rig.replica.summary().version() == 1);
     rig.transport.statuses[0].supported_version = 3;
     rig.pass(2000 * ms);
-    CHECK(rig.replica.state_machine().version() == 2);
+    CHECK(rig.replica.summary().version() == 2);
     CHECK(rig.transport.cluster_version == 2);
     const raft::Index last = rig.replica.node().core().log().last_index();
     rig.pass(5000 * ms);
@@ -45,7 +45,7 @@ TEST_CASE("replica: a new cluster doesn't wait for founders that have not starte
     old.supported_version = 2;
     rig.transport.statuses = {old};
     rig.pass(2000 * ms);
-    CHECK(rig.replica.state_machine().version() == 2);
+    CHECK(rig.replica.summary().version() == 2);
 }
 
 TEST_CASE("replica: a program that is too old stops at the entry that it can't apply") {
@@ -91,7 +91,7 @@ struct UpgradeRig : Rig {
             host.on_application(2, note.SerializeAsString());
             pass(1000 * ms);
         }
-        return replica.state_machine().version() == fsm::latest_version;
+        return replica.summary().version() == fsm::latest_version;
     }
 };
 

@@ -26,10 +26,18 @@ ReadRanges reading_of(const RequestOp& range) {
     return {std::make_shared<const TxnRequest>(txn_of({range})), {}};
 }
 
-struct EtcdReadsBench : Teams {
+struct EtcdReadsBench {
+    fsm::StateMachine& machine() { return *state.data(); }
+    template <class Change>
+    void change(Change change) {
+        Teams teams;
+        teams.machine = state.lend();
+        change(teams);
+        state.put(std::move(teams.machine));
+    }
     void write(std::string command, fsm::TokenId sender = admin) {
         fsm::append_sender(sender, command);
-        REQUIRE(apply(command).status == fsm::Status::ok);
+        change([&](Teams& teams) { REQUIRE(teams.apply(command).status == fsm::Status::ok); });
     }
     void fill(int count) {
         for (int first = 0; first < count; first += 100) {
@@ -40,13 +48,14 @@ struct EtcdReadsBench : Teams {
     AskedPointer<Query> ask(Query query, More... more) {
         const auto asked = make_asked(std::move(query), 1000);
         asked->accept(port, 0);
-        reads.serve(asked, more...);
+        reads.serve(machine(), asked, more...);
         return asked;
     }
     AskedPointer<ReadRanges> ask_for_all() { return ask(reading_of(range_op("k/", "k0"))); }
 
     FakePort port;
-    EtcdReads reads{machine};
+    StoreState state{Teams().machine};
+    EtcdReads reads{state};
 };
 
 }  // namespace
@@ -79,7 +88,7 @@ TEST_CASE("etcd reads: a replica goes on with a long range without being asked a
 TEST_CASE("etcd reads: long ranges keep their revision, and those that wait get a later one") {
     EtcdReadsBench bench;
     bench.fill(long_range_keys);
-    const fsm::Index revision = bench.machine.revision();
+    const fsm::Index revision = bench.machine().revision();
     std::vector<AskedPointer<ReadRanges>> all(6);
     for (auto& asked : all) {
         asked = bench.ask_for_all();
@@ -96,7 +105,7 @@ TEST_CASE("etcd reads: long ranges keep their revision, and those that wait get 
     for (std::size_t i = 0; i < all.size(); ++i) {
         const fsm::TxnReading& reading = all[i]->answer;
         CHECK(all[i]->failure == Failure::none);
-        CHECK(reading.revision == (i < 4 ? revision : bench.machine.revision()));
+        CHECK(reading.revision == (i < 4 ? revision : bench.machine().revision()));
         CHECK(reading.ranges.at(0).items.size() == long_range_keys - (i < 4 ? 0 : 100));
     }
 }
@@ -113,12 +122,12 @@ TEST_CASE("etcd reads: the stores of a node share the room for long and for larg
     SUBCASE("large") {
         bytes_max = sizeof(fsm::RangeItem) * keys * 4;
     }
-    EtcdReads first(bench.machine, bytes_max, nullptr, permits);
-    EtcdReads second(bench.machine, bytes_max, nullptr, permits);
+    EtcdReads first(bench.state, bytes_max, nullptr, permits);
+    EtcdReads second(bench.state, bytes_max, nullptr, permits);
     for (EtcdReads* const reads : {&first, &second}) {
         const auto asked = make_asked(reading_of(range_op("k/", "k0")), 1000);
         asked->accept(bench.port, 0);
-        reads->serve(asked);
+        reads->serve(bench.machine(), asked);
         reads->turn(0);
     }
     while (second.turn(0)) {
@@ -135,14 +144,14 @@ TEST_CASE("etcd reads: large ranges are read one after the other, and others pas
     constexpr int keys = 25'000;
     EtcdReadsBench bench;
     bench.fill(keys);
-    EtcdReads reads(bench.machine, 16 * keys * sizeof(fsm::RangeItem) / 2);
+    EtcdReads reads(bench.state, 16 * keys * sizeof(fsm::RangeItem) / 2);
     std::vector<AskedPointer<ReadRanges>> all;
     for (const int limit : {0, 0, long_range_keys}) {
         all.push_back(make_asked(reading_of(range_op("k/", "k0", limit)), 1000));
         all.back()->accept(bench.port, 0);
-        reads.serve(all.back());
+        reads.serve(bench.machine(), all.back());
     }
-    const fsm::Index revision = bench.machine.revision();
+    const fsm::Index revision = bench.machine().revision();
     bench.write(etcd_command(txn_of({delete_op("k/00000")})));
     while (reads.turn(0)) {
     }
@@ -150,19 +159,20 @@ TEST_CASE("etcd reads: large ranges are read one after the other, and others pas
     CHECK(bench.port.done.front() == all[2]);
     CHECK(all[0]->answer.revision == revision);
     CHECK(all[0]->answer.ranges.at(0).items.size() == keys);
-    CHECK(all[1]->answer.revision == bench.machine.revision());
+    CHECK(all[1]->answer.revision == bench.machine().revision());
     CHECK(all[1]->answer.ranges.at(0).items.size() == keys - 1);
 }
 
 TEST_CASE("etcd reads: a range is refused only if the data leaves no room for it either") {
     EtcdReadsBench bench;
     bench.fill(15'000);
-    EtcdReads reads(bench.machine, 100'000);
+    EtcdReads reads(bench.state, 100'000);
     for (const std::uint64_t free_bytes : {2'000'000U, 500'000U}) {
-        bench.limit({.data_bytes_max = bench.bytes() + free_bytes});
+        bench.change(
+            [&](Teams& teams) { teams.limit({.data_bytes_max = teams.bytes() + free_bytes}); });
         const auto all = make_asked(reading_of(range_op("k/", "k0")), 1000);
         all->accept(bench.port, 0);
-        reads.serve(all);
+        reads.serve(bench.machine(), all);
         while (reads.turn(0)) {
         }
         CHECK(all->answer.refusal ==
@@ -174,10 +184,10 @@ TEST_CASE("etcd reads: a range starts over when the state is dropped") {
     EtcdReadsBench bench;
     bench.fill(long_range_keys);
     const auto all = bench.ask_for_all();
-    fsm::StateMachine state = bench.machine.drop();
+    fsm::StateMachine state = *bench.state.discard();
     CHECK_FALSE(bench.reads.turn(0));
     CHECK(bench.port.done.empty());
-    bench.machine = std::move(state);
+    bench.state.put(std::move(state));
     bench.write(etcd_command(txn_of({delete_op("k/00000")})));
     while (bench.reads.turn(0)) {
     }
@@ -205,12 +215,14 @@ TEST_CASE("etcd reads: unfinished ranges end at their deadline, or when the node
 
 TEST_CASE("etcd reads: a lease shows its time and keys only to those who may see them") {
     EtcdReadsBench bench;
-    bench.create(token_of(4, {{"team/", fsm::Access::write}}));
-    bench.create(token_of(5, {{"other/", fsm::Access::write}}));
+    bench.change([&](Teams& teams) {
+        teams.create(token_of(4, {{"team/", fsm::Access::write}}));
+        teams.create(token_of(5, {{"other/", fsm::Access::write}}));
+    });
     bench.write(grant_command(7, 10), 4);
     bench.write(etcd_command(txn_of({put_op("secret", "x", 7), put_op("team/a", "x", 7)})));
     const auto get = [&](fsm::LeaseId id, fsm::TokenId sender, std::int64_t later_ms = 0) {
-        return bench.ask(GetLease{id, true, sender}, bench.now_ns + later_ms * ms)->answer;
+        return bench.ask(GetLease{id, true, sender}, second_ns + later_ms * ms)->answer;
     };
     CHECK(get(7, admin).names == std::vector<std::string>{"secret", "team/a"});
     CHECK(get(7, 4).names == std::vector<std::string>{"team/a"});
@@ -229,9 +241,11 @@ TEST_CASE("etcd reads: a lease shows its time and keys only to those who may see
 
 TEST_CASE("etcd reads: leases are listed in pages, for those who may use them") {
     EtcdReadsBench bench;
-    bench.create(token_of(4, {{"team/", fsm::Access::write}}));
-    bench.set(admin, ".etcd-leases/no number", 1);
-    bench.set(admin, "later", 1);
+    bench.change([&](Teams& teams) {
+        teams.create(token_of(4, {{"team/", fsm::Access::write}}));
+        teams.set(admin, ".etcd-leases/no number", 1);
+        teams.set(admin, "later", 1);
+    });
     for (fsm::LeaseId id = 1; id <= 2'600; ++id) {
         bench.write(grant_command(id), id % 100 == 0 ? 4 : admin);
     }

@@ -275,7 +275,7 @@ struct BusyGateway {
         rig.host.add_channel(port);
         port.set_listener(fsm::default_store_id, &listener);
         auto open = std::make_shared<StreamOpen>();
-        open->after_index = rig.replica.state_machine().applied_index();
+        open->after_index = rig.replica.summary().applied_index();
         port.submit(open);
         raft.poll();
         rig.settle();
@@ -284,8 +284,8 @@ struct BusyGateway {
     void write(const std::string& value) {
         rig.write(set_command("a", value));
         rig.port.done.clear();
-        written.push_back(rig.replica.state_machine().get("a")->bytes);
-        indexes.push_back(rig.replica.state_machine().get("a")->index);
+        written.push_back(rig.replica.state().data()->get("a")->bytes);
+        indexes.push_back(rig.replica.state().data()->get("a")->index);
     }
 
     std::size_t values_kept() const {
@@ -337,7 +337,7 @@ TEST_CASE("gateway port: a gateway that falls behind gets all events later, from
     CHECK_FALSE(busy.lost);
     CHECK(busy.late_events > 0);
     CHECK(busy.late_events < busy.indexes.size());
-    CHECK(busy.applied_index == busy.rig.replica.state_machine().applied_index());
+    CHECK(busy.applied_index == busy.rig.replica.summary().applied_index());
     busy.late_events = 0;
     busy.write("afterwards");
     CHECK(busy.catch_up() == std::vector{busy.indexes.back()});
@@ -427,7 +427,7 @@ TEST_CASE("gateway port: between large events a gateway can do other work") {
         }
         CHECK(events <= 1);
     }
-    CHECK(heard == busy.rig.replica.state_machine().get("a")->index);
+    CHECK(heard == busy.rig.replica.state().data()->get("a")->index);
 }
 
 }  // namespace

@@ -87,7 +87,7 @@ class HistoryNode final : public Clock {
             jobs_.push_back(std::move(work));
             jobs_.push_back(std::move(done));
         };
-        keeper_ = std::make_unique<HistoryKeeper>(machine, std::move(options), *this, [] {});
+        keeper_ = std::make_unique<HistoryKeeper>(state, std::move(options), *this, [] {});
         run_jobs();
     }
     void crash(std::uint64_t seed) {
@@ -98,7 +98,7 @@ class HistoryNode final : public Clock {
     std::vector<fsm::Event> apply(const Noted& entry) {
         std::vector<fsm::Event> events;
         machine.apply(machine.applied_index() + 1, entry.stamp_ns, entry.command, events);
-        keeper_->on_applied(entry.command);
+        keeper_->on_applied(machine, entry.command);
         std::size_t bytes = 0;
         for (const fsm::Event& event : events) {
             bytes += event.memory_bytes();
@@ -156,7 +156,8 @@ class HistoryNode final : public Clock {
     }
 
     raft::test::MemoryFileSystem files;
-    fsm::StateMachine machine;
+    StoreState state;
+    fsm::StateMachine& machine = *state.data();  // nothing borrows it here
 
  private:
     void run_jobs() {

@@ -61,7 +61,7 @@ struct Loaded : Group {
 };
 
 Admission admission_of(Member& member) {
-    return {member.core(), member.transport, member.replica.state_machine(), {}, bytes_max};
+    return {member.core(), member.transport, member.replica.state(), {}, bytes_max};
 }
 
 TEST_CASE("log memory: in a full node, only the stores with long logs ignore entries") {
@@ -142,25 +142,25 @@ TEST_CASE("log memory: a member that loads a snapshot takes entries, and shows n
     REQUIRE(group.write(*group.leader(), set_command("same", "v")) == Failure::none);
     group.run(5);
     Member& away = group.follower();
-    const fsm::StateMachine& state = away.replica.state_machine();
+    const StoreState& state = away.replica.state();
     const ReadOptions local{Consistency::local};
-    const Get poll{"same", local, false, state.get("same")->index, 100};
+    const Get poll{"same", local, false, state.data()->get("same")->index, 100};
     const fsm::SharedTokens tokens = away.view.tokens.get();
     away.cut_off = true;
     group.run(700);
     away.cut_off = false;
     AskedPointer<Get> last_poll;
-    for (int i = 0; i < 500 && !state.is_dropped(); ++i) {
+    for (int i = 0; i < 500 && !state.is_discarded(); ++i) {
         last_poll = away.submit(poll);
         group.slow = {&away};
         group.step();
         away.runner.run_all(*away.store);
     }
-    REQUIRE(state.is_dropped());
-    const fsm::Index last_applied = state.applied_index();
+    REQUIRE(state.is_discarded());
+    const fsm::Index last_applied = state.summary().applied_index();
     const auto get = away.submit(Get{.name = "same", .read = local});
     group.run(20);
-    CHECK(state.applied_index() == last_applied);
+    CHECK(state.summary().applied_index() == last_applied);
     CHECK(group.is_current(away));
     CHECK_FALSE(Group::is_done(away, get));
     CHECK(Group::is_done(away, last_poll));
@@ -178,7 +178,7 @@ TEST_CASE("log memory: a member that loads a snapshot takes entries, and shows n
     group.run(30);
     REQUIRE(Group::is_done(away, get));
     CHECK(get->answer.value.has_value());
-    CHECK(state.applied_index() + 2 >= away.core().commit_index());
+    CHECK(state.summary().applied_index() + 2 >= away.core().commit_index());
 }
 
 TEST_CASE("log memory: the values that a snapshot keeps beyond the limit for the data count") {
@@ -210,10 +210,10 @@ TEST_CASE("log memory: the values that a snapshot keeps beyond the limit for the
         slow = &group.follower();
         slow->cut_off = true;
     }
-    const fsm::StateMachine& state = slow->replica.state_machine();
+    const StoreState& state = slow->replica.state();
     slow->submit(TakeSnapshot{});
     group.settle();
-    REQUIRE(state.snapshot_in_progress());
+    REQUIRE(state.data()->snapshot_in_progress());
     for (int batch = 0; batch < batches; ++batch) {
         group.leader()->submit(Write{.command = puts(batch)}, 60'000);
         group.pass(10 * ms);
@@ -226,7 +226,7 @@ TEST_CASE("log memory: the values that a snapshot keeps beyond the limit for the
     CHECK(group.pass_until(
         [&] {
             run_jobs();
-            const auto last = state.get("k/01999");
+            const auto last = state.data()->get("k/01999");
             return last && last->overwrites == 1;
         },
         100'000 * ms));
@@ -302,7 +302,7 @@ TEST_CASE("log memory: a snapshot does more in each turn when turns are rare, up
             rig.service.turn(rig.now += between_turns_ns);
             rig.runner.run_all(*rig.store);
         }
-        REQUIRE(rig.taken.index == rig.state.applied_index());
+        REQUIRE(rig.taken.index == rig.state.summary().applied_index());
         return turns;
     };
     CHECK(4 * turns_needed(50 * ms) < turns_needed(1 * ms));
@@ -331,11 +331,11 @@ TEST_CASE("log memory: a log from a larger machine is freed as it is applied, bu
                   {storage, transport, runner, view, clock, [] {}});
     const Replica& replica = default_store_of(host);
     const raft::Log& log = replica.node().core().log();
-    for (int turn = 0; turn < 100 && replica.state_machine().size() < 500; ++turn) {
+    for (int turn = 0; turn < 100 && replica.sizes().usage.values < 500; ++turn) {
         host.turn();
-        CHECK(log_memory_bytes(log, 0, replica.state_machine().applied_index()) <= bytes_max / 4);
+        CHECK(log_memory_bytes(log, 0, replica.summary().applied_index()) <= bytes_max / 4);
     }
-    REQUIRE(replica.state_machine().size() == 500);
+    REQUIRE(replica.sizes().usage.values == 500);
     CHECK(storage.released == 0);
     for (int turn = 0; turn < 100; ++turn) {
         runner.run_all(*store);

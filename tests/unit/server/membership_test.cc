@@ -409,7 +409,7 @@ TEST_CASE(
     group.pass(500 * ms);
     CHECK(group.leader()->configuration().detail(id)->disk_id == 900);
     CHECK(anew.configuration() == group.leader()->configuration());
-    CHECK(*anew.replica.state_machine().get("a")->bytes == "1");
+    CHECK(*anew.replica.state().data()->get("a")->bytes == "1");
     CHECK(anew.removals == 0);
 }
 

@@ -35,7 +35,7 @@ TEST_CASE("replica: reads of values, prefixes and the cluster; min_index waits, 
     CHECK(status->answer.members.size() == 1);
 
     rig.port.done.clear();
-    const fsm::Index next = rig.replica.state_machine().applied_index() + 1;
+    const fsm::Index next = rig.replica.summary().applied_index() + 1;
     const auto waiting = rig.submit(Get{.name = "a3", .read = {Consistency::local, next}});
     const auto late = rig.submit(Get{.name = "a3", .read = {Consistency::local, next + 100}}, 300);
     rig.settle();
@@ -54,7 +54,7 @@ TEST_CASE("replica: reads of values, prefixes and the cluster; min_index waits, 
 TEST_CASE("replica: a long poll is answered when its value changes, else unchanged at its end") {
     Rig rig;
     rig.write(set_command("a", "1"));
-    const fsm::Index index = rig.replica.state_machine().applied_index();
+    const fsm::Index index = rig.replica.summary().applied_index();
     // What differs is answered at once.
     const auto other = rig.poll("a", index - 1, 1000);
     const auto set = rig.poll("a", 0, 1000);
@@ -119,7 +119,7 @@ TEST_CASE("replica: a list at an index is that of then, waits for what is to com
     };
     rig.write(set_command("a", "1"));
     rig.write(set_command("b", "1"));
-    const fsm::Index then = rig.replica.state_machine().applied_index();
+    const fsm::Index then = rig.replica.summary().applied_index();
     rig.write(set_command("a", "2"));
     rig.write(set_command("c", "1"));
     const auto past = list_at(then);
@@ -129,7 +129,7 @@ TEST_CASE("replica: a list at an index is that of then, waits for what is to com
     CHECK(past->failure == Failure::none);
     rig.write(set_command("d", "1"));
     CHECK(list_at(then)->failure == Failure::none);
-    const auto future = list_at(rig.replica.state_machine().applied_index() + 1);
+    const auto future = list_at(rig.replica.summary().applied_index() + 1);
     CHECK_FALSE(rig.is_done(future));
     rig.write(set_command("e", "1"));
     CHECK(rig.is_done(future));
@@ -275,7 +275,7 @@ TEST_CASE("replica: a stream begins with what is, or goes on where it was, or le
     REQUIRE(rig.port.opens.size() == 1);
     CHECK(fresh->failure == Failure::none);
     REQUIRE(fresh->present.items.size() == 1);
-    CHECK(fresh->applied_index == rig.replica.state_machine().applied_index());
+    CHECK(fresh->applied_index == rig.replica.summary().applied_index());
     rig.port.batches.clear();
 
     const std::uint64_t place = fresh->applied_index;
@@ -304,7 +304,7 @@ TEST_CASE("replica: a stream catches up in parts: first with changes, then with 
     for (const char* name : {"a", "b", "c", "d"}) {
         rig.write(set_command(name, "1"));
     }
-    const std::uint64_t place = rig.replica.state_machine().applied_index();
+    const std::uint64_t place = rig.replica.summary().applied_index();
     const auto ask = [&](std::optional<std::uint64_t> after_index, const std::string& listed) {
         auto part = std::make_shared<StreamOpen>();
         part->prefix = true;
@@ -388,9 +388,9 @@ TEST_CASE("replica: a stream of a value that nobody touched knows no gap, howeve
     history.events_max = 2;
     Rig rig({1}, history);
     rig.write(set_command("a", "1"));
-    const std::uint64_t written = rig.replica.state_machine().applied_index();
+    const std::uint64_t written = rig.replica.summary().applied_index();
     rig.write(set_command("gone", "1"));
-    const std::uint64_t place = rig.replica.state_machine().applied_index();
+    const std::uint64_t place = rig.replica.summary().applied_index();
     std::string deletion;
     fsm::encode_delete("gone", 0, deletion);
     rig.write(deletion);

@@ -7,6 +7,7 @@
 #include <doctest/doctest.h>
 
 #include "cairn/server/v1/command.pb.h"
+#include "fsm/state_editor.h"
 #include "raft/disk/recovered_log.h"
 #include "server/base/printable.h"
 #include "server/store/snapshot/new_cluster.h"
@@ -226,7 +227,7 @@ SampleData sample_with_stores() {
 
     fsm::StateMachine state;
     state.apply(1, 0, version, events);
-    state.set_tokens(fsm::TokenTable().for_store(1, 0, 0));
+    fsm::StateEditor(state).set_tokens(fsm::TokenTable().for_store(1, 0, 0));
     REQUIRE(write_first_snapshot(*data.files, sample_directory + "/stores/11/snapshot",
                                  {.cluster_id = 77,
                                   .last = {1, 1, 0},

@@ -195,7 +195,7 @@ TEST_CASE("replica: tokens can't be created before all members support them") {
     rig.settle();
     CHECK(rig.is_done(change));
     CHECK(change->failure == Failure::unsupported);
-    CHECK(rig.replica.state_machine().tokens()->empty());
+    CHECK(rig.replica.summary().tokens()->empty());
 }
 
 TEST_CASE("replica: the leader refuses administration with a token that was revoked") {

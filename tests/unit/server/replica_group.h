@@ -117,7 +117,7 @@ struct Group {
         pass(2000 * ms);
         REQUIRE(leader() != nullptr);
         for (const auto& one : members) {
-            REQUIRE(one->replica.state_machine().version() == options.supported_version);
+            REQUIRE(one->replica.summary().version() == options.supported_version);
         }
     }
     std::unique_ptr<Member> make_member(raft::NodeId id, raft::Configuration configuration,

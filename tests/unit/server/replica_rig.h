@@ -36,7 +36,7 @@ struct Rig {
             pass(200 * ms);
             REQUIRE(replica.leads());
             if (configuration.learners.empty()) {
-                REQUIRE(replica.state_machine().version() == options.supported_version);
+                REQUIRE(replica.summary().version() == options.supported_version);
             }
         }
     }

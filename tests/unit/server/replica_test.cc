@@ -101,14 +101,14 @@ TEST_CASE("replica: a value goes when its ttl has passed on an idle node, and ne
     const std::int64_t written_ns = rig.clock.steady;
     while (rig.clock.steady < written_ns + 500 * ms - 10 * ms) {
         rig.pass(10 * ms);
-        REQUIRE(rig.replica.state_machine().get("n") != std::nullopt);
+        REQUIRE(rig.replica.state().data()->get("n") != std::nullopt);
     }
-    const raft::Index before = rig.replica.state_machine().applied_index();
+    const raft::Index before = rig.replica.summary().applied_index();
     rig.pass(20 * ms);
-    CHECK(rig.replica.state_machine().get("n") == std::nullopt);
-    CHECK(rig.replica.state_machine().applied_index() == before + 1);
+    CHECK(rig.replica.state().data()->get("n") == std::nullopt);
+    CHECK(rig.replica.summary().applied_index() == before + 1);
     rig.pass(5000 * ms);  // then nothing more is said
-    CHECK(rig.replica.state_machine().applied_index() == before + 1);
+    CHECK(rig.replica.summary().applied_index() == before + 1);
 }
 
 TEST_CASE("replica: a value whose ttl passed while the log had no room goes as soon as it has") {
@@ -125,23 +125,23 @@ TEST_CASE("replica: a value whose ttl passed while the log had no room goes as s
     rig.host.turn();
     REQUIRE(rig.replica.node().core().log().last_index() == last);
     rig.pass(20 * ms);
-    CHECK(rig.replica.state_machine().get("n") == std::nullopt);
+    CHECK(rig.replica.state().data()->get("n") == std::nullopt);
 }
 
 TEST_CASE("replica: the wall clock may jump: people's time follows, deadlines don't") {
     Rig rig;
     rig.write(set_command("n", "v", 60'000 * ms));
-    const std::int64_t offset_ns = rig.replica.state_machine().utc_offset_ns();
+    const std::int64_t offset_ns = rig.replica.summary().utc_offset_ns();
     CHECK(offset_ns != 0);
-    const std::int64_t deadline_ns = rig.replica.state_machine().get("n")->deadline_ns;
+    const std::int64_t deadline_ns = rig.replica.state().data()->get("n")->deadline_ns;
     rig.clock.utc += 400 * ms;  // within what is tolerated
     rig.pass(2000 * ms);
-    CHECK(rig.replica.state_machine().utc_offset_ns() == offset_ns);
+    CHECK(rig.replica.summary().utc_offset_ns() == offset_ns);
     rig.clock.utc += 3'600'000 * ms;
     rig.pass(20 * ms);
-    CHECK(rig.replica.state_machine().utc_offset_ns() == offset_ns + 3'600'400 * ms);
-    REQUIRE(rig.replica.state_machine().get("n") != std::nullopt);
-    CHECK(rig.replica.state_machine().get("n")->deadline_ns == deadline_ns);
+    CHECK(rig.replica.summary().utc_offset_ns() == offset_ns + 3'600'400 * ms);
+    REQUIRE(rig.replica.state().data()->get("n") != std::nullopt);
+    CHECK(rig.replica.state().data()->get("n")->deadline_ns == deadline_ns);
 }
 
 TEST_CASE("replica: a restarted leader doesn't set the clock again for each old entry that did") {
@@ -157,7 +157,7 @@ TEST_CASE("replica: a restarted leader doesn't set the clock again for each old 
     rig.pass(3000 * ms);
     const raft::Index no_op = 21;
     const raft::Index own_entries = 3;  // the clock, the cluster version and the founding id
-    CHECK(rig.replica.state_machine().applied_index() == no_op + own_entries);
+    CHECK(rig.replica.summary().applied_index() == no_op + own_entries);
 }
 
 TEST_CASE("replica: transfer to the leader itself is done at once, to a stranger never") {
@@ -215,7 +215,7 @@ TEST_CASE("replica: a snapshot is taken on request; one that takes too long time
     }
     CHECK(rig.port.only_failure() == Failure::none);
     CHECK(first->error.empty());
-    CHECK(first->answer.index == rig.replica.state_machine().applied_index());
+    CHECK(first->answer.index == rig.replica.summary().applied_index());
     CHECK(raft::test::latest_index(*rig.store) == first->answer.index);
 
     rig.write(set_command("n", "w"));

@@ -43,13 +43,13 @@ struct Rig {
                   load_error = error;
                   if (machine) {
                       ++installs;
-                      state = std::move(*machine);
+                      state.put(std::move(*machine));
                   }
               },
               [this] { turn_wanted = true; }) {
         node.committed_hook = [this](const raft::Entry& entry) {
             std::vector<fsm::Event> events;
-            state.apply(entry.index, entry.stamp_ns, entry.payload.view(), events);
+            state.data()->apply(entry.index, entry.stamp_ns, entry.payload.view(), events);
         };
     }
     void write(int count, int start = 0) {
@@ -66,7 +66,7 @@ struct Rig {
             reply.match_index = node.node.core().log().last_index();
             node.step(reply);
         }
-        REQUIRE(state.applied_index() == node.node.core().log().last_index());
+        REQUIRE(state.summary().applied_index() == node.node.core().log().last_index());
     }
     // What the node heard goes to the service; turns and jobs until there are none.
     void settle() {
@@ -124,7 +124,7 @@ struct Rig {
         write(30);
         ask();
         settle();
-        REQUIRE(taken.index == state.applied_index());
+        REQUIRE(taken.index == state.summary().applied_index());
         REQUIRE(node.node.core().log().base().index == taken.index);
         beat();
     }
@@ -146,7 +146,7 @@ struct Rig {
     std::unique_ptr<raft::SnapshotStore> store;
     TestNode node;
     HeldRunner runner;
-    fsm::StateMachine state;
+    StoreState state;
     bool turn_wanted = false;
     int installs = 0;
     std::string load_error;

@@ -37,7 +37,7 @@ TEST_CASE("snapshots: one is taken when enough was applied; the log keeps what i
     fsm::LoadFailure failure;
     const auto loaded = load_state_machine(*rig.store, failure);
     REQUIRE_MESSAGE(loaded.has_value(), failure.text);
-    CHECK(loaded->digest() == rig.state.digest());
+    CHECK(loaded->digest() == rig.state.data()->digest());
 
     // A node that stopped before it released the log does so at its next start.
     rig.node.storage.released = 0;
@@ -104,16 +104,16 @@ TEST_CASE("snapshots: what is applied while one is taken isn't in it; askers sha
     Rig rig({1}, small_limits());
     rig.node.lead();
     rig.write(20);
-    const std::uint64_t digest = rig.state.digest();
+    const std::uint64_t digest = rig.state.data()->digest();
     rig.ask();
     rig.ask();
     rig.service.turn(rig.now);
-    REQUIRE(rig.state.snapshot_in_progress());
+    REQUIRE(rig.state.data()->snapshot_in_progress());
     rig.write(20, 10);
     rig.settle();
     CHECK(rig.taken.count == 2);
     CHECK(rig.taken.index == 21);
-    CHECK_FALSE(rig.state.snapshot_in_progress());
+    CHECK_FALSE(rig.state.data()->snapshot_in_progress());
     fsm::LoadFailure failure;
     CHECK(load_state_machine(*rig.store, failure)->digest() == digest);
 }
@@ -129,7 +129,7 @@ TEST_CASE("snapshots: one holds the members at its index, not those of an entry 
             raft::ChangeError::none);
     rig.ask();
     rig.settle();
-    REQUIRE(rig.taken.index == rig.state.applied_index());
+    REQUIRE(rig.taken.index == rig.state.summary().applied_index());
     CHECK(rig.node.node.core().configuration() != before);
     CHECK(rig.store->latest()->meta.configuration == before);
 }
@@ -166,7 +166,7 @@ TEST_CASE("snapshots: a full disk is said, leaves the log alone, and is tried ag
     CHECK(rig.taken.count == 1);
     CHECK(rig.taken.index == 0);
     CHECK_FALSE(rig.taken.error.empty());
-    CHECK_FALSE(rig.state.snapshot_in_progress());
+    CHECK_FALSE(rig.state.data()->snapshot_in_progress());
     CHECK(rig.node.node.core().log().base().index == 0);
     rig.files.set_capacity_bytes(1U << 20);
     rig.pass(limits.retry_ns - 1);
@@ -196,7 +196,7 @@ TEST_CASE("snapshots: a queue that is full puts one off or ends it, and a later 
     }
     rig.ask();
     rig.settle();
-    CHECK(rig.taken.index == rig.state.applied_index());
+    CHECK(rig.taken.index == rig.state.summary().applied_index());
 }
 
 TEST_CASE("snapshots: sent in a window; what gets lost comes again, also after the last byte") {
@@ -385,7 +385,7 @@ TEST_CASE("snapshots: received in any order and twice, installed once, with the 
     }
     CHECK(rounds > 1);
     REQUIRE(member.installs == 1);
-    CHECK(member.state.digest() == leader.state.digest());
+    CHECK(member.state.data()->digest() == leader.state.data()->digest());
     CHECK(member.node.node.core().commit_index() == 31);
     CHECK(member.node.storage.reset == 32);
     CHECK(member.node.storage.released == 32);  // for an append that waits for room
@@ -426,7 +426,7 @@ TEST_CASE("snapshots: one that isn't what it says is not installed, and asked fo
     rig.node.step(chunk);
     rig.settle();
     CHECK(rig.installs == 0);
-    CHECK_FALSE(rig.state.is_dropped());
+    CHECK_FALSE(rig.state.is_discarded());
     CHECK(rig.node.node.core().commit_index() == 0);
     const auto replies = rig.sent_replies();
     REQUIRE(replies.size() == 1);
@@ -434,7 +434,7 @@ TEST_CASE("snapshots: one that isn't what it says is not installed, and asked fo
     rig.node.step(chunk_of(state_bytes(10), 10));
     rig.settle();
     CHECK(rig.installs == 1);
-    CHECK(rig.state.applied_index() == 10);
+    CHECK(rig.state.summary().applied_index() == 10);
 }
 
 TEST_CASE("snapshots: one that can't be loaded after the old state was dropped is reported") {
@@ -448,7 +448,7 @@ TEST_CASE("snapshots: one that can't be loaded after the old state was dropped i
     }
     rig.settle();
     CHECK(rig.installs == 0);
-    CHECK(rig.state.is_dropped());
+    CHECK(rig.state.is_discarded());
     CHECK_FALSE(rig.load_error.empty());
 }
 
@@ -458,7 +458,7 @@ TEST_CASE("snapshots: loading waits for room in the queue, and gives way to a ne
     rig.node.step(chunk_of(state_bytes(9), 9));
     rig.service.on_chunk(std::exchange(rig.node.chunks, {}).at(0));
     rig.runner.run_all(*rig.store);
-    REQUIRE(rig.state.is_dropped());
+    REQUIRE(rig.state.is_discarded());
     rig.runner.jobs_max = 0;
     rig.service.turn(rig.now);
     rig.runner.jobs_max = 1024;
@@ -467,7 +467,7 @@ TEST_CASE("snapshots: loading waits for room in the queue, and gives way to a ne
     rig.service.turn(rig.now);
     rig.settle();
     CHECK(rig.installs == 1);
-    CHECK(rig.state.applied_index() == 12);
+    CHECK(rig.state.summary().applied_index() == 12);
 }
 
 TEST_CASE("snapshots: who asked for one is answered by one that came from the leader") {
@@ -478,7 +478,7 @@ TEST_CASE("snapshots: who asked for one is answered by one that came from the le
     append.leader_commit = 1;
     append.entries = {{1, 1, 1, raft::EntryKind::no_op, {}}};
     rig.node.step(append);
-    REQUIRE(rig.state.applied_index() == 1);
+    REQUIRE(rig.state.summary().applied_index() == 1);
     rig.runner.jobs_max = 1;
     rig.node.step(chunk_of(state_bytes(9), 9));
     rig.service.on_chunk(std::exchange(rig.node.chunks, {}).at(0));
@@ -505,13 +505,13 @@ TEST_CASE("snapshots: one that is being taken gives way to a newer one from the 
     rig.service.turn(rig.now);  // so that the next turn writes only one slice
     rig.ask();
     rig.service.turn(rig.now);
-    REQUIRE(rig.state.snapshot_in_progress());
+    REQUIRE(rig.state.data()->snapshot_in_progress());
     rig.node.step(chunk_of(state_bytes(9), 9));
     rig.settle();
     CHECK(rig.installs == 1);
     CHECK(rig.taken.count == 1);
     CHECK(rig.taken.index == 9);
-    CHECK_FALSE(rig.state.snapshot_in_progress());
+    CHECK_FALSE(rig.state.data()->snapshot_in_progress());
     CHECK(raft::test::latest_index(*rig.store) == 9);
     CHECK(rig.service.last_index() == 9);
 }

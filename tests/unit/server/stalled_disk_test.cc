@@ -140,7 +140,7 @@ TEST_CASE("scenario 8: a leader whose disk stalls hands over, and doesn't come b
     CHECK(group.term() == term + 1);
     CHECK(group.status(old).ready);
     CHECK(group.write(old, set_command("a", "4")) == Failure::none);
-    CHECK(*old.replica.state_machine().get("a")->bytes == "4");
+    CHECK(*old.replica.state().data()->get("a")->bytes == "4");
 }
 
 TEST_CASE("scenario 8: if the one that is to take over can't, another one is asked") {
@@ -207,7 +207,7 @@ TEST_CASE("scenario 8: a follower whose disk stalls leaves commit and leadership
     slow.disk_held = false;
     group.pass(bound);
     CHECK(group.term() == term);
-    CHECK(*slow.replica.state_machine().get("a")->bytes == "through it");
+    CHECK(*slow.replica.state().data()->get("a")->bytes == "through it");
     CHECK(group.status(slow).ready);
 }
 
@@ -270,7 +270,7 @@ TEST_CASE("scenario 7: a cluster without room takes deletes, reads and expiry, a
     CHECK(read->failure == Failure::none);
     CHECK_FALSE(read->answer.value);
     group.pass(600 * ms);
-    CHECK(lead.replica.state_machine().get("short") == std::nullopt);
+    CHECK(lead.replica.state().data()->get("short") == std::nullopt);
     CHECK(group.leader() == &lead);
 
     lead.storage.full = false;

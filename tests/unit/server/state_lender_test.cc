@@ -37,7 +37,7 @@ struct LendingNode {
 
     std::vector<std::function<void()>> jobs;
     Rig rig{raft::configuration_of({1}), options()};
-    const fsm::StateMachine& state = rig.replica.state_machine();
+    const StoreState& state = rig.replica.state();
 };
 
 TEST_CASE("state lender: reads wait for a long entry, but the status and the tokens don't") {
@@ -61,7 +61,9 @@ TEST_CASE("state lender: reads wait for a long entry, but the status and the tok
     CHECK_FALSE(rig.is_done(get));
     CHECK(status->answer.ready);
     CHECK(rig.is_done(tokens));
-    CHECK(node.state.size() == 21);
+    CHECK(node.state.sizes().usage.values == 21);
+    CHECK(node.state.data() == nullptr);
+    CHECK(rig.replica.events_after({}, 10) == nullptr);
 
     node.run_jobs();
     CHECK(rig.is_done(get));

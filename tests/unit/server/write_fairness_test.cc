@@ -57,8 +57,8 @@ struct Rig : WriteRig {
         : WriteRig({1, 2, 3}, limits, core_options(), log_bytes_max) {
         node.committed_hook = [this](const raft::Entry& entry) {
             std::vector<fsm::Event> events;
-            queue.on_committed(
-                entry, state.apply(entry.index, entry.stamp_ns, entry.payload.view(), events));
+            queue.on_committed(entry, state.data()->apply(entry.index, entry.stamp_ns,
+                                                          entry.payload.view(), events));
         };
         node.lead();
         std::string version;
@@ -73,7 +73,7 @@ struct Rig : WriteRig {
                                        token);
             commit(token);
         }
-        REQUIRE(state.tokens()->size() == 2);
+        REQUIRE(state.summary().tokens()->size() == 2);
         commit(by(heavy, set_of("big", megabyte)));
         commit(by(light, set_of("lock", 10)));
     }
@@ -165,9 +165,9 @@ TEST_CASE("write lines: they take turns, and one that was refused comes first") 
 
 TEST_CASE("write costs: what a command returns is estimated from the state and the log") {
     Rig rig;
-    fsm::CostEstimator estimator(rig.state);
+    fsm::CostEstimator estimator;
     const auto returned = [&](const std::string& command) {
-        return estimator.cost_of(by(heavy, command)).returned_bytes;
+        return estimator.cost_of(rig.state.data(), by(heavy, command)).returned_bytes;
     };
     std::string remove;
     fsm::encode_delete("big", 0, remove);
@@ -176,9 +176,9 @@ TEST_CASE("write costs: what a command returns is estimated from the state and t
     CHECK(returned(remove) == megabyte);
     CHECK(returned(reads_of("big", 4)) == 4 * megabyte);
     CHECK(returned(reads_of("put", 100, 30'000)) >= 3 * megabyte);
-    CHECK(estimator.cost_of(reads_of("big", 127)).operations == 128);
+    CHECK(estimator.cost_of(rig.state.data(), reads_of("big", 127)).operations == 128);
 
-    estimator.note(set_of("lock", megabyte), rig.state.applied_index() + 1);
+    estimator.note(set_of("lock", megabyte), rig.state.summary().applied_index() + 1, 0);
     CHECK(returned(update_of("lock")) >= megabyte);
     rig.commit(by(heavy, reads_of("big", 2, 1, "key")));
     CHECK(returned(update_of("lock")) == 10);
@@ -189,7 +189,7 @@ TEST_CASE("write costs: what a command returns is estimated from the state and t
     CHECK(fsm::sender_of(whole) == light);
     for (std::size_t size = 0; size < whole.size(); ++size) {
         CHECK(fsm::sender_of(whole.substr(0, size)) == 0);
-        CHECK(estimator.cost_of(whole.substr(0, size)).operations <= 3);
+        CHECK(estimator.cost_of(rig.state.data(), whole.substr(0, size)).operations <= 3);
     }
 }
 

@@ -57,7 +57,7 @@ struct WriteRig {
 
     TestNode node;
     FakePort port;
-    fsm::StateMachine state;
+    StoreState state;
     Admission admission;
     WriteQueue queue;
 };

@@ -17,7 +17,7 @@ TEST_CASE("replica: the first write after an outage or a clock change has the ri
     Rig rig(raft::configuration_of({1}), Rig::options({}), core_options(),
             {{1, 1, 1, raft::EntryKind::command, raft::Payload::copy_of(version)}});
     const auto time_of = [&rig](const std::string& name) {
-        return rig.replica.state_machine().versions(name).at(0).notes.time_ns;
+        return rig.replica.state().data()->versions(name).at(0).notes.time_ns;
     };
     rig.host.submit(make_write(set_command("first", "v")), rig.port);  // waits for the election
     rig.pass(400 * ms);

@@ -1,0 +1,83 @@
+#include "fsm/lease_index.h"
+
+#include <algorithm>
+
+#include "fsm/name_range.h"
+
+namespace cairn::fsm {
+
+void LeaseIndex::tie(const Stored& stored) {
+    if (const Bytes& lease = stored.lease()) {
+        tied_[std::string(*lease)].insert(&stored);
+    }
+}
+
+void LeaseIndex::untie(const Stored& stored) {
+    const Bytes& lease = stored.lease();
+    const auto found = lease ? tied_.find(*lease) : tied_.end();
+    if (found != tied_.end() && found->second.erase(&stored) > 0 && found->second.empty()) {
+        tied_.erase(found);
+    }
+}
+
+std::size_t LeaseIndex::tied_count(std::string_view lease) const {
+    const auto tied = tied_.find(lease);
+    return tied == tied_.end() ? 0 : tied->second.size();
+}
+
+std::vector<std::string> LeaseIndex::tied_names(std::string_view lease) const {
+    std::vector<std::string> names;
+    if (const auto tied = tied_.find(lease); tied != tied_.end()) {
+        for (const Stored* const stored : tied->second) {
+            names.emplace_back(stored->name());
+        }
+    }
+    return names;
+}
+
+bool LeaseIndex::may_write_tied(const Token& token, std::string_view lease) const {
+    const auto tied = tied_.find(lease);
+    if (tied == tied_.end()) {
+        return true;
+    }
+    for (auto next = tied->second.begin(); next != tied->second.end();) {
+        const auto grant = std::ranges::find_if(token.grants, [&](const Grant& each) {
+            return (*next)->name().starts_with(each.prefix) &&
+                   token.allows(Access::write, each.prefix);
+        });
+        if (grant == token.grants.end()) {
+            return false;
+        }
+        next = tied->second.upper_bound(*grant);
+    }
+    return true;
+}
+
+void LeaseIndex::count_lease(const Stored& stored, int change) {
+    if (!is_reserved(stored.name())) {
+        return;
+    }
+    const auto held =
+        leases_by_author_.try_emplace(std::string(stored.notes().by.or_empty())).first;
+    held->second += static_cast<std::uint64_t>(change);
+    if (held->second == 0) {
+        leases_by_author_.erase(held);
+    }
+}
+
+std::uint64_t LeaseIndex::granted_by(std::string_view author) const {
+    const auto held = leases_by_author_.find(author);
+    return held == leases_by_author_.end() ? 0 : held->second;
+}
+
+std::vector<const Stored*> LeaseIndex::take_tied(std::string_view lease) {
+    const auto tied = tied_.find(lease);
+    if (tied == tied_.end()) {
+        return {};
+    }
+    std::vector<const Stored*> taken(tied->second.begin(), tied->second.end());
+    tied_.erase(tied);
+    return taken;
+}
+
+}  // namespace cairn::fsm
