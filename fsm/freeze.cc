@@ -11,7 +11,7 @@ namespace {
 // Backups have an earlier format, in which these values of fenced_index stand for a suspension. No
 // reservation has so low an index, so earlier releases can read and replay such a backup.
 constexpr Index fence_of_suspended = 1;
-constexpr Index fence_of_moved = 2;
+constexpr Index fence_of_move = 2;
 
 }  // namespace
 
@@ -19,7 +19,7 @@ Output Freeze::run(const server::v1::FreezeCommand& command, std::uint64_t value
                    const TokenTable& tokens) {
     if (!command.has_freeze() && !command.has_set_suspension()) {
         fenced_index =
-            std::max(fenced_index, command.fence() > fence_of_moved ? command.fence() : 0);
+            std::max(fenced_index, command.fence() > fence_of_move ? command.fence() : 0);
         successor = successor == command.thaw() && successor != deletion ? 0 : successor;
         return {};
     }
@@ -50,15 +50,15 @@ void Freeze::encode(Version version, server::v1::SnapshotFields& fields) const {
     if (version >= suspension_version && suspension != Suspension()) {
         suspension.encode(*fields.mutable_suspension());
     } else if (version >= freeze_version && suspension.is_suspended) {
-        fields.set_fenced_index(suspension.is_for_move() ? fence_of_moved : fence_of_suspended);
+        fields.set_fenced_index(suspension.is_for_move() ? fence_of_move : fence_of_suspended);
     }
 }
 
 Freeze Freeze::decode(const server::v1::SnapshotFields& fields) {
     const Index fence = fields.fenced_index();
-    if (fence == fence_of_suspended || fence == fence_of_moved) {
+    if (fence == fence_of_suspended || fence == fence_of_move) {
         const auto stage =
-            fence == fence_of_moved ? StoreMove::Stage::left : StoreMove::Stage::none;
+            fence == fence_of_move ? StoreMove::Stage::unknown : StoreMove::Stage::none;
         return {.successor = fields.successor(), .suspension = {true, {stage}}};
     }
     return {fields.successor(), fence, Suspension::decode(fields.suspension())};

@@ -26,9 +26,17 @@ class Suspension;
 namespace cairn::fsm {
 
 struct StoreMove {
-    enum class Stage : std::uint8_t { none = 0, leaving = 1, arriving = 2, left = 3, arrived = 4 };
+    // A store is at `unknown` if it was restored from a backup that doesn't have its stage.
+    enum class Stage : std::uint8_t {
+        none = 0,
+        leaving = 1,
+        arriving = 2,
+        left = 3,
+        arrived = 4,
+        unknown = 5
+    };
     static constexpr auto stage_names =
-        std::to_array<std::string_view>({"", "leaving", "arriving", "left", "arrived"});
+        std::to_array<std::string_view>({"", "leaving", "arriving", "left", "arrived", "unknown"});
     static constexpr std::size_t endpoint_bytes_max = 300;
 
     // Returns Stage::none for an unknown name.
@@ -53,7 +61,7 @@ struct Suspension {
     }
     // Whether the store may be serving in another cluster.
     bool may_serve_elsewhere() const {
-        return move.stage == StoreMove::Stage::left || move.stage == StoreMove::Stage::arriving;
+        return is_for_move() && move.stage != StoreMove::Stage::leaving;
     }
 
     // Returns the state after an operator's command. Resuming the source ends its move.

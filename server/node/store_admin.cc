@@ -7,6 +7,7 @@
 #include <spdlog/spdlog.h>
 
 #include "server/base/duration.h"
+#include "server/base/printable.h"
 
 namespace cairn::server {
 
@@ -158,9 +159,11 @@ Procedure<bool> StoreAdmin::change_suspension(StoreChange& change, fsm::StoreId 
     if (done->answer.output.status != fsm::Status::ok) {
         co_return change.check(Failure::dropped, std::string(store_is_frozen));
     }
-    spdlog::info(
-        "store {}: {}{}", change.name, next->is_suspended ? "suspended" : "resumed",
-        query.move ? fmt::format("; its move is at the stage {}", query.move->stage_name()) : "");
+    spdlog::info("store {}: {}{}", change.name, next->is_suspended ? "suspended" : "resumed",
+                 query.move
+                     ? fmt::format("; move {:016x} with {}: {}", query.move->id,
+                                   printable(query.move->other_endpoint), query.move->stage_name())
+                     : "");
     change.outcome.store.suspension = *next;
     change.outcome.may_serve_elsewhere = !query.move && current.may_serve_elsewhere();
     co_return true;
@@ -169,6 +172,15 @@ Procedure<bool> StoreAdmin::change_suspension(StoreChange& change, fsm::StoreId 
 // The freeze decides. Only a forced deletion goes on without it, since the store may be broken.
 Procedure<bool> StoreAdmin::remove(StoreChange& change, fsm::StoreId store, bool is_forced) {
     Request& request = change.request;
+    // The command that cleans up after a move must not delete the only copy.
+    if (const Replica* const replica = node_.stores.replica_of(store);
+        replica != nullptr && !node_.health.is_lost(store) &&
+        replica->summary().freeze().suspension.move.stage == fsm::StoreMove::Stage::leaving) {
+        co_return change.refuse(
+            {StoreOutcome::Refusal::changed,
+             "The store's move isn't finished, so this may be its only copy. Run cairn store move "
+             "again, or cancel the move with cairn store resume."});
+    }
     const bool can_freeze = node_.metadata.version() >= fsm::freeze_version;
     v1::FreezeCommand freeze;
     freeze.set_freeze(fsm::Freeze::deletion);

@@ -93,8 +93,8 @@ Problem failure_problem(Failure failure, std::string_view error) {
             return {Cause::too_old, std::string(error)};
         case Failure::suspended:
             return passing(Cause::unavailable,
-                           "The store is suspended. Ask an administrator to resume it, or whether "
-                           "it has moved to another cluster.",
+                           "The store is suspended, or has moved to another cluster. An "
+                           "administrator sees which with cairn store list.",
                            Reason::store_suspended);
         case Failure::timeout:
         case Failure::none:

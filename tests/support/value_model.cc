@@ -105,17 +105,14 @@ std::string first_text(const Output& output) {
             return "invalid";
         case Status::idempotency_mismatch:
             return "mismatch";
-        case Status::unauthorized:
-        case Status::forbidden:
-        case Status::frozen:
-        case Status::suspended:
-            return "refused";
         case Status::store_full:
             return "store full";
         case Status::grant_full:
             return "grant full";
         case Status::ok:
             break;
+        default:
+            return "refused";
     }
     switch (output.kind) {
         case Output::Kind::none:

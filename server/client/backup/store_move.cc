@@ -39,7 +39,9 @@ class StoreMover {
             return printed(summary());
         }
         complain(whereabouts());
-        return exit_status_;
+        // The status exit_unavailable promises that nothing was changed.
+        return exit_status_ == exit_unavailable && source_.move().id == move_id_ ? exit_unknown
+                                                                                 : exit_status_;
     }
 
  private:
@@ -136,7 +138,9 @@ class StoreMover {
                           ? fmt::format("the target still has a suspended store {} from an earlier "
                                         "move. If you no longer need it, delete it: {}",
                                         name_, command_text(target_, "delete", " --force"))
-                          : fmt::format("the target already has another store named {}", name_));
+                          : fmt::format("the target already has another store named {}; choose "
+                                        "another cluster, or delete that store",
+                                        name_));
     }
 
     bool check_target() {
@@ -289,10 +293,17 @@ class StoreMover {
                          "serves the store";
         }
         if (!source_.has_store()) {
-            return "nothing was changed; the source doesn't have the store";
+            return "nothing was changed; the source doesn't have the store. To see whether the "
+                   "target serves it, run cairn store list" +
+                   target_.session.connection.words;
         }
         if (!can_continue_) {
             return "nothing was changed; the store stays suspended on the source";
+        }
+        if (source_.store.suspension.is_for_move() && source_.move().id != move_id_ &&
+            target_.is_known) {
+            return "the store is suspended on the source, because another run moves it to " +
+                   other_cluster_text(source_.move());
         }
         if (source_.stage() == Stage::left) {
             return "the target has the store, but may not serve it yet, and the source stays "

@@ -147,7 +147,8 @@ class ResumeStoreCommand final : public StoreCommand {
         complain("warning: the store " + request_.name +
                  (move.stage == fsm::StoreMove::Stage::arriving
                       ? " is the copy of an unfinished move from "
-                      : " was moved to ") +
+                  : move.stage == fsm::StoreMove::Stage::unknown ? " may have been moved to "
+                                                                 : " was moved to ") +
                  other_cluster_text(move) +
                  ". If it serves there too, the two get different writes, and a lock can be held "
                  "on both");

@@ -205,6 +205,7 @@ std::string store_state_text(const Json& store) {
     return !store.contains("suspended") ? "serving"
            : stage == "leaving"         ? "suspended, moving to " + other
            : stage == "left"            ? "suspended, moved to " + other
+           : stage == "unknown"         ? "suspended, may have moved"
            : stage == "arriving"        ? "suspended, moving here from " + other
                                         : "suspended";
 }

@@ -17,8 +17,6 @@ namespace cairn::server {
 
 namespace {
 
-// Streams get the applied index at least this often, even without events.
-constexpr std::int64_t quiet_publish_interval_ns = 1000 * ns_per_ms;
 // Limits for one turn, which make a few milliseconds: reads, and the values and events that lists
 // and new streams look at. The last of them may exceed it.
 constexpr std::size_t reads_max = 5'000;
@@ -26,7 +24,6 @@ constexpr std::size_t looked_at_max = 5'000;
 // Counting a prefix, and one operation of a transaction, take as long as looking at so many.
 constexpr std::size_t usage_work = 100;
 constexpr std::size_t operation_work = 5;
-constexpr std::size_t reserved_events_max = 256;  // for the next turn, which may be like the last
 // A stream that resumes waits this long for the leader before it opens without an answer.
 constexpr std::int64_t first_part_doubt_ns = 500 * ns_per_ms;
 constexpr std::int64_t later_part_doubt_ns = 3000 * ns_per_ms;
@@ -261,7 +258,7 @@ void ReadService::queue_for_next_turn(Read read) {
 }
 
 bool ReadService::is_probed() const {
-    return !listeners_.empty() || !polls_.empty() || now_ns_ < doubts_until_ns_;
+    return publisher_.has_listeners() || !polls_.empty() || now_ns_ < doubts_until_ns_;
 }
 
 std::int64_t ReadService::next_turn_ns() const {
@@ -473,9 +470,7 @@ void ReadService::serve(const fsm::StateMachine& data, AskedPointer<ListLeases>&
 void ReadService::serve(const fsm::StateMachine& data, std::shared_ptr<StreamOpen>& open,
                         Read& /*read*/) {
     open->founding_id = view_.founding_id;
-    if (std::ranges::find(listeners_, open->channel) == listeners_.end()) {
-        listeners_.push_back(open->channel);
-    }
+    publisher_.add(*open->channel);
     const fsm::Index inherited_index = node_.core().configuration().inherited_index;
     if (const std::optional<std::size_t> work =
             fill_stream_part(data, inherited_index, history_.has_disk(), *open)) {
@@ -517,8 +512,8 @@ void ReadService::count_served(const Request& request) {
 }
 
 void ReadService::fail(Read& read, Failure failure) {
-    if (asks<Get, List, ListVersions, ListChanges, GetUsage, Write, ReadRanges, GetLease,
-             ListLeases>(read)) {
+    if (failure != Failure::suspended && asks<Get, List, ListVersions, ListChanges, GetUsage, Write,
+                                              ReadRanges, GetLease, ListLeases>(read)) {
         ++statistics_.failed;
     }
     with_request(read, [&](auto& request) {
@@ -549,34 +544,17 @@ void ReadService::finish(AskedPointer<CreateBackup>& backup, Failure failure) {
 
 std::shared_ptr<const std::vector<fsm::Event>> ReadService::publish(std::vector<fsm::Event>& events,
                                                                     std::int64_t now_ns) {
-    if (events.empty() &&
-        (listeners_.empty() || now_ns - published_ns_ < quiet_publish_interval_ns)) {
-        return nullptr;
-    }
-    published_ns_ = now_ns;
     const fsm::StateMachine* const data = state_.data();
     RAFT_ASSERT(data != nullptr || events.empty());
     if (data != nullptr) {
         answer_changed(*data, events);
     }
-    const auto batch = std::make_shared<EventBatch>();
-    batch->events.swap(events);
-    batch->applied_index = state_.summary().applied_index();
-    batch->utc_offset_ns = state_.summary().utc_offset_ns();
-    batch->applied_ns = now_ns;
-    batch->store = view_.id;
-    for (ReplyChannel* listener : listeners_) {
-        listener->published(batch);
-    }
-    events.reserve(std::min(batch->events.size(), reserved_events_max));
-    return {batch, batch->events.empty() ? nullptr : &batch->events};
+    return publisher_.publish(events, state_.summary(), now_ns);
 }
 
 void ReadService::on_installed(const fsm::StateMachine& data, fsm::Index last) {
     answer_changed(data, polls_.begin(), polls_.end());
-    for (ReplyChannel* listener : listeners_) {
-        listener->installed(view_.id, last);
-    }
+    publisher_.on_installed(last);
 }
 
 void ReadService::sweep(std::int64_t now_ns, std::int64_t leaderless_ns) {

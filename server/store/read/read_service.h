@@ -27,6 +27,7 @@
 #include "server/store/backend.h"
 #include "server/store/history/history_reads.h"
 #include "server/store/read/etcd_reads.h"
+#include "server/store/read/event_publisher.h"
 #include "server/store/read/freshness.h"
 #include "server/store/read/read_queue.h"
 #include "server/store/store_state.h"
@@ -66,7 +67,7 @@ class ReadService {
     void submit(std::shared_ptr<StreamOpen> open);
     // The gateway wants the answer of a long poll now. It may already be on its way.
     void end_wait(const EndWait& end);
-    void end_streams(ReplyChannel& channel) { std::erase(listeners_, &channel); }
+    void end_streams(ReplyChannel& channel) { publisher_.remove(channel); }
 
     void start_turn(std::int64_t steady_ns);
     Gathering& gathering() { return queue_.gathering(); }
@@ -177,10 +178,9 @@ class ReadService {
     std::int64_t doubts_until_ns_ = 0;  // no read is in doubt after it
     bool has_cut_polls_ = false;        // since the node was cut off
     LongPolls polls_;
-    std::vector<ReplyChannel*> listeners_;
+    EventPublisher publisher_{view_.id};
     std::vector<Read> ready_;
     std::int64_t now_ns_ = 0;
-    std::int64_t published_ns_ = 0;
     std::size_t looked_at_ = 0;  // values and events, in this turn
     // The node joined with an empty disk and hasn't caught up yet: nobody must see its state.
     bool is_catching_up_;

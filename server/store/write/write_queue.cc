@@ -465,7 +465,9 @@ void WriteQueue::finish(Pending& write, Failure failure, const fsm::Output* outp
             failure = Failure::dropped;
             write.asked->error = store_is_frozen;
         }
-        ++statistics_.finished[static_cast<std::size_t>(failure)];
+        // A suspension is intended, so its refusals count neither as writes nor as failures.
+        const bool is_suspended = output != nullptr && output->status == fsm::Status::suspended;
+        statistics_.finished[static_cast<std::size_t>(failure)] += is_suspended ? 0 : 1;
         Write::Answer& result = write.asked->answer;
         result.timing = {.started_ns = write.started_ns,
                          .commit_ns = write.commit_ns,
@@ -475,7 +477,6 @@ void WriteQueue::finish(Pending& write, Failure failure, const fsm::Output* outp
         }
         write.asked->served.index = index;
         answered_index_ = std::max(answered_index_, index);
-        const bool is_suspended = output != nullptr && output->status == fsm::Status::suspended;
         answer(write.asked, is_suspended ? Failure::suspended : failure);
     }
 }

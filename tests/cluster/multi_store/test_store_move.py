@@ -141,6 +141,7 @@ def test_a_wrong_copy_never_serves(make_cluster, directory):
         store.write("name", "changed")
         both.stand_in_for = lambda side, request: side is both.b and "/backup" in request.path and stale
         assert "the copy differs" in both.move("shop", status=1) and both.serving("shop") == []
+        assert "only copy" in both.run("store", "delete", "shop", "--force", "--context", "a", status=1)
 
         def resume(_side, request):
             if is_restore(request):
@@ -150,6 +151,19 @@ def test_a_wrong_copy_never_serves(make_cluster, directory):
         both.stand_in_for, both.intervene = lambda side, request: None, resume
         assert "and serves it" in both.move("blog", status=1) and both.serving("blog") == [both.a]
         assert "earlier move" in both.move("blog", status=1)
+
+
+def test_the_loser_of_two_moves_names_the_winner(make_cluster, directory):
+    def overtake(_side, request):
+        if b"dry_run" in request.body:
+            step = {"stage": "leaving", "id": "1" * 16, "cluster": "2" * 16, "endpoint": "third:8080"}
+            expect(stores.admin(both.a).request("PATCH", "/v1/stores/shop", {"move": step}), 200)
+
+    with Clusters(make_cluster, directory) as both:
+        new_store(both.a, "shop")
+        both.intervene = overtake
+        output = both.move("shop", status=1)
+        assert "third:8080" in output and "store resume" not in output, output
 
 
 def test_errors_say_which_side_has_the_store(make_cluster, directory):

@@ -83,6 +83,7 @@ def test_status_shows_it_without_a_problem(token_cluster):
     assert all(node.ready() for node in token_cluster.nodes)
     metrics = stores.admin(token_cluster).request("GET", "/metrics").body.decode()
     assert f'cairn_store_suspended{{store="{store.name}"}} 1' in metrics and "\ncairn_fullest_quota_ratio 0\n" in metrics
+    assert "\ncairn_failed_reads_total 0\n" in metrics
 
 
 def test_refusals(token_cluster):
@@ -132,7 +133,7 @@ def test_it_survives_restarts_and_restores(make_cluster, directory):
         assert {name for name, state in listed(copy.nodes[0], "suspended").items() if state is True} == expected
         cairn(copy, "store", "resume", "early")
         assert Store(copy, "early").contents() == {"name": "early"}
-    assert "was moved" in cairn(copy, "store", "resume", "resumed").stderr
+    assert "may have been moved" in cairn(copy, "store", "resume", "resumed").stderr
 
     cairn(cluster, "backup", file, "--store", "early")
     assert "stays suspended" in cairn(cluster, "store", "restore", "early", file, "--replace").stdout

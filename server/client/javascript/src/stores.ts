@@ -4,7 +4,7 @@ import { jsonRequest, withQuery, type Request } from "./requests.js";
 /** The progress of `cairn store move`, as this cluster has recorded it. */
 export interface StoreMove {
   /** The source is `leaving`, then `left`. The copy is `arriving`, then `arrived`. Only `arrived` serves clients. */
-  stage: "leaving" | "left" | "arriving" | "arrived";
+  stage: "leaving" | "left" | "arriving" | "arrived" | "unknown";
   /** Id of the move, which both clusters record. */
   id: string;
   /** Id of the other cluster. */

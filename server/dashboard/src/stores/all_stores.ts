@@ -20,6 +20,7 @@ export type ListedStore = StoreInfo & StoreAges;
 export function suspensionText({ suspended, move }: StoreInfo): string {
   if (!suspended) return "";
   if (!move || move.stage === "arrived") return "suspended";
+  if (move.stage === "unknown") return "suspended, may have moved";
   const direction = { leaving: "moving to", left: "moved to", arriving: "moving here from" }[move.stage];
   return `${direction} ${move.endpoint || "another cluster"}`;
 }
