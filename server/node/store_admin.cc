@@ -6,6 +6,7 @@
 
 #include <spdlog/spdlog.h>
 
+#include "fsm/content_digest.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
 
@@ -91,7 +92,27 @@ Procedure<bool> StoreAdmin::run(Asked<GetStore>& asked) {
     if (found == stores.end()) {
         co_return read.refuse(missing_store(read.name));
     }
-    co_return co_await read_status(read, (*found)->id);
+    const fsm::StoreId store = (*found)->id;
+    if (!co_await read_status(read, store)) {
+        co_return false;
+    }
+    const bool needs_digest = asked.query.with_digest && asked.answer.store.suspension.is_suspended;
+    co_return !needs_digest || co_await add_digest(read, store);
+}
+
+Procedure<bool> StoreAdmin::add_digest(StoreChange& read, fsm::StoreId store) {
+    for (fsm::ContentDigest digest;; co_await node_.procedures.next_turn()) {
+        const Replica* const replica = node_.stores.replica_of(store);
+        const fsm::StateMachine* const data =
+            replica != nullptr ? replica->state().data() : nullptr;
+        if (data == nullptr || data->freeze().suspension != read.outcome.store.suspension) {
+            co_return read.check(Failure::dropped, std::string(store_is_frozen));
+        }
+        if (!digest.step(*data)) {
+            read.outcome.store.digest = digest.value();
+            co_return true;
+        }
+    }
 }
 
 Procedure<bool> StoreAdmin::read_status(StoreChange& change, fsm::StoreId store) {

@@ -24,6 +24,7 @@ class StoreAdmin {
  private:
     // Sets the outcome's store to its linearizable status.
     Procedure<bool> read_status(StoreChange& change, fsm::StoreId store);
+    Procedure<bool> add_digest(StoreChange& read, fsm::StoreId store);
     Procedure<bool> change_suspension(StoreChange& change, fsm::StoreId store,
                                       const ChangeStore& query);
     Procedure<bool> remove(StoreChange& change, fsm::StoreId store, bool is_forced);

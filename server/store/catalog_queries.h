@@ -32,6 +32,7 @@ struct StoreStatus {
     std::optional<StorePosition> position = {};  // only if a linearizable list has confirmed it
     fsm::Suspension suspension = {};
     bool has_quota = false;
+    std::optional<std::uint64_t> digest = {};  // see GetStore
 };
 
 struct ListStores {
@@ -66,6 +67,8 @@ struct StoreOutcome {
 // Unlike the list, it fails unless the store's leader confirms the result.
 struct GetStore {
     std::string name;
+    // Adds the fsm::ContentDigest of a suspended store, which may take longer than the timeout.
+    bool with_digest = false;
 
     using Answer = StoreOutcome;
 };

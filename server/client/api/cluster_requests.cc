@@ -164,6 +164,7 @@ bool StoreInfo::read(const Json& json) {
     values = number_of(json, "values");
     has_lost_tokens = json.contains("tokens_lost");
     bytes = number_of(json, "bytes");
+    digest = string_of(json, "digest");
     quota_bytes = member_of(json, "has_quota") == true ? number_of(json, "max_bytes") : 0;
     may_serve_elsewhere = json.contains("may_serve_elsewhere");
     const Json& move = member_of(json, "move");
@@ -175,7 +176,7 @@ bool StoreInfo::read(const Json& json) {
 }
 
 HttpQuestion GetStore::http() const {
-    return {.target = "/v1/stores/" + name};
+    return {.target = "/v1/stores/" + name + (with_digest ? "?details=true" : "")};
 }
 
 void GetStore::explain(Asked& asked) const {

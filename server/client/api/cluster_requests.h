@@ -157,6 +157,7 @@ struct StoreInfo {
     std::uint64_t bytes = 0;
     std::uint64_t quota_bytes = 0;  // only from GetStore; 0: it has none
     fsm::Suspension suspension;
+    std::string digest;  // empty unless it was requested, and the store is suspended
     bool has_lost_tokens = false;
     bool may_serve_elsewhere = false;  // the request has resumed one side of a move
 
@@ -167,6 +168,7 @@ struct GetStore {
     using Result = StoreInfo;
     static constexpr Repeat repeat = Repeat::harmless;
     std::string name;
+    bool with_digest = false;
 
     server::HttpQuestion http() const;
     void explain(Asked& asked) const;

@@ -1,6 +1,7 @@
 #include "server/client/backup/store_move.h"
 
 #include <algorithm>
+#include <chrono>
 #include <cstdint>
 #include <optional>
 #include <set>
@@ -14,8 +15,8 @@
 #include "server/base/printable.h"
 #include "server/base/random_number.h"
 #include "server/client/api/reason.h"
-#include "server/client/backup/store_image.h"
 #include "server/client/backup/store_restore.h"
+#include "server/client/backup/temporary_backup.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 
@@ -244,32 +245,46 @@ class StoreMover {
         if (target_.stage() == Stage::arrived) {
             return true;
         }
-        show_progress("downloading about " + server::byte_size_text(source_.store.bytes));
-        Response<StoreImage> original = download_image(name_, source_.session);
-        if (!check(source_, original.asked) || (!has_copy() && !restore(original.result))) {
+        if ((!has_copy() && !restore()) || !compare()) {
             return false;
-        }
-        original->file.reset();
-        show_progress("comparing the copy");
-        const Response<StoreImage> restored = download_image(name_, target_.session);
-        if (!check(target_, restored.asked)) {
-            return false;
-        }
-        if (restored->digest != original->digest) {
-            return refuse("the copy differs from the source; delete it: " +
-                          command_text(target_, "delete", " --force"));
         }
         // The quota comes last, because a restore refuses a store that is above it.
         const UpdateStore quota{.name = name_, .max_bytes = source_.store.quota_bytes};
         return quota.max_bytes == 0 || check(target_, call(target_.session.endpoints, quota).asked);
     }
 
-    bool restore(const StoreImage& image) {
+    bool compare() {
+        show_progress("comparing the copy");
+        for (Side* const side : {&source_, &target_}) {
+            constexpr std::uint64_t hashed_bytes_per_ms = 20'000;  // on a very busy node
+            const auto store = call(
+                side->session.endpoints, GetStore{name_, true},
+                {.wait = std::chrono::milliseconds(source_.store.bytes / hashed_bytes_per_ms)});
+            if (!check(*side, store.asked)) {
+                return false;
+            }
+            side->store = store.result;
+            if (store->digest.empty() || side->move().id != move_id_) {
+                return refuse(
+                    fmt::format("somebody has resumed or restored the store on {}", side->label));
+            }
+        }
+        return source_.store.digest == target_.store.digest ||
+               refuse("the copy differs from the source; delete it: " +
+                      command_text(target_, "delete", " --force"));
+    }
+
+    bool restore() {
+        show_progress("downloading about " + server::byte_size_text(source_.store.bytes));
+        const Response<TemporaryBackup> backup = download_temporary_backup(name_, source_.session);
+        if (!check(source_, backup.asked)) {
+            return false;
+        }
         show_progress("restoring it on the target");
         const CreateStore request{
             .name = name_, .keep_tokens = true, .move = step_of(target_, Stage::arriving)};
-        const auto store =
-            restore_from_file(request, *image.file, image.file_bytes, target_.session.endpoints);
+        const auto store = restore_from_file(request, *backup->file, backup->file_bytes,
+                                             target_.session.endpoints);
         // A lost response, or the request of a killed run, may have created the copy all the same.
         if (!read_side(target_) || !check_name()) {
             return false;

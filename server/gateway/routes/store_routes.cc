@@ -132,12 +132,15 @@ HttpResponse render_store_list(const ApiRequest& /*request*/,
 }
 
 Result<GetStore> parse_store_get(const ApiRequest& request) {
-    return GetStore{request.name};
+    return GetStore{request.name, request.parameters.details};
 }
 
 HttpResponse render_store(const ApiRequest& /*request*/, const StoreStatus& store) {
     nlohmann::ordered_json json = store_json(store);
     json["has_quota"] = store.has_quota;
+    if (store.digest) {
+        json["digest"] = hexadecimal(*store.digest);
+    }
     return HttpResponse(json.dump());
 }
 
@@ -286,7 +289,7 @@ std::span<const Route> store_routes() {
          .inputs = Input::timeout | Input::body,
          .handle = serve_call<parse_new_store, render_new_store>,
          .watches_client = true},
-        {"/v1/stores/{name}", "GET, HEAD", Input::timeout,
+        {"/v1/stores/{name}", "GET, HEAD", Input::timeout | Input::details,
          serve_call<parse_store_get, render_store>},
         {"/v1/stores/{name}", "PATCH", Input::timeout | Input::body, change},
         {"/v1/stores/{name}", "DELETE", Input::timeout | Input::force, change},

@@ -137,9 +137,11 @@ def test_a_target_without_tokens_is_refused(make_cluster, directory):
 def test_a_wrong_copy_never_serves(make_cluster, directory):
     with Clusters(make_cluster, directory) as both:
         store = new_store(both.a, "shop")
+        for name in "abc":  # the comparison takes several steps
+            store.write(name, "x" * 600_000)
         stale = store.backup()
         store.write("name", "changed")
-        both.stand_in_for = lambda side, request: side is both.b and "/backup" in request.path and stale
+        both.stand_in_for = lambda side, request: "/backup" in request.path and stale
         assert "the copy differs" in both.move("shop", status=1) and both.serving("shop") == []
         assert "only copy" in both.run("store", "delete", "shop", "--force", "--context", "a", status=1)
 
@@ -202,7 +204,7 @@ def interrupt_each_step(both, interrupt, counts):
 
 
 def changes_or_copies(request):
-    return request.command != "GET" or "/backup" in request.path
+    return request.command != "GET" or "/backup" in request.path or "details" in request.path
 
 
 def test_a_killed_command_continues(make_cluster, directory):

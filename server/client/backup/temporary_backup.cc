@@ -1,20 +1,17 @@
-#include "server/client/backup/store_image.h"
+#include "server/client/backup/temporary_backup.h"
 
 #include <cerrno>
 #include <cstdlib>
 #include <filesystem>
-#include <optional>
 #include <utility>
 
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "fsm/snapshot_format.h"
 #include "server/base/byte_size.h"
 #include "server/client/backup/backup.h"
 #include "server/client/files/descriptor.h"
 #include "server/client/terminal/output.h"
-#include "server/store/snapshot/state_loader.h"
 
 namespace cairn::client {
 namespace {
@@ -33,49 +30,20 @@ Descriptor open_unnamed_file() {
     return file;
 }
 
-Response<StoreImage> image_failure(std::string reason) {
+Response<TemporaryBackup> local_backup_failure(std::string reason) {
     return {Asked{.verdict = {.exit_status = exit_refused, .reason = std::move(reason)}}};
 }
 
-Response<StoreImage> read_image(const Descriptor& file, const Downloaded& download) {
+Response<TemporaryBackup> reopen_backup(const Descriptor& file, const Downloaded& download) {
     const std::string path = "/proc/self/fd/" + std::to_string(file.get());
-    raft::FileSystem& files = raft::posix_file_system();
-    auto reopened = files.open(path, raft::FileSystem::OpenMode::read);
-    raft::SnapshotFailure unreadable;
-    const auto reader = raft::SnapshotReader::open(files, path, unreadable);
-    if (!reopened || !reader) {
-        return image_failure("can't read the backup: " +
-                             (reopened ? unreadable.detail : reopened.error().message()));
+    auto reopened = raft::posix_file_system().open(path, raft::FileSystem::OpenMode::read);
+    if (!reopened) {
+        return local_backup_failure("can't read the backup: " + reopened.error().message());
     }
-    fsm::LoadFailure invalid;
-    const std::optional<fsm::StateMachine> state = server::load_state_machine(*reader, invalid);
-    if (!state) {
-        return image_failure("can't read the backup: " + invalid.text);
-    }
-    return {download.asked, {*std::move(reopened), download.bytes, content_digest(*state)}};
+    return {download.asked, {*std::move(reopened), download.bytes}};
 }
 
 }  // namespace
-
-std::uint64_t content_digest(const fsm::StateMachine& state) {
-    fsm::Digest digest;
-    for (const fsm::Stored& stored : state.values()) {
-        digest.add(stored.name());
-        digest.add(stored.bytes().or_empty());
-        digest.add(stored.lease().or_empty());
-        digest.add(stored.index());
-        digest.add(stored.create_index());
-        digest.add(stored.overwrites());
-        digest.add(stored.deadline_ns() == 0 ? 0U : 1U);  // each new leader restarts etcd's leases
-    }
-    for (const fsm::Token* const token : state.tokens()->tokens()) {
-        if (token->deadline_ns == 0) {
-            digest.add(token->hash);
-            digest.add(token->certificate);
-        }
-    }
-    return digest.value();
-}
 
 std::string check_temporary_space(std::uint64_t bytes) {
     const Descriptor file = open_unnamed_file();
@@ -90,20 +58,20 @@ std::string check_temporary_space(std::uint64_t bytes) {
                      " for a temporary file; set TMPDIR to a larger disk";
 }
 
-Response<StoreImage> download_image(const std::string& store, Session session) {
+Response<TemporaryBackup> download_temporary_backup(const std::string& store, Session session) {
     session.endpoints.client().choose_store(store);
     for (session.endpoints.begin();;) {
         const Descriptor file = open_unnamed_file();
         if (!file.is_open()) {
-            return image_failure(system_error(temporary_file_failure));
+            return local_backup_failure(system_error(temporary_file_failure));
         }
         Downloaded download = download_backup({{}, fsm::latest_version}, file.get(), session);
         if (download.write_error != 0) {
             errno = download.write_error;
-            return image_failure(system_error(temporary_file_failure));
+            return local_backup_failure(system_error(temporary_file_failure));
         }
         if (download.asked.verdict.exit_status == exit_done) {
-            return read_image(file, download);
+            return reopen_backup(file, download);
         }
         if (!download.asked.verdict.again || !session.endpoints.next(download.asked)) {
             return {download.asked};
