@@ -263,8 +263,9 @@ void Core::take_ready(bool may_persist, Ready& ready) {
 }
 
 void Core::peer_unreachable(NodeId peer) {
-    // A leader that was killed closes its connections. One that only lost them is back, and heard
-    // by the others, before they agree to an election. Not against a promise: it may hold a lease.
+    // A leader that was killed closes its connections. One that only lost them reconnects before
+    // the others agree to an election. A promise not to vote still applies, because the leader may
+    // hold a lease.
     if (peer == leader_id_ && std::holds_alternative<Follower>(role_) && !must_not_vote()) {
         election_elapsed_ = std::max(election_elapsed_, options_.election_timeout_ticks);
         campaign_soon();
@@ -277,7 +278,7 @@ void Core::peer_unreachable(NodeId peer) {
     }
 }
 
-// What this node waits for may have been lost with the connection: it asks again now.
+// Pending requests may have been lost with the connection, so this node sends them again.
 void Core::peer_reachable(NodeId peer) {
     if (Progress* progress = member(peer)) {
         progress->probe_sent = false;
@@ -291,7 +292,7 @@ void Core::peer_reachable(NodeId peer) {
     }
 }
 
-// At random: others may have noticed the same at the same moment.
+// The delay is random, because other nodes may decide to campaign at the same moment.
 void Core::campaign_soon() {
     const auto soon = static_cast<std::uint64_t>(options_.election_timeout_ticks / 2);
     randomized_timeout_ = std::min(randomized_timeout_,
@@ -330,7 +331,7 @@ bool Core::is_transferring() const {
     return leading != nullptr && leading->transfer_target != 0;
 }
 
-// Null: this node doesn't lead, or `id` is no member.
+// Returns null if this node isn't the leader, or `id` isn't a member.
 Progress* Core::member(NodeId id) {
     return const_cast<Progress*>(std::as_const(*this).member(id));
 }

@@ -241,7 +241,7 @@ void Core::reject_append(const AppendEntries& message) {
     send(reply);
 }
 
-// Checks in a peer's message what the assertions of this code rely on.
+// Validates a peer's entries, so that a faulty message can't trigger an assertion.
 bool Core::valid_entries(const AppendEntries& message) const {
     if (message.prev_log_term > message.header.term) {
         return false;

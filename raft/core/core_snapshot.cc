@@ -130,7 +130,7 @@ void Core::on(InstallSnapshot& message) {
     }
     if (message.last_included.index <= commit_index_) {
         verified_index_ = std::max(verified_index_, message.last_included.index);
-        acknowledge(message.header.from);  // as far already
+        acknowledge(message.header.from);  // this node already has those entries
         return;
     }
     // The leader has replaced this data directory, or has gone back to a time before it. Its

@@ -7,7 +7,7 @@
 namespace cairn::raft {
 
 Log::Log(const LogPosition& base, std::deque<Entry> recovered) : base_(base) {
-    // One by one, so that the log reuses their memory.
+    // The entries are moved one by one, so that the log reuses their memory.
     for (; !recovered.empty(); recovered.pop_front()) {
         append(std::move(recovered.front()));
     }
@@ -63,7 +63,7 @@ bool Log::is_up_to_date(Index other_last_index, Term other_last_term) const {
 }
 
 Index Log::last_index_with_term_at_most(Index index, Term term) const {
-    // Terms never decrease along the log: everything up to the answer fits, nothing after it does.
+    // Terms never decrease along the log, so a binary search finds the entry.
     const auto begin = entries_.begin();
     const Index upper = std::min(index, last_index());
     if (upper <= base_.index) {

@@ -84,7 +84,7 @@ void append_positions(std::string_view word, const std::map<GroupId, Position>& 
     }
 }
 
-// The oldest format that can hold it, so that an upgrade can be undone for as long as possible.
+// Returns the oldest format that can hold the identity, so that a downgrade stays possible.
 std::string_view format_of(const Identity& identity) {
     if (!identity.tombstones.empty()) {
         return format_version_with_tombstones;
@@ -148,7 +148,7 @@ bool is_plain(std::string_view address) {
     return !address.empty();
 }
 
-// What create_directories() is going to make, the outermost first.
+// Returns the directories that create_directories() will create, outermost first.
 std::vector<std::string> missing_directories(FileSystem& files, const std::string& path) {
     std::vector<std::string> missing;
     for (std::size_t end = 0; end != std::string::npos;) {
@@ -214,7 +214,7 @@ std::optional<Identity> decode_identity(std::string_view bytes, std::string& err
     while (!text.empty() && understood) {
         understood = parse_line(take_until(text, '\n'), identity);
     }
-    // There is one way to write an identity.
+    // An identity has only one valid encoding.
     if (!understood || encode_identity(identity) != bytes) {
         error = "not an identity file; replace this node or restore a backup";
         return std::nullopt;
@@ -230,7 +230,7 @@ std::string read_identity(FileSystem& files, const std::string& path,
         return identity_path + ": " + exists.error().message();
     }
     if (!*exists) {
-        // The identity is made before them.
+        // The identity file is created before these directories.
         for (const std::string& later : {wal_directory_of(path), snapshot_directory_of(path)}) {
             const IoResult<bool> made = files.exists(later);
             if (!made) {
@@ -305,8 +305,8 @@ DataDirectory::~DataDirectory() {
     }
 }
 
-// While the lock is held: whoever has the file open and gets it next finds another in its place, or
-// none (FileSystem::lock()).
+// The caller holds the lock. A process that has opened the lock file and locks it next notices that
+// the file was removed or replaced (FileSystem::lock()).
 void DataDirectory::take_away() {
     const IoResult<std::vector<std::string>> names = files_.list(path_);
     if (!names || names->size() != 1 || names->front() != lock_name) {
@@ -314,7 +314,7 @@ void DataDirectory::take_away() {
     }
     ::unlink((path_ + "/" + std::string(lock_name)).c_str());
     for (const std::string& directory : std::views::reverse(made_)) {
-        ::rmdir(directory.c_str());  // fails where there is something in it, which may be
+        ::rmdir(directory.c_str());  // a directory that isn't empty stays
     }
 }
 
@@ -438,7 +438,7 @@ std::string DataDirectory::write(const Identity& identity) {
     return error;
 }
 
-// The identity first: with it the node has no voice, whatever of the old data is still in place.
+// The identity is written first: it keeps the node from voting, even if old data remains.
 std::string DataDirectory::start_afresh(std::uint64_t disk_id) {
     std::string aside;
     for (int number = 1; number <= damaged_max && aside.empty(); ++number) {

@@ -80,7 +80,7 @@ IoResult<std::vector<Entry>> WalEntryReader::scan(File& file, std::uint32_t seed
             if (payload_bytes > bytes_max && !entries.empty()) {
                 break;
             }
-            if (record_bytes > rest.size()) {  // the last one of this step
+            if (record_bytes > rest.size()) {  // the record extends past the buffer
                 RAFT_RETURN_IF_FAILED(file.read_at(cursor.offset, record_bytes, bytes));
                 rest = bytes;
             }

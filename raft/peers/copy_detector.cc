@@ -15,7 +15,7 @@ constexpr std::size_t copies_max = 256;
 std::string CopyDetector::check(const Hello& hello, const Hello* connected, Time heard_at,
                                 bool remembers) {
     const bool is_known =
-        remembers && std::ranges::any_of(copies_, [&](const Copy& copy) {
+        remembers && std::ranges::any_of(copies_, [&](const DetectedCopy& copy) {
             return copy.disk_id == hello.disk_id && copy.address == hello.raft_address;
         });
     // A directory that was once repaired must not displace the one that has replaced it, either.

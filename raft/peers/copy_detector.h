@@ -1,5 +1,5 @@
 // Recognizes a node that runs on a copy of a member's data directory. A copy has the member's ids,
-// and looks like a member that has moved. But then the original no longer runs.
+// like a member that has moved. The difference is that the original of a copy is still running.
 #pragma once
 
 #include <chrono>
@@ -20,11 +20,11 @@ class CopyDetector {
     std::string check(const Hello& hello, const Hello* connected, Time heard_at, bool remembers);
 
  private:
-    struct Copy {
+    struct DetectedCopy {
         std::uint64_t disk_id = 0;
         std::string address;
     };
-    std::vector<Copy> copies_;  // the oldest first
+    std::vector<DetectedCopy> copies_;  // the oldest first
 };
 
 }  // namespace cairn::raft

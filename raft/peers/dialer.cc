@@ -105,7 +105,7 @@ void AddressRace::end_lookup() {
     if (!done_ || !std::exchange(is_looking_up_, false)) {
         return;
     }
-    NameLookup::Found found = host_->found();
+    NameLookup::LookupResult found = host_->found();
     lookup_error_ = found.error;
     const bool is_gone =
         found.error == net::error::host_not_found && !options_.always_uses_last_addresses;

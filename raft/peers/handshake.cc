@@ -19,7 +19,8 @@ constexpr std::size_t handshake_checksum_offset = 12;
 constexpr std::size_t text_bytes_max = 512;
 constexpr std::uint32_t protocol_version = 1;  // see wire.proto
 
-// Two of them, so that an echo, or a connection that met itself, is not taken for an answer.
+// A hello and a reply have different magic bytes, so that an echo or a socket that is connected to
+// itself isn't mistaken for a reply.
 std::string_view magic_of(HandshakeKind kind) {
     return kind == HandshakeKind::hello ? std::string_view("CAIRNHLO", magic_bytes)
                                         : std::string_view("CAIRNRPL", magic_bytes);
@@ -177,7 +178,7 @@ HandshakeReason validate_hello(const Hello& hello, const HandshakeExpectation& e
         return HandshakeReason::other_disk;  // two nodes with one id
     }
     if (hello.rejoins > expected.standing.rejoins) {
-        return HandshakeReason::accepted;  // by a change that this node has yet to receive
+        return HandshakeReason::accepted;  // this node hasn't received that rejoin yet
     }
     if (std::binary_search(expected.removed.begin(), expected.removed.end(), hello.from)) {
         return HandshakeReason::removed;

@@ -15,7 +15,7 @@ using net::ip::tcp;
 IpEndpoints listening_endpoints(const std::string& host, std::uint16_t port, error_code& error) {
     // Time for the resolver to give up two silent servers.
     constexpr std::chrono::seconds lookup_timeout{15};
-    const NameLookup::Found found = NameLookup(host, port).refresh_within(lookup_timeout);
+    const NameLookup::LookupResult found = NameLookup(host, port).refresh_within(lookup_timeout);
     error = found.error;
     IpEndpoints endpoints;
     // Nodes at "localhost" run without protection.

@@ -47,8 +47,8 @@ IpEndpoints interleaved(const tcp::resolver::results_type& results) {
     return endpoints;
 }
 
-NameLookup::Found ask_resolver(const std::string& host, std::uint16_t port) {
-    NameLookup::Found found;
+NameLookup::LookupResult ask_resolver(const std::string& host, std::uint16_t port) {
+    NameLookup::LookupResult found;
     try {
         net::io_context context;
         found.endpoints = interleaved(tcp::resolver(context).resolve(
@@ -94,7 +94,7 @@ struct NameLookup::Run {
 
     const int end_event = ::eventfd(0, EFD_CLOEXEC);
     std::atomic<bool> has_ended = false;
-    Found found;  // belongs to the thread until has_ended
+    LookupResult found;  // belongs to the thread until has_ended
 };
 
 NameLookup::NameLookup(std::string host, std::uint16_t port) : host_(std::move(host)), port_(port) {
@@ -132,19 +132,19 @@ int NameLookup::refresh() {
     return ::fcntl(run_->end_event, F_DUPFD_CLOEXEC, 0);
 }
 
-NameLookup::Found NameLookup::refresh_within(std::chrono::milliseconds patience) {
+NameLookup::LookupResult NameLookup::refresh_within(std::chrono::milliseconds patience) {
     if (const int event = refresh(); event >= 0) {
         pollfd wanted{.fd = event, .events = POLLIN, .revents = 0};
-        ::poll(&wanted, 1, static_cast<int>(patience.count()));  // found() says how it ended
+        ::poll(&wanted, 1, static_cast<int>(patience.count()));  // found() reports a timeout
         ::close(event);
     }
     return found();
 }
 
-NameLookup::Found NameLookup::found() {
+NameLookup::LookupResult NameLookup::found() {
     const std::lock_guard lock(mutex_);
     collect();
-    Found found = found_;
+    LookupResult found = found_;
     if (const tcp::endpoint fallback(fallback_, port_);
         !is_address_ && !fallback_.is_unspecified() &&
         std::ranges::count(found.endpoints, fallback) == 0) {

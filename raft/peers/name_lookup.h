@@ -23,10 +23,11 @@ class NameLookup {
  public:
     static constexpr std::size_t addresses_max = 64;
 
-    struct Found {
-        // Of the latest lookup that succeeded, best first. IPv6 and IPv4 take turns (RFC 8305).
+    struct LookupResult {
+        // The addresses from the latest successful lookup, best first. IPv6 and IPv4
+        // alternate (RFC 8305).
         IpEndpoints endpoints;
-        // Of the latest lookup; timed_out while it runs.
+        // The error of the latest lookup; timed_out while it runs.
         boost::system::error_code error;
     };
 
@@ -36,12 +37,13 @@ class NameLookup {
     // which becomes readable when the lookup has ended, or -1 if there is nothing to wait for.
     int refresh();
     // Blocks until a new result is there, but no longer than `patience`.
-    Found refresh_within(std::chrono::milliseconds patience);
-    Found found();
+    LookupResult refresh_within(std::chrono::milliseconds patience);
+    LookupResult found();
 
     // From now on, the other addresses come before this one.
     void demote(const boost::asio::ip::tcp::endpoint& endpoint);
-    // found() also has this address, unless the host is an IP address. Unspecified: none.
+    // Adds the address to the result of found(), unless the host is an IP address. An unspecified
+    // address removes the fallback.
     void set_fallback(const boost::asio::ip::address& address);
 
  private:
@@ -55,12 +57,12 @@ class NameLookup {
 
     std::mutex mutex_;
     std::shared_ptr<Run> run_;  // null: none is running, or its result is in found_
-    Found found_;
+    LookupResult found_;
     boost::asio::ip::address fallback_;
     IpEndpoints demoted_;  // latest last
 };
 
-// An IPv4 address that a socket for both families shows as ::ffff:a.b.c.d; others stay as they are.
+// Converts an IPv4-mapped address (::ffff:a.b.c.d) to IPv4. Returns other addresses unchanged.
 boost::asio::ip::address unmapped(const boost::asio::ip::address& address);
 
 }  // namespace cairn::raft

@@ -28,7 +28,7 @@ constexpr std::chrono::milliseconds accept_pause{100};
 constexpr std::size_t large_read_bytes_min = 16U << 10;
 constexpr std::size_t read_bytes_per_turn = 1U << 20;
 constexpr std::size_t logged_refusals_max = 256;
-// Strangers' TLS handshakes get a tenth of the thread's time, and this much in advance.
+// TLS handshakes of unknown hosts get a tenth of the thread's time, plus a burst allowance.
 constexpr int tls_time_share = 10;
 constexpr std::chrono::milliseconds tls_time_advance{500};
 
@@ -48,12 +48,12 @@ struct PeerAcceptor::Connection {
     net::ip::tcp::socket socket;
     std::unique_ptr<TlsSession> tls;
     net::ip::address remote_ip;
-    net::steady_timer timeout;    // of the handshake
+    net::steady_timer timeout;    // limits the handshake
     const char* fault = nullptr;  // why this node ended the handshake
     bool is_from_peer_host = false;
     bool is_open = true;
     bool is_accepted = false;
-    steady_clock::time_point heard_at;  // of its last frames
+    steady_clock::time_point heard_at;  // when data last arrived
     Hello hello;
     HandshakeBuffer handshake{HandshakeKind::hello};
     FrameReader reader;
@@ -158,7 +158,8 @@ std::string PeerAcceptor::address_of(const Member& member) const {
         !parse_peer_address(member.id, (*found)->hello.raft_address)) {
         return member.address;
     }
-    // It may have been a stranger until now, whose certificate wasn't held against this address.
+    // If the peer connected before it was a member, its certificate wasn't checked
+    // against this address.
     const std::optional<PeerAddress> recorded = parse_peer_address(member.id, member.address);
     const bool is_trusted =
         (*found)->tls == nullptr || (recorded && (*found)->tls->peer_covers(recorded->host));
@@ -187,7 +188,7 @@ void PeerAcceptor::take(net::ip::tcp::socket socket) {
     auto connection = std::make_shared<Connection>(std::move(socket), options_.frame_bytes_max);
     error_code error;
     const auto remote = connection->socket.remote_endpoint(error);
-    if (error) {  // gone already
+    if (error) {  // the peer has already disconnected
         return;
     }
     const net::ip::address remote_ip = unmapped(remote.address());
@@ -224,7 +225,7 @@ bool PeerAcceptor::make_room() {
         return false;
     }
     (*oldest)->fault = "too many unfinished handshakes";
-    remove(ConnectionPointer(*oldest));  // a copy: the list's own goes
+    remove(ConnectionPointer(*oldest));  // copied, because remove() erases the original
     return true;
 }
 
@@ -239,8 +240,8 @@ net::awaitable<void> PeerAcceptor::serve(ConnectionPointer connection) {
     }
 }
 
-// Finds out whether the other side uses TLS, and if so completes that handshake. Nothing is made
-// for those who say nothing.
+// Detects whether the peer uses TLS, and if so completes that handshake. No TLS session is
+// allocated until the peer sends data.
 net::awaitable<bool> PeerAcceptor::secure(ConnectionPointer connection) {
     const auto [error] =
         co_await connection->socket.async_wait(net::socket_base::wait_read, as_value);
@@ -290,7 +291,7 @@ TlsSession::Status PeerAcceptor::go_on_with_tls(Connection& connection) {
     return status;
 }
 
-// Tells a node, but no one else, why. Whether it gets that is not worth waiting for.
+// Sends the reason for the refusal only to a Cairn node, and doesn't wait for its delivery.
 void PeerAcceptor::refuse_plaintext(Connection& connection) {
     refuse(connection,
            "it doesn't use TLS; if it is a member, start it with --peer-cert, --peer-key and "
@@ -306,12 +307,12 @@ void PeerAcceptor::refuse_plaintext(Connection& connection) {
     reply.reason = HandshakeReason::certificate;
     reply.text = "this cluster requires TLS; use --peer-cert, --peer-key and --peer-ca";
     const std::string text = encode_hello_reply(reply);
-    std::array<char, handshake_bytes_max> rest;  // unread, it would cancel the reply
+    std::array<char, handshake_bytes_max> rest;  // unread input would discard the reply on close
     (void)::recv(socket, rest.data(), rest.size(), MSG_DONTWAIT);
     (void)::send(socket, text.data(), text.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 
-// Why a handshake ended early. A mere port check isn't worth a log line.
+// Logs why a handshake ended early. A mere port check isn't worth a log line.
 void PeerAcceptor::note_unfinished(const Connection& connection) {
     if (connection.fault != nullptr) {
         refuse(connection, connection.fault);
@@ -432,7 +433,7 @@ net::awaitable<bool> PeerAcceptor::shake_hands(ConnectionPointer connection) {
     if (reply.reason == HandshakeReason::readmission) {
         // Messages from the lost data directory don't count any more.
         remove_connection_of(connection->hello.from);
-        if (stopped_) {  // by the receiver
+        if (stopped_) {  // the receiver may have stopped the transport
             co_return false;
         }
         receiver_.on_disk_replaced(connection->hello.from, connection->hello.disk_id);
@@ -447,7 +448,7 @@ net::awaitable<bool> PeerAcceptor::shake_hands(ConnectionPointer connection) {
 // A peer that connects again has given up its older connection.
 void PeerAcceptor::adopt(const ConnectionPointer& connection) {
     remove_connection_of(connection->hello.from);
-    if (stopped_) {  // by the receiver
+    if (stopped_) {  // the receiver may have stopped the transport
         return;
     }
     connection->is_accepted = true;
@@ -460,7 +461,7 @@ void PeerAcceptor::remove_connection_of(NodeId peer) {
         std::find_if(connections_.begin(), connections_.end(),
                      [peer](const auto& c) { return c->is_accepted && c->hello.from == peer; });
     if (older != connections_.end()) {
-        remove(ConnectionPointer(*older));  // a copy: the list's own goes
+        remove(ConnectionPointer(*older));  // copied, because remove() erases the original
     }
 }
 

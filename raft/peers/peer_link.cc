@@ -152,7 +152,7 @@ std::size_t PeerLink::write_some(std::span<const iovec> buffers, error_code& err
     return static_cast<std::size_t>(written);
 }
 
-// Later, because flush() may be the caller.
+// The notification is posted, because flush() may be the caller.
 void PeerLink::tell_room() {
     if (refused_ && outbox_.application_bytes() <= Outbox::application_bytes_max / 2) {
         refused_ = false;
@@ -209,7 +209,7 @@ net::awaitable<void> PeerLink::run() {
             log_failure(outcome);
         }
         close_socket();
-        if (stopped_) {  // by the receiver
+        if (stopped_) {  // the receiver may have stopped the transport
             co_return;
         }
         const std::chrono::milliseconds pause = pause_after(outcome);
@@ -318,7 +318,7 @@ net::awaitable<PeerLink::DialOutcome> PeerLink::shake_hands() {
                       .etcd_url = options_.etcd_url,
                       .rejoins = options_.rejoins,
                       .disk = transport_.receiver_.disk_record()});
-    error_code error;  // reading shows why writing failed
+    error_code error;  // if the write fails, the read below reports the error
     co_await write_peer(socket_, tls_.get(), bytes, error);
     reply_ = HandshakeBuffer(HandshakeKind::hello_reply);
     HandshakeStatus status = HandshakeStatus::incomplete;
@@ -355,7 +355,7 @@ net::awaitable<PeerLink::DialOutcome> PeerLink::shake_hands() {
         failure_ = too_old_text(peer_.id, reply.supported_version, needed);
         co_return DialOutcome::refused;
     }
-    if (timed_out_) {  // just after the last byte, so the socket is closed
+    if (timed_out_) {  // the timer closed the socket just after the last byte
         failure_ = failure_text("handshake", {});
         co_return DialOutcome::failed;
     }

@@ -15,7 +15,7 @@ namespace cairn::server {
 // How a node's run as a member has ended.
 struct Retirement {
     bool is_replaced = false;  // otherwise it was removed
-    bool had_leader = false;   // in this run, so it was removed while it ran
+    bool had_leader = false;   // this run had a leader, so the node was removed while it ran
     std::uint64_t founding_id = 0;
     raft::DiskRecord disk;
 };
@@ -31,20 +31,20 @@ struct PeerProbe {
 struct JoinStatus {
     enum class Kind : std::uint8_t {
         nothing,   // no connection, a proxy without backends, or a node that is no member either
-        unclear,   // something that gives no response
+        unclear,   // the request failed, but a server may be there
         starting,  // a node that hasn't shown a cluster
         cluster,
     };
     Kind kind = Kind::nothing;
     std::string failure = {};
-    InitialCluster members = {};  // as far as it has told them
+    InitialCluster members = {};  // the members that the response lists, if any
 };
 
-// What has reached the node since the last survey.
+// The handshakes and requests that the node has received since the last survey.
 struct Inbox {
-    std::optional<raft::Hello> caller;  // of a cluster that has this node's id as a member
-    bool is_init_requested = false;     // by an operator, at this node
-    bool is_told_to_create = false;     // by a node that has such a request
+    std::optional<raft::Hello> caller;  // a hello from a cluster that has this id as a member
+    bool is_init_requested = false;     // an operator has sent `cairn init` to this node
+    bool is_told_to_create = false;     // another node has forwarded `cairn init`
 };
 
 struct Survey {
@@ -55,7 +55,7 @@ struct Survey {
 
 // A member's response to the request to admit this node.
 struct AdmissionReply {
-    // A later failure says more than an earlier one.
+    // The failures are ordered from least to most informative.
     enum class Kind : std::uint8_t {
         admitted,
         no_response,
@@ -64,7 +64,7 @@ struct AdmissionReply {
         unauthorized,
     };
     Kind kind = Kind::no_response;
-    std::string reason = {};       // sentences
+    std::string reason = {};       // complete sentences
     raft::Identity identity = {};  // when it is admitted
 };
 
@@ -75,13 +75,14 @@ enum class InitState : std::uint8_t {
     exists,
 };
 
+// The state that a node outside a cluster reports to probes and HTTP clients.
 struct Presence {
     raft::NodeId node_id = 0;
     std::string status = "It is looking for the other nodes.";
     InitState init = InitState::blocked;
-    std::string obstacles;  // to creating a cluster, in sentences
+    std::string obstacles;  // why the node can't create a cluster, in sentences
     InitialCluster initial_members;
-    std::uint64_t offered_cluster_id = 0;  // which it would create; 0: none
+    std::uint64_t offered_cluster_id = 0;  // the cluster that the node would create; 0: none
     std::uint64_t disk_id = 0;
     bool waits_for_init = false;
 

@@ -35,7 +35,7 @@ InitialCluster members_of(const std::vector<std::pair<raft::NodeId, std::string>
     return members;
 }
 
-// The order names the disk id, so it can't reach a later process.
+// A request to create the cluster names the disk id, so a later process ignores it.
 std::optional<raft::HelloReply> Presence::reply_to(const raft::Hello& hello, Inbox& inbox) const {
     if (!hello.is_probe) {
         if (hello.to == node_id && hello.founding_id != 0) {
@@ -220,7 +220,7 @@ void Lifecycle::read_survey(const Survey& survey) {
     const bool is_being_created = std::ranges::any_of(survey.probes, [](const PeerProbe& probe) {
         return probe.reply && probe.reply->empty_node != 0 && !probe.reply->http_address.empty();
     });
-    // Old data is only given up on the word of a probed member.
+    // The node gives up its old data only after a probed member has confirmed that.
     const bool may_apply = !disk_ || !members_.empty();
     const JoinStatus& join = survey.join;
     if (join.kind == JoinStatus::Kind::cluster) {

@@ -8,9 +8,9 @@
 //   member  -> joining    it was replaced, or removed before its start
 //   joining -> refused    it has old data, and no member confirms that the cluster has given it up
 //
-// It has no I/O and no clock. Each call takes what was observed, and returns what to do next.
-// server/program/cluster_search.h does that with sockets, and the simulation with its own.
-// For one thread. Each start of the node has a new one, because only the disk may carry state over.
+// Lifecycle has no I/O and no clock. Each call takes an observation and returns the next step.
+// server/program/cluster_search.h runs the steps with sockets; the simulation has its own driver.
+// For one thread. Each start of the node uses a new object: only the disk may carry state over.
 #pragma once
 
 #include <cstdint>
@@ -28,15 +28,15 @@ enum class NodePhase : std::uint8_t { empty, joining, member, repairing, removed
 
 struct LifeSettings {
     raft::NodeId id = 0;
-    std::string raft_address;        // that others connect to
+    std::string raft_address;        // the address that other nodes connect to
     std::string data_dir;            // for messages
     InitialCluster listed;           // --initial-cluster, also if it lacks this node
     InitialCluster initial_members;  // that list, or this node alone if it doesn't join either
-    std::uint64_t cluster_id = 0;    // of these
+    std::uint64_t cluster_id = 0;    // derived from `initial_members`
     std::string join;                // an HTTP address; empty: none
     bool rejoins = false;
     bool waits_for_init = false;
-    bool trusts_callers = false;  // so it may send its token to an address that a caller names
+    bool trusts_callers = false;  // the node may send its token to an address that a caller names
     std::uint64_t disk_id = 0;    // random, for a new identity
 };
 
@@ -54,7 +54,7 @@ struct LifeStep {
     std::optional<raft::Identity> identity = {};
     std::string member = {};  // an HTTP address
     int exit_status = 0;      // 2: the settings don't fit the data directory or the cluster
-    std::string reason = {};  // of the exit, in one line
+    std::string reason = {};  // why the node exits, in one line
 };
 
 // Leaves out the addresses that are invalid.
@@ -99,9 +99,9 @@ class Lifecycle {
     const std::int64_t started_ns_;
     NodePhase phase_ = NodePhase::empty;
     Retirement retirement_;
-    InitialCluster targets_;   // of the probes
-    bool was_called_ = false;  // by a cluster
-    bool waits_for_init_;      // this node, or another initial member
+    InitialCluster targets_;   // the nodes to probe
+    bool was_called_ = false;  // a cluster has connected to this node
+    bool waits_for_init_;      // this node or another initial member has --wait-for-init
     std::optional<std::int64_t> all_empty_since_ns_;
     std::int64_t init_until_ns_ = 0;
     // The nodes that are told to create the cluster, with their disk ids.
@@ -110,9 +110,9 @@ class Lifecycle {
     InitState init_ = InitState::blocked;
 
     // These hold from one survey to the next.
-    std::vector<std::string> members_;  // that are still to be asked
+    std::vector<std::string> members_;  // HTTP addresses still to be asked for admission
     std::vector<std::string> obstacles_;
-    std::optional<AdmissionReply> best_reply_;  // the one that says most
+    std::optional<AdmissionReply> best_reply_;  // the most informative failure
 };
 
 }  // namespace cairn::server

@@ -120,7 +120,7 @@ class App {
     ClientLimits limits_ = plan_client_limits(options_, plan_);
     NodeSecurity security_;
     NodeData node_data_;
-    std::string http_ip_;  // to listen on
+    std::string http_ip_;  // the address to listen on
     std::string etcd_ip_;
     std::string raft_ip_;
     NodeView view_;
@@ -130,14 +130,14 @@ class App {
     std::vector<std::unique_ptr<GatewayPort>> ports_;
     std::vector<std::unique_ptr<Gateway>> gateways_;
     std::unique_ptr<net::signal_set> signals_;
-    std::unique_ptr<net::steady_timer> watchdog_;  // of the service manager
-    bool is_told_to_stop_ = false;                 // by a signal
+    std::unique_ptr<net::steady_timer> watchdog_;  // sends the service manager's keep-alives
+    bool is_told_to_stop_ = false;                 // a stop signal has arrived
     std::optional<Retirement> retirement_;
     std::size_t draining_gateways_ = 0;
 };
 
-// Listens on all of them for a moment, so that a node that can't finds out before it writes
-// anything.
+// Briefly listens on each address, so that an unusable one stops the node before
+// it writes anything.
 std::optional<StartRefusal> App::find_addresses(const Address& raft) {
     OwnAddress for_clients;
     OwnAddress for_etcd;
@@ -442,7 +442,7 @@ void App::wait_for_signal() {
     });
 }
 
-// On the Raft thread: if that hangs, the service manager restarts the node.
+// This runs on the Raft thread, so that the service manager restarts the node if that thread hangs.
 void App::feed_watchdog() {
     notify_service_manager("WATCHDOG=1");
     watchdog_->expires_after(watchdog_interval());
@@ -500,11 +500,11 @@ App::~App() {
             thread.thread.join();
         }
     }
-    // Its last responses go to the gateways' threads, so before those are destroyed.
+    // The audit log posts its last responses to the gateway threads, so it must stop first.
     if (security_.audit_log()) {
         security_.audit_log()->stop();
     }
-    // And these go to the ports.
+    // The Raft thread's last responses go to the gateway ports, which must still exist.
     if (raft_) {
         raft_->stop();
     }

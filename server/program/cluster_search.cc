@@ -29,7 +29,7 @@ class ClusterSearch {
         while (step.action != LifeStep::Action::run && step.action != LifeStep::Action::exit) {
             refresh();
             between_steps();
-            // A plain --join ends soon, and `systemctl start` reports how.
+            // Without --rejoin the search ends soon, so `systemctl start` waits for its result.
             notify_service_manager(options_.rejoin ? "READY=1\nWATCHDOG=1" : "WATCHDOG=1");
             std::this_thread::sleep_for(std::chrono::nanoseconds(step.pause_ns));
             step = step.action == LifeStep::Action::survey ? survey()
@@ -41,13 +41,13 @@ class ClusterSearch {
     }
 
  private:
-    // Reads the credentials, and shows the node's state. Returns why the token can't be read, which
-    // the status says, too; the last one then stays.
+    // Reloads the credentials and publishes the node's state. If the token can't be read, this
+    // keeps the previous token, adds the error to the status, and returns the error.
     std::string refresh() {
         const ParseResult<std::string> token = options_.admin_token_file.empty()
                                                    ? std::string()
                                                    : read_token_file(options_.admin_token_file);
-        std::error_code missing;  // a request reports that
+        std::error_code missing;  // the next request reports an unreadable CA file
         const auto ca_time = std::filesystem::last_write_time(options_.peer_ca, missing);
         if (std::exchange(ca_time_, ca_time) != ca_time || (token && *token != token_)) {
             token_ = token ? *token : token_;

@@ -14,14 +14,14 @@
 namespace cairn::server {
 
 struct MemoryPlan {
-    std::uint64_t memory_bytes = 0;  // the whole
+    std::uint64_t memory_bytes = 0;  // the total
     fsm::Limits limits;
     fsm::HistoryOptions history;
     std::uint64_t log_bytes = 0;      // entries, and values kept for a snapshot (admission.h)
     std::uint64_t transit_bytes = 0;  // writes, replies and messages on their way between nodes
     std::uint64_t range_bytes = 0;    // unfinished reads of the etcd API (etcd_reads.h)
     std::uint64_t client_bytes = 0;   // connections, streams, requests and responses
-    std::uint64_t holes_bytes = 0;    // between values, before they are packed (heap_compactor.h)
+    std::uint64_t holes_bytes = 0;    // gaps between values before compaction (heap_compactor.h)
 };
 
 MemoryPlan plan_memory(std::uint64_t memory_bytes);

@@ -176,7 +176,7 @@ Address NodeData::listen_address(const ServeOptions& options) const {
     return decides ? advertised_address(options) : options.raft;
 }
 
-// With --raft the options say it, unless that is no address to connect to.
+// --raft gives the address, unless other nodes can't connect to its value.
 Address NodeData::advertised_address(const ServeOptions& options) const {
     if (options.advertise_raft) {
         return *options.advertise_raft;

@@ -26,7 +26,7 @@ void log_peers_write(AccessLog& log, raft::NodeId node, const WriteQueue::Answer
     line.duration_ns = write.duration_ns;
     line.node = node;
     line.index = write.index;
-    // Other nodes aren't trusted either.
+    // These ids are validated even though they come from another node.
     line.request_id = is_request_id(write.request_id) ? write.request_id : std::string_view();
     line.trace_id = is_request_id(write.trace_id) ? write.trace_id : std::string_view();
     line.route = "forward";
@@ -66,7 +66,7 @@ class RaftThread::Relay final : public raft::TransportReceiver {
 class RaftThread::Runner final : public JobRunner {
  public:
     explicit Runner(boost::asio::io_context& context) : context_(context), thread_(jobs_max) {
-        // It loads the values that this thread later replaces.
+        // The snapshot thread loads the values that the Raft thread later replaces.
         thread_.submit([] { share_main_arena(); });
     }
 
@@ -245,8 +245,8 @@ void RaftThread::request_turn() {
 }
 
 void RaftThread::schedule_tick() {
-    // From the last deadline, so that slow turns don't change the rate. After a long pause, missed
-    // ticks are skipped.
+    // The interval counts from the last deadline, so that slow turns don't change the rate. After a
+    // long pause, missed ticks are skipped.
     const auto interval = std::chrono::milliseconds(options_.tick_ms);
     const auto now = std::chrono::steady_clock::now();
     auto next = tick_timer_.expiry() + interval;

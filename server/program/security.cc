@@ -9,7 +9,7 @@
 namespace cairn::server {
 namespace {
 
-// Null without files, or if they can't be used.
+// Returns null if no certificate is configured, or if the files can't be used.
 std::shared_ptr<raft::TlsIdentity> load_identity(const std::string& option, raft::TlsFiles files,
                                                  std::optional<StartRefusal>& refusal) {
     if (files.certificate.empty() || refusal) {

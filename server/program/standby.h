@@ -21,7 +21,7 @@ namespace cairn::server {
 inline constexpr std::string_view standby_status_prefix = "This node is not a member of a cluster.";
 
 struct StandbyOptions {
-    Address http;  // to listen on, like `raft`
+    Address http;  // the node listens on this address and on `raft`
     Address raft;
     std::shared_ptr<raft::TlsIdentity> clients;  // null: no TLS, like `members`
     std::shared_ptr<raft::TlsIdentity> members;
@@ -38,7 +38,7 @@ class Standby {
     // A new status is logged. `cairn init` needs the token with this hash; empty: none.
     void show(Presence presence, std::string admin_token_hash);
     Inbox take_inbox();
-    // Sends all at once, and fills in their results. Blocks for a few seconds at most.
+    // Sends the probes concurrently and fills in their results. Blocks for a few seconds at most.
     std::vector<PeerProbe> send(std::vector<PeerProbe> probes);
 
  private:

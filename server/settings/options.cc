@@ -259,7 +259,7 @@ void add_client_options(CLI::App& app, ServeOptions& options) {
         "1000000. By default one token, or without tokens one address,\n"
         "can have 7/8 of --max-connections");
     app.option_defaults()->group("Client limits");
-    // Without the default, so that the help is the same on every machine.
+    // The help omits the default, so that it is the same on every machine.
     add_option(
         app, "--gateway-threads", "N", options.gateway_threads,
         [&options](const std::string& text) {

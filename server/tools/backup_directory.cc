@@ -74,7 +74,7 @@ std::optional<BackupFile> BackupFile::parse(const std::string& name) {
     }
     file.after = *after;
     file.last = *last;
-    // The comparison below finds what these can't read.
+    // If a number can't be parsed, the comparison of the names below fails.
     std::from_chars(cluster.data(), cluster.data() + cluster.size(), file.founding_id, 16);
     std::from_chars(rest.data(), rest.data() + rest.size(), file.time_ns);
     return file.name() == name && file.time_ns >= 0 ? std::optional(file) : std::nullopt;

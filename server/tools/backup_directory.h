@@ -26,7 +26,7 @@ namespace cairn::server {
 
 struct BackupOrigin {
     std::uint64_t cluster_id = 0;
-    std::string store;  // empty: another than the default one, before cluster version 18
+    std::string store;  // empty for a non-default store before cluster version 18
 
     static BackupOrigin of(const LoadedSnapshot& backup);
     // "the store red of cluster 00c0ffee00c0ffee"
@@ -36,13 +36,13 @@ struct BackupOrigin {
 struct BackupFile {
     bool is_base = false;
     std::uint64_t founding_id = 0;
-    fsm::Cursor after;  // of a base: the same as `last`
+    fsm::Cursor after;  // equals `last` in a base
     fsm::Cursor last;
     std::int64_t time_ns = 0;  // at `last`
 
     static BackupFile of(const LoadedSnapshot& base);
     static BackupFile of(const v1::HistoryPart& changes);
-    // None unless name() could have written it.
+    // Returns nullopt unless name() could have produced the name.
     static std::optional<BackupFile> parse(const std::string& name);
     std::string name() const;
 
@@ -66,9 +66,9 @@ struct BackupRange {
     }
 };
 
-// Whether all its records are intact, in order and between its two places.
+// Whether all records of the part are intact, in order and between its two cursors.
 bool is_valid_part(const v1::HistoryPart& part);
-// The content of its file.
+// Returns the content of the part's .changes file.
 std::string encode_changes(const v1::HistoryPart& part);
 
 class BackupDirectory {
@@ -84,7 +84,7 @@ class BackupDirectory {
     std::string path_of(const BackupFile& file) const { return path_ + "/" + file.name(); }
     // 0: there are no files.
     std::uint64_t founding_id() const { return founding_id_; }
-    // The latest place that a name shows, even that of a damaged file.
+    // The latest cursor in any file name, including those of damaged files.
     const fsm::Cursor& newest() const { return newest_; }
 
     // These are sorted, oldest first, and leave out the files that are known to be damaged.
@@ -92,7 +92,7 @@ class BackupDirectory {
     const std::vector<BackupFile>& changes() const { return changes_; }
     std::vector<BackupRange> ranges() const;
     bool has_index(fsm::Index index) const;
-    // The file that reaches furthest of those that have the record after `place`.
+    // Among the files that have the record after `place`, returns the one that ends last.
     std::optional<BackupFile> changes_after(const fsm::Cursor& place) const;
 
     // These check the whole file. If they return none, they have called reject().
@@ -108,14 +108,14 @@ class BackupDirectory {
     void add_clock_steps(const v1::HistoryPart& part);
     // The newest record of those changes.
     const fsm::TimedCursor& last_record() const { return last_record_; }
-    // Returns what the last base that was read says about itself.
+    // Returns the origin of the last base that was read.
     const BackupOrigin& origin() const { return origin_; }
 
     // Lists the directory again, and counts the file as damaged if it is still there.
     void reject(BackupFile file, std::string what);
     // Adds a file that was just written, without a new listing. It may replace a damaged one.
     void accept(const BackupFile& file);
-    // Extends the range that ends at this place: nothing had followed by that time.
+    // Extends the range that ends at the cursor of `idle`: the store was unchanged until its time.
     void extend(const fsm::TimedCursor& idle);
     void forget_extensions() { idle_until_ns_.clear(); }
     // The damaged files, each with a text that says what is wrong with it.
@@ -134,7 +134,7 @@ class BackupDirectory {
     BackupOrigin origin_;
 };
 
-// Whether it is a directory with such files.
+// Whether `path` is a directory with .backup or .changes files.
 bool is_backup_directory(const std::string& path);
 
 }  // namespace cairn::server

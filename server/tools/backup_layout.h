@@ -23,7 +23,7 @@ namespace cairn::server {
 
 struct StoreMark {
     std::uint64_t generation = 0;  // 0: the store exists, but has no backup yet
-    fsm::Index index = 0;          // the last one in its files
+    fsm::Index index = 0;          // the last index in the generation's files
     std::int64_t time_ns = 0;      // UTC; no change had followed by then
 
     friend bool operator==(const StoreMark&, const StoreMark&) = default;

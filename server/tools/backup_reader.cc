@@ -35,7 +35,7 @@ std::string BackupReader::open(const std::string& path) {
     if (const auto names = raft::posix_file_system().list(path); !names) {
         return in_quotes(path, 1000) + ": " + names.error().message();
     }
-    // These come first, because a running backup writes them last.
+    // The checkpoints are listed first, because a running backup writes them last.
     const std::vector<std::uint64_t> checkpoints = list_checkpoints(path);
     has_all_stores_ = is_cluster_backup(path);
     for (const std::string& name :
@@ -156,7 +156,8 @@ void BackupReader::choose_checkpoint(const std::vector<std::uint64_t>& numbers) 
         if (missing != read->end()) {
             checkpoint_ = checkpoint_.empty() ? *read : checkpoint_;
             lacking = missing->first;
-            // A copy only lacks the newest files. After a loss, the user has to choose the time.
+            // An unfinished copy lacks only the newest files. A hole means that files were lost,
+            // and then the user has to choose the time.
             if (has_hole_before(missing->first, missing->second)) {
                 return;
             }

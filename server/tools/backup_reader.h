@@ -38,7 +38,7 @@ class BackupReader {
     bool has_all_stores() const { return has_all_stores_; }
     // Includes deleted stores. In the backup of one store, its name is empty.
     std::map<std::string, Generations>& stores() { return stores_; }
-    // The newest one whose files are all there, or else the newest. Empty if none is intact.
+    // The newest checkpoint whose files all exist, or else the newest. Empty if none is intact.
     const Checkpoint& checkpoint() const { return checkpoint_; }
     // The number of checkpoint() if all its files are there, otherwise 0.
     std::uint64_t complete_checkpoint() const { return complete_checkpoint_; }
@@ -51,7 +51,7 @@ class BackupReader {
     const std::vector<std::string>& damaged_checkpoints() const { return damaged_checkpoints_; }
     // Whether the names of the files show that the mark can be restored.
     bool reaches(const std::string& store, const StoreMark& mark) const;
-    // For people; the reads add to them.
+    // Warnings for the user. read_store() and read_cluster() can add more.
     const std::vector<std::string>& warnings() const { return warnings_; }
 
     // Without a moment, these read the newest. They drop the tokens that had expired when the

@@ -53,7 +53,7 @@ std::vector<std::string> checkpoint_problems(const BackupReader& reader) {
     return problems;
 }
 
-// What concerns all stores together.
+// The part of the report that covers the whole cluster.
 struct ClusterReport {
     nlohmann::ordered_json ranges = nlohmann::ordered_json::array();
     std::vector<std::string> problems;
@@ -77,7 +77,7 @@ ClusterReport report_cluster(BackupReader& reader, std::int64_t since_ns,
         }
     }
     for (const auto& [store, period] : periods.missing) {
-        // Single backups promise no moments between them.
+        // Gaps between single backups are expected, so they are only warnings.
         if (period.last_ns - unnoticed_ns_max > since_ns) {
             (since_ns == 0 ? report.warnings : report.problems)
                 .push_back(fmt::format("the store {} is missing from {} to {}", store,

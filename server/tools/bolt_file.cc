@@ -165,7 +165,7 @@ std::string BoltReader::read_page(std::uint64_t id, std::string& page) {
 }
 
 std::string BoltReader::read_tree(std::string_view bucket, const Visitor& visit) {
-    Walk walk{visit};
+    TreeTraversal walk{visit};
     std::string error;
     const std::uint64_t root = bucket.size() < bolt::bucket_bytes ? 0 : bolt::load<8>(bucket, 0);
     if (root == 0 && bucket.size() >= bolt::bucket_bytes + bolt::header_bytes) {
@@ -185,7 +185,7 @@ std::string BoltReader::read_tree(std::string_view bucket, const Visitor& visit)
     return error;
 }
 
-std::string BoltReader::visit_page(std::string_view page, Walk& walk) {
+std::string BoltReader::visit_page(std::string_view page, TreeTraversal& walk) {
     const std::uint64_t id = bolt::load<8>(page, 0);
     const std::uint64_t kind = bolt::load<2>(page, 8);
     const std::uint64_t elements_end =

@@ -37,7 +37,7 @@ class BoltReader {
     bool has_bucket(const std::string& bucket) const { return buckets_.contains(bucket); }
 
  private:
-    struct Walk {
+    struct TreeTraversal {
         const Visitor& visit;
         std::vector<std::uint64_t> pending_pages = {};
         std::string previous_key = {};
@@ -48,7 +48,7 @@ class BoltReader {
     bool claim(std::uint64_t id);
     std::string read_page(std::uint64_t id, std::string& page);
     std::string read_tree(std::string_view bucket, const Visitor& visit);
-    std::string visit_page(std::string_view page, Walk& walk);
+    std::string visit_page(std::string_view page, TreeTraversal& walk);
 
     raft::File& file_;
     std::uint64_t page_bytes_ = 0;

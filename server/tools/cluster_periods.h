@@ -19,8 +19,8 @@ struct MissingPeriod {
 
 struct ClusterPeriods {
     std::vector<BackupPeriod> restorable;
-    // It leaves out what no backup can have: the ragged ends of a cluster's backup, and periods up
-    // to unnoticed_ns_max.
+    // This omits unavoidable gaps: those at the start and end of a cluster's backup, and those no
+    // longer than unnoticed_ns_max.
     std::vector<MissingPeriod> missing;
 };
 

@@ -383,7 +383,7 @@ void describe_value(std::string_view bytes, bool with_values, Json& json) {
     }
     std::string_view shown = bytes.substr(0, value_bytes_shown_max);
     if (shown.size() < bytes.size() && fsm::is_valid_utf8(bytes)) {
-        shown = shown.substr(0, fsm::valid_utf8_prefix(shown));  // not through a character
+        shown = shown.substr(0, fsm::valid_utf8_prefix(shown));  // keeps characters whole
     }
     describe_text("value", shown, json);
     if (shown.size() < bytes.size()) {

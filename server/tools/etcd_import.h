@@ -31,7 +31,7 @@ struct EtcdKey {
     fsm::LeaseId lease = 0;
 };
 
-// Returns the warning that etcd's users are left out. Without `names`, they are unknown.
+// Returns the warning that etcd's users are left out. `names` is empty if they are unknown.
 std::string lost_users_warning(std::vector<std::string> names);
 
 struct EtcdImport {

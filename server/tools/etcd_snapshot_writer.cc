@@ -42,7 +42,7 @@ class EtcdSnapshotWriter {
     raft::IoResult<EtcdSnapshotSummary> write();
 
  private:
-    struct Affected {
+    struct AffectedKeys {
         std::uint64_t count = 0;
         std::string_view example;
     };
@@ -60,13 +60,13 @@ class EtcdSnapshotWriter {
     std::vector<std::pair<fsm::Index, const fsm::Stored*>> keys_;  // by index, then name
     std::map<std::uint64_t, std::int64_t> lease_ttls_s_;  // unsigned ids have the file's order
     std::map<const fsm::Stored*, fsm::LeaseId> new_leases_;
-    // Far from the small ids that people choose, which clients may still hold.
+    // New ids start far above the small ids that people choose, which clients may still hold.
     std::uint64_t next_lease_id_ = std::uint64_t{1} << 62U;
-    std::map<std::string_view, Affected> warnings_;
+    std::map<std::string_view, AffectedKeys> warnings_;
 };
 
 void EtcdSnapshotWriter::warn(std::string_view text, const fsm::Stored& stored) {
-    Affected& affected = warnings_[text];
+    AffectedKeys& affected = warnings_[text];
     if (affected.count++ == 0) {
         affected.example = stored.name();
     }

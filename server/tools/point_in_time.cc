@@ -63,7 +63,7 @@ std::optional<LoadedSnapshot> replay_from_base(BackupDirectory& directory, Backu
         const std::optional<fsm::Event> event = history::event_of(record);
         return event && redo.add(*event);
     };
-    // From a later version on, records that don't fit are no sign of damage.
+    // Records of a newer cluster version may fail to apply without being damaged.
     const auto is_newer = [&state = backup->state] {
         return state.version() > fsm::latest_version;
     };
@@ -156,7 +156,7 @@ fsm::Index last_index_of_base(const BackupDirectory& directory, const BackupFile
     return next == directory.bases().end() ? last : std::min(last, next->last.index);
 }
 
-// None if a file has been rejected.
+// Returns nullopt if a file has been rejected.
 std::optional<fsm::Index> backup_index_at(BackupDirectory& directory, const BackupRange& range,
                                           const Moment& moment) {
     if (!moment.utc_ns) {
@@ -288,7 +288,7 @@ ReadBackup read_moment(BackupDirectory& directory, const std::optional<Moment>& 
     if (moment && moment->utc_ns) {
         directory.read_all_changes();  // any of them can show that the clock was wrong
     }
-    // Each repetition has one file less to choose from.
+    // The loop ends, because each retry follows the rejection of a file.
     while (true) {
         const std::vector<BackupRange> ranges = directory.ranges();
         if (ranges.empty() || (!moment && ranges.back().end < directory.newest())) {

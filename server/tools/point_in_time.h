@@ -17,12 +17,12 @@ namespace cairn::server {
 
 struct ReadBackup {
     std::optional<LoadedSnapshot> backup;
-    std::string error;        // if there is none
+    std::string error;        // why there is no backup
     bool is_damaged = false;  // otherwise it couldn't be read, or never had that moment
 };
 
-// Without a moment, the newest. The result depends only on the files and on its own
-// last_included_index, which as a moment gives the same again. Damaged files are an error only if
+// Reads the newest state if `moment` is nullopt. The result depends only on the files and on its
+// last_included_index: reading that index gives the same state. Damaged files are an error only if
 // no others replace them.
 ReadBackup read_moment(BackupDirectory& directory, const std::optional<Moment>& moment);
 
@@ -39,7 +39,7 @@ using StoreLifetimes = std::map<std::string, std::vector<BackupPeriod>>;
 // deletion, and don't count; 0: that time is unknown. It adds to `lifetimes`.
 nlohmann::ordered_json verify_backup_directory(BackupDirectory& directory, std::int64_t since_ns,
                                                StoreLifetimes& lifetimes);
-// Its ranges and problems for people, a line each.
+// Formats the report's ranges and problems for the user, one per line.
 std::string backup_report_text(const nlohmann::ordered_json& report,
                                const std::string& indent = "");
 

@@ -109,7 +109,7 @@ void Recovery::read_identity() {
     identity_ = *std::move(identity);
 }
 
-// Sets aside_. True: a recovery that was interrupted there has to be finished.
+// Sets aside_. Returns true if it holds an interrupted recovery, which has to be finished.
 bool Recovery::find_interrupted() {
     // The directories are used in order, so only the last one can be unfinished.
     for (int number = 1; number <= recoveries_max; ++number) {

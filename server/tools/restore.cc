@@ -44,7 +44,8 @@ class BackupBeforeTrailer final : public OneFileSystem {
                         std::uint64_t backup_bytes)
         : file_(std::move(file)), file_bytes_(file_bytes), backup_bytes_(backup_bytes) {}
 
-    // Null if the file has no trailer, or can't be read: reading it as a backup then says why.
+    // Returns null if the file has no trailer or can't be read. The caller then reads it as a plain
+    // backup, which reports any error.
     static std::unique_ptr<BackupBeforeTrailer> find(raft::FileSystem& files,
                                                      const std::string& path) {
         auto file = files.open(path, OpenMode::read);
@@ -74,9 +75,10 @@ class BackupBeforeTrailer final : public OneFileSystem {
     const std::uint64_t backup_bytes_;
 };
 
-// What a file is that can't be read as a backup, if its first bytes say so; otherwise empty.
+// Describes a file that isn't a backup by its magic bytes. Returns an empty string if
+// they are unknown.
 std::string other_kind_of(raft::FileSystem& files, const std::string& path) {
-    constexpr std::uint64_t magic_bytes = 262;  // up to the end of tar's
+    constexpr std::uint64_t magic_bytes = 262;  // tar's magic bytes end here
     const auto file = files.open(path, raft::FileSystem::OpenMode::read);
     if (!file) {
         return {};

@@ -40,7 +40,7 @@ void print(const std::string& text) {
     std::fwrite(text.data(), 1, text.size(), stdout);
 }
 
-// The exit status, unless the output couldn't be written.
+// Flushes standard output. Returns `status`, or a failure if the output couldn't be written.
 int finish(int status) {
     if (std::fflush(stdout) != 0 || std::ferror(stdout) != 0) {
         return print_refusal(std::string("can't write to standard output: ") +
@@ -49,7 +49,7 @@ int finish(int status) {
     return status;
 }
 
-// Why the file can't be read, or an empty string. That says nothing about its content.
+// Returns why the file can't be read, or an empty string. The content isn't checked.
 std::string unreadable(const std::string& file) {
     if (::access(file.c_str(), R_OK) == 0) {
         return {};
@@ -260,7 +260,7 @@ std::string left_stores_text(const fsm::Catalog& catalog, const RestoreOptions& 
 
 // Returns why the output must not be written, or an empty string.
 std::string refuse_convert_output(const ConvertOptions& options) {
-    std::error_code unknown;  // then reading or writing says why
+    std::error_code unknown;  // the conversion reports a path that it can't use
     const auto status = std::filesystem::symlink_status(options.output, unknown);
     if (options.output == "-" ||
         (std::filesystem::exists(status) && !std::filesystem::is_regular_file(status))) {
@@ -311,7 +311,7 @@ void warn_of_revived_tokens(const fsm::StateMachine& state) {
 RestoreSource read_restore_source(const std::string& file, const std::optional<Moment>& to,
                                   const std::string& store, const std::string& prefix) {
     RestoreSource source;
-    std::error_code unknown;  // then read_file_or_pipe() says why
+    std::error_code unknown;  // read_file_or_pipe() reports a path that it can't use
     source.is_continuous = file != "-" && std::filesystem::is_directory(file, unknown);
     if (source.is_continuous && !prefix.empty()) {
         source.error = prefix_refusal(file);
@@ -327,7 +327,7 @@ RestoreSource read_restore_source(const std::string& file, const std::optional<M
 }
 
 int run_verify(const VerifyOptions& options) {
-    std::error_code unknown;  // then verify_backup() says why
+    std::error_code unknown;  // verify_backup() reports a path that it can't use
     if (!options.file.empty() && !std::filesystem::is_directory(options.file, unknown)) {
         return verify_backup(options);
     }
@@ -366,7 +366,7 @@ int run_dump(const DumpOptions& options) {
 
 int run_recover(const RecoverOptions& options) {
     raft::FileSystem& files = raft::posix_file_system();
-    // Before the lock creates anything there.
+    // This check comes first, because locking the directory creates a file in it.
     std::string error = refuse_directory(files, options.data_dir);
     if (!error.empty()) {
         return print_refusal(error);

@@ -167,7 +167,7 @@ std::string StoreVerifier::objection_to(const raft::SnapshotMeta& meta,
 }
 
 void StoreVerifier::check_snapshot(const std::string& path, const raft::SnapshotId& id) {
-    newest_snapshot_.reset();  // before the next one takes memory
+    newest_snapshot_.reset();  // frees its memory before the next snapshot is loaded
     raft::SnapshotFailure failure;
     newest_snapshot_ = load_snapshot(
         shared_.files, path, [&](const raft::SnapshotMeta& meta) { return objection_to(meta, id); },
@@ -200,7 +200,7 @@ void StoreVerifier::check_fit(raft::WalGroupState logged, bool is_log_sound) {
         return;
     }
     raft::LogPosition base;
-    raft::Configuration configuration;  // the founders' is missing; only a node needs it
+    raft::Configuration configuration;  // verification doesn't need the initial members
     if (newest_snapshot_) {
         const raft::SnapshotMeta& meta = newest_snapshot_->meta;
         base = {meta.last_included_index, meta.last_included_term, meta.last_included_stamp_ns};
@@ -280,7 +280,7 @@ class Verifier {
     void read_log(raft::WalReader& reader);
     void take_segment(const raft::WalReader& reader);
     std::set<fsm::StoreId> list_stores();
-    // Both are of the default store's newest snapshot. Returns the report of each store.
+    // The arguments come from the default store's newest snapshot. Returns each store's report.
     Json check_stores(const fsm::SharedCatalog& catalog, raft::Index snapshot_index);
     // Returns the names of the stores that have neither data nor damaged files.
     Json check_absent_stores();

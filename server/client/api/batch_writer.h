@@ -42,7 +42,7 @@ class BatchWriter {
     struct Sent {
         std::size_t count = 0;  // of the operations in the transaction; at least one
         Asked asked;
-        Committed committed = {};  // if it has succeeded
+        CommitResult committed = {};  // if it has succeeded
     };
 
     explicit BatchWriter(Endpoints& endpoints);

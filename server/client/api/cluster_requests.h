@@ -15,7 +15,7 @@
 namespace cairn::client {
 
 struct ClusterView {
-    std::uint64_t node = 0;         // that has responded
+    std::uint64_t node = 0;         // the id of the responding node
     std::string store;              // empty: the default one
     std::uint64_t founding_id = 0;  // 0: the node doesn't know it yet
     Json all;
@@ -94,7 +94,7 @@ struct MoveLeader {
 
 struct ChangedToken {
     std::string id;
-    std::string secret;  // only of a new token
+    std::string secret;  // set only for a new token
 
     bool read(const Json& json);
 };
@@ -109,7 +109,7 @@ struct CreateToken {
     bool backup = false;
     bool all_stores = false;  // with `backup`
     bool admin = false;
-    std::string common_name;  // of the client certificates that get its rights; empty: none
+    std::string common_name;  // client certificates with this name get the rights; empty: none
     std::string ttl;
 
     server::HttpQuestion http() const;
@@ -189,7 +189,7 @@ struct CreateStore {
     void explain(Asked& asked) const;
 };
 
-// It needs no idempotency key: a second time, it changes nothing more.
+// This request needs no idempotency key, because repeating it changes nothing.
 struct UpdateStore {
     using Result = StoreInfo;
     static constexpr Repeat repeat = Repeat::keyed;

@@ -31,7 +31,7 @@ using Parser = http::response_parser<http::buffer_body>;
 // Cairn-Lease can have the longest name, percent-encoded.
 constexpr std::uint32_t header_bytes_max = 32'768;
 
-struct Asking {
+struct HttpTransfer {
     const Endpoint& endpoint;
     const HttpAccess& access;
     const HttpQuestion& question;
@@ -45,33 +45,33 @@ void limit_wait(TcpStream& socket, std::chrono::milliseconds wait, const HttpPat
     socket.expires_at(std::min(std::chrono::steady_clock::now() + wait, patience.end_at));
 }
 
-http::request<http::string_body> make_request(const Asking& asking) {
-    HttpQuestion question = asking.question;
-    add_store(asking.access.store, question);
+http::request<http::string_body> make_request(const HttpTransfer& transfer) {
+    HttpQuestion question = transfer.question;
+    add_store(transfer.access.store, question);
     http::request<http::string_body> request;
     request.version(11);
     request.method_string(question.method);
     request.target(question.target);
-    request.set(http::field::host, asking.endpoint.address.text());
+    request.set(http::field::host, transfer.endpoint.address.text());
     request.set(http::field::connection, "close");
     for (const auto& [name, value] : question.headers) {
         request.set(name, value);
     }
-    if (!asking.access.token.empty()) {
-        request.set(http::field::authorization, "Bearer " + asking.access.token);
+    if (!transfer.access.token.empty()) {
+        request.set(http::field::authorization, "Bearer " + transfer.access.token);
     }
     request.body() = std::move(question.body);
     request.prepare_payload();
     return request;
 }
 
-// False ends the request.
-bool take_piece(std::string_view piece, Asking& asking) {
-    HttpReply& reply = asking.reply;
-    if (asking.sink && reply.status == 200) {
-        return piece.empty() || asking.sink(piece);
+// Returns false to abort the request.
+bool take_piece(std::string_view piece, HttpTransfer& transfer) {
+    HttpReply& reply = transfer.reply;
+    if (transfer.sink && reply.status == 200) {
+        return piece.empty() || transfer.sink(piece);
     }
-    if (reply.body.size() + piece.size() > asking.patience.answer_bytes_max) {
+    if (reply.body.size() + piece.size() > transfer.patience.answer_bytes_max) {
         reply.failure = "the response is too large";
         return false;
     }
@@ -80,29 +80,30 @@ bool take_piece(std::string_view piece, Asking& asking) {
 }
 
 template <class Stream>
-Task read_body(Stream& stream, beast::flat_buffer& buffer, Parser& parser, Asking& asking) {
+Task read_body(Stream& stream, beast::flat_buffer& buffer, Parser& parser, HttpTransfer& transfer) {
     std::array<char, 16384> piece;
     buffer.reserve(4 * piece.size());  // otherwise Beast reads only 512 bytes at a time
     while (!parser.is_done()) {
         parser.get().body().data = piece.data();
         parser.get().body().size = piece.size();
-        if (asking.patience.silence.count() > 0) {
-            limit_wait(beast::get_lowest_layer(stream), asking.patience.silence, asking.patience);
+        if (transfer.patience.silence.count() > 0) {
+            limit_wait(beast::get_lowest_layer(stream), transfer.patience.silence,
+                       transfer.patience);
         }
         const auto [error, size] = co_await http::async_read_some(stream, buffer, parser, as_value);
         const std::size_t got = piece.size() - parser.get().body().size;
-        if (!take_piece({piece.data(), got}, asking)) {
+        if (!take_piece({piece.data(), got}, transfer)) {
             co_return;
         }
         if (error && error != http::error::need_buffer) {
-            asking.reply.failure = error.message();
+            transfer.reply.failure = error.message();
             co_return;
         }
     }
 }
 
-// What to do if the error is the server's rejection of the client certificate, or else an empty
-// string. With TLS 1.3 that arrives after the handshake, before the server has read the request.
+// Returns advice if the server has rejected the client certificate, or else an empty string. With
+// TLS 1.3 the rejection arrives after the handshake, before the server has read the request.
 std::string alert_fault(const boost::system::error_code& error, const HttpAccess& access) {
     if (error.category() != net::error::get_ssl_category()) {
         return {};
@@ -127,9 +128,9 @@ std::string alert_fault(const boost::system::error_code& error, const HttpAccess
 
 // Sends the request and reads the response.
 template <class Stream>
-Task exchange(Stream& stream, Asking& asking) {
-    HttpReply& reply = asking.reply;
-    const http::request<http::string_body> request = make_request(asking);
+Task exchange(Stream& stream, HttpTransfer& transfer) {
+    HttpReply& reply = transfer.reply;
+    const http::request<http::string_body> request = make_request(transfer);
     reply.may_have_arrived = true;
     const auto [write_error, written] = co_await http::async_write(stream, request, as_value);
     // A server that refuses a body may have responded before it was sent completely.
@@ -139,7 +140,7 @@ Task exchange(Stream& stream, Asking& asking) {
     parser.header_limit(header_bytes_max);
     const auto [read_error, read] =
         co_await http::async_read_header(stream, buffer, parser, as_value);
-    if (const std::string fault = alert_fault(read_error, asking.access); !fault.empty()) {
+    if (const std::string fault = alert_fault(read_error, transfer.access); !fault.empty()) {
         reply = {.failure = fault, .is_final = true};
         co_return;
     }
@@ -156,8 +157,8 @@ Task exchange(Stream& stream, Asking& asking) {
         reply.has_stores =
             reply.has_stores || http::token_list(vary->value()).exists("Cairn-Store");
     }
-    co_await read_body(stream, buffer, parser, asking);
-    asking.is_complete = true;
+    co_await read_body(stream, buffer, parser, transfer);
+    transfer.is_complete = true;
 }
 
 // The certificate must be for this host name or IP address.
@@ -176,12 +177,12 @@ bool expect_host(SSL* session, std::string host) {
 }
 
 // What is wrong with the server's certificate, and what to do about it.
-std::string certificate_fault(long verify_result, const Asking& asking) {
-    const HttpAccess& access = asking.access;
+std::string certificate_fault(long verify_result, const HttpTransfer& transfer) {
+    const HttpAccess& access = transfer.access;
     switch (verify_result) {
         case X509_V_ERR_HOSTNAME_MISMATCH:
         case X509_V_ERR_IP_ADDRESS_MISMATCH:
-            return "the server's certificate is not for " + asking.endpoint.address.host +
+            return "the server's certificate is not for " + transfer.endpoint.address.host +
                    "; use a host name or IP address that the certificate contains";
         case X509_V_ERR_CERT_HAS_EXPIRED:
             return "the server's certificate has expired";
@@ -203,21 +204,21 @@ std::string certificate_fault(long verify_result, const Asking& asking) {
     }
 }
 
-Task exchange_with_tls(TcpStream& socket, ssl::context& trust, Asking& asking) {
-    HttpReply& reply = asking.reply;
+Task exchange_with_tls(TcpStream& socket, ssl::context& trust, HttpTransfer& transfer) {
+    HttpReply& reply = transfer.reply;
     TlsStream stream(socket, trust);
     SSL* const session = stream.native_handle();
-    if (!expect_host(session, asking.endpoint.address.host)) {
+    if (!expect_host(session, transfer.endpoint.address.host)) {
         reply.failure = "certificates can't contain this host name";
         reply.is_final = true;
         co_return;
     }
     const auto [error] = co_await stream.async_handshake(ssl::stream_base::client, as_value);
     if (!error) {
-        co_await exchange(stream, asking);
+        co_await exchange(stream, transfer);
         co_return;
     }
-    if (const std::string fault = alert_fault(error, asking.access); !fault.empty()) {
+    if (const std::string fault = alert_fault(error, transfer.access); !fault.empty()) {
         reply = {.failure = fault, .is_final = true};
         co_return;
     }
@@ -226,14 +227,14 @@ Task exchange_with_tls(TcpStream& socket, ssl::context& trust, Asking& asking) {
         error.category() == net::error::get_ssl_category() &&
         ERR_GET_REASON(static_cast<unsigned long>(error.value())) == SSL_R_WRONG_VERSION_NUMBER;
     reply.is_final = verify_result != X509_V_OK || is_plain;
-    reply.failure = verify_result != X509_V_OK ? certificate_fault(verify_result, asking)
+    reply.failure = verify_result != X509_V_OK ? certificate_fault(verify_result, transfer)
                     : is_plain
                         ? "the server doesn't use TLS on this port; write http:// instead of "
                           "https:// if that is intended"
                         : "TLS handshake failed: " + error.message();
 }
 
-// Runs `context` until it is known how that ended.
+// Runs `context` until the connection attempt has succeeded or failed.
 raft::Dialed connect_to(const std::shared_ptr<raft::NameLookup>& host, net::io_context& context,
                         const HttpPatience& patience,
                         std::chrono::steady_clock::time_point end_at) {
@@ -342,7 +343,7 @@ std::shared_ptr<raft::NameLookup> HttpClient::host_of(const Address& address) {
 
 HttpReply HttpClient::ask(const Endpoint& endpoint, const HttpQuestion& question,
                           const HttpPatience& patience, const BodySink& sink) {
-    Asking asking{endpoint, access_, question, patience, sink, {}, false};
+    HttpTransfer transfer{endpoint, access_, question, patience, sink, {}, false};
     if (endpoint.tls) {
         std::call_once(trust_->loaded, [this] { trust_->fault = load_trust(); });
         if (!trust_->context) {
@@ -362,18 +363,18 @@ HttpReply HttpClient::ask(const Endpoint& endpoint, const HttpQuestion& question
     const std::stop_callback on_stop(
         patience.stop, [&context, &socket] { net::post(context, [&socket] { socket.close(); }); });
     spawn(context.get_executor(),
-          endpoint.tls ? exchange_with_tls(socket, *trust_->context, asking)
-                       : exchange(socket, asking),
+          endpoint.tls ? exchange_with_tls(socket, *trust_->context, transfer)
+                       : exchange(socket, transfer),
           "an HTTP request");
     context.run();
-    if (asking.reply.failure.empty() && !asking.is_complete) {
-        asking.reply.failure = "incomplete response";  // an exception, logged by spawn()
+    if (transfer.reply.failure.empty() && !transfer.is_complete) {
+        transfer.reply.failure = "incomplete response";  // an exception, logged by spawn()
     }
     // One name can stand for several nodes, and a node that hangs still accepts connections.
-    if (!asking.reply.failure.empty() || asking.reply.status >= 500) {
+    if (!transfer.reply.failure.empty() || transfer.reply.status >= 500) {
         host->demote(dialed.remote);
     }
-    return std::move(asking.reply);
+    return std::move(transfer.reply);
 }
 
 }  // namespace cairn::server

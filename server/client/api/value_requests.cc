@@ -15,7 +15,7 @@ namespace {
 using server::HttpQuestion;
 using server::name_target;
 
-// For a page of a list, so that it fits into memory whatever the size of the values.
+// These limits keep a page of a list small enough for memory, even with large values.
 constexpr std::uint64_t page_values_max = 100;
 constexpr std::uint64_t page_names_max = 1000;
 
@@ -35,7 +35,7 @@ HttpQuestion as_write(HttpQuestion request, const std::string& if_match,
     return request;
 }
 
-// False if the page has something else in their place.
+// Returns false if the page's folders are malformed.
 bool add_folders(const Json& page, std::vector<std::string>& prefixes) {
     for (const Json& folder : member_of(page, "folders")) {
         if (!folder.is_string()) {
@@ -145,7 +145,7 @@ HttpQuestion DeleteValue::http() const {
                     idempotency_key);
 }
 
-bool Committed::read(const Json& json) {
+bool CommitResult::read(const Json& json) {
     index = number_of(json, "index");
     deleted = number_of(json, "deleted");
     results = member_of(json, "results");
@@ -252,7 +252,7 @@ void ListChanges::explain(Asked& asked) const {
     explain_missing_route(asked, "have a history");
 }
 
-bool Forgotten::read(const Json& json) {
+bool ForgetResult::read(const Json& json) {
     index = number_of(json, "index");
     return json.contains("index");
 }

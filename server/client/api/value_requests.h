@@ -20,7 +20,7 @@ struct StoredValue {
     std::uint64_t index = 0;
     std::string lease;  // empty: none
     bool expires = false;
-    bool is_lease = false;  // values are tied to it; only the details of the present say so
+    bool is_lease = false;           // values are tied to it; set only in details of current values
     std::uint64_t create_index = 0;  // likewise; 0: unknown
 };
 
@@ -102,16 +102,16 @@ struct DeleteValue {
     server::HttpQuestion http() const;
 };
 
-struct Committed {
+struct CommitResult {
     std::uint64_t index = 0;
-    std::uint64_t deleted = 0;  // values
+    std::uint64_t deleted = 0;  // the number of deleted values
     Json results;               // one for each operation of a transaction
 
     bool read(const Json& json);
 };
 
 struct DeletePrefix {
-    using Result = Committed;
+    using Result = CommitResult;
     static constexpr Repeat repeat = Repeat::keyed;
     std::string prefix;
     std::string idempotency_key = {};
@@ -120,7 +120,7 @@ struct DeletePrefix {
 };
 
 struct Transaction {
-    using Result = Committed;
+    using Result = CommitResult;
     static constexpr Repeat repeat = Repeat::keyed;
     std::string_view body;  // JSON
     std::string idempotency_key = {};
@@ -213,15 +213,15 @@ struct ListChanges {
     void explain(Asked& asked) const;
 };
 
-struct Forgotten {
+struct ForgetResult {
     std::uint64_t index = 0;
 
     bool read(const Json& json);
 };
 
-// It needs no idempotency key: a second time, it erases nothing more.
+// This request needs no idempotency key, because repeating it erases nothing more.
 struct Forget {
-    using Result = Forgotten;
+    using Result = ForgetResult;
     static constexpr Repeat repeat = Repeat::keyed;
     std::string before;
 

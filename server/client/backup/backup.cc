@@ -127,8 +127,8 @@ class BackupTarget {
                                    : ::open(path_.c_str(), O_WRONLY | O_APPEND | O_NOCTTY));
             return file_.is_open();
         }
-        ::unlink(path_.c_str());  // of a download that was killed
-        // Only for its owner: it has all values, and hashes of the tokens.
+        ::unlink(path_.c_str());  // a killed download may have left this file
+        // Only the owner may read the file, because it has all values and the tokens' hashes.
         file_ = Descriptor(::open(path_.c_str(), O_WRONLY | O_CREAT | O_EXCL, 0600));
         has_part_ = file_.is_open();
         return has_part_;
@@ -171,7 +171,7 @@ class BackupTarget {
         }
     }
 
-    // Another download to the same file takes the name of the part.
+    // Returns false if another download to the same path has replaced the .part file.
     bool is_still_ours() const {
         struct stat status{};
         errno = EBUSY;
@@ -179,14 +179,14 @@ class BackupTarget {
     }
 
     std::optional<std::string> replaced_;
-    std::string path_;  // that is written
+    std::string path_;  // the file that is being written
     Descriptor file_;
     bool has_part_ = false;
     std::uint64_t founding_id_ = 0;
 };
 
-// Something else must never replace a good backup, such as the login page of a proxy. But a proxy
-// may drop the digest.
+// A response that isn't a backup, such as a proxy's login page, must never replace a good backup.
+// The digest is optional, because a proxy may drop it.
 void check_content(std::uint32_t crc, server::HttpReply& reply) {
     if (reply.status != 200 || !reply.failure.empty()) {
         return;
@@ -287,7 +287,7 @@ int save_one_store(const BackupOptions& options, Session& session, Downloaded& g
             return refuse(options.output);
         }
         if (verdict.exit_status == exit_done) {
-            // Nobody knows how old the state of a single node is.
+            // A local read can be arbitrarily stale, so its backup isn't confirmed.
             if (target.founding_id() != 0 && options.request.consistency.level != "local") {
                 const std::string warning =
                     confirm_backups({{target.founding_id(), began_ns}}, session.endpoints);
@@ -297,7 +297,7 @@ int save_one_store(const BackupOptions& options, Session& session, Downloaded& g
             }
             return report_backup(options, session, got.bytes, target.is_stream());
         }
-        // What a stream has got can't be taken back.
+        // Bytes that were written to a stream can't be taken back, so a retry is impossible.
         const bool is_spoiled = target.is_stream() && got.bytes > 0;
         if (is_spoiled || !verdict.again || !session.endpoints.next(got.asked)) {
             const std::string reason =
@@ -339,7 +339,7 @@ int save_other_stores(BackupOptions options, Session session,
         session.connection.store = name;
         options.output = fmt::format("{}/{}.backup", directory, name);
         session.endpoints.client().choose_store(name);
-        // A token that may not read one store may read none.
+        // If the token is refused for one store, it would be refused for all the others.
         const int own = got.asked.reply.status == 403 ? exit_refused
                                                       : save_one_store(options, session, got = {});
         // A store that was deleted meanwhile needs no backup.
@@ -384,7 +384,7 @@ Downloaded download_backup(const GetBackup& request, int file, Session& session)
     constexpr std::chrono::milliseconds preparation_max{300'000};
     const bool shows_progress = ::isatty(STDERR_FILENO) != 0;
     Downloaded got{.asked = {.endpoint = session.endpoints.current()}};
-    // So a node that hangs has to be found out first.
+    // That timeout is long, so a quick request first checks that the node responds.
     got.asked.reply = session.endpoints.client().ask(
         session.endpoints.current(), {.target = "/livez"},
         {.timeout = session.endpoints.attempt(), .stop = session.endpoints.stop()});
@@ -431,7 +431,7 @@ Downloaded download_backup(const GetBackup& request, int file, Session& session)
     return got;
 }
 
-// A backup is a snapshot, and those are written into a directory.
+// A backup is a snapshot, and the snapshot writer needs a directory.
 server::ParseResult<std::unique_ptr<raft::File>> make_backup(fsm::StateMachine& state,
                                                              std::uint64_t cluster_id,
                                                              const std::string& beside) {

@@ -257,7 +257,7 @@ std::string BackupStore::prune() {
     return error.empty() ? remove(expired, directory_.path_of(needed)) : error;
 }
 
-// 0 for a file that is gone. The next listing notices that.
+// Returns 0 for a missing file, which the next listing drops.
 std::uint64_t BackupStore::bytes_of(const BackupFile& file) const {
     std::error_code error;
     const std::uint64_t bytes = std::filesystem::file_size(directory_.path_of(file), error);

@@ -30,7 +30,7 @@ class BackupStore {
     std::string open();
 
     const server::BackupDirectory& directory() const { return directory_; }
-    // The backup continues at its end. None: it needs a base first.
+    // Returns the range that the backup continues, or nullopt if it needs a base first.
     std::optional<server::BackupRange> newest_range() const;
     // Whether the newest base is old, or the changes after it take more space than it does.
     bool is_base_due() const;
@@ -44,7 +44,7 @@ class BackupStore {
     // Notices files that are gone, merges small ones, and removes those that have
     // expired or were merged an hour ago. Its cost grows with the number of files.
     std::string tidy();
-    // Merges the newest small files, if there are at least that many.
+    // Merges the newest small files, if there are at least `files_min` of them.
     std::string merge(std::size_t files_min);
     // Deletes the generation if `has_expired` accepts its last time. It needs no open().
     std::string remove_all_if(const std::function<bool(std::int64_t)>& has_expired);

@@ -76,7 +76,8 @@ BackupAttempt ClusterCheck::check(const StoreFollower::Position& position,
         return refuse(is_second);
     }
     if (reader.clusters().contains(position.founding_id)) {
-        // Production goes on if a drill has used the remote during a pause of its backup.
+        // The original cluster's backup may resume if a restore drill used the remote while that
+        // backup was paused.
         return is_own(current) ? refuse("has gone on with a successor of this cluster")
                                : BackupAttempt();
     }
@@ -102,7 +103,7 @@ BackupAttempt ClusterCheck::check(const StoreFollower::Position& position,
     return {};
 }
 
-// A backup that is between two uploads looks like one that has ended.
+// Gives another backup time to upload again: between two uploads, it looks as if it had ended.
 void ClusterCheck::delay_first_upload(std::int64_t last_seen_ns) {
     const std::int64_t pause_ns =
         std::min(options_.after_interval_ns, 120 * server::ns_per_s) / 2 * 3;

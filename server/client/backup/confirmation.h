@@ -9,7 +9,7 @@
 
 namespace cairn::client {
 
-// By the founding id of a store: the steady time before which all its writes are in the backup.
+// Maps a store's founding id to the steady time before which all its writes are in the backup.
 using SavedTimes = std::map<std::uint64_t, std::int64_t>;
 
 // Tries each node once. Returns a warning, or an empty string after a success and for a cluster

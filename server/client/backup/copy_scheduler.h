@@ -24,7 +24,7 @@ class CopyScheduler {
     CopyScheduler& operator=(const CopyScheduler&) = delete;
 
     bool is_enabled() const { return offsite_ || !options_.after.empty(); }
-    // Whether the copy has all that the directory has. It is true if there is no copy.
+    // Whether the copy is up to date. Returns true if copying is disabled.
     bool is_current() const {
         return !is_enabled() || copied_.written_files == state_.written_files;
     }
@@ -45,7 +45,7 @@ class CopyScheduler {
 
  private:
     // What the directory had when a run began.
-    struct Contents {
+    struct DirectoryState {
         std::optional<std::uint64_t> written_files;
         SavedTimes times;
     };
@@ -60,8 +60,8 @@ class CopyScheduler {
     // These two belong to the other thread during a run.
     std::optional<OffsiteCopy> offsite_;
     std::chrono::seconds after_time_limit_;
-    Contents copying_;
-    Contents copied_;
+    DirectoryState copying_;
+    DirectoryState copied_;
     std::optional<Clock::time_point> started_at_;
     bool is_slow_ = false;
     bool is_failing_ = false;

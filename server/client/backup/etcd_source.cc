@@ -52,7 +52,7 @@ class EtcdSource {
     server::HttpClient client_;
     std::chrono::milliseconds timeout_;
     std::string token_;
-    std::size_t last_bytes_ = 0;  // of the last response
+    std::size_t last_bytes_ = 0;  // the size of the last response
     std::string error_;
 };
 
@@ -165,7 +165,7 @@ bool EtcdSource::read_all(EtcdState& state) {
     return true;
 }
 
-// After the revision, so that a key's lease is either found or has ended.
+// Call this after the revision is chosen, so that a key's lease is either found or has ended.
 bool EtcdSource::read_leases(EtcdState& state) {
     etcdserverpb::LeaseLeasesResponse all;
     if (!call("/lease/leases", etcdserverpb::LeaseLeasesRequest(), all)) {
@@ -217,7 +217,7 @@ bool EtcdSource::read_keys(EtcdState& state) {
 
 bool EtcdSource::add_key(const mvccpb::KeyValue& found, EtcdState& state) {
     if (found.lease() != 0 && !state.has_lease(found.lease())) {
-        return true;  // it has just ended with its lease
+        return true;  // the key was just deleted with its lease
     }
     const std::string error = state.add_key(server::EtcdKey::of(found));
     return error.empty() || fail(error);

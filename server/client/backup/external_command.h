@@ -12,7 +12,7 @@ namespace cairn::client {
 
 struct ExternalCommand {
     struct Result {
-        int status = -1;      // the exit status; -1 if it didn't exit by itself
+        int status = -1;      // the exit status; -1 if it didn't exit normally
         std::string failure;  // such as "ended with status 1"; empty after a success
         bool is_timed_out = false;
     };

@@ -34,7 +34,7 @@ class FileRemover {
  private:
     const FollowOptions& options_;
     std::string since_path_;
-    std::string written_path_;  // the last of those that it wrote; others may be another backup's
+    std::string written_path_;  // this object's last .since file; others may be another backup's
     RetiredFiles retired_;
 };
 

@@ -81,11 +81,11 @@ class BackupFollower {
     CopyScheduler copies_{options_, state_};
     std::map<std::string, StoreFollower> stores_;
     Retention retention_{options_, state_, cluster_, stores_};
-    std::vector<std::string> failures_;  // of the last round
+    std::vector<std::string> failures_;  // the last round's errors
     bool is_list_failing_ = false;
     bool is_check_failing_ = false;
     std::size_t refusals_ = 0;  // nodes in a row that belong to another cluster
-    bool has_warned_ = false;   // that stores are left out
+    bool has_warned_ = false;   // about stores that the backup leaves out
     bool shows_progress_ = true;
     Clock::time_point end_at_ = Clock::time_point::max();
 
@@ -143,8 +143,8 @@ std::string BackupFollower::open() {
     return {};
 }
 
-// Without the remote's files, an empty or harmed directory would begin again, with any cluster. So
-// it waits for them; the nodes keep the changes meanwhile.
+// Waits until the remote's files are fetched; the nodes keep the changes meanwhile. Without those
+// files, an empty or damaged directory would start a new backup and accept any cluster.
 void BackupFollower::fetch() {
     const auto is_complete = [this] {
         server::BackupReader reader;
@@ -235,7 +235,7 @@ void BackupFollower::copy_last_changes() {
     }
     copies_.finish(Clock::now() + std::chrono::seconds(10));
     if (!state_.error.empty()) {
-        // If the nodes have returned empty, the directory has the only copy of their last changes.
+        // If the nodes have lost their data, the directory has the only copy of their last changes.
         if (!options_.copy_to.empty() && !copies_.is_current() && !cluster_.has_refused_fork()) {
             copies_.start(checkpoint_number_, {});
             copies_.finish(deadline);
@@ -404,7 +404,7 @@ bool BackupFollower::step(const std::string& name, const StoreFollower::Position
     return attempt.kind == Kind::done && store.is_behind();
 }
 
-// While only time passes, the pause between checkpoints doubles, up to a minute.
+// While no store changes, the pause between checkpoints doubles, up to a minute.
 void BackupFollower::write_checkpoint(bool is_last) {
     if (!cluster_.has_admitted() || state_.needs_fetch || !state_.error.empty()) {
         return;
@@ -471,7 +471,7 @@ void BackupFollower::copy_directory() {
     copies_.start(checkpoint_number_, saved_times());
 }
 
-// Each confirmation is a write in the default store, so there are few.
+// Confirmations are rate-limited, because each one is a write in the default store.
 void BackupFollower::confirm(bool is_urgent) {
     const SavedTimes times = copies_.is_current() ? saved_times() : copies_.copied_times();
     const bool has_new_store =

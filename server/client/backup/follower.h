@@ -17,7 +17,7 @@ struct FollowOptions {
     bool accepts_new_cluster = false;
     std::string copy_to;  // a path of rclone; empty: none
     std::string after;    // a shell command that copies the directory; empty: none
-    std::int64_t after_interval_ns = 60'000'000'000;  // for both
+    std::int64_t after_interval_ns = 60'000'000'000;  // applies to `copy_to` and `after`
     std::string stamp_file;                           // see write_stamp(); empty: none
 };
 

@@ -138,7 +138,7 @@ CopyResult OffsiteCopy::fetch(std::stop_token stop) {
     return {error};
 }
 
-// A damaged file is taken only for a missing one, so that it can expire.
+// A damaged download is kept only if the directory lacks the file, so that the file can expire.
 std::string OffsiteCopy::take_downloaded(const std::string& name, bool is_whole) {
     const std::string downloads = work_directory_ + "/downloads";
     const std::string from = downloads + "/" + name;
@@ -238,7 +238,8 @@ CopyResult OffsiteCopy::upload_step(const FileSizes& files) {
     return are_intact() ? CopyResult() : harmed_directory();
 }
 
-// A failure leaves the backup safe. The key may lack the right on purpose, so attempts get rarer.
+// A failed deletion doesn't harm the backup. The remote's credentials may forbid deletions on
+// purpose, so retries back off.
 void OffsiteCopy::delete_retired() {
     constexpr std::size_t files_max = 5'000;
     FileSizes files;

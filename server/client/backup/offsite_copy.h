@@ -53,7 +53,7 @@ class OffsiteCopy {
     FileSizes remote_;
     std::set<std::string> damaged_local_;
     std::set<std::string> damaged_remote_;
-    RetiredFiles retired_;  // also in a file, or each restart would fetch what can't be deleted
+    RetiredFiles retired_;  // saved to disk, or each restart would fetch undeletable files again
     int failed_deletions_ = 0;
     std::chrono::steady_clock::time_point next_deletion_at_;
 };

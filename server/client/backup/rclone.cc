@@ -75,9 +75,9 @@ std::string Rclone::download(const FileSizes& files, const std::string& director
 
 std::string Rclone::upload(const FileSizes& files, const std::string& directory, bool replaces) {
     if (!files.empty() && !std::exchange(exists_, true)) {
-        run({"mkdir", remote_});  // the copy fails if this was needed and has failed
+        run({"mkdir", remote_});  // if the remote is still missing, the copy reports that
     }
-    // By default, rclone tries to create the bucket, and fails if the key may not.
+    // By default, rclone tries to create the bucket, and fails if its credentials forbid that.
     return run_on(files, {"copy", directory, remote_, "--s3-no-check-bucket",
                           replaces ? "--ignore-times" : "--ignore-existing"});
 }

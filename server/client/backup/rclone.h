@@ -26,7 +26,7 @@ class Rclone {
           work_directory_(std::move(work_directory)),
           time_limit_(time_limit) {}
 
-    // A request on this token ends the calls from now on.
+    // A stop request on this token aborts the calls that follow.
     void set_stop_token(std::stop_token stop) { stop_ = std::move(stop); }
     // Whether the last call failed because there is no such program.
     bool is_missing() const { return last_status_ == 127; }

@@ -94,7 +94,7 @@ void StoreFollower::choose_generation() {
     }
 }
 
-// Otherwise the generation has ended, and ClusterCheck decides whether it may expire.
+// If this returns false, the generation has ended, and ClusterCheck decides whether it may expire.
 bool StoreFollower::has_current_store() const {
     return store_ && (!options_.all_stores || store_->directory().founding_id() == founding_id_);
 }
@@ -198,7 +198,7 @@ BackupAttempt StoreFollower::ask_each_node(const Ask& ask) {
         endpoints_.begin();
         endpoints_.next(ignored);
     }
-    // After an outage of all nodes, the one with the history gets its whole time again.
+    // After an outage of all nodes, the timeout restarts for the node that has the history.
     const Clock::time_point since = gone_since_.value_or(Clock::now());
     gone_since_ = is_gone ? std::optional(since) : std::nullopt;
     if (is_gone &&
@@ -334,7 +334,7 @@ BackupAttempt StoreFollower::check_cluster(std::uint64_t founding_id) const {
     if (founding_id == 0) {
         return {Kind::unavailable, "the cluster is still starting"};
     }
-    // Only the list says whether the cluster may be followed.
+    // ClusterCheck has admitted only the founding id that was in the list of stores.
     if (options_.all_stores && founding_id != founding_id_) {
         return {Kind::unavailable, "the store has just been replaced"};
     }
@@ -370,7 +370,8 @@ BackupAttempt StoreFollower::start_range(bool has_diverged) {
             backup_place_text({base.last, base.time_ns})));
     }
     flush();
-    // Within a generation, `cairn verify` reports the hole. Between single backups, it is none.
+    // `cairn verify` reports a gap within a generation as a hole. Gaps between single backups are
+    // expected, so each of those starts a new generation.
     if (has_diverged || (options_.all_stores && !(saved_ && options_.follows))) {
         const std::vector<std::uint64_t> numbers = server::list_generations(path_);
         generation_ = next_backup_number(std::max(
@@ -387,7 +388,7 @@ BackupAttempt StoreFollower::start_range(bool has_diverged) {
     return attempt;
 }
 
-// The changes go on if this fails.
+// If the download fails, the backup still saves changes.
 void StoreFollower::renew_base() {
     constexpr std::chrono::minutes retry_interval{1};
     if (!unsaved_base_ && !is_behind_ && state_.may_renew_base && Clock::now() >= next_base_at_ &&
@@ -399,9 +400,9 @@ void StoreFollower::renew_base() {
             complain("warning: can't download a new full backup: " + attempt.reason);
             next_base_at_ = Clock::now() + retry_interval;
         }
-        return;  // the next changes show whether it is of the same history
+        return;  // the next changes show whether the new base has the same lineage
     }
-    // It waits until the changes have reached it, or a crash would leave a hole before it.
+    // The base is saved once the changes have reached it, or a crash would leave a hole before it.
     if (unsaved_base_ && unsaved_base_->founding_id != store_->directory().founding_id()) {
         unsaved_base_.reset();
     } else if (unsaved_base_ && unsaved_base_->last <= seen_.place) {

@@ -16,14 +16,14 @@
 
 namespace cairn::client {
 
-// What came of asking one node, or all of them.
+// The result of a request to one node, or to all of them.
 struct BackupAttempt {
     enum class Kind : std::uint8_t {
         done,
         unavailable,  // it may work later
-        gone,         // the history doesn't have the place
+        gone,         // the history no longer has the cursor
         diverged,     // the store has another history than the backup
-        refused,      // it won't work until somebody changes something
+        refused,      // an operator has to remove the cause
     };
     Kind kind = Kind::done;
     std::string reason;
@@ -43,7 +43,7 @@ struct FollowerState {
     std::chrono::steady_clock::time_point first_upload_at = {};
     std::uint64_t written_files = 0;
     bool may_delete = true;
-    bool may_renew_base = true;  // cleared by the store that does, so that others wait for only one
+    bool may_renew_base = true;  // cleared by a store that renews, so that others wait for only one
     bool has_stores = false;     // besides the default one, according to the last changes
 };
 
@@ -56,7 +56,7 @@ class StoreFollower {
     StoreFollower(const StoreFollower&) = delete;
     StoreFollower& operator=(const StoreFollower&) = delete;
 
-    // What the list of stores has said about this one.
+    // This store's entry in the list of stores.
     struct Position {
         std::string text;  // empty: there is no list
         std::int64_t utc_ns = 0;
@@ -121,10 +121,10 @@ class StoreFollower {
     std::unique_ptr<BackupStore> store_;           // null until there is a generation
     std::optional<fsm::TimedCursor> saved_;        // where the files end; none: a base is needed
     fsm::TimedCursor seen_;                        // there is no record between `saved_` and this
-    std::string position_;                         // the backup has everything up to this one
+    std::string position_;                         // the last Position::text that is fully saved
     std::optional<std::int64_t> saved_steady_ns_;  // for SavedTimes
     bool is_behind_ = false;                       // the last part wasn't the newest
-    bool is_failing_ = false;                      // and that has been reported
+    bool is_failing_ = false;                      // an outage has been reported
     std::optional<Clock::time_point> gone_since_;
     Clock::time_point next_base_at_;
     Clock::time_point next_tidy_at_;

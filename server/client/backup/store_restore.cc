@@ -90,7 +90,7 @@ server::ParseResult<std::unique_ptr<raft::File>> open_backup(const StoreRestoreO
     return *std::move(file);
 }
 
-// None, after complain(), if it can't be read.
+// Prints an error and returns nullopt if the backup can't be read.
 std::optional<PlainBackup> read_plain_backup(const StoreRestoreOptions& options,
                                              const Connection& connection) {
     PlainBackup backup;

@@ -11,7 +11,7 @@
 namespace cairn::client {
 namespace {
 
-// The functions of backup_layout.h begin with a slash if the root is empty.
+// The paths from backup_layout.h begin with a slash if the root is empty.
 std::string relative_generation_path(const std::string& store, std::uint64_t generation) {
     return server::generation_path(server::store_backup_path("", store), generation).substr(1);
 }

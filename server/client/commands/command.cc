@@ -18,8 +18,7 @@
 namespace cairn::client {
 
 void ClusterCommand::declare(CLI::App& app) {
-    // It is shorter than the time for which nodes keep outcomes, so that retries stay safe to the
-    // end.
+    // Nodes remember the outcome of a write for longer than this, so every retry is safe.
     constexpr std::chrono::milliseconds timeout_max{300'000};
     const Traits own = traits();
     connection_.timeout = own.timeout;

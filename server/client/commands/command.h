@@ -42,7 +42,7 @@ class ClusterCommand : public Command {
     // These two run after parsing, and throw CLI::ValidationError.
     virtual void check(const CLI::App& /*app*/) {}
     virtual void read_environment(const server::Environment& /*environment*/) {}
-    // With a context, a command that writes first says where.
+    // With a context, a command that writes first prints where it will write.
     virtual bool writes() const { return false; }
     virtual std::string written_store(Session& session) const;
     // Returns the exit status if the command can end before it reads its credentials.
@@ -56,7 +56,7 @@ class ClusterCommand : public Command {
     void add_name(CLI::App& app, std::string& name);
     CLI::Option& add_prefix(CLI::App& app, std::string& name, const std::string& help);
 
-    // `moment` gets the text for requests. Standard error says what a local time was taken for.
+    // `moment` gets the text for requests. Standard error shows how a local time was interpreted.
     CLI::Option& add_moment(CLI::App& app, const std::string& option, std::string& moment,
                             const std::string& help);
 

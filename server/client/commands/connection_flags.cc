@@ -147,7 +147,7 @@ void borrow_current_credentials(CLI::App& command, const server::Environment& en
     }
 }
 
-bool names_other_cluster(const CLI::App& command, const Parent& parent,
+bool names_other_cluster(const CLI::App& command, const ParentConnection& parent,
                          const Connection& connection) {
     return command.count("--context") > 0 ||
            !server::variable_text(parent.variables, "CAIRN_CONTEXT").empty() ||
@@ -165,7 +165,7 @@ std::string ignored_credentials(const server::Environment& environment,
         return token && own && *token == *own ? "" : "CAIRN_TOKEN";
     }
     const std::string path = server::variable_text(environment, "CAIRN_CLIENT_CERT");
-    std::error_code missing;  // then they differ
+    std::error_code missing;  // a missing file counts as a different certificate
     return path.empty() || std::filesystem::equivalent(path, connection.certificate, missing)
                ? ""
                : "CAIRN_CLIENT_CERT";
@@ -220,7 +220,7 @@ void add_connection_flags(CLI::App& command, Connection& connection, bool choose
 
 std::string resolve_connection(CLI::App& command, const server::Environment& environment,
                                Connection& connection, bool writes) {
-    if (const std::optional<Parent> parent = find_parent(environment);
+    if (const std::optional<ParentConnection> parent = find_parent(environment);
         parent && !names_other_cluster(command, *parent, connection)) {
         apply_variables(command, parent->variables, connection);
         connection.ignored_variable = connection.has_credentials() ? "" : parent->ignored_variable;

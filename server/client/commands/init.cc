@@ -11,14 +11,14 @@
 namespace cairn::client {
 namespace {
 
-// What all endpoints have said in one round.
+// The responses of all endpoints in one round.
 struct InitRound {
     bool has_cluster = false;
-    std::optional<Asked> refusal;  // which no waiting ends
+    std::optional<Asked> refusal;  // a 401 or 403 response, which a retry can't fix
     std::string obstacle;
     std::optional<server::Endpoint> creator;  // a waiting node that knows the initial members
     std::set<std::string> initial_members;
-    // Running nodes that have shown no cluster. As initial members, the creator has checked them.
+    // Running nodes that have reported no cluster. `creator` checks those that are initial members.
     std::vector<Asked> undecided;
 };
 
@@ -52,7 +52,7 @@ class InitCommand final : public ClusterCommand {
                                     .reply.may_have_arrived ||
                                 has_requested;
             }
-            // The end of the time makes requests fail, which says nothing.
+            // Requests fail at the deadline, and that error must not replace the real obstacle.
             obstacle = obstacle.empty() || Endpoints::Clock::now() < end_at_ ? found : obstacle;
             session.endpoints.pause(std::chrono::milliseconds(100));
         }

@@ -90,7 +90,7 @@ class PreUpgradeHook final : public UpgradeHook {
         // Kubernetes leaves $(NAME) in place if the variable doesn't exist.
         const std::uint64_t applied_replicas = std::strtoull(applied_.c_str(), nullptr, 10);
         const auto is_missing = [](const std::string& path) {
-            std::error_code unknown;  // reading the file reports that
+            std::error_code unknown;  // a later read of the file reports the error
             return !path.empty() && !std::filesystem::exists(path, unknown) && !unknown;
         };
         // Argo CD also runs this hook before the installation.
@@ -121,7 +121,7 @@ class PreUpgradeHook final : public UpgradeHook {
         return token && !token_sha256_.empty() && digest != token_sha256_;
     }
 
-    // One sight of a leader outweighs any number of requests that found none.
+    // One response that names a leader outweighs any number of requests that found none.
     int run(Session& session) override {
         const Clock::time_point end_at = Clock::now() + session.connection.timeout;
         std::string objection;

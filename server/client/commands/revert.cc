@@ -95,8 +95,8 @@ class RevertCommand final : public ClusterCommand {
     int revert(Session& session) const {
         const std::string folder = as_folder(name_);
         ValueQueue then({.prefix = folder, .at = moment_}, session);
-        // The present needs no single moment, because each write has a condition. Only such a list
-        // shows which values are leases.
+        // The current values needn't come from one index, because each write has a condition. Only
+        // a list of current values shows which of them are leases.
         ValueQueue now({.prefix = folder, .with_details = true}, session);
         Difference own;
         if (const int status = folder == name_ ? exit_done : read_own_value(session, own);
@@ -152,7 +152,7 @@ class RevertCommand final : public ClusterCommand {
             if (found) {
                 (is_past ? own.then : own.now) = std::move(found->value);
             } else if (is_past && found.asked.reply.status == 403) {
-                return exit_done;  // the token has only the folder
+                return exit_done;  // the token may read only the folder
             } else if (found.status() != exit_not_found) {
                 return fail(session, found.asked);
             }

@@ -44,7 +44,7 @@ class SyncPlanner {
     SyncPlanner(const FolderOptions& options, const FolderFiles& files, const StoredValues& values)
         : options_(options), files_(files), values_(values) {}
 
-    // It has views of the files and values.
+    // The plan refers to the files and values, which must outlive it.
     SyncPlan plan() const;
 
  private:
@@ -152,7 +152,7 @@ void hide_ignored_by_git(const FolderOptions& options, const FolderFiles& files,
              ", but sync doesn't; to leave files out, list them in .cairnignore or use --exclude");
 }
 
-// The line of a change says that it keeps its TTL. This is for the values without such a line.
+// Reports the kept TTLs that the plan doesn't show: those of unchanged values, or all with --json.
 // Returns false if printing has failed.
 bool print_kept_ttls(const std::string& prefix, const FolderFiles& files,
                      const StoredValues& values, bool is_json) {
@@ -203,7 +203,7 @@ int sync_folder(const FolderOptions& options, const PlanOptions& writing, Sessio
         rule_faults.report("nothing was changed");
         return exit_refused;
     }
-    // Most likely a volume that isn't mounted, or a checkout that has failed.
+    // The likely cause is a volume that isn't mounted, or a failed checkout.
     if (options.prune && files.empty() && !values.empty() && !options.allow_empty) {
         complain(server::printable(options.directory) +
                  " has no files, so --prune would delete every value; if you want that, add "

@@ -17,8 +17,8 @@
 namespace cairn::client {
 namespace {
 
-// Followed by name and value. Only this process reads it.
-struct PlannedHead {
+// The name and the value follow this header in the spool. Only this process reads it.
+struct SpooledWriteHeader {
     std::uint64_t index;
     std::size_t replaced_bytes;
     std::int64_t growth_bytes;
@@ -55,7 +55,7 @@ std::string_view left_out_reason(std::string_view name, const Difference& differ
     if (then && (then->expires || !then->lease.empty())) {
         return then->expires ? "had an expiry" : "had a lease";
     }
-    // Its values would be deleted with it.
+    // Deleting a lease would also delete the values that are tied to it.
     return now && now->is_lease && !then ? "is the lease of other values" : "";
 }
 
@@ -117,9 +117,9 @@ bool Reversal::add(const std::string& name, const Difference& difference) {
 
 void Reversal::plan(const BatchOperation& operation) {
     (operation.growth_bytes < 0 ? shrinking_ : growing_).push_back(spool_.size_bytes());
-    const PlannedHead head{operation.index.value_or(0), operation.replaced_bytes,
-                           operation.growth_bytes, operation.name.size(),
-                           operation.value ? operation.value->size() : std::string::npos};
+    const SpooledWriteHeader head{operation.index.value_or(0), operation.replaced_bytes,
+                                  operation.growth_bytes, operation.name.size(),
+                                  operation.value ? operation.value->size() : std::string::npos};
     spool_.append({reinterpret_cast<const char*>(&head), sizeof head});
     spool_.append(operation.name);
     spool_.append(operation.value.value_or(""));
@@ -129,7 +129,7 @@ BatchOperation Reversal::operation_at(std::size_t position) {
     const std::uint64_t offset = position < shrinking_.size()
                                      ? shrinking_[position]
                                      : growing_[position - shrinking_.size()];
-    PlannedHead head{};
+    SpooledWriteHeader head{};
     spool_.read(offset, reinterpret_cast<char*>(&head), sizeof head);
     const bool has_value = head.value_bytes != std::string::npos;
     record_.resize(head.name_bytes + (has_value ? head.value_bytes : 0));
@@ -169,7 +169,7 @@ int Reversal::apply(std::string rest_advice, bool is_folder) {
         !print_summary(session_, options_.dry_run, counts_, untouched_, indexes)) {
         status = exit_refused;
     }
-    // That status promises that nothing was changed.
+    // exit_condition promises that nothing was changed.
     return print_undo_line(session_, indexes,
                            status == exit_condition && !indexes.empty() ? exit_refused : status);
 }

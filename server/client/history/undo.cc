@@ -29,10 +29,10 @@ class Undo {
     int run(const PlanOptions& options);
 
  private:
-    struct Undone {
+    struct UndoTarget {
         Difference difference;  // `now` is right after the last of the writes
         std::uint64_t first_index = 0;
-        bool has_lost_lock = false;  // a later one with this name has ended
+        bool has_lost_lock = false;  // a later lock with this name has ended
     };
 
     // These return the exit status.
@@ -44,13 +44,13 @@ class Undo {
     int find_later_conflicts(std::span<const std::string_view> names);
     int report_conflicts(const std::string& revert) const;
 
-    // False: the change lacks a value.
+    // Returns false if the change lacks a value.
     bool add_change(const Json& change);
     void add_conflicts(const ChangePage& page, std::span<const std::string_view> names);
 
     std::span<const IndexRange> ranges_;
     Session& session_;
-    std::map<std::string, Undone> undone_;
+    std::map<std::string, UndoTarget> targets_;
     std::uint64_t held_bytes_ = 0;
     std::map<std::string, Json> conflicts_;  // the newest change of each name
 };
@@ -95,7 +95,7 @@ ListChanges changes_after(std::uint64_t index, std::span<const std::string_view>
 int Undo::run(const PlanOptions& options) {
     int status = read_ranges();
     // A node refuses an index in the future, at which no value was changed either.
-    if (status == exit_refused && undone_.empty()) {
+    if (status == exit_refused && targets_.empty()) {
         const auto cluster = call(session_.endpoints, GetCluster());
         return cluster && number_of(cluster->all, "commit_index") < ranges_.back().last
                    ? exit_not_found
@@ -105,8 +105,8 @@ int Undo::run(const PlanOptions& options) {
         return status;
     }
     std::vector<std::string_view> names;
-    for (const auto& [name, undone] : undone_) {
-        if (left_out_reason(name, undone.difference).empty()) {
+    for (const auto& [name, target] : targets_) {
+        if (left_out_reason(name, target.difference).empty()) {
             names.push_back(name);
         }
     }
@@ -123,15 +123,16 @@ int Undo::run(const PlanOptions& options) {
         return status;
     }
     Reversal reversal(options, session_);
-    for (const auto& [name, undone] : undone_) {
-        if (!reversal.add(name, undone.difference)) {
+    for (const auto& [name, target] : targets_) {
+        if (!reversal.add(name, target.difference)) {
             return exit_refused;
         }
     }
     return reversal.apply("for the rest, see " + revert);
 }
 
-// It reads entry by entry, because only then a node says what it hides from the token.
+// Reads one entry at a time, because only then does a node report changes that the
+// token can't read.
 int Undo::read_ranges() {
     for (auto range = ranges_.rbegin(); range != ranges_.rend(); ++range) {
         const std::uint64_t bytes_before = held_bytes_;
@@ -185,7 +186,7 @@ int Undo::read_entry(std::uint64_t index) {
 bool Undo::add_change(const Json& change) {
     const std::string type = string_of(change, "type");
     const bool is_expiry = member_of(change, "expired") == true;
-    const auto [entry, is_newest] = undone_.try_emplace(name_of(change));
+    const auto [entry, is_newest] = targets_.try_emplace(name_of(change));
     auto& [now, then] = entry->second.difference;
     entry->second.first_index = number_of(change, "index");
     if (is_newest && type != "deleted") {
@@ -194,7 +195,7 @@ bool Undo::add_change(const Json& change) {
     if (now && type == "created") {
         now->create_index = number_of(change, "index");
     }
-    // An expiry isn't part of the write: for that, the value was gone already.
+    // An expiry isn't part of the write: the write saw the value as already deleted.
     if (is_newest || !is_expiry) {
         then = stored_value_of(member_of(change, "prev_value"));
     }
@@ -213,7 +214,7 @@ void Undo::add_conflicts(const ChangePage& page, std::span<const std::string_vie
         if (is_undone || !std::ranges::binary_search(names, std::string_view(name))) {
             continue;
         }
-        auto& [difference, first_index, has_lost_lock] = undone_.at(name);
+        auto& [difference, first_index, has_lost_lock] = targets_.at(name);
         // A lock that has come and gone since leaves the name as the write left it.
         if (!difference.now && index > ranges_.back().last && is_temporary_change(change) &&
             (has_lost_lock || string_of(change, "type") == "deleted")) {
@@ -281,8 +282,8 @@ int Undo::report_conflicts(const std::string& revert) const {
 // Asks which of the values to delete have others tied to them, because the history doesn't say.
 int Undo::find_leases() {
     std::vector<std::string_view> names;
-    for (const auto& [name, undone] : undone_) {
-        if (undone.difference.now && !undone.difference.then) {
+    for (const auto& [name, target] : targets_) {
+        if (target.difference.now && !target.difference.then) {
             names.push_back(name);
         }
     }
@@ -294,7 +295,7 @@ int Undo::find_leases() {
     std::optional<std::string> common = changes_after(0, names).prefix;
     for (auto next = names.begin(); next != names.end();) {
         const std::string name(*next++);
-        if (const int status = find_ties(session_, name, undone_.at(name).difference);
+        if (const int status = find_ties(session_, name, targets_.at(name).difference);
             status != exit_done) {
             return status;
         }
@@ -312,8 +313,8 @@ int Undo::find_leases() {
             return fail(session_, page.asked);
         }
         for (const Json& value : page->values) {
-            if (const auto found = undone_.find(name_of(value));
-                found != undone_.end() && found->second.difference.now) {
+            if (const auto found = targets_.find(name_of(value));
+                found != targets_.end() && found->second.difference.now) {
                 found->second.difference.now->is_lease = value.contains("tied");
             }
         }

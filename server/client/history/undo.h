@@ -19,9 +19,9 @@ struct IndexRange {
 // since. `ranges` ascend, don't overlap and aren't empty. Throws importing::Failure, like Reversal.
 int undo_writes(std::span<const IndexRange> ranges, const PlanOptions& options, Session& session);
 
-// Finds the newest write of the value `name`, or in that folder; an empty name means any. An expiry
-// is no write. `found`, which is null, gets one of its changes.
-// Changes of locks in the folder count only if there are no others.
+// Finds the newest write of the value `name`, or in that folder; an empty name matches all values.
+// Expiries don't count, and changes of locks in the folder count only if there are no others.
+// `found` must be null, and receives one change of that write.
 int find_last_write(const std::string& name, Session& session, Json& found);
 
 }  // namespace cairn::client

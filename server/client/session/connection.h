@@ -1,4 +1,4 @@
-// Which cluster and store a command uses, and as whom. For the main thread.
+// The cluster, store and credentials that a command uses. For the main thread.
 #pragma once
 
 #include <chrono>
@@ -22,7 +22,7 @@ struct Connection {
     std::string token;        // empty: none
     std::string store = {};   // empty: that of the token, or the default one
     std::chrono::milliseconds timeout{10'000};  // for all attempts together
-    bool has_timeout = false;                   // it isn't the default
+    bool has_timeout = false;                   // the user has set `timeout`
 
     // A variable with other credentials that the context has overruled; empty: none.
     std::string ignored_variable;

@@ -57,17 +57,17 @@ void pass_on_connection(const Connection& connection) {
     ::setenv(parent_variable, json.dump().c_str(), 1);
 }
 
-std::optional<Parent> find_parent(const server::Environment& environment) {
+std::optional<ParentConnection> find_parent(const server::Environment& environment) {
     const Json json = parse_json(server::variable_text(environment, parent_variable));
-    Parent parent{name_of(json, "context"),
-                  string_of(json, "ignored"),
-                  {.endpoints = {},
-                   .ca = name_of(json, "ca"),
-                   .certificate = name_of(json, "certificate"),
-                   .key = name_of(json, "key"),
-                   .token_file = name_of(json, "token_file"),
-                   .store = string_of(json, "store")},
-                  environment};
+    ParentConnection parent{name_of(json, "context"),
+                            string_of(json, "ignored"),
+                            {.endpoints = {},
+                             .ca = name_of(json, "ca"),
+                             .certificate = name_of(json, "certificate"),
+                             .key = name_of(json, "key"),
+                             .token_file = name_of(json, "token_file"),
+                             .store = string_of(json, "store")},
+                            environment};
     for (const Json& endpoint : member_of(json, "endpoints")) {
         if (endpoint.is_string() && server::parse_endpoint(endpoint.get<std::string>())) {
             parent.settings.endpoints.push_back(endpoint);

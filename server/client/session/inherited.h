@@ -15,7 +15,7 @@ namespace cairn::client {
 
 inline constexpr const char* parent_variable = "CAIRN_PARENT";
 
-struct Parent {
+struct ParentConnection {
     std::string context_name;      // empty: none
     std::string ignored_variable;  // see Connection
     Context settings;
@@ -27,6 +27,6 @@ struct Parent {
 void pass_on_connection(const Connection& connection);
 
 // Returns none if no `cairn` has started this one.
-std::optional<Parent> find_parent(const server::Environment& environment);
+std::optional<ParentConnection> find_parent(const server::Environment& environment);
 
 }  // namespace cairn::client

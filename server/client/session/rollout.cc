@@ -17,7 +17,7 @@ RolloutMembers rollout_members(const Json& view, const PodRange& pods) {
                         (member.id < pods.first_id || member.id - pods.first_id >= pods.replicas);
         member.votes = string_of(json, "role") == "voter";
         member.is_reachable = string_of(json, "state") != "unreachable";
-        // A member that this command can't ask has no version. The leader's word counts then.
+        // A member that this command can't reach has no version, so the leader's view decides.
         const bool is_ready = string_of(json, "version").empty()
                                   ? string_of(json, "state") == "follower"
                                   : member_of(json, "ready") == true;

@@ -11,14 +11,14 @@ namespace cairn::client {
 
 // The pods that a release will have. A pod's number is its node's id.
 struct PodRange {
-    std::string domain;  // that all their host names end with
+    std::string domain;  // the common suffix of their host names
     std::uint64_t first_id = 1;
     std::uint64_t replicas = 0;
 };
 
 struct RolloutMember {
     std::uint64_t id = 0;
-    bool is_pod = false;  // of this release; other members are never stopped or removed
+    bool is_pod = false;  // it belongs to this release; others are never stopped or removed
     bool leaves = false;
     bool votes = false;
     bool is_reachable = false;

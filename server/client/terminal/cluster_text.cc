@@ -138,7 +138,7 @@ Json total_usage(const Json& cluster) {
     return usage;
 }
 
-// A line of the status from 80 % of the limit on, where the alerts begin, too.
+// Returns a status line once usage reaches 80% of the limit, which is also the alerts' threshold.
 std::string capacity_text(const std::string& subject, const Json& usage) {
     const std::uint64_t bytes = number_of(usage, "bytes");
     const std::uint64_t max_bytes = number_of(usage, "max_bytes");

@@ -30,7 +30,7 @@ std::size_t request_memory_bytes() {
     return bytes;
 }
 
-// None, with errno, if it failed; EFBIG if there are more than `bytes_max`.
+// Returns nullopt and sets errno on failure: EFBIG if the input exceeds `bytes_max`.
 std::optional<std::string> read_whole(int descriptor, std::size_t bytes_max) {
     std::string bytes;
     if (struct stat status{}; ::fstat(descriptor, &status) == 0 && S_ISREG(status.st_mode)) {

@@ -58,7 +58,7 @@ class BatchDelete {
     bool delete_page(const std::vector<std::string>& names);
     bool delete_names(std::span<const std::string> names);
     Result delete_prefix(std::string_view prefix);
-    Result count_deleted(const Asked& asked, const Committed& committed);
+    Result count_deleted(const Asked& asked, const CommitResult& committed);
     void show_progress();
     std::string summary() const;
 
@@ -181,7 +181,7 @@ BatchDelete::Result BatchDelete::delete_prefix(std::string_view prefix) {
     return count_deleted(asked, committed);
 }
 
-BatchDelete::Result BatchDelete::count_deleted(const Asked& asked, const Committed& committed) {
+BatchDelete::Result BatchDelete::count_deleted(const Asked& asked, const CommitResult& committed) {
     if (asked.reply.failure.empty() && (asked.reply.status == 409 || asked.reply.status == 413)) {
         return Result::too_many;
     }
