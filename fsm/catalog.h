@@ -82,7 +82,7 @@ class Catalog {
     void add_ancestor(std::uint64_t founding_id);
     // The member that the stores remove, before the cluster does; 0: none. It stays afterwards.
     std::uint64_t leaving_member() const { return leaving_member_; }
-    // By the index of their entries.
+    // The key is the index of the entry that made the reservation.
     const std::map<Index, Reservation>& reservations() const { return reservations_; }
     // Otherwise the command fails with Status::conflict.
     bool can_reserve(std::string_view certificate) const;
@@ -106,7 +106,8 @@ class Catalog {
     // Status::store_full means that there are too many stores.
     Output run(const server::v1::StoreCommand& command, Index index);
     void remove(StoreId id);
-    // For a new cluster that continues from this state. It has other members, and no founder.
+    // Prepares the catalog for a new cluster that continues from this state. That cluster has other
+    // members, and no founder.
     void end_changes();
 
     // For snapshots: the same bytes for the same catalog. decode() returns none for anything that

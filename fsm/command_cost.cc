@@ -48,8 +48,8 @@ void for_each_operation(std::string_view transaction, Use use) {
     }
 }
 
-// Of the serialized TxnRequest in an EtcdCommand. Calls `use` with the request of each RequestOp,
-// and `use_compare` with each Compare, in both branches and in nested transactions.
+// Walks the serialized TxnRequest in an EtcdCommand. Calls `use` with the request of each
+// RequestOp, and `use_compare` with each Compare, in both branches and in nested transactions.
 template <class Use, class UseCompare>
 void for_each_part(std::string_view txn, const Use& use, const UseCompare& use_compare,
                    int depth = 0) {
@@ -330,7 +330,7 @@ std::size_t CostEstimator::bytes_of(const StateMachine* machine, std::string_vie
         return returned_bytes_max;
     }
     const Stored* const stored = machine->values().find(name);
-    const Written& written = written_[slot_of(name)];
+    const PendingWrite& written = written_[slot_of(name)];
     return std::max(stored == nullptr ? 0 : stored->bytes().size(),
                     written.index > machine->applied_index() ? written.bytes : 0);
 }
@@ -371,7 +371,7 @@ void CostEstimator::note(std::string_view command, Index index, Index applied_in
 
 void CostEstimator::note_value(std::string_view name, std::size_t bytes, Index index,
                                Index applied_index) {
-    Written& written = written_[slot_of(name)];
+    PendingWrite& written = written_[slot_of(name)];
     written = {index, std::max(bytes, written.index > applied_index ? written.bytes : 0)};
 }
 

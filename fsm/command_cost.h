@@ -31,7 +31,7 @@ std::size_t work_of_compares(const StateMachine& machine, const etcdserverpb::Tx
 // Whether the command can't change the tokens, the catalog, the freeze or the version.
 bool only_changes_data(std::string_view command);
 
-// For one thread. `machine` is null while the data is elsewhere; all values count as large then.
+// Not thread-safe. `machine` is null while the data is away; all values count as large then.
 class CostEstimator {
  public:
     // Values of smaller commands count only once they are applied.
@@ -44,7 +44,7 @@ class CostEstimator {
 
  private:
     // The largest value that is being written to any name with the same hash.
-    struct Written {
+    struct PendingWrite {
         Index index = 0;  // of the last such entry
         std::size_t bytes = 0;
     };
@@ -60,7 +60,7 @@ class CostEstimator {
                                       TokenId sender);
     void note_value(std::string_view name, std::size_t bytes, Index index, Index applied_index);
 
-    std::vector<Written> written_ = std::vector<Written>(slots);
+    std::vector<PendingWrite> written_ = std::vector<PendingWrite>(slots);
 };
 
 }  // namespace cairn::fsm

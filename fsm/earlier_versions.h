@@ -33,8 +33,9 @@ class EarlierVersions {
 
     const DeletedValues& deleted() const { return deleted_; }
     std::uint64_t bytes() const { return bytes_; }
-    // What they had beyond their limit when it was set. It shrinks with each new version, so that a
-    // smaller limit, as after an upgrade, deletes nothing by itself.
+    // The bytes by which the versions exceeded their limit when it was set. This allowance
+    // shrinks with each new version, so that a smaller limit, as after an upgrade, deletes
+    // nothing by itself.
     std::uint64_t grace_bytes() const { return grace_bytes_; }
     void set_grace_bytes(std::uint64_t bytes) { grace_bytes_ = bytes; }
     bool exceeds(std::uint64_t bytes_max, std::uint64_t margin_bytes = 0) const {
@@ -53,24 +54,25 @@ class EarlierVersions {
     }
     void on_extracted(Stored& stored) { shares_.remove(stored); }
 
-    // Moves the replaced value into `past`. Returns by how many bytes that has grown.
+    // Moves the replaced value into `past`. Returns the growth of `past` in bytes.
     std::int64_t keep_replaced(const Context& context, StoredValue& old, Past& past);
     void keep_deletion(const Context& context, std::string name, StoredValue&& removed,
                        PastValue deletion);
     // If the name was deleted, moves its versions into the `past` of its new value.
     void revive(const Context& context, std::string_view name, Past& past);
 
-    // Since version 8: forgets at most `count` beyond the budget, in the order of VersionShares.
+    // Since version 8: forgets at most `count` versions beyond the budget, in the
+    // order of VersionShares.
     void trim(const Context& context, std::size_t count);
-    // Forgets those that had ended by `index`. The time depends on the number of values.
+    // Forgets the versions that had ended by `index`. The time depends on the number of values.
     void forget_until(const Context& context, Index index);
 
-    // These two load a snapshot.
+    // The snapshot loader calls these two functions.
     void count_loaded(const PastValue& version) { bytes_ += budget_bytes(version); }
     void add_deleted(DeletedValue deleted);
 
  private:
-    // Calls `use` with the newest first, until it returns false.
+    // Calls `use` for each version, newest first, until it returns false.
     template <typename Use>
     void for_each_version(const StoredValues& values, const WriteTimes& times,
                           std::string_view name, Use use) const;
@@ -80,7 +82,7 @@ class EarlierVersions {
     void forget(const Context& context, DeletedValue& deleted);
     // Drops the versions that had ended by `index`; `next` follows the newest. Returns their bytes.
     std::uint64_t forget_ended(Past& past, Index next, Index index);
-    // The caller accounts for its past.
+    // The caller accounts for the bytes of the deleted value's versions.
     DeletedValue take_deleted(const Context& context, DeletedValue& deleted);
 
     DeletedValues deleted_;

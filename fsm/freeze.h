@@ -38,8 +38,8 @@ struct Freeze {
     Output run(const server::v1::FreezeCommand& command, std::uint64_t values,
                const TokenTable& tokens);
 
-    // For a snapshot in the format of `version`. Before suspension_version, it lacks the details of
-    // a move, and only a backup can be suspended.
+    // Writes the snapshot fields in the format of `version`. Before suspension_version, the format
+    // lacks the details of a move, and only a backup can be suspended.
     void encode(Version version, server::v1::SnapshotFields& fields) const;
     static Freeze decode(const server::v1::SnapshotFields& fields);
 };

@@ -91,8 +91,8 @@ Status check_freeze(const Freeze& freeze, const server::v1::Command& command) {
         (reservation != 0 && reservation <= freeze.fenced_index)) {
         return Status::frozen;
     }
-    // An operator may want to lock a client out before resuming. The copy of a move would miss
-    // that.
+    // An operator may want to lock a client out before resuming. During a move this is refused,
+    // because the copy would miss the revocation.
     const bool is_allowed = command.tokens().revoke() != 0 && !freeze.suspension.is_for_move();
     return freeze.suspension.is_suspended && is_from_client && !is_allowed ? Status::suspended
                                                                            : Status::ok;

@@ -31,7 +31,8 @@ class Redo {
     // return false if it doesn't fit the state, which is worthless then.
     [[nodiscard]] bool add_side_effects(Index index, std::int64_t utc_ns, std::string_view message);
     [[nodiscard]] bool add(const Event& event);
-    // After a whole entry. The state is then that of a restored cluster, without recent events.
+    // Call this only after a whole entry. The state is then that of a restored cluster, without
+    // recent events.
     [[nodiscard]] bool finish();
 
  private:
@@ -46,7 +47,8 @@ class Redo {
     server::v1::SideEffects side_effects_;
     std::uint32_t position_ = 0;  // of the entry's next event
     bool lacks_events_ = false;   // the entry has more
-    // What the last change caused. Deleting a lease deletes the values that are tied to it, too.
+    // The events that the last change caused. Deleting a lease deletes the values that are tied to
+    // it, too.
     std::vector<Event> caused_;
     std::size_t matched_ = 0;
 };

@@ -4,7 +4,7 @@
 // So the result is a new head, a range of the original, and a new tail. It lacks only the recent
 // events and the newer parts of the catalog, which a restore discards or sets anyway.
 //
-// Owned by one thread, any. It holds the head, the tokens and the versions of one value in memory.
+// Not thread-safe. It holds the head, the tokens and the versions of one value in memory.
 #pragma once
 
 #include <cstddef>
@@ -36,7 +36,7 @@ class SnapshotDowngrade {
     static constexpr std::size_t piece_bytes = catalog_bytes_max + (std::size_t{256} << 10);
     std::uint64_t offset() const { return offset_; }
 
-    // After the last feed(). Unless the error is empty, the original is invalid.
+    // Call these after the last feed(). A non-empty error means that the original is invalid.
     const std::string& error() const { return error_; }
     const Result& result() const { return result_; }
 

@@ -67,7 +67,7 @@ class StateSummary {
     RevokedTokens early_revocations_;
 };
 
-// How much the large parts hold.
+// The sizes of the parts of the state that StateSummary leaves out.
 struct StateSizes {
     Usage usage;                       // includes overdue values
     std::uint64_t content_bytes = 0;   // only names and values
@@ -78,11 +78,11 @@ struct StateSizes {
     std::size_t event_bytes = 0;
     std::uint64_t pinned_bytes = 0;  // the old values that a snapshot in progress keeps
 
-    // How far the values and the pinned ones together are below the limit.
+    // Returns the capacity that current and pinned values leave under the limit.
     std::uint64_t free_bytes(std::uint64_t limit_bytes) const {
         return limit_bytes - std::min(limit_bytes, usage.bytes + pinned_bytes);
     }
-    // How far the pinned ones take them beyond it.
+    // Returns the bytes of pinned values that don't fit under the limit.
     std::uint64_t excess_bytes(std::uint64_t limit_bytes) const {
         const std::uint64_t allowed = limit_bytes - std::min(limit_bytes, usage.bytes);
         return pinned_bytes - std::min(pinned_bytes, allowed);

@@ -42,7 +42,7 @@ void downgrade_command(fsm::Version version, const fsm::TokenTable& tokens, fsm:
     }
 }
 
-// Like append_downgraded_events(), it returns false if the version can't express them.
+// Returns false if `version` can't express the side effects.
 bool append_downgraded_effects(fsm::Version version, const fsm::TokenTable& tokens,
                                const Record& record, std::string& out) {
     server::v1::SideEffects effects;
@@ -61,7 +61,8 @@ bool append_downgraded_effects(fsm::Version version, const fsm::TokenTable& toke
     return fsm::Redo::version_of(command) <= version;
 }
 
-// Leaves out the events of added TTLs. The entry's side effects have their deadlines, too.
+// Leaves out the events of added TTLs, whose deadlines are also in the entry's side effects.
+// Returns false if `version` can't express the events.
 bool append_downgraded_events(fsm::Version version, std::span<const Record> records,
                               std::string& out) {
     const auto only_adds_ttl = [](const Record& record) {

@@ -37,12 +37,12 @@ struct Record {
     fsm::Index ended_index = 0;  // of the value that it replaced or deleted; 0: none
     std::string_view by;
     std::string_view name;
-    // Only of records that were read.
+    // These members are set only in records that were read.
     std::string_view body = {};   // for side effects, a serialized SideEffects
     std::string_view bytes = {};  // all of it
 
     bool is_event() const { return kind != Kind::side_effects; }
-    // By how much it changes the number of values.
+    // Returns by how much the record changes the number of values.
     int created() const { return kind == Kind::created ? 1 : kind == Kind::deleted ? -1 : 0; }
 };
 
@@ -58,7 +58,7 @@ void append_record(const Record& head, std::string_view body, std::string& out);
 std::uint64_t record_bytes(std::string_view prefix);
 // Takes the first record off `bytes`, which may be anything. None if it is incomplete or damaged.
 std::optional<Record> take_record(std::string_view& bytes);
-// For a record that was read and is_event(). None if its body is malformed.
+// The record must have been read, and be an event. Returns nullopt if its body is malformed.
 std::optional<fsm::Event> event_of(const Record& record);
 
 fsm::TimedCursor decode_place(const server::v1::HistoryPlace& message);

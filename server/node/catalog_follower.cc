@@ -57,8 +57,8 @@ void CatalogFollower::close_deleted() {
                  replica->core().has_more_committed() || metadata_.snapshot_index() >= index_);
             state_.may_have_missed_forget = state_.may_have_missed_forget || is_behind;
             stores_.close(store, index_);
-            // A snapshot costs as much as the data of `default`, so tombstones spare the large
-            // ones.
+            // A snapshot costs as much as the data of `default`, so a tombstone records the
+            // deletion instead when that store is large.
             constexpr std::size_t tombstones_max = 1000;
             if (version_ < fsm::tombstones_version ||
                 metadata_.state_bytes() <= options_.snapshots.slice_bytes ||

@@ -16,7 +16,7 @@ class CatalogFollower {
 
     // Right after the turns of the stores.
     void turn();
-    // With each heartbeat.
+    // Call this once per heartbeat interval.
     void tick();
 
  private:

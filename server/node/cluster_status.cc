@@ -59,7 +59,8 @@ ClusterStatus NodeHost::cluster_status(const Replica& store) const {
             ++status.short_histories;
         }
     });
-    // A node that still replays its log could promise a way back that has ended.
+    // A node that still replays its log could report that a rollback is possible when it no
+    // longer is.
     if (auto upgrade = upgrade_.status(steady_ns_); !upgrade || metadata_.has_caught_up()) {
         status.cluster_version = metadata_.version();
         status.upgrade = std::move(upgrade);

@@ -20,11 +20,11 @@ class CommitSaver {
           runner_(runner),
           saved_tombstones_(stores.tombstones()) {}
 
-    // With each heartbeat.
+    // Call this once per heartbeat interval.
     void tick(std::int64_t steady_ns);
     // Blocks. For the end of the process, once the snapshot thread has stopped.
     void save_now() const { collect().save(*options_.disk.directory); }
-    // Those that a restart would find.
+    // The tombstones that a restart would find.
     const StoreSet::Tombstones& saved_tombstones() const { return saved_tombstones_; }
 
  private:

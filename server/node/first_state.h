@@ -34,7 +34,7 @@ class FirstState {
     const std::optional<StoreOutcome>& refusal() const { return refusal_; }
     const boost::system::error_code& error() const { return error_; }
     fsm::StateMachine& state() { return state_; }
-    // After the first step of write().
+    // The result is valid after the first step of write().
     const raft::SnapshotMeta& meta() const { return meta_; }
 
  private:

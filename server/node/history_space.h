@@ -11,7 +11,7 @@
 
 namespace cairn::server {
 
-// What a restore may take of this node's disk.
+// The figures that limit how much of this node's disk a restore may use.
 struct DiskCapacity {
     std::uint64_t reserve_bytes = 0;  // must stay free, or histories are deleted
     std::uint64_t history_bytes = 0;  // of all stores

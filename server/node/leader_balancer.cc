@@ -20,7 +20,7 @@ bool can_take_over(const raft::Core& core, raft::NodeId member) {
            found->match_index >= core.commit_index();
 }
 
-// It is compared with the majority, so a load that slows all members counts against none.
+// The member is compared with the majority, so a load that slows all members counts against none.
 bool lags_behind(const raft::Core& core, raft::NodeId member) {
     const auto found = std::ranges::find(core.progress(), member, &raft::Progress::id);
     if (found == core.progress().end() || found->match_index >= core.commit_index() ||

@@ -18,7 +18,7 @@
 
 namespace cairn::server {
 
-// How long one member has to be well.
+// Tracks how long a member must stay well before it is given stores to lead.
 class Probation {
  public:
     static constexpr std::int64_t first_ns = 3 * ns_per_s;
@@ -45,8 +45,8 @@ class LeaderBalancer {
                    const SharedHeartbeat& heartbeat, const LinkProbe& links)
         : stores_(stores), metadata_(metadata), heartbeat_(heartbeat), links_(links) {}
 
-    // With each heartbeat. Hands one store to the voter that leads the fewest, if that leads two
-    // fewer than this node.
+    // Call this once per heartbeat interval. Hands one store to the voter that leads the fewest, if
+    // that leads two fewer than this node.
     void tick(std::int64_t now_ns);
     std::vector<raft::NodeId> on_probation() const;
 

@@ -97,7 +97,7 @@ void MemberRecords::readmit_members(std::int64_t now_ns) {
     }
     const raft::Core& core = node_.core();
     if (!core.is_leader()) {
-        replaced_disks_.clear();  // it asks again, and asks the leader too
+        replaced_disks_.clear();  // the member retries, and contacts the leader too
         return;
     }
     for (auto replaced = replaced_disks_.begin(); replaced != replaced_disks_.end();) {
@@ -116,7 +116,7 @@ void MemberRecords::readmit_members(std::int64_t now_ns) {
             spdlog::warn("node {} lost its data; it is a learner until it has caught up again",
                          replaced->first);
         }
-        replaced = replaced_disks_.erase(replaced);  // otherwise it asks again
+        replaced = replaced_disks_.erase(replaced);  // the member retries if this failed
     }
 }
 
@@ -140,7 +140,7 @@ void MemberRecords::record_members(std::int64_t now_ns) {
     }
     const raft::PlannedChange planned = raft::plan_notes(core.configuration(), seen);
     if (planned.error == raft::ChangeError::none) {
-        (void)node_.change_configuration(planned.next, now_ns);  // or at the next check
+        (void)node_.change_configuration(planned.next, now_ns);  // the next check retries
     }
 }
 

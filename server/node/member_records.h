@@ -26,15 +26,15 @@ struct MemberRecordOptions {
     std::uint64_t disk_id = 0;  // of this node's data directory; 0: not recorded (tests)
     std::string raft_address;   // that other nodes connect to
     std::uint64_t rejoins = 0;  // raft::Identity::rejoins
-    // Between checks for new data directories and addresses.
+    // The time between checks for new data directories and addresses.
     std::int64_t check_interval_ns = 50'000'000;
-    // It gets every committed list of members.
+    // This callback gets every committed list of members.
     std::function<void(const Members&)> on_members = [](const Members&) {};
-    // It is called once, and must not destroy the node.
+    // This callback runs once, and must not destroy the node.
     std::function<void(const Retirement&)> on_retired = [](const Retirement&) {};
 };
 
-// Whether other nodes could connect to it.
+// Whether other nodes could connect to `address`.
 bool is_reachable_address(const std::string& address);
 // Whether the configuration is committed, and no change is halfway.
 bool has_settled_members(const raft::Core& core);
@@ -70,7 +70,7 @@ class MemberRecords {
     std::int64_t checked_ns_ = 0;
     bool has_changed_ = true;
     bool has_had_leader_ = false;
-    bool has_reported_ = false;  // the retirement
+    bool has_reported_ = false;  // whether on_retired was called
 };
 
 }  // namespace cairn::server

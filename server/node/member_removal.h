@@ -1,7 +1,8 @@
 // Takes a member out of all stores before it leaves the cluster.
 //
-// The connections to a member end with its removal, and the stores may still need its vote for
-// theirs. So they go first, which the catalog tells them to.
+// The connections to a member end with its removal, and the stores may still need its vote to
+// remove it from their own groups. So the catalog marks the member as leaving, and the stores
+// remove it first.
 //
 // Owned by the node, on the Raft thread.
 #pragma once

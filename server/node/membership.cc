@@ -278,7 +278,7 @@ bool Membership::is_fulfilled(const Change& change) const {
                : core.configuration().contains(id) && core.committed_configuration().contains(id);
 }
 
-// Only changes that were requested. The cluster's own changes are waited for.
+// Counts only requested changes. A request waits for the cluster's own changes instead.
 bool Membership::another_is_under_way(const Change& change) const {
     return std::any_of(changes_.begin(), changes_.end(), [&](const Change& other) {
         return &other != &change && other.appended_term == node_.core().term() &&

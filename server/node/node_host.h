@@ -62,7 +62,7 @@ class NodeHost final : public raft::TransportReceiver {
     const Membership& membership() const { return membership_; }
     // The cluster as this node sees it, with the leader and the indexes of one store.
     ClusterStatus cluster_status(const Replica& store) const;
-    // The same with those of the metadata.
+    // This overload reports the leader and the indexes of the metadata.
     ClusterStatus cluster_status() const;
 
     // raft::TransportReceiver

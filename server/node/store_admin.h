@@ -18,7 +18,7 @@ class StoreAdmin {
     Procedure<bool> run(Asked<ListStores>& asked);
     Procedure<bool> run(Asked<GetStore>& asked);
     Procedure<bool> run(Asked<ChangeStore>& asked);
-    // With each heartbeat.
+    // Call this once per heartbeat interval.
     void tick();
 
  private:

@@ -33,9 +33,9 @@ class StoreCreator {
           state_(state),
           random_(options.random_seed + 2) {}
 
-    // For CatalogClient::serve().
+    // Sets the response; see CatalogClient::serve().
     Procedure<bool> run(Asked<CreateStore>& asked);
-    // With each heartbeat.
+    // Call this once per heartbeat interval.
     void tick();
 
  private:

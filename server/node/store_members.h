@@ -18,7 +18,7 @@ namespace cairn::server {
 std::optional<raft::Configuration> next_store_configuration(
     const raft::Configuration& store, const raft::Configuration& cluster, raft::NodeId leaving,
     std::span<const raft::Progress> progress);
-// The same for a new store. `cluster` isn't joint.
+// Returns the configuration of a new store. `cluster` isn't joint.
 raft::Configuration first_store_configuration(const raft::Configuration& cluster,
                                               raft::NodeId leaving);
 

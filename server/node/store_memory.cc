@@ -106,8 +106,8 @@ void StoreMemory::tick() {
     shorten_logs();
 }
 
-// Each store watches its own log. Together they can still fill the memory, or keep old segments.
-// A single store keeps those only for a member, and needs no new snapshot to give them up.
+// Each store watches its own log. Together they can still fill the memory, or keep old segments. A
+// single store keeps old segments only for a member, and can free them without a new snapshot.
 void StoreMemory::shorten_logs() {
     const bool is_alone = stores_.running().size() == 1;
     const raft::OldEntries old = storage_.old_entries();

@@ -25,7 +25,7 @@ class StoreSet final : private StoreScheduler {
 
     // The stores that aren't closed.
     const Stores& all() const { return stores_; }
-    // Those that have a replica, by id.
+    // The stores that have a replica, by id.
     const std::vector<HostedStore*>& running() const { return running_; }
     // Null if there is none.
     HostedStore* find(fsm::StoreId id) const;
@@ -40,22 +40,23 @@ class StoreSet final : private StoreScheduler {
     }
     // The replicas that a restart would open, which includes some that are closed.
     std::vector<const Replica*> on_disk() const;
-    // For the repair of the log.
+    // Returns the logs of the stores, for repairing the log on disk.
     std::vector<raft::GroupLog> logs() const;
 
     HostedStore& add(fsm::StoreId id, std::shared_ptr<raft::SnapshotStore> snapshots = nullptr);
     // The snapshot that `log` continues is on disk.
     void start(HostedStore& store, raft::CoreStart log, fsm::StateMachine state);
-    // For a store that the catalog lacks at this index.
+    // Closes a store that the catalog no longer has at `catalog_index`.
     void close(HostedStore& store, fsm::Index catalog_index);
     // The stores that were closed since the catalog's snapshot, also before a restart, each with
-    // that index.
+    // the `catalog_index` that close() got.
     const Tombstones& tombstones() const { return tombstones_; }
     // Deletes the files of the stores that the catalog's snapshot lacks, or whose tombstones are
-    // `saved`. Any earlier, a restart would open them again, without their entries and votes.
+    // `saved`. If the files were deleted earlier, a restart would open the stores again, without
+    // their entries and votes.
     void remove_closed(fsm::Index snapshot_index, const Tombstones& saved, std::int64_t steady_ns);
 
-    // It needs a turn, and the caller will ask for one.
+    // Records that the store needs a turn. The caller must request one.
     void note_due(HostedStore& store);
     // Gives the stores that wait their turns, for about turn_ns_max. A store that sends its own
     // heartbeats can't wait, and always gets one.

@@ -69,7 +69,7 @@ std::string store_directory_of(const std::string& path, fsm::StoreId store);
 // Opens the data as it is. The directory must have an identity.
 std::optional<OpenFailure> open_stored_data(raft::DataDirectory& directory,
                                             const StorageOptions& options, StoredData& data);
-// The same, but starts empty if the data is damaged and `life` decides so.
+// Works like open_stored_data(), but starts empty if the data is damaged and `life` decides so.
 std::optional<OpenFailure> open_or_start_afresh(raft::DataDirectory& directory,
                                                 const StorageOptions& options, StoredData& data,
                                                 Lifecycle& life);

@@ -14,7 +14,7 @@
 namespace cairn::server {
 namespace {
 
-// It allows for one lost report.
+// This age allows for one lost report.
 constexpr std::int64_t upgrade_report_age_ns_max = 2500 * ns_per_ms;
 
 // Returns an empty string if the upgrade can be finished.
@@ -53,7 +53,8 @@ bool UpgradeKeeper::tick(std::int64_t steady_ns) {
     }
     for (const raft::PeerStatus& peer : transport_.peers()) {
         if (peer.supported_version > fsm::last_undelayed_version) {
-            transport_.send_application(peer.id, note.SerializeAsString());  // or in a second
+            transport_.send_application(peer.id,
+                                        note.SerializeAsString());  // the next tick retries
         }
     }
     return status_since(steady_ns - upgrade_report_age_ns_max).left_ns == 0;

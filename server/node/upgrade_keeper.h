@@ -1,10 +1,10 @@
-// Decides when the cluster version may rise beyond fsm::last_undelayed_version, which ends the way
-// back to the earlier release.
+// Decides when the cluster version may rise beyond fsm::last_undelayed_version, which rules out a
+// rollback to the earlier release.
 //
-// Each member counts down its own --upgrade-delay on its steady clock, and reports the rest to the
-// others. The version may rise only while every member has just reported that nothing is left. The
-// count is only in memory, where the earlier release can't stumble over it. So a restart begins it
-// again, and a member can't go back unnoticed.
+// Each member counts down its own --upgrade-delay on its steady clock, and reports the remaining
+// time to the others. The version may rise only while every member has just reported that nothing
+// is left. The count is only in memory, so the files stay readable for the earlier release. So a
+// restart begins it again, and a member can't go back unnoticed.
 //
 // Owned by the node, on the Raft thread.
 #pragma once
@@ -26,7 +26,7 @@ class UpgradeKeeper {
     // Call it about once a second. Returns whether a leader may raise the version now.
     bool tick(std::int64_t steady_ns);
     void on_report(raft::NodeId from, const v1::UpgradeReport& report, std::int64_t steady_ns);
-    // Another process may run there now.
+    // Forgets the peer's report, because the peer may have restarted with another release.
     void on_connection_change(raft::NodeId peer) { reports_.erase(peer); }
 
     // Returns nullopt if the cluster has this program's version.
@@ -41,7 +41,7 @@ class UpgradeKeeper {
     };
 
     bool is_finished() const { return node_.metadata.version() >= options_.supported_version; }
-    // Members count as silent unless they have reported since then.
+    // Members count as silent unless they have reported since `steady_ns`.
     UpgradeStatus status_since(std::int64_t steady_ns) const;
 
     const NodeParts& node_;

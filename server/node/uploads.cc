@@ -66,7 +66,7 @@ void Uploads::submit(AskedPointer<UploadPiece> asked, std::int64_t now_ns) {
                : found->second;
     upload.bytes = std::max(upload.bytes, piece.offset + piece.bytes.size());
     upload.used_ns = now_ns;
-    // It stops before HistorySpace would delete more than may be borrowed.
+    // The upload stops before HistorySpace would delete more history than borrowed_bytes_max().
     const DiskCapacity disk = space_.capacity();
     const std::uint64_t all_bytes = bytes() + piece.bytes.size();
     const std::uint64_t log_bytes = options_.disk_history.log_bytes;

@@ -22,7 +22,7 @@ constexpr std::size_t answer_cost_bytes_min = bytes_per_turn / 64;
 constexpr std::size_t overtaking_bytes_max = 16U << 10;  // of a small result
 // Delivered in one step. An event can concern hundreds of prefixes.
 constexpr std::size_t part_events_max = 8;
-// Of those that are read from the history at once.
+// The most events that are read from the history at once.
 constexpr std::size_t batch_events_max = 1000;
 
 constexpr std::size_t event_overhead_bytes = 512;  // small events count, too

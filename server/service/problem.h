@@ -98,7 +98,7 @@ Problem unknown_store_tokens();
 Problem missing_value(std::string_view name);
 Problem wrong_index(fsm::Index current_index);
 
-// For a request that the node didn't carry out. `error` is Request::error.
+// Returns the problem for a request that the node didn't carry out. `error` is Request::error.
 Problem problem_of(Failure failure, std::string_view error, std::uint64_t leader, bool is_change);
 // For a command that the state machine rejected for a reason that any command can have, or whose
 // output isn't of the expected kind.

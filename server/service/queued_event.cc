@@ -17,8 +17,8 @@ namespace {
 
 SharedMessage held_by(const std::shared_ptr<QueuedEvent::LargeMessage>& message,
                       const SharedAccount& account) {
-    struct Held {
-        Held(std::shared_ptr<QueuedEvent::LargeMessage> large, const SharedAccount& payer)
+    struct ChargedMessage {
+        ChargedMessage(std::shared_ptr<QueuedEvent::LargeMessage> large, const SharedAccount& payer)
             : shared(std::move(large)),
               charge(Use::response, payer),
               holder(shared->bytes, charge) {}
@@ -27,7 +27,7 @@ SharedMessage held_by(const std::shared_ptr<QueuedEvent::LargeMessage>& message,
         Charge charge;
         SharedBytes::Holder holder;
     };
-    return {std::make_shared<Held>(message, account), message->text.get()};
+    return {std::make_shared<ChargedMessage>(message, account), message->text.get()};
 }
 
 }  // namespace
@@ -58,14 +58,14 @@ void MessageCache::add(QueuedEvent& event, std::size_t message_bytes) {
 }
 
 void QueuedEvent::drop_small_messages() {
-    for (Formatted& formatted : formatted_) {
+    for (CachedMessage& formatted : formatted_) {
         formatted.small = nullptr;
     }
     bytes.resize(sizeof(QueuedEvent) + content_bytes_of(event));
 }
 
 std::size_t QueuedEvent::place_of(const StreamRequest& request, bool more) const {
-    const auto found = std::ranges::find_if(formatted_, [&](const Formatted& each) {
+    const auto found = std::ranges::find_if(formatted_, [&](const CachedMessage& each) {
         return each.format == request.format && each.kind == request.kind && each.more == more;
     });
     return static_cast<std::size_t>(found - formatted_.begin());
@@ -83,7 +83,7 @@ SharedMessage QueuedEvent::message_for(const StreamRequest& request, bool more,
     if (place == formatted_.size()) {
         formatted_.push_back({request.format, request.kind, more});
     }
-    Formatted& formatted = formatted_[place];
+    CachedMessage& formatted = formatted_[place];
     if (formatted.small) {
         return formatted.small;
     }

@@ -67,7 +67,7 @@ class QueuedEvent : public AutoUnlinkHook {
  private:
     friend class MessageCache;
 
-    struct Formatted {
+    struct CachedMessage {
         const StreamFormat* format;
         StreamKind kind;
         bool more;
@@ -80,7 +80,7 @@ class QueuedEvent : public AutoUnlinkHook {
 
     const std::int64_t utc_offset_ns_;
     std::uint64_t cached_at_bytes_ = 0;  // MessageCache::added_bytes_ when it entered the cache
-    boost::container::small_vector<Formatted, 1> formatted_;
+    boost::container::small_vector<CachedMessage, 1> formatted_;
 };
 
 }  // namespace cairn::server

@@ -172,7 +172,7 @@ class Service : public std::enable_shared_from_this<Service> {
     // False if it is one too many, and has got its answer.
     bool begin_poll(const AskedPointer<Get>& poll, NodeWait& wait) const;
     static Problem no_room(bool may_be_applied);
-    // What stands in the way of a result after the wait.
+    // Returns the problem, if any, that prevents a result after the wait.
     std::optional<Problem> conclude(NodeWait& wait, const Claim& claim) const;
     Problem with_reached_limit(Problem problem, const Context& context) const;
     void end_poll(NodeWait& wait, Failure failure);

@@ -25,7 +25,7 @@ namespace cairn::server {
 
 class StoreWindows {
  public:
-    // This many requests make no queue worth the name.
+    // The smallest window. This many requests cause no noticeable queueing delay.
     static constexpr std::size_t slots_min = 16;
     // A window gets its size from the mean latency in this time.
     static constexpr std::int64_t interval_ns = 20 * ns_per_ms;
@@ -36,16 +36,17 @@ class StoreWindows {
     StoreWindows(Clock& clock, std::function<void(AnyRequest)> start)
         : clock_(clock), start_(std::move(start)) {}
 
-    // Starts it now or later. One user's writes in a store keep their order, and so do its reads.
+    // Starts the request now or later. One user's writes in a store keep their order, and
+    // so do its reads.
     void submit(AnyRequest request);
-    // For every response of the node.
+    // Call this for every response of the node.
     void finish(const Request& request);
     // To be called in each interval while has_waiting().
     void tick();
     bool has_waiting() const { return waiting_count_ > 0; }
 
  private:
-    struct Waiting {
+    struct QueuedRequest {
         AnyRequest request;
         std::int64_t since_ns;
     };
@@ -57,7 +58,7 @@ class StoreWindows {
         std::size_t used = 0;
         std::int64_t counts_since_ns = 0;  // requests that started earlier hold no slot
         std::int64_t last_start_ns = 0;
-        FairQueue<User, Waiting> waiting;
+        FairQueue<User, QueuedRequest> waiting;
         double base_ns = 0;  // the lowest mean latency since the last probe; 0: none yet
         std::int64_t last_probe_number = -1;
         std::int64_t shrunk_ns = 0;  // requests that started earlier say nothing about this size

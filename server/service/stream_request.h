@@ -30,8 +30,8 @@ class StreamFormat {
  public:
     virtual ~StreamFormat() = default;
 
-    // What an event means to a stream of this kind. `more`: further messages complete its
-    // transaction.
+    // Formats an event for a stream of this kind. `more`: further messages complete
+    // its transaction.
     virtual SharedMessage event(const fsm::Event& event, StreamKind kind,
                                 std::int64_t utc_offset_ns, const fsm::Cursor& cursor,
                                 bool more) const = 0;

@@ -32,7 +32,7 @@ bool needs_transaction(const Put& put) {
     return !put.lease.empty() || put.keep_expiry;
 }
 
-// Of a transaction with one put or touch.
+// Returns the result of a transaction with one put or touch.
 Result<Written> written_by_transaction(const fsm::Output& output, const WriteSubject& subject) {
     const Result<v1::TransactionOutput> message = transaction_output(output, 1, subject);
     if (!message) {
@@ -78,7 +78,7 @@ std::vector<std::string_view> put_names(const v1::Transaction& transaction) {
     return names;
 }
 
-// Of a set or an update.
+// `command` is a set or an update.
 template <class Command>
 std::optional<Problem> check_input(const Command& command, const Terms& terms) {
     if (command.has_ttl() && !fsm::ttl_ns_of(command.ttl())) {

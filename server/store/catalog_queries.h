@@ -64,7 +64,7 @@ struct StoreOutcome {
     bool is_dry_run = false;
 };
 
-// Unlike the list, it fails unless the store's leader confirms the result.
+// Unlike listing the stores, this query fails unless the store's leader confirms the result.
 struct GetStore {
     std::string name;
     // Adds the fsm::ContentDigest of a suspended store, which may take longer than the timeout.
@@ -87,7 +87,7 @@ struct CreateStore {
     using Answer = StoreOutcome;
 };
 
-// Sets the quota of a store, unless it has one of `remove`, `suspends` and `move`.
+// Sets the quota of a store, unless `remove`, `suspends` or `move` is set.
 struct ChangeStore {
     std::string name;
     std::uint64_t max_bytes = 0;  // 0: no quota

@@ -97,9 +97,9 @@ Procedure<> Leadership::transfer(AskedPointer<TransferLeadership> asked) {
         return leaderless_ns(transfers_.now_ns()) > leaderless_ns_max_;
     };
     if (node_.core().leader_id() == asked->query.member) {
-        request_transfer(asked->query);  // so that it stays
+        request_transfer(asked->query);  // records the choice, so the balancer keeps this leader
     }
-    bool has_begun = false;  // so it may still happen after a failure
+    bool has_begun = false;  // a transfer that has begun may complete after a timeout
     while (node_.core().leader_id() != asked->query.member) {
         has_begun = request_transfer(asked->query) || has_begun;
         const auto has_changed = [&, seen = changes_] {

@@ -84,9 +84,9 @@ class Leadership {
 
 std::string_view role_text(raft::RoleName role);
 
-// The best voter to hand leadership to: it was heard recently, keeps up and has the longest log.
-// One with a higher `health` comes first, then one that isn't `avoided`. 0: none, or this node
-// doesn't lead.
+// The best voter to hand leadership to: it was heard recently, keeps up and has the longest log. A
+// voter with a higher `health` comes first, then one that isn't `avoided`. Returns 0 if there is
+// none, or if this node doesn't lead.
 raft::NodeId hand_over_target(const raft::Core& core, raft::NodeId avoided = 0,
                               const std::function<int(raft::NodeId)>& health = {});
 

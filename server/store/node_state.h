@@ -31,8 +31,8 @@ struct NodeState {
     bool is_healthy(raft::NodeId member) const {
         return std::ranges::find(unhealthy, member) == unhealthy.end();
     }
-    // For StoreState::limit_memory() of the store that uses `own`. Each snapshot that the
-    // node takes may keep old values in the memory that the data leaves.
+    // Returns the argument of StoreState::limit_memory() for the store that uses `own`. Each
+    // snapshot that the node takes may keep old values in the memory that the data leaves.
     std::optional<std::uint64_t> state_bytes_max(const MemoryUse& own) const {
         return data_bytes_max == fsm::Limits::none
                    ? std::nullopt
@@ -43,7 +43,8 @@ struct NodeState {
     }
 
     MemoryUse used;  // by all stores
-    // For the data of all stores together. None while there is only one, whose own limit is exact.
+    // The limit for the data of all stores together. None while there is only one store, whose own
+    // limit is exact.
     std::uint64_t data_bytes_max = fsm::Limits::none;
     std::uint64_t largest_log_bytes = 0;  // of any store, at the last tick
     NodePermits permits;

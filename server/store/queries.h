@@ -1,4 +1,5 @@
-// What a node can be asked. Each query has an Answer of its own. Plain values, for any thread.
+// The queries that a node serves. Each query has an Answer of its own. Plain values, for
+// any thread.
 #pragma once
 
 #include <cstddef>
@@ -129,7 +130,8 @@ struct GetUsage {
 
     struct Answer {
         fsm::Usage usage;
-        // Of the whole store. None until all members run a version of Cairn that has a limit.
+        // The size limit of the whole store. None until all members run a version of Cairn that has
+        // a limit.
         std::optional<std::uint64_t> max_bytes;
     };
 };
@@ -183,7 +185,7 @@ struct UpgradeStatus {
 
 struct ClusterStatus {
     std::uint64_t cluster_id = 0;
-    std::string store;  // that the rest is about; empty: the default one
+    std::string store;  // the store that the other fields describe; empty: `default`
     bool is_suspended = false;
     std::uint64_t founding_id = 0;  // 0: not known yet
     std::uint64_t node = 0;         // the answering node

@@ -38,8 +38,8 @@ class StateLender {
 
     // Whether a job is waiting or running. No entry may be applied then.
     bool is_busy() const { return loan_ != nullptr; }
-    // Only if it isn't busy. `work` gets the state as it is now, and owns all else that it uses. A
-    // later turn() calls `done`. Any thread may destroy both.
+    // The lender must not be busy. `work` gets the state as it is now, and owns all else that it
+    // uses. A later turn() calls `done`. Any thread may destroy both.
     void submit(Work work, Done done);
     // Destroys a large object on another thread, once its other owners have released it.
     void dispose(std::shared_ptr<const void> object) { garbage_.push_back(std::move(object)); }

@@ -1,9 +1,10 @@
 // A store's state, as its replica has it: a summary that is always there, and data that may be
 // away.
 //
-// The data is away while a long job has it (state_lender.h), and while the leader's snapshot is
-// loaded in its place. No object stands in for it, so nobody can take it for empty. A function that
-// reads values takes the state machine as a parameter; no class keeps a reference to it.
+// The data is away while a long job has it (state_lender.h), and while the leader's
+// snapshot is loaded in its place. There is no placeholder that a reader could mistake for
+// an empty store. A function that reads values takes the state machine as a parameter; no
+// class keeps a reference to it.
 //
 // Owned by the replica, on the Raft thread. Pointers and references are valid until the next
 // lend(), discard() or put().
@@ -22,14 +23,14 @@ class StoreState {
  public:
     explicit StoreState(fsm::StateMachine machine = {}) : machine_(std::move(machine)) {}
 
-    // While the data is away, these describe it as it left.
+    // While the data is away, these return its last known summary and sizes.
     const fsm::StateSummary& summary() const { return machine_ ? *machine_ : summary_; }
     fsm::StateSizes sizes() const { return machine_ ? machine_->sizes() : sizes_; }
     // The moment after which the data has all events.
     fsm::TimedCursor oldest_in_memory() const {
         return machine_ ? machine_->history().oldest_timed() : oldest_in_memory_;
     }
-    // While the data is away, only tokens count.
+    // While the data is away, only the deadlines of tokens count.
     std::int64_t next_deadline_ns() const {
         return machine_ ? machine_->next_deadline_ns() : summary_.tokens()->next_deadline_ns();
     }
@@ -77,7 +78,7 @@ class StoreState {
 
     std::optional<fsm::StateMachine> machine_;
     std::optional<std::uint64_t> memory_bytes_max_;
-    // The rest counts only without machine_.
+    // The members below are valid only while machine_ is empty.
     bool is_lent_ = false;
     fsm::StateSummary summary_;
     fsm::StateSizes sizes_;

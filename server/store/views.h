@@ -29,7 +29,7 @@ struct StoreView {
     // Tells this store from all others, whose indexes mean something else. 0: not known yet. It
     // changes only from 0.
     std::atomic<std::uint64_t> founding_id{0};
-    // Its quota if that leaves less capacity than the limit for all stores; otherwise 0.
+    // The store's quota if that leaves less capacity than the limit for all stores; otherwise 0.
     std::atomic<std::uint64_t> nearer_quota_bytes{0};
     // For streams, see freshness.h. The time is steady.
     std::atomic<bool> is_cut_off{false};

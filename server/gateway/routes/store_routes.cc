@@ -59,7 +59,7 @@ std::string text_member_of(const nlohmann::json& object, const char* key) {
     return object.contains(key) && object[key].is_string() ? object[key].get<std::string>() : "";
 }
 
-// Returns nullopt if the body has no valid one.
+// Returns nullopt if the body has no valid `move` member.
 std::optional<fsm::StoreMove> move_in(const nlohmann::json& body) {
     const nlohmann::json json = body.value("move", nlohmann::json());
     const fsm::StoreMove move{fsm::StoreMove::stage_named(text_member_of(json, "stage")),

@@ -34,7 +34,7 @@ void add_name_header(std::string_view field, const fsm::Bytes& name, HttpRespons
     }
 }
 
-// For bodies that have no place for these.
+// Sends the value's attributes as headers, for response bodies that can't carry them.
 void add_attribute_headers(const ApiRequest& request, const fsm::Value& value,
                            const fsm::ValueNotes* details, HttpResponse& response) {
     if (value.deadline_ns != 0) {

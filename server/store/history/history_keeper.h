@@ -39,7 +39,7 @@ class HistoryKeeper {
 
     bool is_on() const { return options_.run && options_.archive.keep_ns > 0; }
 
-    // After each entry.
+    // Call this after applying each entry.
     void on_applied(const fsm::StateMachine& data, std::string_view command) {
         if (data.has_side_effects() || pending_.after.time_ns == 0) {
             note_entry(data, command);

@@ -45,14 +45,14 @@ bool HistoryReads::turn(std::int64_t now_ns, bool is_copying) {
     expire(now_ns);
     if (!is_copying || keeper_.status().oldest.place != parked_at_) {
         parked_at_ = keeper_.status().oldest.place;
-        for (Active& parked : std::exchange(parked_, {})) {
+        for (ScheduledRead& parked : std::exchange(parked_, {})) {
             const User user = parked.read->user;
-            waiting_.push(user, {std::move(parked.read), Next::disk});
+            waiting_.push(user, {std::move(parked.read), NextAction::disk});
         }
     }
     const fsm::StateMachine* const data = state_.data();
-    const auto is_ready = [](const Active& active) {
-        return active.next == Next::step || active.next == Next::too_old;
+    const auto is_ready = [](const ScheduledRead& active) {
+        return active.next == NextAction::step || active.next == NextAction::too_old;
     };
     for (std::size_t work_left = past_work_per_turn; work_left > 0;) {
         admit();
@@ -61,11 +61,11 @@ bool HistoryReads::turn(std::int64_t now_ns, bool is_copying) {
             read_disk();
             return false;
         }
-        Active active = std::move(*ready);
+        ScheduledRead active = std::move(*ready);
         active_.erase(ready);
         advance(*data, active, work_left);
         work_left -= std::min(work_left, past_step_work_min);
-        if (active.next != Next::done) {
+        if (active.next != NextAction::done) {
             active_.push_back(std::move(active));
         }
     }
@@ -79,9 +79,9 @@ void HistoryReads::expire(std::int64_t now_ns) {
         return;
     }
     expired_ns_ = now_ns;
-    const auto is_expired = [now_ns](Active& active) {
+    const auto is_expired = [now_ns](ScheduledRead& active) {
         // A step on the disk is short, and afterwards the read may have something to send.
-        const bool is_running = active.next == Next::running;
+        const bool is_running = active.next == NextAction::running;
         const bool is_late = now_ns >= active.read->deadline_ns + (is_running ? ns_per_s : 0);
         if (is_late) {
             active.read->fail(Failure::timeout, is_running);
@@ -98,8 +98,10 @@ void HistoryReads::admit() {
         return;
     }
     bool lacks_permit = false;
-    waiting_.serve([&](User user, Active& first) {
-        const auto is_own = [user](const Active& active) { return active.read->user == user; };
+    waiting_.serve([&](User user, ScheduledRead& first) {
+        const auto is_own = [user](const ScheduledRead& active) {
+            return active.read->user == user;
+        };
         if (active_.size() >= active_reads_max ||
             std::ranges::count_if(active_, is_own) >= active_reads_per_user_max) {
             return false;
@@ -115,24 +117,25 @@ void HistoryReads::admit() {
     }
 }
 
-void HistoryReads::advance(const fsm::StateMachine& data, Active& active, std::size_t& work_left) {
-    const fsm::ScanProgress progress = active.next == Next::step
+void HistoryReads::advance(const fsm::StateMachine& data, ScheduledRead& active,
+                           std::size_t& work_left) {
+    const fsm::ScanProgress progress = active.next == NextAction::step
                                            ? active.read->step(data, work_left)
                                            : active.read->on_too_old(data, oldest());
-    active.next = progress == fsm::ScanProgress::done   ? Next::done
-                  : progress == fsm::ScanProgress::more ? Next::step
-                  : has_disk()                          ? Next::disk
-                                                        : Next::too_old;
+    active.next = progress == fsm::ScanProgress::done   ? NextAction::done
+                  : progress == fsm::ScanProgress::more ? NextAction::step
+                  : has_disk()                          ? NextAction::disk
+                                                        : NextAction::too_old;
 }
 
 void HistoryReads::read_disk() {
-    const auto next = std::ranges::find(active_, Next::disk, &Active::next);
+    const auto next = std::ranges::find(active_, NextAction::disk, &ScheduledRead::next);
     if (is_reading_ || next == active_.end()) {
         return;
     }
     is_reading_ = true;
     const std::shared_ptr<HistoryRead> read = next->read;
-    next->next = Next::running;
+    next->next = NextAction::running;
     std::rotate(next, next + 1, active_.end());
     const auto progress = std::make_shared<history::Progress>();
     keeper_.run(
@@ -143,7 +146,7 @@ void HistoryReads::read_disk() {
 void HistoryReads::on_disk_read(const std::shared_ptr<HistoryRead>& read,
                                 history::Progress progress) {
     is_reading_ = false;
-    const auto active = std::ranges::find(active_, read, &Active::read);
+    const auto active = std::ranges::find(active_, read, &ScheduledRead::read);
     if (active == active_.end()) {
         return;  // it has failed meanwhile
     }
@@ -154,9 +157,9 @@ void HistoryReads::on_disk_read(const std::shared_ptr<HistoryRead>& read,
     if (progress == history::Progress::failed) {
         read->fail(Failure::overloaded, false);
     } else if (progress != history::Progress::too_old || !may_come) {
-        active->next = progress == history::Progress::more   ? Next::disk
-                       : progress == history::Progress::done ? Next::step
-                                                             : Next::too_old;
+        active->next = progress == history::Progress::more   ? NextAction::disk
+                       : progress == history::Progress::done ? NextAction::step
+                                                             : NextAction::too_old;
         return;
     } else if (!read->ends_early()) {
         parked_.push_back({read});
@@ -165,8 +168,8 @@ void HistoryReads::on_disk_read(const std::shared_ptr<HistoryRead>& read,
 }
 
 void HistoryReads::stop() {
-    const auto fail = [](Active& active) {
-        active.read->fail(Failure::draining, active.next == Next::running);
+    const auto fail = [](ScheduledRead& active) {
+        active.read->fail(Failure::draining, active.next == NextAction::running);
         return true;
     };
     waiting_.erase_if(fail);

@@ -52,7 +52,7 @@ class HistoryReads {
 
     // Its first step is in the next turn(). The pool for clients limits the number of reads.
     void start(std::shared_ptr<HistoryRead> read);
-    // After the turn's events were published. Returns whether it needs another turn.
+    // Call this after the turn's events were published. Returns whether it needs another turn.
     bool turn(std::int64_t now_ns, bool is_copying);
     void stop();
 
@@ -65,16 +65,16 @@ class HistoryReads {
     fsm::TimedCursor oldest() const;
 
  private:
-    enum class Next : std::uint8_t { step, disk, too_old, running, done };
-    struct Active {
+    enum class NextAction : std::uint8_t { step, disk, too_old, running, done };
+    struct ScheduledRead {
         std::shared_ptr<HistoryRead> read;
-        Next next = Next::step;
+        NextAction next = NextAction::step;
         Semaphore::Permit permit = {};  // in active_
     };
 
     void expire(std::int64_t now_ns);
     void admit();
-    void advance(const fsm::StateMachine& data, Active& active, std::size_t& work_left);
+    void advance(const fsm::StateMachine& data, ScheduledRead& active, std::size_t& work_left);
     void read_disk();
     void on_disk_read(const std::shared_ptr<HistoryRead>& read, history::Progress progress);
 
@@ -82,10 +82,10 @@ class HistoryReads {
     HistoryKeeper& keeper_;
     Semaphore permits_;
     Semaphore::Permit next_permit_;  // one request at a time, so that the stores take turns
-    FairQueue<User, Active> waiting_;
-    std::deque<Active> active_;
-    std::vector<Active> parked_;  // for history that is being copied
-    fsm::Cursor parked_at_;       // the oldest place on the disk at the last turn
+    FairQueue<User, ScheduledRead> waiting_;
+    std::deque<ScheduledRead> active_;
+    std::vector<ScheduledRead> parked_;  // for history that is being copied
+    fsm::Cursor parked_at_;              // the oldest place on the disk at the last turn
     std::int64_t expired_ns_ = 0;
     bool is_reading_ = false;
     bool is_copying_ = true;

@@ -47,7 +47,7 @@ void add_tied_names(const fsm::StateMachine& state, const GetLease& query,
 // Lets the history on disk go on with a range, and hands it back.
 class EtcdReads::DiskStep final : public HistoryRead {
  public:
-    DiskStep(EtcdReads& owner, std::list<Unfinished>::iterator range)
+    DiskStep(EtcdReads& owner, std::list<RangeRead>::iterator range)
         : HistoryRead(range->asked->user, range->asked->deadline_ns),
           owner_(owner),
           range_(range),
@@ -80,7 +80,7 @@ class EtcdReads::DiskStep final : public HistoryRead {
 
  private:
     EtcdReads& owner_;
-    const std::list<Unfinished>::iterator range_;
+    const std::list<RangeRead>::iterator range_;
     // The history thread may need these after the answer.
     const std::shared_ptr<const etcdserverpb::TxnRequest> txn_;
     const std::shared_ptr<fsm::TxnReader> reader_;
@@ -106,7 +106,7 @@ bool EtcdReads::has_long_compares(const fsm::StateMachine& data, const ReadRange
            lender_->is_long(fsm::work_of_compares(data, *query.txn, lender_->short_values_max()));
 }
 
-void EtcdReads::compare_in_job(Unfinished range) {
+void EtcdReads::compare_in_job(RangeRead range) {
     const auto reader = std::make_shared<std::shared_ptr<fsm::TxnReader>>();
     const auto compare = [reader, query = range.asked->query, bytes_max = bytes_max_ / 16,
                           oldest = oldest_on_disk()](const fsm::StateMachine& state) {
@@ -182,7 +182,7 @@ bool EtcdReads::turn(std::int64_t now_ns) {
     if (data == nullptr || reading_.empty()) {
         return false;
     }
-    Unfinished next = std::move(reading_.front());
+    RangeRead next = std::move(reading_.front());
     reading_.pop_front();
     if (next.asked->deadline_ns <= now_ns) {
         answer(next.asked, Failure::timeout);
@@ -193,9 +193,9 @@ bool EtcdReads::turn(std::int64_t now_ns) {
 }
 
 void EtcdReads::start_waiting(std::int64_t now_ns) {
-    for (Line* const line : {&waiting_large_, &waiting_}) {
-        for (; !line->empty() && line->front()->deadline_ns <= now_ns; line->pop_front()) {
-            answer(line->front(), Failure::timeout);
+    for (RangeQueue* const queue : {&waiting_large_, &waiting_}) {
+        for (; !queue->empty() && queue->front()->deadline_ns <= now_ns; queue->pop_front()) {
+            answer(queue->front(), Failure::timeout);
         }
     }
     const fsm::StateMachine* const data = state_.data();
@@ -217,20 +217,20 @@ void EtcdReads::start_waiting(std::int64_t now_ns) {
     }
 }
 
-void EtcdReads::start_first(const fsm::StateMachine& data, Line& line, bool is_large) {
-    const bool needs_job = has_long_compares(data, line.front()->query);
+void EtcdReads::start_first(const fsm::StateMachine& data, RangeQueue& queue, bool is_large) {
+    const bool needs_job = has_long_compares(data, queue.front()->query);
     if (needs_job && lender_->is_busy()) {
         return;
     }
     std::shared_ptr<fsm::TxnReader> reader =
-        needs_job ? nullptr : reader_for(data, line.front()->query);
-    Unfinished range{std::move(line.front()), std::move(reader), std::move(next_permit_),
-                     is_large ? std::move(next_large_permit_) : nullptr};
-    line.pop_front();
+        needs_job ? nullptr : reader_for(data, queue.front()->query);
+    RangeRead range{std::move(queue.front()), std::move(reader), std::move(next_permit_),
+                    is_large ? std::move(next_large_permit_) : nullptr};
+    queue.pop_front();
     needs_job ? compare_in_job(std::move(range)) : reading_.push_back(std::move(range));
 }
 
-void EtcdReads::step(const fsm::StateMachine& data, Unfinished range) {
+void EtcdReads::step(const fsm::StateMachine& data, RangeRead range) {
     std::size_t work_left = later_step_work;
     const bool is_done = range.reader->step(data, work_left);
     const std::size_t bytes = range.reader->held_bytes();
@@ -249,7 +249,7 @@ void EtcdReads::step(const fsm::StateMachine& data, Unfinished range) {
 }
 
 void EtcdReads::stop() {
-    if (std::optional<Unfinished> compared = std::exchange(comparing_, std::nullopt)) {
+    if (std::optional<RangeRead> compared = std::exchange(comparing_, std::nullopt)) {
         answer(compared->asked, Failure::draining);
     }
     if (AskedPointer<GetLease> listed = std::exchange(listing_, nullptr)) {
@@ -257,11 +257,11 @@ void EtcdReads::stop() {
     }
     next_permit_.reset();
     next_large_permit_.reset();
-    for (Unfinished& unfinished : std::exchange(reading_, {})) {
+    for (RangeRead& unfinished : std::exchange(reading_, {})) {
         answer(unfinished.asked, Failure::draining);
     }
-    for (Line* const line : {&waiting_, &waiting_large_}) {
-        for (AskedPointer<ReadRanges>& asked : std::exchange(*line, {})) {
+    for (RangeQueue* const queue : {&waiting_, &waiting_large_}) {
+        for (AskedPointer<ReadRanges>& asked : std::exchange(*queue, {})) {
             answer(asked, Failure::draining);
         }
     }

@@ -53,14 +53,14 @@ class EtcdReads {
     void stop();
 
  private:
-    struct Unfinished {
+    struct RangeRead {
         AskedPointer<ReadRanges> asked;
         std::shared_ptr<fsm::TxnReader> reader;
         Semaphore::Permit permit;
         Semaphore::Permit large_permit = {};  // null unless it is large
     };
     class DiskStep;
-    using Line = std::deque<AskedPointer<ReadRanges>>;
+    using RangeQueue = std::deque<AskedPointer<ReadRanges>>;
 
     // Answers it if the cluster's version is too old.
     template <class Query>
@@ -69,14 +69,14 @@ class EtcdReads {
     bool has_room();
     bool is_long(const fsm::StateMachine& data, const GetLease& query) const;
     bool has_long_compares(const fsm::StateMachine& data, const ReadRanges& query) const;
-    void compare_in_job(Unfinished range);
+    void compare_in_job(RangeRead range);
     void list_in_job(AskedPointer<GetLease> asked);
     std::optional<fsm::Index> oldest_on_disk() const;
     std::shared_ptr<fsm::TxnReader> reader_for(const fsm::StateMachine& data,
                                                const ReadRanges& query) const;
     void start_waiting(std::int64_t now_ns);
-    void start_first(const fsm::StateMachine& data, Line& line, bool is_large);
-    void step(const fsm::StateMachine& data, Unfinished range);
+    void start_first(const fsm::StateMachine& data, RangeQueue& queue, bool is_large);
+    void step(const fsm::StateMachine& data, RangeRead range);
 
     const StoreState& state_;
     const std::size_t bytes_max_;
@@ -86,13 +86,13 @@ class EtcdReads {
     // A store has one request of each kind at a time, so that the stores take turns.
     Semaphore::Permit next_permit_;
     Semaphore::Permit next_large_permit_;
-    std::deque<Unfinished> reading_;
-    std::list<Unfinished> on_disk_;  // they keep their places
+    std::deque<RangeRead> reading_;
+    std::list<RangeRead> on_disk_;  // they keep their places
     // The request of the lender's job, if any.
-    std::optional<Unfinished> comparing_;
+    std::optional<RangeRead> comparing_;
     AskedPointer<GetLease> listing_;
-    Line waiting_;
-    Line waiting_large_;
+    RangeQueue waiting_;
+    RangeQueue waiting_large_;
 };
 
 }  // namespace cairn::server

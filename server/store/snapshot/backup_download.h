@@ -1,6 +1,6 @@
 // The file that a client downloads as a backup: a snapshot file as it is, or in the format of an
-// earlier cluster version (fsm/snapshot_downgrade.h). That one is computed piece by piece, so it
-// needs no room on the disk.
+// earlier cluster version (fsm/snapshot_downgrade.h). A downgraded file is computed piece by piece,
+// so it needs no disk space.
 //
 // For the snapshot thread; it blocks. Functions that return a string return an empty one, or why
 // the snapshot can't be read.
@@ -26,7 +26,7 @@ class BackupDownload {
     std::string prepare();
     bool is_prepared() const { return phase_ == Phase::prepared; }
 
-    // The rest needs is_prepared().
+    // The functions below require is_prepared().
     raft::Index index() const { return reader_->meta().last_included_index; }
     std::uint64_t bytes() const { return bytes_; }
     std::uint32_t crc() const { return crc_; }
@@ -45,7 +45,7 @@ class BackupDownload {
     const fsm::Version version_max_;
     Phase phase_ = Phase::choosing_format;
     std::uint64_t checked_pieces_ = 0;
-    std::uint64_t bytes_ = 0;  // of the checked pieces, like the next one
+    std::uint64_t bytes_ = 0;  // bytes_ and crc_ cover the pieces checked so far
     std::uint32_t crc_ = 0;
     std::unique_ptr<fsm::SnapshotDowngrade> downgrade_;  // null: the file stays as it is
     raft::SnapshotHeader header_;                        // of the downgraded file, like the footer

@@ -26,7 +26,7 @@ void LogSender::turn(std::int64_t now_ns) {
     }
     std::map<raft::NodeId, raft::EntryRange> wanted;
     for (const raft::Progress& member : core.progress()) {
-        const Restart& restart = restarts_[member.id];
+        const ResendPoint& restart = restarts_[member.id];
         if (const auto range = core.wanted_from_disk(member);
             range && (range->first != restart.index || now_ns >= restart.repeat_at_ns)) {
             wanted[member.id] = *range;

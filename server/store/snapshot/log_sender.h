@@ -28,7 +28,7 @@ class LogSender {
     // A member that drops entries, because its disk or its log is full, gets them again this often.
     static constexpr std::int64_t repeat_ns = 200'000'000;
 
-    // The arguments by reference outlive it.
+    // Arguments passed by reference must outlive the sender.
     LogSender(raft::Node& node, SnapshotRunner& runner, LogFiles log, Semaphore permits,
               const std::string& log_prefix, const std::function<void()>& request_turn)
         : node_(node),
@@ -40,12 +40,12 @@ class LogSender {
 
     void turn(std::int64_t now_ns);
     bool is_idle() const { return reader_ == nullptr; }
-    // For a store that is deleted. A job may still be running.
+    // Call this when the store is deleted. A job may still be running.
     void close() { permit_.reset(); }
 
  private:
     // Where the reads for a member last began anew.
-    struct Restart {
+    struct ResendPoint {
         raft::Index index = 0;
         std::int64_t repeat_at_ns = 0;
     };
@@ -62,7 +62,7 @@ class LogSender {
     const std::function<void()>& request_turn_;
     Semaphore::Permit permit_;
     std::shared_ptr<raft::WalEntryReader> reader_;  // belongs to the job while one is running
-    std::map<raft::NodeId, Restart> restarts_;
+    std::map<raft::NodeId, ResendPoint> restarts_;
     raft::NodeId last_member_ = 0;  // the members take turns
     std::int64_t now_ns_ = 0;
     bool is_reading_ = false;

@@ -126,7 +126,7 @@ raft::Index LogTrimmer::first_needed(raft::Index trimmed_index, raft::Index sent
     return storage_.is_full() ? raft::index_max : first;
 }
 
-// One that is catching up from the disk or a snapshot would lose much work by a short outage.
+// A member that is catching up from the disk or a snapshot would lose much work by a short outage.
 bool LogTrimmer::waits_for(const raft::Progress& member, std::int64_t now_ns) const {
     const std::int64_t heard_ns = node_.last_heard_ns(member.id);
     const bool is_catching_up = heard_ns > kept_since_ns_ && keeps_on_disk_;

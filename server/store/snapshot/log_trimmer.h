@@ -27,7 +27,8 @@ class LogTrimmer {
     // Keeps at most about `kept_bytes_max` of memory before the snapshot. It does nothing if no
     // entry can go, because each job for the disk splits a batch of appends.
     void shrink(raft::Index snapshot_index, std::size_t kept_bytes_max);
-    // Frees the entries up to here on disk, whoever needs them. A snapshot must include them.
+    // Frees the entries up to `index` on disk, even if a member needs them. A snapshot must
+    // include them.
     void release_until(raft::Index index);
     // Returns whether another turn is needed. `sent_index` is SnapshotSender::oldest_index().
     [[nodiscard]] bool turn(raft::Index snapshot_index, raft::Index sent_index,
@@ -37,7 +38,7 @@ class LogTrimmer {
     double fill(raft::Index snapshot_index) const;
     // False while only the disk has some entries after the snapshot.
     bool continues(raft::Index snapshot_index) const { return snapshot_index >= shed_index_; }
-    // Whether the log is kept for the member. That needs a recent sign of life.
+    // Whether the log is kept for the member. The member must have been heard recently.
     bool waits_for(const raft::Progress& member, std::int64_t now_ns) const;
 
  private:

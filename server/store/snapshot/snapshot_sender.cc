@@ -12,7 +12,7 @@ namespace cairn::server {
 raft::Index SnapshotSender::oldest_index() const {
     raft::Index oldest = raft::index_max;
     const std::span<const raft::Progress> members = node_.core().progress();
-    for (const std::shared_ptr<Sending>& sending : sending_) {
+    for (const std::shared_ptr<OutgoingTransfer>& sending : sending_) {
         const auto member = std::ranges::find(members, sending->peer, &raft::Progress::id);
         const bool is_continued =
             sending->meta.last_included_index + 1 >= node_.core().log().first_stored_index();
@@ -25,16 +25,16 @@ raft::Index SnapshotSender::oldest_index() const {
 }
 
 void SnapshotSender::on_wanted(raft::NodeId peer) {
-    for (const std::shared_ptr<Sending>& old : sending_) {
+    for (const std::shared_ptr<OutgoingTransfer>& old : sending_) {
         old->over = old->over || old->peer == peer;  // removed at the end of the turn
     }
-    auto sending = std::make_shared<Sending>();
+    auto sending = std::make_shared<OutgoingTransfer>();
     sending->peer = peer;
     sending_.push_back(sending);
     open_in_turn(sending);
 }
 
-void SnapshotSender::open_in_turn(const std::shared_ptr<Sending>& sending) {
+void SnapshotSender::open_in_turn(const std::shared_ptr<OutgoingTransfer>& sending) {
     sending->progress_ns = now_ns_;
     sending->resent_ns = now_ns_;
     if (!permits_.snapshot_transfers(sending->peer).try_acquire(sending->permit)) {
@@ -48,7 +48,7 @@ void SnapshotSender::open_in_turn(const std::shared_ptr<Sending>& sending) {
     }
 }
 
-void SnapshotSender::open(const std::shared_ptr<Sending>& sending) {
+void SnapshotSender::open(const std::shared_ptr<OutgoingTransfer>& sending) {
     sending->reading = runner_.run(
         [sending](raft::SnapshotStore& store) {
             raft::SnapshotFailure failure;
@@ -79,7 +79,7 @@ void SnapshotSender::open(const std::shared_ptr<Sending>& sending) {
     sending->failed = !sending->reading;
 }
 
-void SnapshotSender::pump(const std::shared_ptr<Sending>& sending) {
+void SnapshotSender::pump(const std::shared_ptr<OutgoingTransfer>& sending) {
     const std::uint64_t window_end =
         std::min(sending->acknowledged_offset + limits_.window_bytes, sending->content.bytes);
     while (!sending->over && !sending->failed && !sending->reading &&
@@ -101,7 +101,7 @@ void SnapshotSender::pump(const std::shared_ptr<Sending>& sending) {
 
 // A read waits behind the unwritten part of a snapshot that this node takes meanwhile. It is as
 // large as that part, so that the transfer gets an equal share of the snapshot thread.
-void SnapshotSender::read_ahead(const std::shared_ptr<Sending>& sending) {
+void SnapshotSender::read_ahead(const std::shared_ptr<OutgoingTransfer>& sending) {
     const std::size_t bytes = std::max(limits_.unwritten_bytes_max, limits_.chunk_bytes);
     sending->reading = runner_.run(
         [sending, offset = sending->sent_offset, bytes](raft::SnapshotStore&) {
@@ -125,7 +125,8 @@ void SnapshotSender::read_ahead(const std::shared_ptr<Sending>& sending) {
         });
 }
 
-bool SnapshotSender::send_chunk(Sending& sending, std::uint64_t offset, std::string_view data) {
+bool SnapshotSender::send_chunk(OutgoingTransfer& sending, std::uint64_t offset,
+                                std::string_view data) {
     raft::InstallSnapshot chunk;
     chunk.last_included = {sending.meta.last_included_index, sending.meta.last_included_term,
                            sending.meta.last_included_stamp_ns};
@@ -143,7 +144,7 @@ bool SnapshotSender::send_chunk(Sending& sending, std::uint64_t offset, std::str
 }
 
 void SnapshotSender::on_reply(const raft::InstallSnapshotReply& reply) {
-    for (const std::shared_ptr<Sending>& sending : sending_) {
+    for (const std::shared_ptr<OutgoingTransfer>& sending : sending_) {
         if (sending->peer != reply.header.from ||
             sending->meta.last_included_index != reply.last_included_index || sending->over ||
             reply.next_offset > sending->content.bytes) {
@@ -170,7 +171,7 @@ void SnapshotSender::on_reply(const raft::InstallSnapshotReply& reply) {
 
 void SnapshotSender::turn(std::int64_t now_ns) {
     now_ns_ = now_ns;
-    for (const std::shared_ptr<Sending>& sending : sending_) {
+    for (const std::shared_ptr<OutgoingTransfer>& sending : sending_) {
         if (sending->over) {
             continue;  // replaced by a newer one
         }
@@ -219,14 +220,14 @@ void SnapshotSender::turn(std::int64_t now_ns) {
 }
 
 void SnapshotSender::close() {
-    for (const std::shared_ptr<Sending>& sending : sending_) {
+    for (const std::shared_ptr<OutgoingTransfer>& sending : sending_) {
         sending->over = true;
     }
     remove_ended();
 }
 
 void SnapshotSender::remove_ended() {
-    const auto has_ended = [this](const std::shared_ptr<Sending>& sending) {
+    const auto has_ended = [this](const std::shared_ptr<OutgoingTransfer>& sending) {
         if (sending->over) {
             sending->permit.reset();
             // The snapshot thread closes the file. If its queue is full, this thread does.

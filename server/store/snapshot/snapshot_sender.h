@@ -24,7 +24,7 @@ namespace cairn::server {
 
 class SnapshotSender {
  public:
-    // What it uses of its owner, which outlives it.
+    // The sender's dependencies. They belong to its owner, which outlives it.
     struct Source {
         const LogTrimmer& trimmer;
         const std::string& log_prefix;
@@ -55,7 +55,7 @@ class SnapshotSender {
     raft::Index oldest_index() const;
 
  private:
-    struct Sending {
+    struct OutgoingTransfer {
         raft::NodeId peer = 0;
         raft::SnapshotMeta meta;
         raft::SnapshotContent content;
@@ -78,11 +78,11 @@ class SnapshotSender {
         std::string error;
     };
 
-    void open_in_turn(const std::shared_ptr<Sending>& sending);
-    void open(const std::shared_ptr<Sending>& sending);
-    void pump(const std::shared_ptr<Sending>& sending);
-    void read_ahead(const std::shared_ptr<Sending>& sending);
-    bool send_chunk(Sending& sending, std::uint64_t offset, std::string_view data);
+    void open_in_turn(const std::shared_ptr<OutgoingTransfer>& sending);
+    void open(const std::shared_ptr<OutgoingTransfer>& sending);
+    void pump(const std::shared_ptr<OutgoingTransfer>& sending);
+    void read_ahead(const std::shared_ptr<OutgoingTransfer>& sending);
+    bool send_chunk(OutgoingTransfer& sending, std::uint64_t offset, std::string_view data);
     void remove_ended();
 
     raft::Node& node_;
@@ -91,7 +91,7 @@ class SnapshotSender {
     NodePermits permits_;
     const Source source_;
     std::int64_t now_ns_ = 0;
-    std::vector<std::shared_ptr<Sending>> sending_;
+    std::vector<std::shared_ptr<OutgoingTransfer>> sending_;
 };
 
 }  // namespace cairn::server

@@ -186,8 +186,8 @@ bool Admission::has_log_part(const Writer& writer, std::string_view command) con
     return taken->second + bytes <= log_.free_bytes / (is_light && !has_plenty_ ? 1 : 4);
 }
 
-// Entries that aren't committed may need later ones to become so, and no snapshot frees them.
-// Only the stores with the largest logs wait.
+// Uncommitted entries may need later entries in order to commit, and no snapshot frees them. Only
+// the stores with the largest logs wait.
 bool Admission::is_log_full() const {
     const std::size_t own_bytes = log_memory_bytes(core_.log());
     return own_bytes + others_log_bytes_ >= log_bytes_max_ &&

@@ -42,8 +42,9 @@ std::size_t log_memory_bytes(const raft::Log& log, raft::Index after = 0,
 
 class Admission {
  public:
-    // Users get a new part of a nearly full log this often, until only a fifth of it is left. That
-    // is for those who have taken less than it, or less than half as much as the heaviest user.
+    // Users get a new part of a nearly full log this often, until only a fifth of it is left. The
+    // last fifth is for users who have taken less than the free capacity, or less than half as much
+    // as the heaviest user.
     static constexpr std::int64_t period_ns = 1'000'000'000;
     // A nearly full log is reported this often, and a report counts for ten times as long.
     static constexpr std::int64_t report_ns = 50'000'000;
@@ -54,23 +55,25 @@ class Admission {
         std::size_t returned_bytes = 0;
         std::size_t work = 0;  // see WriteLimits::work_max
     };
-    // What one write holds of the limits: first of the queue's, then of the log's.
+    // One write's share of the queue's limits or, once it is proposed, of the log's limits.
     struct Ticket {
         SharedLimit::Part count;
         SharedLimit::Part bytes;
     };
 
-    // The arguments by reference outlive it, except `limits`. `log_bytes_max` is for all stores.
+    // Arguments passed by reference must outlive this object, except `limits`. `log_bytes_max` is
+    // for all stores.
     Admission(const raft::Core& core, raft::Transport& transport, const StoreState& state,
               const WriteLimits& limits, std::size_t log_bytes_max);
 
-    // Before anything is proposed in a turn. `own` is this store's part of `node.used`.
+    // Call this before anything is proposed in a turn. `own` is this store's part of `node.used`.
     void start_turn(std::int64_t now_ns, const NodeState& node, const MemoryUse& own);
     void on_report(raft::NodeId from, const v1::LogRoom& report, std::int64_t now_ns);
 
     // Fills `ticket` if the write may wait for a leader or for its turn.
     [[nodiscard]] bool admit_queued(const Writer& writer, std::size_t bytes, Ticket& ticket);
-    // A forwarded write holds only its bytes. This takes it back, even beyond the limit.
+    // A forwarded write holds only its bytes. This counts it as queued again, even beyond
+    // the limit.
     void requeue(const Writer& writer, Ticket& ticket) { ticket.count = queued_.take(writer, 1); }
     std::size_t queued_count() const { return queued_.used(); }
     std::size_t queued_bytes() const { return queued_bytes_.used(); }
@@ -79,14 +82,15 @@ class Admission {
     // Whether the leader may propose this command now. Once a large write has to wait, all later
     // ones of the turn do, or smaller ones could pass it forever.
     bool admits(const Cost& cost, std::string_view command);
-    // The command becomes the entry at `index`, and holds the ticket until that is applied. It gets
-    // a mark if the stores together have no capacity for it.
+    // The command becomes the entry at `index`, and holds the ticket until that is applied. If the
+    // stores together have no capacity for it, fsm::append_cluster_full() marks it.
     [[nodiscard]] Ticket take(const Cost& cost, std::string& command, raft::Index index);
 
-    // Whether a follower must drop entries now. Only if a snapshot will end that.
+    // Whether a follower must drop entries now. True only if a snapshot can free the memory.
     bool is_log_full() const;
-    // False until the snapshot has written more. Slowing writers is too late for a node that
-    // catches up: a small entry that it already has can make the snapshot keep many values.
+    // Returns false while the log is full and a snapshot in progress keeps too many old values.
+    // Slowing writers is too late for a node that catches up: a small entry that it already has can
+    // make the snapshot keep many values.
     bool may_apply() const { return may_apply_; }
 
  private:
@@ -116,7 +120,7 @@ class Admission {
     SharedLimit work_;
     SharedLimit large_bytes_;
 
-    // These hold for one turn.
+    // start_turn() sets these members for each turn.
     std::size_t others_log_bytes_ = 0;
     std::size_t largest_log_bytes_ = 0;
     std::uint64_t free_data_bytes_ = UINT64_MAX;
@@ -130,8 +134,8 @@ class Admission {
     // The commit index at the last two reports. A member that lacks the older one is behind.
     std::array<raft::Index, 2> commit_indexes_{};
     std::int64_t period_began_ns_ = 0;
-    // What each writer took in this period. Commands that store nothing (second: false) count
-    // apart, so that deletes and renewals go on.
+    // The log bytes that each writer took in this period. Commands that store nothing (second:
+    // false) count apart, so that deletes and renewals go on.
     std::map<std::pair<Writer, bool>, std::size_t> taken_bytes_;
     std::map<fsm::TokenId, std::size_t> paced_bytes_;  // by owner, since log_ got nearly full
     std::size_t heaviest_bytes_ = 0;                   // the largest of those

@@ -18,8 +18,9 @@ class ClockKeeper {
     ClockKeeper(raft::Node& node, const StoreState& state, WriteQueue& writes, Clock& clock)
         : node_(node), state_(state), writes_(writes), clock_(clock) {}
 
-    // Before the writes of a turn. See Replica::may_propose(). `must_set_clock`: it replicates the
-    // time of day however small the difference is, which marks where a restored history begins.
+    // Call this before the writes of a turn. See Replica::may_propose(). `must_set_clock`: it
+    // replicates the time of day however small the difference is, which marks where a restored
+    // history begins.
     void turn(bool may_propose, bool must_set_clock, std::int64_t steady_ns);
 
  private:

@@ -21,12 +21,13 @@ struct Writer {
     friend auto operator<=>(const Writer&, const Writer&) = default;
 };
 
-// The first eighth is nobody's, which spares a node without overload the accounting.
+// The first eighth of the limit is charged to no writer, so a lightly loaded node skips the
+// per-writer accounting.
 class SharedLimit {
     using Holdings = std::map<fsm::TokenId, std::array<std::size_t, 2>>;  // by Writer::is_large
 
  public:
-    // Returns to the budget when it is reset or destroyed. The budget must outlive it.
+    // A share of the limit, released on reset or destruction. The SharedLimit must outlive it.
     class Part {
      public:
         Part() = default;
@@ -49,7 +50,7 @@ class SharedLimit {
      private:
         friend class SharedLimit;
         SharedLimit* budget_ = nullptr;
-        Holdings::value_type* holder_ = nullptr;  // null: it is nobody's
+        Holdings::value_type* holder_ = nullptr;  // null: charged to no writer
         std::uint32_t amount_ = 0;
         bool is_large_ = false;
     };
@@ -77,7 +78,7 @@ class SharedLimit {
         return held == 0 || is_fair_share(held + amount, used_, amount, max_, 3);
     }
 
-    // Doesn't ask admits(). `amount` has 32 bits.
+    // Takes `amount` without checking admits(). It must fit in 32 bits.
     [[nodiscard]] Part take(const Writer& writer, std::size_t amount) {
         Part part;
         part.budget_ = this;

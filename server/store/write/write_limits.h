@@ -23,17 +23,17 @@ struct WriteLimits {
     std::size_t forwarded_max = 65536;     // at the leader, without an answer
     std::int64_t hold_ns = 1'500'000'000;  // how long a write waits for a leader
     std::int64_t pause_ns = 5'000'000;     // before a node that refused is asked again
-    // Proposed and not applied, of writes whose command and result have large_bytes_min or more.
-    // Small commands and replies don't wait for more; they overtake large ones on the way to the
-    // leader and back, too. A third of it is what one user's replies may have while they wait for
-    // one follower.
+    // Limits the proposed but unapplied bytes of writes whose command and result have
+    // large_bytes_min or more. Small commands and replies don't wait for more; they overtake large
+    // ones on the way to the leader and back, too. One user's replies may take a third of this
+    // limit while they wait for one follower.
     std::size_t large_bytes_max = std::size_t{3} << 20U;
     std::size_t large_bytes_min = std::size_t{64} << 10U;
     // How long to wait for the answer of a leader after another one was elected.
     std::int64_t outlived_ns = 500'000'000;
 
     bool is_large(std::size_t bytes) const { return bytes >= large_bytes_min; }
-    // Of one message with several commands or replies.
+    // The size limit of one message with several commands or replies.
     std::size_t batch_bytes_max() const { return large_bytes_min / 4; }
 };
 
