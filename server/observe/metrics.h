@@ -1,5 +1,4 @@
-// What GET /metrics returns; server/docs/metrics.md lists them all. Labels never contain text from
-// clients.
+// What GET /metrics returns. Labels never contain text from clients.
 #pragma once
 
 #include <memory>
