@@ -56,7 +56,14 @@ void LogTrimmer::shrink(raft::Index snapshot_index, std::size_t kept_bytes_max) 
     }
 }
 
-void LogTrimmer::release_until(raft::Index index) {
+void LogTrimmer::release_until(raft::Index index, std::int64_t now_ns) {
+    // The node asks with every tick until the disk has done it. One job for each request would keep
+    // a slow disk behind for good. A rare repetition covers a release that has failed.
+    constexpr std::int64_t repeat_interval_ns = 10'000'000'000;
+    if (index <= released_index_ && now_ns - released_at_ns_ < repeat_interval_ns) {
+        return;
+    }
+    released_at_ns_ = now_ns;
     released_index_ = std::max(released_index_, index);
     node_.compact(0, index + 1);
     storage_.release(node_.core().options().group, index + 1);

@@ -29,7 +29,7 @@ class LogTrimmer {
     void shrink(raft::Index snapshot_index, std::size_t kept_bytes_max);
     // Frees the entries up to `index` on disk, even if a member needs them. A snapshot must
     // include them.
-    void release_until(raft::Index index);
+    void release_until(raft::Index index, std::int64_t now_ns);
     // Returns whether another turn is needed. `sent_index` is SnapshotSender::oldest_index().
     [[nodiscard]] bool turn(raft::Index snapshot_index, raft::Index sent_index,
                             std::int64_t now_ns);
@@ -52,7 +52,8 @@ class LogTrimmer {
     const SnapshotLimits limits_;
     std::optional<raft::Index> trim_to_;
     raft::Index released_index_ = 0;  // by release_until()
-    bool keeps_on_disk_ = false;      // entries that aren't in memory
+    std::int64_t released_at_ns_ = 0;
+    bool keeps_on_disk_ = false;  // entries that aren't in memory
     std::int64_t kept_since_ns_ = 0;
     std::int64_t next_release_ns_ = 0;
     raft::Index shed_until_ = 0;  // the end of the log at the start; 0: nothing is left to shed

@@ -39,7 +39,7 @@ void SnapshotService::turn(std::int64_t now_ns, bool may_load) {
         start_loading();
     }
     if (unreleased_index_ != 0 && unreleased_index_ <= last_index_) {
-        trimmer_.release_until(std::exchange(unreleased_index_, 0));
+        trimmer_.release_until(std::exchange(unreleased_index_, 0), now_ns);
     }
     if (fsm::StateMachine* const data = state_.data()) {
         maybe_begin(*data);

@@ -292,6 +292,13 @@ TEST_CASE("snapshots: only the disk keeps the log for a member that gets one") {
     SUBCASE("until the node needs the space, or has to erase the entries") {
         rig.service.release_log_until(36);
         rig.settle();
+        rig.node.storage.released = 0;
+        rig.service.release_log_until(36);
+        rig.settle();
+        CHECK(rig.node.storage.released == 0);  // the disk has this job already
+        rig.pass(10'000'000'000);
+        rig.service.release_log_until(36);
+        rig.settle();
     }
     CHECK(rig.node.storage.released == 37);
 }
