@@ -342,7 +342,7 @@ TEST_CASE("command: a peer's output that apply() can't have made is refused") {
     CHECK_FALSE(through_the_wire(output(Output::Kind::set, Status::idempotency_mismatch, 3)));
 
     wire::CommandOutput message;
-    message.set_status(11);
+    message.set_status(12);
     CHECK_FALSE(fsm::decode_output(std::move(message)));
     wire::CommandOutput other;
     other.set_kind(6);
