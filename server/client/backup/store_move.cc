@@ -336,6 +336,7 @@ class StoreMover {
 
     std::string summary() const {
         std::vector<std::string> endpoints;
+        endpoints.reserve(target_.session.connection.endpoints.size());
         for (const server::Endpoint& endpoint : target_.session.connection.endpoints) {
             endpoints.push_back(endpoint.text());
         }
