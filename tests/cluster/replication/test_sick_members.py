@@ -69,6 +69,9 @@ def test_the_log_is_not_kept_for_a_slow_follower_without_limit(make_cluster):
         sick.wait_for_log(INSTALLED)
 
 
+test_the_log_is_not_kept_for_a_slow_follower_without_limit.deadline_seconds = 300  # it writes gigabytes
+
+
 def led_by(node, viewer):
     listed = stores.listed(viewer.client())
     return {name for name, store in listed.items() if name != "default" and store.get("leader") == node.id}
