@@ -113,6 +113,7 @@ bool read_message_member(const std::string& key, const json& value, StreamMessag
            (key == "index" && read_number(value, message.index)) ||
            (key == "deleted_index" && read_number(value, message.deleted_index)) ||
            (key == "prev_value" && read_previous(value, message)) ||
+           (key == "more" && value.is_boolean()) ||  // the tests of folders check its meaning
            (key == "expired" && read_flag(value, message.is_expired));
 }
 

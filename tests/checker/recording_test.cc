@@ -64,7 +64,7 @@ const std::string sound =
     R"("prev_value":{"value":"x","index":5},"cursor":"6"})"
     "\n"
     R"({"record":"message","stream":1,"type":"deleted","name":"a","value":"y","index":6,)"
-    R"("expired":true,"deleted_index":8,"cursor":"8.1"})"
+    R"("expired":true,"deleted_index":8,"more":true,"cursor":"8.1"})"
     "\n"
     R"({"record":"message","stream":1,"type":"progress","cursor":"9"})"
     "\n"
