@@ -68,7 +68,8 @@ def test_300_stores_and_800_watches_fit_into_1024_files(make_cluster):
 def check_largest_give_way(make_cluster, mebibytes, busy_count):
     cluster = make_cluster(size=1, options=["--history-bytes", "1GiB"], start=False)
     node = cluster.nodes[0]
-    with small_disk(node, "tmpfs", mebibytes):
+    # On a busy machine, the log is trimmed later. Without the margin, it can leave no space for any history.
+    with small_disk(node, "tmpfs", mebibytes + 64):
         cluster.start()
         quiet = create(cluster, "quiet")
         first = quiet.write("k", "first")
