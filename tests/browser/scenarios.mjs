@@ -183,6 +183,7 @@ scenario("keyboard: a value is found, opened and closed without a mouse", async 
   await panel(page).waitFor({ state: "detached" });
   // Up to its folder, and back into it.
   await page.keyboard.press("ArrowLeft");
+  await row(page, "k/c").waitFor({ state: "detached" });
   await row(page, "k/").waitFor();
   await page.keyboard.press("Enter");
   await row(page, "k/c").waitFor();
