@@ -1,4 +1,4 @@
-// What is known about a store's state without its values. Both types are cheap to copy, so they
+// These two types describe a store's state without its values. They are cheap to copy, so they
 // stay on the Raft thread while the state machine is elsewhere (server/store/store_state.h).
 #pragma once
 
