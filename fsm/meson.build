@@ -1,4 +1,4 @@
-# The state machine: pure, deterministic; knows the seed's messages and nothing of Raft.
+# The state machine: pure, deterministic; knows the AtomicValue messages and nothing of Raft.
 fsm_sources = files(
   'catalog.cc',
   'change_scan.cc',

@@ -1,6 +1,6 @@
 // The life of a node: whether it creates a cluster, joins one, gives up its data, or stays out.
 //
-//   empty   -> member     all initial members are empty, and an operator has run `cairn init`
+//   empty   -> member     all initial members are empty; with --wait-for-init, after `cairn init`
 //   empty   -> joining    any sign of a cluster
 //   joining -> member     the cluster has committed that it is a learner
 //   member  -> repairing  its files are damaged, and a majority of others can replace them
