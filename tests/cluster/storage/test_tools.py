@@ -103,11 +103,12 @@ def test_a_damaged_history_is_only_a_warning(make_cluster, name):
 @harness.quick
 @harness.store_variant
 def test_a_flipped_byte_is_found_and_named(make_cluster, name):
-    node, _ = stopped_node(make_cluster, name)
+    # Damage hides a whole append. A single node syncs each write before the next one; a follower may append many at once.
+    node, _ = stopped_node(make_cluster, name, size=1)
     entries = [r for r in dump(node.data_dir) if r["record"] == "entry"]
     _, _, report = verify(node.data_dir)
     segment = report["segments"][-1]["file"]
-    at = len(entries) // 2  # the first ones may be parts of one append, which counts as a whole
+    previous, at = ([r.get("name") for r in entries].index(f"{name}/{i}") for i in (14, 15))
     flip(segment, entries[at]["offset"] + 60)
     status, text, report = verify(node.data_dir)
     assert status == 1 and len(report["damage"]) == 1, report
@@ -115,7 +116,8 @@ def test_a_flipped_byte_is_found_and_named(make_cluster, name):
     assert f"problem: {segment}: " in text, text
     # What is before it is still shown.
     shown = dump(node.data_dir, status=1)
-    assert [r for r in shown if r["record"] == "entry"] == entries[:at], shown
+    kept = [r for r in shown if r["record"] == "entry"]
+    assert previous < len(kept) <= at and kept == entries[:len(kept)], shown
     assert shown[-1]["record"] == "damaged" and shown[-1]["file"] == segment, shown
     flip(segment, entries[at]["offset"] + 60)
 
