@@ -22,9 +22,8 @@ struct DiskCapacity {
 
 class HistorySpace {
  public:
-    HistorySpace(const StoreSet& stores, const NodeOptions& options, const raft::Storage& storage,
-                 const NodeState& state)
-        : stores_(stores), options_(options), storage_(storage), state_(state) {}
+    HistorySpace(const StoreSet& stores, const NodeOptions& options, const raft::Storage& storage)
+        : stores_(stores), options_(options), storage_(storage) {}
 
     // `upload_bytes`: the size of the backups that clients are sending to this node.
     void tick(std::int64_t steady_ns, std::uint64_t upload_bytes);
@@ -39,7 +38,6 @@ class HistorySpace {
     const StoreSet& stores_;
     const NodeOptions& options_;
     const raft::Storage& storage_;
-    const NodeState& state_;
     std::uint64_t bytes_ = 0;
     std::uint64_t upload_bytes_ = 0;
     bool is_measuring_ = false;

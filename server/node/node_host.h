@@ -142,7 +142,7 @@ class NodeHost final : public raft::TransportReceiver {
     CatalogFollower follower_;
     CommitSaver commits_;
     StoreMemory memory_{stores_, metadata_, options_, node_.storage, state_};
-    HistorySpace history_space_{stores_, options_, node_.storage, state_};
+    HistorySpace history_space_{stores_, options_, node_.storage};
     MemberRecords records_{metadata_.node(), node_.transport, options_.records};
     AddressBook addresses_{metadata_, node_.transport, options_};
     MemberLimits limits_;

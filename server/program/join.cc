@@ -13,6 +13,7 @@
 #include "server/client/api/http_client.h"
 #include "server/program/standby.h"
 #include "server/settings/initial_cluster.h"
+#include "server/settings/options.h"
 
 namespace cairn::server {
 
