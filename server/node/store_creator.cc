@@ -249,13 +249,22 @@ Procedure<bool> StoreCreator::reach_majority(Creation& creation) {
     const std::int64_t until_ns = node_.procedures.now_ns() + ns_per_s;
     const auto is_behind = [&](const raft::Progress& member) {
         return member.match_index <= core.log().base().index &&
-               member.silent_ticks < core.options().election_timeout_ticks &&
-               node.last_heard_ns(member.id) != 0;
+               node_.health.is_known_to(member.id, creation.entry.id);
     };
-    co_return co_await wait(creation, [&] {
+    const auto has_waited = [&] {
         return std::ranges::none_of(core.progress(), is_behind) ||
                node_.procedures.now_ns() > until_ns;
-    });
+    };
+    if (!co_await wait(creation, has_waited)) {
+        co_return false;
+    }
+    for (const raft::Progress& member : core.progress()) {
+        if (is_behind(member)) {
+            spdlog::info("store {}: no longer waiting for node {}, which is still opening it",
+                         creation.name, member.id);
+        }
+    }
+    co_return true;
 }
 
 Procedure<bool> StoreCreator::reserve_tokens(Creation& creation) {

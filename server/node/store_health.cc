@@ -157,6 +157,12 @@ bool StoreHealth::is_lost(fsm::StoreId store) const {
     return std::ranges::all_of(cluster.voters, is_damaged) || fails_to_elect(*replica);
 }
 
+// A store's id is the index of its creation.
+bool StoreHealth::is_known_to(raft::NodeId member, fsm::StoreId store) const {
+    const auto report = heartbeat_.reports().find(member);
+    return report != heartbeat_.reports().end() && report->second.catalog_index >= store;
+}
+
 bool StoreHealth::fails_to_elect(const Replica& replica) const {
     return std::min(replica.leadership().leaderless_ns(now_ns_), now_ns_ - outage_ns_) >
            patience_ns_;

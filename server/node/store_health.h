@@ -34,6 +34,9 @@ class StoreHealth {
     // Whether the member votes in every store, with an intact copy in the data directory `disk_id`
     // (0: not known), so that another voter may fail.
     bool is_voter(raft::NodeId member, std::uint64_t disk_id) const;
+    // Whether the member has reported that it applied the store's creation. It may still be opening
+    // the store.
+    bool is_known_to(raft::NodeId member, fsm::StoreId store) const;
     // Whether this node has caught up once in every store that isn't lost.
     bool have_all_caught_up() const;
 
