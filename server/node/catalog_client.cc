@@ -187,11 +187,16 @@ Procedure<bool> CatalogClient::freeze(StoreChange& change, fsm::StoreId store,
     if (change.request.failure != Failure::none || output.status == fsm::Status::ok) {
         co_return change.request.failure == Failure::none;
     }
-    if (command.only_if_empty()) {
+    if (command.only_if_empty() && output.index > 0) {
         co_return change.refuse(
             {StoreOutcome::Refusal::not_empty,
              fmt::format("The store \"{}\" has {} value{}; to delete it anyway, add ?force=true.",
                          change.name, output.index, output.index == 1 ? "" : "s")});
+    }
+    if (command.freeze() == fsm::Freeze::deletion) {
+        co_return change.refuse({StoreOutcome::Refusal::changed,
+                                 "The store was suspended, resumed or moved meanwhile; nothing "
+                                 "was deleted."});
     }
     co_return change.refuse({StoreOutcome::Refusal::changed,
                              "The store's tokens have changed during the restore, or it was "

@@ -190,27 +190,35 @@ Procedure<bool> StoreAdmin::change_suspension(StoreChange& change, fsm::StoreId 
     co_return true;
 }
 
-// The freeze decides. Only a forced deletion goes on without it, since the store may be broken.
+// The freeze decides. A forced deletion goes on if it gets no result, as the store may be broken.
 Procedure<bool> StoreAdmin::remove(StoreChange& change, fsm::StoreId store, bool is_forced) {
     Request& request = change.request;
+    const std::int64_t deadline_ns =
+        is_forced ? std::midpoint(node_.procedures.now_ns(), request.deadline_ns)
+                  : request.deadline_ns;
+    v1::FreezeCommand freeze;
+    fsm::Suspension suspension;
+    if (node_.metadata.version() >= fsm::suspension_version) {
+        // The barrier may fail: the freeze takes effect only if the suspension is still this one.
+        co_await node_.catalog.read_barrier(store,
+                                            std::midpoint(node_.procedures.now_ns(), deadline_ns));
+        if (const Replica* const replica = node_.stores.replica_of(store)) {
+            suspension = replica->summary().freeze().suspension;
+        }
+        suspension.encode(*freeze.mutable_expected_suspension());
+    }
     // The command that cleans up after a move must not delete the only copy.
-    if (const Replica* const replica = node_.stores.replica_of(store);
-        replica != nullptr && !node_.health.is_lost(store) &&
-        replica->summary().freeze().suspension.move.stage == fsm::StoreMove::Stage::leaving) {
+    if (suspension.move.stage == fsm::StoreMove::Stage::leaving && !node_.health.is_lost(store)) {
         co_return change.refuse(
             {StoreOutcome::Refusal::changed,
              "The store's move isn't finished, so this may be its only copy. Run cairn store move "
              "again, or cancel the move with cairn store resume."});
     }
     const bool can_freeze = node_.metadata.version() >= fsm::freeze_version;
-    v1::FreezeCommand freeze;
     freeze.set_freeze(fsm::Freeze::deletion);
     freeze.set_only_if_empty(!is_forced);
-    const std::int64_t deadline_ns =
-        is_forced ? std::midpoint(node_.procedures.now_ns(), request.deadline_ns)
-                  : request.deadline_ns;
     const bool is_frozen = co_await node_.catalog.freeze(change, store, freeze, deadline_ns);
-    if (!is_frozen && !is_forced) {
+    if (!is_frozen && (!is_forced || request.failure == Failure::none)) {
         co_return false;
     }
     v1::StoreCommand command;

@@ -2,6 +2,7 @@
 import contextlib
 import http.client
 import json
+import pathlib
 import resource
 import threading
 import time
@@ -152,6 +153,35 @@ def test_a_delete_without_force_loses_no_acknowledged_write(cluster):
         store.delete()
 
     sweep(attempt, 24)
+
+
+def test_a_store_is_not_deleted_once_its_move_has_begun(cluster):
+    step = {"stage": "leaving", "id": "1" * 16, "cluster": "2" * 16, "endpoint": "other:8080"}
+
+    def attempt(number, run):
+        store, (one, other) = create(secured(cluster), f"moving-{number}"), pair(cluster, number)
+        path = f"/v1/stores/{store.name}"
+        delete = request(other, "DELETE", f"{path}?force=true")
+        begun, deleted = run(request(one, "PATCH", path, {"move": step}), delete)
+        if begun.status == 200:
+            check_status(deleted, 409, 503)
+            expect(settled(request(one, "PATCH", path, {"move": {**step, "stage": "left"}})), 200)
+            expect(settled(delete), 200)
+
+    sweep(attempt, 24)
+
+
+def test_a_creation_waits_a_moment_for_a_member_that_is_still_opening_the_store(make_cluster):
+    cluster = make_cluster()
+    cluster.wait_for_transactions()
+    leader = cluster.leader()
+    slow = next(node for node in cluster.nodes if node is not leader)
+    obstacle = pathlib.Path(slow.data_dir, "stores")
+    obstacle.touch()
+    expect(stores.add_store(leader.client(15 * harness.slowness), "shop"), 201)
+    leader.wait_for_log(f"store shop: no longer waiting for node {slow.id}")
+    obstacle.unlink()
+    check_status(settled(request(Store(cluster, "shop").on(slow), "PUT", "/v1/raw/k", "x")), 200, 201)
 
 
 @harness.long
