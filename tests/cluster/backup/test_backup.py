@@ -255,7 +255,9 @@ def test_aborted_downloads_free_everything_and_their_number_is_bounded(make_clus
     assert len(received) > 15 << 20
     second.close()
     wait_until(lambda: open_snapshots(node) == 0, 20 * harness.slowness, "the files are closed")
-    assert client.request("GET", "/v1/cluster/backup").status == 200
+    # A download stops counting a moment after its file is closed.
+    wait_until(lambda: client.request("GET", "/v1/cluster/backup?timeout=30s").status == 200, 20 * harness.slowness,
+               "the node serves a backup again")
 
 
 @harness.store_variant

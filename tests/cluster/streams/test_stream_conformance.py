@@ -472,9 +472,10 @@ def test_a_clean_end_at_shutdown(make_cluster, name, transport):
     resumed.close()
 
 
-def test_a_slow_reader_of_events_misses_none(cluster, name, transport):
+def test_a_slow_reader_of_events_misses_none(make_cluster, name, transport):
     """Over HTTP the node goes on from its history by itself; a WebSocket is closed with the cursor to go on from."""
-    node = cluster.followers()[0]
+    # The reader must not time out, however long the writes take.
+    node = make_cluster(options=("--client-timeout-ms", "600000")).followers()[0]
     client = node.client()
     slow = node.stream(f"/v1/events/{name}", transport=transport, receive_buffer=4096)
     assert slow.next()["type"] == "subscribed"

@@ -51,7 +51,7 @@ def test_many_streams_of_one_value(cluster, name):
 @harness.long
 def test_a_slow_event_reader_is_bounded(make_cluster, name):
     """The node lets go of its events, and it gets them from the history, without a hole."""
-    follower = make_cluster(size=1, options=("--max-buffered-bytes", str(1 << 20))).nodes[0]
+    follower = make_cluster(size=1, options=("--max-buffered-bytes", str(1 << 20), "--client-timeout-ms", "600000")).nodes[0]
     client = follower.client()
     slow = follower.stream(f"/v1/events/{name}", receive_buffer=4096)
     assert slow.next()["type"] == "subscribed"
