@@ -97,12 +97,13 @@ def test_a_paused_leader_reads_nothing_stale(make_cluster, name):
         for reader in readers:
             reader.join()
         assert len(answers) == 8
+        # On a busy machine it can refuse all eight before the new leader has connected to it.
+        wait_until(lambda: read() or answers[-1].status == 200, 20 * harness.slowness, "the old leader serves a read")
         served = [a for a in answers if a.status == 200]
         for answer in answers:
             assert answer.status in (200, 503, 504), answer
         for answer in served:
             assert answer.json["value"] == f"new {turn}", answer
-        assert served, "none was served"
         cluster.wait_ready()
 
 

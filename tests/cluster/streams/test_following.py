@@ -93,7 +93,7 @@ def test_events_say_where_a_transaction_ends(make_cluster):
 
 
 def test_a_slow_watch_never_rests_on_half_a_transaction(make_cluster):
-    cluster = make_cluster(1)
+    cluster = make_cluster(1, options=("--client-timeout-ms", "600000"))  # the watch must outlast slow writes
     cluster.wait_for_transactions()
     node, choice, written = cluster.leader(), random.Random(1), {}
     client = node.client()
