@@ -37,6 +37,7 @@ import "./scenarios_lists.mjs";
 import "./scenarios_live.mjs";
 import "./scenarios_names.mjs";
 import "./scenarios_orientation.mjs";
+import "./scenarios_pages.mjs";
 import "./scenarios_quota.mjs";
 import "./scenarios_security.mjs";
 import "./scenarios_stores.mjs";

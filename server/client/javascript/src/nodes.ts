@@ -4,7 +4,7 @@ import { Attempt, pause, withToken, type TokenSource } from "./attempt.js";
 import { CairnError, errorOf, isTemporary } from "./error.js";
 import { parseJson } from "./names.js";
 import { inStore, withQuery, type Request } from "./requests.js";
-import { isTlsFault, moreTelling, unreachable } from "./unreachable.js";
+import { isTlsFault, moreTelling, unreachable, withOriginHint } from "./unreachable.js";
 import { parseDuration } from "./values.js";
 
 export interface ConnectOptions {
@@ -162,9 +162,13 @@ export class Nodes {
     return new Attempt(signal, this.left.signal);
   }
 
-  fetch(url: string, init: RequestInit, token: string | undefined): Promise<Response> {
+  async fetch(url: string, init: RequestInit, token: string | undefined): Promise<Response> {
     const headers = { ...init.headers, ...(token === undefined ? {} : { Authorization: `Bearer ${token}` }) };
-    return (this.options.fetch ?? fetch)(url, { ...init, headers, cache: "no-store" });
+    try {
+      return await (this.options.fetch ?? fetch)(url, { ...init, headers, cache: "no-store" });
+    } catch (failure) {
+      throw withOriginHint(url, failure);
+    }
   }
 
   /** Goes to the next node, after a pause if `tried` attempts were a whole round. */

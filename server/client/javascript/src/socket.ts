@@ -9,7 +9,12 @@ export type WithTimeout = <T>(work: Promise<T>) => Promise<T>;
 // A node's limit for the subscriptions of one WebSocket.
 const subscriptions_max = 1000;
 // Limit for a stream's unread messages. The initial values may exceed it, because they can't be resumed in the middle.
-const waiting_max = 10_000;
+export const waiting_max = 10_000;
+
+/** Whether a stream can continue after this message without starting over. */
+export function isResumable(text: string): boolean {
+  return !text.endsWith('"cursor":"0"}');
+}
 
 interface Channel {
   waiting: string[];
@@ -73,7 +78,7 @@ export class SharedSocket {
     if (error) channel.problem = (JSON.parse(text) as { error: Channel["problem"] }).error;
     else channel.waiting.push(text);
     // A slow reader resumes from its cursor later, so that it delays no other stream.
-    if (error || (channel.waiting.length > waiting_max && !text.endsWith('"cursor":"0"}'))) this.end(Number(digits));
+    if (error || (channel.waiting.length > waiting_max && isResumable(text))) this.end(Number(digits));
     channel.wake();
   }
 

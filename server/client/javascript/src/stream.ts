@@ -59,7 +59,8 @@ export async function* follow(
     if (kind === "watch" && !prefix && cursor === before_everything) cursor = undefined;
     const open_ms = attemptTime(timeout_ms, nodes.count);
     const silence_ms = () => silenceLimit(fruitless);
-    const stream = await openStream(nodes, { stream: { kind, name, prefix, cursor }, cluster, open_ms, silence_ms }, options, lost);
+    const request = { stream: () => ({ kind, name, prefix, cursor }), cluster: () => cluster, open_ms, silence_ms };
+    const stream = await openStream(nodes, request, options, lost);
     let failure: unknown = endedByNode();
     try {
       void onConnection?.(null);

@@ -1,16 +1,18 @@
 // One stream from one node, over a WebSocket or as lines of a response.
-import { withToken, type Attempt } from "./attempt.js";
+import { Attempt, withToken } from "./attempt.js";
 import { errorOf, hasStatus } from "./error.js";
 import type { Nodes } from "./nodes.js";
 import { inStore, streamPath, withQuery, type StreamKind } from "./requests.js";
-import { SharedSocket, type WithTimeout } from "./socket.js";
+import { isResumable, waiting_max, type WithTimeout } from "./socket.js";
+import { socketsTo, type SocketPool } from "./socket_pool.js";
+import { Turns, turnsAt } from "./turns.js";
 
 /** The stream to request from a node, and its timeouts. */
 export interface StreamRequest {
-  /** The parameters that nodes of every version know. */
-  stream: { kind: StreamKind; name: string; prefix: boolean; cursor?: string };
+  /** The parameters that nodes of every version know. The cursor is that of the last message that was read. */
+  stream(): { kind: StreamKind; name: string; prefix: boolean; cursor?: string };
   /** Id of the cluster that gave out the cursor; "0": unknown. */
-  cluster: string;
+  cluster(): string;
   /** Timeout for the first message. */
   open_ms: number;
   /** Timeout for each later message, from a node that sends heartbeats. */
@@ -20,14 +22,10 @@ export interface StreamRequest {
 export const heartbeat_ms = 1000;
 /** Nodes that don't know `heartbeat` send something every 9 seconds. */
 export const silence_ms_max = 20_000;
+// The shortest that nodes accept. A turn ends with a message, so that even a quiet stream's cursor advances.
+const turn_heartbeat_ms = 250;
 
-/** For each client, the sockets that take further streams, by address and token. */
-const shared_sockets = new WeakMap<Nodes, Map<string, SharedSocket>>();
-
-/** The lines of a response. */
-async function* lineTexts(url: string, nodes: Nodes, attempt: Attempt, inTime: WithTimeout): AsyncGenerator<string> {
-  const init = { headers: { Accept: "application/x-ndjson" }, signal: attempt.signal };
-  const response = await withToken(nodes.token, (token) => inTime(nodes.fetch(url, init, token)));
+async function* linesOf(response: Response, inTime: WithTimeout): AsyncGenerator<string> {
   if (!response.ok || !response.body) throw await inTime(errorOf(response));
   const reader = response.body.getReader();
   const decoder = new TextDecoder();
@@ -53,51 +51,136 @@ function prefersSockets(): boolean {
   return typeof WebSocket !== "undefined" && process?.versions?.node === undefined;
 }
 
-/** Returns null if a WebSocket can't carry the token; the caller then uses a plain request. */
-function socketFor(base: string, token: string | undefined, nodes: Nodes): SharedSocket | null {
-  // Other characters can't be in the name of a subprotocol.
-  if (token !== undefined && !/^[\w!#$%&'*+.^`|~-]*$/.test(token)) return null;
-  const sockets = shared_sockets.get(nodes) ?? new Map<string, SharedSocket>();
-  const key = `${base} ${token ?? ""}`;
-  const found = sockets.get(key);
-  if (found) return found;
-  const { openSocket: open, store } = nodes.options;
-  const protocols = token === undefined ? [] : ["cairn.v1.json", `cairn.bearer.${token}`];
-  const address = base.replace(/^http/, "ws") + inStore("/v1/stream", store);
-  const socket = new SharedSocket(open ? open(address, protocols) : new WebSocket(address, protocols), () => {
-    if (sockets.get(key) === socket) sockets.delete(key);
-  });
-  shared_sockets.set(nodes, sockets.set(key, socket));
-  return socket;
+/** Reads `texts` without waiting for the caller, so that a slow loop doesn't hold a connection. `texts` limits the buffer. */
+async function* readAhead(texts: AsyncGenerator<string>): AsyncGenerator<string> {
+  const waiting: string[] = [];
+  let wake = () => {};
+  let has_ended = false;
+  const reading = (async () => {
+    for await (const text of texts) {
+      waiting.push(text);
+      wake();
+    }
+  })();
+  const end = () => {
+    has_ended = true;
+    wake();
+  };
+  reading.then(end, end);
+  while (!has_ended || waiting.length > 0) {
+    if (waiting.length === 0) await new Promise<void>((done) => (wake = done));
+    yield* waiting.splice(0);
+  }
+  await reading;
 }
 
-/** `newer` has the parameters that older nodes reject. */
-async function* textsAt(base: string, request: StreamRequest, newer: Record<string, string>, nodes: Nodes, attempt: Attempt): AsyncGenerator<string> {
-  let has_message = false;
-  const inTime: WithTimeout = (work) => attempt.unlessSilent(has_message ? request.silence_ms() : request.open_ms, work);
-  const socket = nodes.options.openSocket || prefersSockets() ? socketFor(base, await nodes.token(), nodes) : null;
-  for await (const text of socket?.subscribe({ ...request.stream, ...newer }, attempt, inTime) ?? []) {
-    has_message = true;
-    yield text;
+class NodeStream {
+  /** The node rejects `heartbeat` and `cluster`. */
+  is_older = false;
+  private has_ended = false;
+  private last_token: string | undefined;
+  private refused: { token: string | undefined } | undefined;
+
+  constructor(
+    private readonly base: string,
+    private readonly request: StreamRequest,
+    private readonly nodes: Nodes,
+    private readonly attempt: Attempt,
+  ) {}
+
+  async *texts(): AsyncGenerator<string> {
+    if (!this.nodes.options.openSocket && !prefersSockets()) return yield* this.overRequest(this.attempt, heartbeat_ms);
+    const sockets = socketsTo(this.base, this.nodes);
+    while (!this.has_ended) {
+      // Browsers don't say why a WebSocket failed. A request gets the error, or the stream if a proxy blocks WebSockets.
+      yield* sockets.is_failing ? readAhead(this.oneTurn(sockets)) : this.overSocket(sockets);
+      this.attempt.signal.throwIfAborted();
+    }
   }
-  attempt.signal.throwIfAborted();
-  if (has_message) return;
-  // Browsers don't say why a WebSocket failed. A request gets the error, or the stream if a proxy blocks WebSockets.
-  const { kind, name, prefix, cursor } = request.stream;
-  const url = withQuery(base + inStore(streamPath(kind, name, prefix, cursor), nodes.options.store), newer);
-  for await (const text of lineTexts(url, nodes, attempt, inTime)) {
-    has_message = true;
-    yield text;
+
+  private async *overSocket(sockets: SocketPool): AsyncGenerator<string> {
+    const { attempt } = this;
+    let has_message = false;
+    const inTime: WithTimeout = (work) => attempt.unlessSilent(this.timeout(has_message), work);
+    const subscribe = { ...this.request.stream(), ...this.newerParameters(heartbeat_ms) };
+    for await (const text of sockets.get(await this.token())?.subscribe(subscribe, attempt, inTime) ?? []) {
+      has_message = true;
+      yield text;
+    }
+    if (has_message) this.has_ended = true;
+    else if (attempt.was_silent || !attempt.signal.aborted) sockets.is_failing = true;
+  }
+
+  /** Waits for a connection, and reads until others need it or WebSockets work again. */
+  private async *oneTurn(sockets: SocketPool): AsyncGenerator<string> {
+    const turns = prefersSockets() ? turnsAt(this.base) : new Turns();
+    const is_new = this.request.stream().cursor === undefined;
+    const turn = new Attempt(this.attempt.signal);
+    let opened_at: number | undefined;
+    let count = 0;
+    try {
+      await turns.take(turn, is_new);
+      if (!sockets.is_failing) return;
+      for await (const text of this.overRequest(turn, turn_heartbeat_ms)) {
+        opened_at ??= performance.now();
+        count += 1;
+        sockets.probe(this.last_token);
+        yield text;
+        const is_over = !sockets.is_failing || count >= waiting_max || turns.isOver(performance.now() - opened_at, is_new);
+        if (is_over && isResumable(text)) return;
+      }
+      this.has_ended = true;
+    } finally {
+      this.attempt.was_silent ||= turn.was_silent;
+      turn.end();
+    }
+  }
+
+  private async *overRequest(attempt: Attempt, interval_ms: number): AsyncGenerator<string> {
+    let has_message = false;
+    const inTime: WithTimeout = (work) => attempt.unlessSilent(this.timeout(has_message), work);
+    const { kind, name, prefix, cursor } = this.request.stream();
+    const path = inStore(streamPath(kind, name, prefix, cursor), this.nodes.options.store);
+    const url = withQuery(this.base + path, this.newerParameters(interval_ms));
+    const init = { headers: { Accept: "application/x-ndjson" }, signal: attempt.signal };
+    const response = await withToken(
+      (refused) => this.token(refused),
+      (token) => inTime(this.nodes.fetch(url, init, token)),
+    );
+    for await (const text of linesOf(response, inTime)) {
+      has_message = true;
+      yield text;
+    }
+  }
+
+  /** Keeps the replacement of a refused token: some functions return it only after a 401, which a WebSocket doesn't show. */
+  private async token(refused?: { token: string | undefined }): Promise<string | undefined> {
+    const token = await this.nodes.token(refused);
+    if (refused || !this.refused || token !== this.refused.token) this.last_token = token;
+    this.refused ??= refused;
+    return this.last_token;
+  }
+
+  private timeout(has_message: boolean): number {
+    if (!has_message) return this.request.open_ms;
+    return this.is_older ? silence_ms_max : this.request.silence_ms();
+  }
+
+  private newerParameters(interval_ms: number): Record<string, string> {
+    const heartbeat = interval_ms < 1000 ? `${interval_ms}ms` : `${interval_ms / 1000}s`;
+    return this.is_older ? {} : { heartbeat, cluster: this.request.cluster() };
   }
 }
 
 /** The messages of the node at `base`, until it ends the stream. The caller ends `attempt`, which ends the stream. */
 export async function* textsFrom(base: string, request: StreamRequest, nodes: Nodes, attempt: Attempt): AsyncGenerator<string> {
+  const stream = new NodeStream(base, request, nodes, attempt);
   try {
-    yield* textsAt(base, request, { heartbeat: `${heartbeat_ms / 1000}s`, cluster: request.cluster }, nodes, attempt);
+    yield* stream.texts();
   } catch (error) {
     if (!hasStatus(error, 400)) throw error;
-    // Older nodes reject both parameters. That isn't remembered, because the node may be upgraded before the next time.
-    yield* textsAt(base, { ...request, silence_ms: () => silence_ms_max }, {}, nodes, attempt);
+    // Only this attempt remembers it, because the node may be upgraded before the next one.
+    stream.is_older = true;
+    yield* stream.texts();
   }
 }

@@ -27,11 +27,26 @@ export function isTlsFault(failure: unknown): boolean {
   return unknown_ca.test(code) || other_tls_fault.test(code);
 }
 
+/** A TypeError, like the failure of fetch() that it replaces. */
+class CrossOriginFailure extends TypeError {}
+
+/** For a fetch() of `url` that threw. To a page, a node that refuses its origin looks like a node that is down. */
+export function withOriginHint(url: string, failure: unknown): unknown {
+  const { origin: page } = globalThis as { origin?: string };
+  if (page === undefined || !(failure instanceof TypeError)) return failure;
+  const node = new URL(url).origin;
+  if (node === page) return failure;
+  const advice = page === "null" ? "serve the page over HTTP, and pass its origin to --allowed-origin" : `start the nodes with --allowed-origin ${page}`;
+  return new CrossOriginFailure(`${node} is unreachable, or doesn't allow this page's origin. To allow it, ${advice}`, { cause: failure });
+}
+
 /** For a request to `base` that threw `cause`. */
 export function unreachable(base: string, cause: unknown): CairnError {
   const { code = "", message = "" } = systemErrorIn(cause) ?? {};
   let text = message ? `No node responded. ${base}: ${message}.` : "No node responded.";
-  if (unknown_ca.test(code)) {
+  if (cause instanceof CrossOriginFailure) {
+    text = `No node responded. ${cause.message}`;
+  } else if (unknown_ca.test(code)) {
     text = `The certificate of ${base} is from an unknown CA. Start Node.js with NODE_EXTRA_CA_CERTS=ca.crt.`;
   } else if (code.startsWith("ERR_SSL_") && isTlsFault(cause)) {
     text = `${base} doesn't use TLS. Write http:// if that is intended.`;
@@ -43,6 +58,7 @@ export function unreachable(base: string, cause: unknown): CairnError {
 
 /** Of two failures, the one that says more: "no leader" before a wrong certificate, and that before a node that is down. */
 export function moreTelling(earlier: CairnError | undefined, later: CairnError): CairnError {
-  const weight = (error: CairnError) => (error.status !== 0 ? 3 : isTlsFault(error) ? 2 : systemErrorIn(error) ? 1 : 0);
+  const hasCause = (error: CairnError) => error.cause instanceof CrossOriginFailure || systemErrorIn(error) !== undefined;
+  const weight = (error: CairnError) => (error.status !== 0 ? 3 : isTlsFault(error) ? 2 : hasCause(error) ? 1 : 0);
   return earlier && weight(earlier) > weight(later) ? earlier : later;
 }
