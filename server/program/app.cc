@@ -101,6 +101,7 @@ class App {
     std::optional<StartRefusal> find_addresses(const Address& raft);
     RaftThreadOptions raft_options();
     ServiceOptions service_options() const;
+    std::vector<std::string> allowed_hosts(const Address& advertised_raft) const;
     GatewayOptions gateway_options() const;
     void build_gateways();
     std::optional<StartRefusal> listen();
@@ -230,19 +231,24 @@ ServiceOptions App::service_options() const {
     return service;
 }
 
+std::vector<std::string> App::allowed_hosts(const Address& advertised_raft) const {
+    std::vector<std::string> hosts = options_.allowed_hosts;
+    hosts.push_back(options_.http.host);
+    hosts.push_back(advertised_raft.host);
+    for (const auto& address : {options_.advertise_http, options_.etcd, options_.advertise_etcd}) {
+        if (address) {
+            hosts.push_back(address->host);
+        }
+    }
+    return hosts;
+}
+
 GatewayOptions App::gateway_options() const {
     GatewayOptions gateway;
     gateway.access_log = access_log_;
     gateway.tls = security_.clients();
     gateway.api.cluster_name = options_.cluster_name;
-    gateway.api.allowed_hosts = options_.allowed_hosts;
-    gateway.api.allowed_hosts.push_back(options_.http.host);
-    gateway.api.allowed_hosts.push_back(node_data_.advertised_address(options_).host);
-    for (const auto& address : {options_.advertise_http, options_.etcd, options_.advertise_etcd}) {
-        if (address) {
-            gateway.api.allowed_hosts.push_back(address->host);
-        }
-    }
+    gateway.api.allowed_hosts = allowed_hosts(node_data_.advertised_address(options_));
     gateway.api.origins = {options_.allowed_origins, &view_.http_addresses};
     set_client_limits(options_, limits_, gateway);
     return gateway;
@@ -312,7 +318,9 @@ std::optional<StartRefusal> App::wait_for_cluster(const Address& raft) {
                                  .raft = {raft_ip_, raft.port},
                                  .clients = security_.clients(),
                                  .members = security_.members(),
-                                 .accepts_plaintext = options_.insecure};
+                                 .accepts_plaintext = options_.insecure,
+                                 .allowed_hosts = allowed_hosts(own ? *own : raft),
+                                 .allowed_origins = options_.allowed_origins};
     step = search_cluster(options_, standby, node_data_.lifecycle(), step, [this] {
         if (is_reload_pending().exchange(false)) {
             reload();

@@ -44,7 +44,8 @@ AdmissionReply failed_admission(const HttpReply& reply) {
     } else if ((reply.status == 503 || reply.status == 504) &&
                !detail.starts_with(standby_status_prefix)) {
         kind = Kind::no_majority;
-    } else if (reply.status >= 500 || reply.status == 408 || reply.status == 429) {
+    } else if (reply.status >= 500 || reply.status == 408 || reply.status == 429 ||
+               detail.starts_with(standby_status_prefix)) {
         kind = Kind::no_response;
     }
     return {kind, detail};

@@ -117,13 +117,16 @@ struct Standby::Server {
         }
         std::array<char, 4096> bytes{};
         std::string request;
-        while (!link->error && request.size() < 4 * bytes.size() &&
-               request.find("\n\r\n") == std::string::npos &&
-               request.find("\n\n") == std::string::npos) {
+        std::optional<std::string> response;
+        while (!response) {
             request.append(bytes.data(), co_await raft::read_peer(link->socket, link->tls.get(),
                                                                   bytes, link->error));
+            if (link->error) {
+                co_return;
+            }
+            response = respond(request);
         }
-        co_await link->write(respond(request));
+        co_await link->write(std::move(*response));
         // Closing with unread bytes would discard the response.
         while (!link->error) {
             co_await raft::read_peer(link->socket, link->tls.get(), bytes, link->error);
@@ -146,9 +149,9 @@ struct Standby::Server {
         }
     }
 
-    std::string respond(std::string_view request) {
+    std::optional<std::string> respond(std::span<char> request) {
         const std::lock_guard lock(mutex);
-        return standby_response(request, presence, admin_token_hash, inbox);
+        return standby_response(request, options, presence, admin_token_hash, inbox);
     }
 
     std::optional<raft::HelloReply> respond(const raft::Hello& hello) {

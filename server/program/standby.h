@@ -26,6 +26,8 @@ struct StandbyOptions {
     std::shared_ptr<raft::TlsIdentity> clients;  // null: no TLS, like `members`
     std::shared_ptr<raft::TlsIdentity> members;
     bool accepts_plaintext = false;
+    std::vector<std::string> allowed_hosts;  // as in ApiOptions, like the origins
+    std::vector<std::string> allowed_origins;
 };
 
 class Standby {

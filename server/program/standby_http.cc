@@ -1,56 +1,32 @@
 #include "server/program/standby_http.h"
 
-#include <boost/beast/http/empty_body.hpp>
-#include <boost/beast/http/parser.hpp>
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 
+#include "server/base/percent.h"
 #include "server/base/token_text.h"
-#include "server/program/standby.h"
+#include "server/connections/http/allowed_origins.h"
+#include "server/connections/http/credentials.h"
+#include "server/connections/http/request_gate.h"
 
 namespace cairn::server {
 
 namespace {
 
-using StandbyRequest = boost::beast::http::request<boost::beast::http::empty_body>;
-
-struct StandbyReply {
-    int status = 200;
-    const char* title = "OK";
-    nlohmann::json body;
-};
-
-StandbyReply standby_problem(int status, const char* title, const char* code, const char* reason,
-                             const std::string& detail) {
-    return {status,
-            title,
-            {{"type", "about:blank"},
-             {"title", title},
-             {"status", status},
-             {"code", code},
-             {"reason", reason},
-             {"outcome", "not_applied"},
-             {"detail", detail}}};
-}
-
-StandbyReply reply_to_init(const StandbyRequest& request, const Presence& presence,
-                           const std::string& admin_token_hash, Inbox& inbox) {
-    if (request.count("Origin") > 0) {
-        return standby_problem(403, "Forbidden", "FORBIDDEN", "origin_not_allowed",
-                               "A web page can't create a cluster; run cairn init.");
+HttpResponse respond_to_init(const HttpRequest& request, const Presence& presence,
+                             const std::string& admin_token_hash, Inbox& inbox) {
+    if (request.count("Origin") > 0 || !origin_allowed(request, {})) {
+        return Problem{Cause::forbidden, "A web page can't create a cluster; run cairn init.",
+                       Reason::origin_not_allowed};
     }
-    const std::string_view credentials = request["Authorization"];
-    constexpr std::string_view scheme = "Bearer ";
-    if (!admin_token_hash.empty() &&
-        (!credentials.starts_with(scheme) ||
-         token_hash(credentials.substr(scheme.size())) != admin_token_hash)) {
-        return standby_problem(
-            401, "Unauthorized", "UNAUTHORIZED",
-            credentials.empty() ? "token_required" : "invalid_token",
-            "Creating the cluster requires the token in this node's --admin-token-file.");
+    const std::optional<std::string_view> token = credentials_of(request);
+    if (!admin_token_hash.empty() && (!token || token_hash(*token) != admin_token_hash)) {
+        return Problem{Cause::unauthorized,
+                       "Creating the cluster requires the token in this node's --admin-token-file.",
+                       token ? Reason::invalid_token : Reason::token_required};
     }
-    inbox.is_init_requested = inbox.is_init_requested || (request.method_string() == "POST" &&
-                                                          presence.init == InitState::empty);
+    inbox.is_init_requested =
+        inbox.is_init_requested || (request.method == "POST" && presence.init == InitState::empty);
     nlohmann::json ids = nlohmann::json::array();
     for (const InitialMember& member : presence.initial_members) {
         ids.push_back(member.id);
@@ -58,36 +34,62 @@ StandbyReply reply_to_init(const StandbyRequest& request, const Presence& presen
     const char* const state = presence.init == InitState::exists  ? "exists"
                               : presence.init == InitState::empty ? "empty"
                                                                   : "blocked";
-    return {.body = {{"state", state}, {"initial_members", ids}, {"detail", presence.obstacles}}};
+    const nlohmann::json body = {
+        {"state", state}, {"initial_members", ids}, {"detail", presence.obstacles}};
+    return HttpResponse(body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+}
+
+HttpResponse respond_in_standby(const HttpRequest& request, const StandbyOptions& options,
+                                const Presence& presence, const std::string& admin_token_hash,
+                                Inbox& inbox) {
+    if (const auto refused = host_refusal(request, options.allowed_hosts)) {
+        // Without the prefix, a node with --join would take this one for a member.
+        return HttpProblem(421, Code::forbidden, Reason::host_not_allowed,
+                           fmt::format("{} {}", standby_status_prefix, *refused));
+    }
+    if (request.method == "OPTIONS") {
+        // A page can read the status only if its preflight succeeds.
+        constexpr std::string_view methods = "GET, HEAD, PUT, DELETE, PATCH, POST, OPTIONS";
+        HttpResponse response;
+        response.status = 204;
+        response.add_header("Allow", methods);
+        add_preflight_headers(request, {options.allowed_origins}, methods, response);
+        return response;
+    }
+    const std::string_view path = split_target(request.target).first;
+    if (path == "/v1/cluster/init") {
+        return respond_to_init(request, presence, admin_token_hash, inbox);
+    }
+    if (path == "/livez") {
+        return HttpResponse(R"({"status":"ok"})");
+    }
+    return passing(Cause::unavailable,
+                   fmt::format("{} {}", standby_status_prefix, presence.status));
 }
 
 }  // namespace
 
-std::string standby_response(std::string_view request, const Presence& presence,
-                             const std::string& admin_token_hash, Inbox& inbox) {
-    boost::beast::http::request_parser<boost::beast::http::empty_body> parser;
-    boost::system::error_code malformed;  // such a request gets the status, too
-    parser.put(boost::asio::buffer(request), malformed);
-    const std::string_view target = parser.get().target();
-    const std::string_view path = target.substr(0, target.find('?'));
-    StandbyReply reply{.body = {{"status", "ok"}}};
-    if (path == "/v1/cluster/init" && !malformed) {
-        reply = reply_to_init(parser.get(), presence, admin_token_hash, inbox);
-    } else if (path != "/livez") {
-        reply = standby_problem(503, "Service Unavailable", "UNAVAILABLE", "not_ready",
-                                fmt::format("{} {}", standby_status_prefix, presence.status));
+std::optional<std::string> standby_response(std::span<char> received, const StandbyOptions& options,
+                                            const Presence& presence,
+                                            const std::string& admin_token_hash, Inbox& inbox) {
+    RequestHead head;
+    const HeadParse parsed = parse_head(received, {}, head);
+    if (!parsed.refusal && parsed.head_bytes == 0) {
+        return std::nullopt;
     }
-    const std::string body =
-        reply.body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
-    return fmt::format(
-        "HTTP/1.1 {} {}\r\n{}Content-Type: application/{}\r\nContent-Length: {}\r\n"
-        "Cairn-Index: 0\r\nCairn-Node: {}\r\nCairn-Leader: 0\r\nConnection: close\r\n\r\n{}",
-        reply.status, reply.title,
-        reply.status == 503   ? "Retry-After: 1\r\n"
-        : reply.status == 401 ? "WWW-Authenticate: Bearer\r\n"
-                              : "",
-        reply.status == 200 ? "json" : "problem+json", body.size(), presence.node_id,
-        request.starts_with("HEAD ") ? "" : body);
+    HttpResponse response = parsed.refusal ? HttpResponse(*parsed.refusal)
+                                           : respond_in_standby(head.request, options, presence,
+                                                                admin_token_hash, inbox);
+    if (response.problem) {
+        response.problem->problem.outcome = Outcome::not_applied;
+    }
+    response.add_lines("Cairn-Index: 0\r\nCairn-Node: ", presence.node_id, "\r\nCairn-Leader: 0");
+    add_cors_headers(head.request, {options.allowed_origins}, response);
+    std::string bytes = last_response_bytes(std::move(response));
+    if (head.request.method == "HEAD") {
+        bytes.resize(bytes.find("\r\n\r\n") + 4);
+    }
+    return bytes;
 }
 
 }  // namespace cairn::server

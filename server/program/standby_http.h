@@ -1,16 +1,20 @@
-// The HTTP responses of a node that is no member. A pure function.
+// The HTTP responses of a node that is no member. Pure functions.
 #pragma once
 
+#include <optional>
+#include <span>
 #include <string>
-#include <string_view>
 
 #include "server/lifecycle/evidence.h"
+#include "server/program/standby.h"
 
 namespace cairn::server {
 
-// `request` begins with the head; a body is ignored. An allowed POST /v1/cluster/init is recorded
-// in `inbox`. `admin_token_hash` is empty if the node has no token.
-std::string standby_response(std::string_view request, const Presence& presence,
-                             const std::string& admin_token_hash, Inbox& inbox);
+// Returns nullopt while `received` lacks part of the head, whose size is limited; a body is
+// ignored. An allowed POST /v1/cluster/init is recorded in `inbox`. `admin_token_hash` is empty if
+// the node has no token.
+std::optional<std::string> standby_response(std::span<char> received, const StandbyOptions& options,
+                                            const Presence& presence,
+                                            const std::string& admin_token_hash, Inbox& inbox);
 
 }  // namespace cairn::server

@@ -65,6 +65,7 @@ struct Get {
     int wait_ms = 0;                // 0: don't wait
     std::optional<Moment> at = {};  // as for a List; not with a wait
     bool is_prefix = false;
+    std::uint64_t founding_id = 0;  // with is_prefix: the store that known_index is from; 0: any
 
     struct Answer {
         std::optional<fsm::Value> value;  // none: it doesn't exist

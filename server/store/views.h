@@ -19,6 +19,11 @@
 namespace cairn::server {
 
 struct StoreView {
+    // Whether a client's founding id is known to be that of another store.
+    bool is_foreign(std::uint64_t given_id) const {
+        return given_id != 0 && founding_id != 0 && given_id != founding_id;
+    }
+
     fsm::StoreId id = fsm::default_store_id;
     std::uint64_t node = 0;
     std::uint64_t cluster_id = 0;  // for etcd's clients, to which each store is a cluster

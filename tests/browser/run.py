@@ -169,6 +169,7 @@ def play(options, part, parts, watchdog):
     environment = dict(os.environ, FILTER=options.filter, SLOWNESS=str(options.slowness),
                        LONG="true" if options.long else "", TIERS=",".join(tiers.selected(options)), CAIRN=clusters.binary,
                        PART=str(part), PARTS=str(parts), SKIP=str(watchdog.begun), DASHBOARD=bundled(clusters.binary),
+                       REPOSITORY=clusters.ROOT,
                        SCREENSHOTS=os.path.abspath(options.screenshots) if options.screenshots else "")
     nodes = Nodes()
     script = subprocess.Popen(["node", "scenarios.mjs"], cwd=options.work, env=environment, text=True,

@@ -39,6 +39,7 @@ import "./scenarios_names.mjs";
 import "./scenarios_orientation.mjs";
 import "./scenarios_pages.mjs";
 import "./scenarios_quota.mjs";
+import "./scenarios_readme.mjs";
 import "./scenarios_security.mjs";
 import "./scenarios_stores.mjs";
 import "./scenarios_streams.mjs";

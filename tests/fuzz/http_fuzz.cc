@@ -11,9 +11,12 @@
 #include <string_view>
 #include <vector>
 
+#include <nlohmann/json.hpp>
+
 #include "server/connections/gateway_options.h"
 #include "server/connections/http/chunked_body.h"
 #include "server/connections/http/credentials.h"
+#include "server/connections/http/json_body.h"
 #include "server/service/service.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/quiet_log.h"
@@ -296,9 +299,21 @@ std::vector<std::string> answers_to(std::string_view input, const std::vector<Du
     return answers;
 }
 
+// Any JSON that a client gives as a value means the same when it is stored.
+void check_json_value(std::string_view text) {
+    constexpr std::size_t bytes_max = 1000;  // the comparison recurses
+    const std::string body = "{\"value\":[" + std::string(text.substr(0, bytes_max)) + "]}";
+    const nlohmann::json sent = nlohmann::json::parse(body, nullptr, false);
+    Put put;
+    if (!parse_put_body(body, put)) {
+        require(nlohmann::json::parse(put.value) == sent.at("value"), "a value keeps its meaning");
+    }
+}
+
 }  // namespace
 
 void run_input(std::string_view input) {
+    check_json_value(input);
     const QuietLog log;
     std::vector<DueAnswer> all_due;
     std::string rest(input);
@@ -314,6 +329,7 @@ void run_input(std::string_view input) {
 
 std::vector<std::string> seed_inputs() {
     const std::string host = "Host: localhost:8080\r\n";
+    const std::string form = "Content-Type: application/x-www-form-urlencoded\r\n";
     const auto with_body = [&](std::string_view line, std::string_view headers,
                                std::string_view body) {
         return std::string(line) + " HTTP/1.1\r\n" + host + std::string(headers) +
@@ -353,6 +369,12 @@ std::vector<std::string> seed_inputs() {
             with_body("PATCH /v1/values/a", "Content-Type: application/json\r\n",
                       R"({"ttl":"1s"})") +
             bare("GET /v1/history/a?limit=1", "") + bare("GET /v1/events/a?cursor=1", ""),
+        with_body("PUT /v1/values/a/b", form,
+                  R"({"value":{"a":[-0,1.0,"\u00e9",null]},"ttl":null})") +
+            bare("GET /v1/values/a/?keys_only=True&after_index=0&cluster=0", "") +
+            bare("DELETE /v1/values/a/b", "If-Match: 1\r\n") + bare("GET /v1/watch/a/", ""),
+        with_body("POST /v1/txn", form, R"({"operations":[{"put":{"name":"a","value":[{},1]}}]})"),
+        R"({"a":[true,-0,1e2,"\"{:"],"value":{}})",
         "GET /livez HTTP/1.0\r\nConnection: keep-alive\r\n\r\n",
         with_body("PUT /v1/raw/e", "Expect: 100-continue\r\n", "later"),
         bare("PUT /v1/raw/bad", "Transfer-Encoding: gzip\r\n") + put,

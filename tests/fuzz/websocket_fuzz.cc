@@ -249,6 +249,9 @@ std::vector<std::string> seed_inputs() {
         std::string(1, '\x08') + all,
         std::string(1, '\x10') + frame(0x81, R"({"id":1,"name":"a","input":{"set":{}}})", 0) +
             frame(0x81, R"({"id":2,"subscribe":{"name":"a","kind":"watch"}})", 0) + all,
+        std::string(1, '\x10') +
+            frame(0x81, R"({"id":1,"operations":[{"put":{"name":"a","value":{"b":[1.0]}}}]})", 0) +
+            frame(0x81, R"({"id":2,"timeout":null,"operations":[{"get":{"name":"a"}}]})", 0),
         std::string(1, '\0') + frame(0x81, long_text, 5).substr(0, 200),
         // The longest seed bounds all inputs: this one has room for too many fragments.
         std::string(1, '\0') + frame(0x81, long_text.substr(0, 8000), 5),

@@ -47,6 +47,8 @@ const cases = {
     'it is OpenAPI 3.1': () => lint(copy()),
     'it says what credentials requests need': () => assert.ok(Array.isArray(copy().security)),
     'its schemas are sound': () => compile(copy()),
+    // From such a member, openapi-python-client generates a module that can't be imported.
+    'no boolean is a constant': () => assert.doesNotMatch(text, /"(const|enum)":\s*\[?(true|false)/),
     'a generated client compiles': () => generateClient(copy()),
     'a client for other types does not': () => refuses((d) => { d.components.schemas.List.properties.values = {}; }, generateClient, /client.ts/),
     'a missing member is found': () => refuses((d) => delete d.info.version, lint, /'version'/),

@@ -42,10 +42,11 @@ class DeleteCommand final : public ClusterCommand {
             return delete_prefix(session);
         }
         const auto deleted = call(session.endpoints, request_);
-        return report_response(session, deleted.asked,
-                               fmt::format("deleted {}; previous value (index {}): {}\n",
-                                           server::printable(deleted->name), deleted->index,
-                                           shown_bytes(deleted->previous.bytes)));
+        return report_response(
+            session, with_folder_hint(deleted.asked, request_.name, "delete --prefix --dry-run"),
+            fmt::format("deleted {}; previous value (index {}): {}\n",
+                        server::printable(deleted->name), deleted->index,
+                        shown_bytes(deleted->previous.bytes)));
     }
 
     DeletePrefix prefix_request() const { return {request_.name, request_.idempotency_key}; }

@@ -39,12 +39,13 @@ class GetCommand final : public ClusterCommand {
         const bool is_for_people = output_.empty() && is_terminal();
         if (!needs_json() && !is_for_people) {
             const auto bytes = call(session.endpoints, bytes_request());
-            return bytes ? deliver(bytes.asked.reply.body) : fail(session, bytes.asked);
+            return bytes ? deliver(bytes.asked.reply.body)
+                         : fail(session, with_folder_hint(bytes.asked, request_.name, "list"));
         }
         const auto found = request_.after_index.empty() ? call(session.endpoints, request_)
                                                         : wait_for_other_index(session.endpoints);
         if (!found) {
-            return fail(session, found.asked);
+            return fail(session, with_folder_hint(found.asked, request_.name, "list"));
         }
         if (session.json) {
             return deliver(json_line(found.asked.reply.body));

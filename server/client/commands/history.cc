@@ -57,7 +57,7 @@ class HistoryCommand final : public ClusterCommand {
     int run(Session& session) override {
         const auto history = call(session.endpoints, ListVersions{name_});
         if (!history) {
-            return fail(session, history.asked);
+            return fail(session, with_folder_hint(history.asked, name_, "changes"));
         }
         if (restored_index_ == 0) {
             return printed(session.json ? json_lines(history->versions)

@@ -103,6 +103,8 @@ class InitCommand final : public ClusterCommand {
         const bool is_waiting = json["initial_members"].is_array() && json["detail"].is_string();
         if (asked.reply.status == 401 || asked.reply.status == 403) {
             round.refusal = asked;
+        } else if (asked.reply.status == 421) {
+            round.obstacle = asked.endpoint.text() + ": " + asked.verdict.reason;
         } else if (asked.reply.node.empty()) {
             round.obstacle =
                 asked.endpoint.text() + ": " +

@@ -1,8 +1,13 @@
 // `cairn watch` and `cairn events`.
+#include <spdlog/fmt/fmt.h>
+
 #include "server/base/parse_result.h"
+#include "server/base/printable.h"
+#include "server/base/shell_word.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
 #include "server/client/processes/exec.h"
+#include "server/client/terminal/output.h"
 #include "server/client/values/follow.h"
 
 namespace cairn::client {
@@ -67,6 +72,13 @@ class WatchCommand final : public ClusterCommand {
     }
 
     int run(Session& session) override {
+        if (const Subscribe& stream = options_.stream;
+            !stream.is_prefix && stream.name.ends_with('/')) {
+            complain(fmt::format(
+                "following the one value named {0}; for the folder, use: cairn {1} --prefix {0}",
+                server::printable(server::shell_word(stream.name)),
+                stream.kind == Subscribe::Kind::watch ? "watch" : "events"));
+        }
         return options_.script.empty() ? follow(options_.stream, options_.limit, session)
                                        : watch_and_exec(options_, session);
     }

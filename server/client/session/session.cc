@@ -5,7 +5,9 @@
 
 #include "server/base/duration.h"
 #include "server/base/moment.h"
+#include "server/base/printable.h"
 #include "server/base/rfc3339.h"
+#include "server/base/shell_word.h"
 #include "server/client/api/call.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
@@ -50,6 +52,15 @@ int fail(const Session& session, const Asked& asked) {
         return fail(session, asked, with_local_oldest_time(verdict.reason));
     }
     return fail(session, asked, asked.reply.failure.empty() ? verdict.reason : who);
+}
+
+Asked with_folder_hint(Asked asked, std::string_view name, std::string_view command) {
+    if (asked.reply.status == 404 && name.ends_with('/') &&
+        string_of(parse_json(asked.reply.body), "reason") == "no_such_value") {
+        asked.verdict.reason += " For the folder, use: cairn " + std::string(command) + " " +
+                                server::printable(server::shell_word(name));
+    }
+    return asked;
 }
 
 int foreign_answer(Asked asked) {

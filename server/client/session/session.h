@@ -1,5 +1,5 @@
-// What a running command works with, and how it reports a response. For the main thread. Each
-// function returns the exit status.
+// What a running command works with, and how it reports a response. For the main thread. A
+// result of type int is the exit status.
 #pragma once
 
 #include <string>
@@ -20,6 +20,10 @@ int fail(const Session& session, const Asked& asked, const std::string& reason);
 
 // The same with the reason of the verdict.
 int fail(const Session& session, const Asked& asked);
+
+// If no value has this name and it ends with a slash, adds `command`, which takes a folder, to the
+// reason. Returns `asked`.
+Asked with_folder_hint(Asked asked, std::string_view name, std::string_view command);
 
 // Reports a successful response that makes no sense.
 int foreign_answer(Asked asked);

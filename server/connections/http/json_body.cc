@@ -10,6 +10,7 @@
 
 #include "fsm/text.h"
 #include "server/base/base64.h"
+#include "server/base/compact_json.h"
 #include "server/base/duration.h"
 #include "server/base/find_byte.h"
 #include "server/connections/http/json_errors.h"
@@ -36,32 +37,52 @@ std::string json_name(std::string_view name) {
 // A SAX handler for nlohmann::json, which names its functions. They return whether to go on.
 class JsonReader {
  public:
-    explicit JsonReader(std::size_t values_max) : values_max_(values_max) {}
+    JsonReader(std::size_t values_max, ValuePlace place) : values_max_(values_max), place_(place) {}
 
     nlohmann::json document;
     CheckedJson result;
 
-    bool null() { return add(nullptr) != nullptr; }
-    bool boolean(bool value) { return add(value) != nullptr; }
-    bool number_integer(nlohmann::json::number_integer_t value) { return add(value) != nullptr; }
-    bool number_float(nlohmann::json::number_float_t value, const std::string&) {
-        return add(value) != nullptr;
+    bool null() { return value_.is_open() ? add_literal("null") : add(nullptr) != nullptr; }
+    bool boolean(bool value) {
+        return is_in_value() ? add_literal(value ? "true" : "false") : add(value) != nullptr;
     }
-    bool string(std::string& value) { return add(std::move(value)) != nullptr; }
+    // The parser calls this only for numbers with a minus sign.
+    bool number_integer(nlohmann::json::number_integer_t value) {
+        return is_in_value() ? add_literal(value == 0 ? "-0" : std::to_string(value))
+                             : add(value) != nullptr;
+    }
+    bool number_float(nlohmann::json::number_float_t value, const std::string& spelling) {
+        return is_in_value() ? add_literal(spelling) : add(value) != nullptr;
+    }
     bool binary(nlohmann::json::binary_t&) { return false; }  // not in text
-    bool start_array(std::size_t) { return begin(nlohmann::json::array()); }
-    bool end_array() { return end(); }
-    bool start_object(std::size_t) { return begin(nlohmann::json::object()); }
-    bool end_object() { return end(); }
+    bool start_array(std::size_t) { return begin('['); }
+    bool end_array() { return end(']'); }
+    bool start_object(std::size_t) { return begin('{'); }
+    bool end_object() { return end('}'); }
 
     bool number_unsigned(nlohmann::json::number_unsigned_t value) {
         if (is_id_ && open_.size() == 1) {
             result.id = value;
         }
-        return add(value) != nullptr;
+        return is_in_value() ? add_literal(std::to_string(value)) : add(value) != nullptr;
+    }
+
+    bool string(std::string& value) {
+        if (value_.is_open()) {
+            value_.string(value);
+            return true;
+        }
+        return add(std::move(value)) != nullptr;
     }
 
     bool key(std::string& name) {
+        if (value_.is_open()) {
+            value_.key(name);
+            return true;
+        }
+        if (open_.size() == 1) {
+            is_in_operations_ = name == "operations";
+        }
         const std::string same_name = json_name(name);
         const bool is_twice = !open_.back().names.insert(same_name).second;
         if (is_twice) {
@@ -84,7 +105,7 @@ class JsonReader {
  private:
     struct Open {
         nlohmann::json* value = nullptr;
-        std::set<std::string> names;  // of its members, as json_name() spells them
+        std::set<std::string> names;  // its members, as json_name() spells them
     };
 
     bool fail(std::string fault) {
@@ -110,28 +131,57 @@ class JsonReader {
         return &parent.back();
     }
 
-    bool begin(nlohmann::json empty) {
+    // Whether the next token is part of a value to store.
+    bool is_in_value() const {
+        constexpr std::size_t operation_depth = 4;  // {"operations":[{"put":{
+        const bool is_in_put = place_ == ValuePlace::body
+                                   ? open_.size() == 1
+                                   : place_ == ValuePlace::operations && is_in_operations_ &&
+                                         open_.size() == operation_depth;
+        return is_in_put && key_ == "value" && open_.back().value->is_object();
+    }
+
+    bool add_literal(std::string_view spelling) {
+        value_.literal(spelling);
+        return add_value_if_complete();
+    }
+
+    bool add_value_if_complete() { return value_.is_open() || add(value_.take()) != nullptr; }
+
+    bool begin(char bracket) {
+        if (is_in_value()) {
+            value_.open(bracket);
+            return true;
+        }
         if (open_.size() == depth_max) {
             return fail("is nested more than " + std::to_string(depth_max) + " levels deep");
         }
-        open_.push_back({.value = add(std::move(empty))});
+        open_.push_back(
+            {.value = add(bracket == '[' ? nlohmann::json::array() : nlohmann::json::object())});
         return open_.back().value != nullptr;
     }
 
-    bool end() {
+    bool end(char bracket) {
+        if (value_.is_open()) {
+            value_.close(bracket);
+            return add_value_if_complete();
+        }
         open_.pop_back();
         return true;
     }
 
     const std::size_t values_max_;
+    const ValuePlace place_;
     std::size_t values_ = 0;
     std::vector<Open> open_;  // the enclosing objects and lists
-    std::string key_;         // of the next value
+    std::string key_;         // the name of the member that is being read
     bool is_id_ = false;      // whether that is the id
+    bool is_in_operations_ = false;
+    CompactJson value_;
 };
 
-JsonReader read_json(std::string_view text, std::size_t values_max) {
-    JsonReader reader(values_max);
+JsonReader read_json(std::string_view text, std::size_t values_max, ValuePlace place) {
+    JsonReader reader(values_max, place);
     // The parser ignores everything after a NUL.
     if (text.find('\0') != std::string_view::npos) {
         reader.result.fault = "is not valid JSON: it contains a NUL byte";
@@ -202,9 +252,11 @@ std::optional<Problem> take_put_member(const std::string& name, nlohmann::json& 
             Reason::unknown_member);
     }
     if (!member.is_string()) {
-        return invalid(name == "value" ? "\"value\" must be a string."
-                       : name == "ttl" ? ttl_member_error(member)
-                                       : base64_member_error(name, member));
+        return invalid(
+            name == "value"
+                ? "\"value\" can't be null; send \"\" for an empty value, or delete the value."
+            : name == "ttl" ? ttl_member_error(member)
+                            : base64_member_error(name, member));
     }
     auto& text = member.get_ref<std::string&>();
     if (name == "value") {
@@ -221,14 +273,30 @@ std::optional<Problem> take_put_member(const std::string& name, nlohmann::json& 
 }  // namespace
 
 CheckedJson check_json(std::string_view text, std::size_t values_max) {
-    return read_json(text, values_max).result;
+    return read_json(text, values_max, ValuePlace::none).result;
+}
+
+nlohmann::json parse_json_body(std::string_view body, CheckedJson& checked, std::size_t values_max,
+                               ValuePlace place) {
+    JsonReader reader = read_json(body, values_max, place);
+    checked = std::move(reader.result);
+    return checked.fault.empty() ? std::move(reader.document)
+                                 : nlohmann::json(nlohmann::json::value_t::discarded);
 }
 
 nlohmann::json parse_json_body(std::string_view body, std::string& fault, std::size_t values_max) {
-    JsonReader reader = read_json(body, values_max);
-    fault = std::move(reader.result.fault);
-    return fault.empty() ? std::move(reader.document)
-                         : nlohmann::json(nlohmann::json::value_t::discarded);
+    CheckedJson checked;
+    nlohmann::json json = parse_json_body(body, checked, values_max, ValuePlace::none);
+    fault = std::move(checked.fault);
+    return json;
+}
+
+void erase_nulls(nlohmann::json& object, std::initializer_list<const char*> names) {
+    for (const char* const name : names) {
+        if (const auto member = object.find(name); member != object.end() && member->is_null()) {
+            object.erase(member);
+        }
+    }
 }
 
 std::optional<std::string> parse_protobuf_json(std::string_view text,
@@ -244,10 +312,15 @@ std::optional<std::string> parse_protobuf_json(std::string_view text,
 }
 
 std::optional<std::string> take_bytes_member(nlohmann::json& object, const std::string& key) {
+    // A null is absent only beside the other spelling, so it never drops a lease or a prefix.
+    const std::string base64_key = key + "_base64";
+    if (object.contains(key) && object.contains(base64_key)) {
+        erase_nulls(object, {key.c_str(), base64_key.c_str()});
+    }
     const bool is_text = object.contains(key);
-    const auto member = object.find(is_text ? key : key + "_base64");
+    const auto member = object.find(is_text ? key : base64_key);
     if (member == object.end() || !member->is_string() ||
-        (is_text && object.contains(key + "_base64"))) {
+        (is_text && object.contains(base64_key))) {
         return std::nullopt;
     }
     std::string bytes;
@@ -267,19 +340,22 @@ std::optional<Problem> parse_put_body(std::string_view body, Put& result) {
     if (body.empty()) {
         return invalid("The body is empty; send a JSON object such as {\"value\":\"text\"}.");
     }
-    std::string fault;
-    nlohmann::json json = parse_json_body(body, fault);
-    if (!fault.empty()) {
-        return invalid("The body " + fault + ".");
+    CheckedJson checked;
+    nlohmann::json json = parse_json_body(body, checked, json_values_max, ValuePlace::body);
+    std::optional<Problem> problem =
+        !checked.fault.empty() ? invalid("The body " + checked.fault + ".")
+        : !json.is_object()    ? invalid("The body must be a JSON object.")
+                               : parse_put_members(json, result);
+    const bool has_value = json.contains("value") || json.contains("value_base64");
+    if (problem && (!has_value || problem->reason == Reason::unknown_member)) {
+        problem->detail += " To store the whole body as the value, send it to /v1/raw/NAME.";
     }
-    if (!json.is_object()) {
-        return invalid("The body must be a JSON object.");
-    }
-    return parse_put_members(json, result);
+    return problem;
 }
 
 std::optional<Problem> parse_put_members(nlohmann::json& object, Put& result) {
     result = {};
+    erase_nulls(object, {"ttl", "keep_expiry", "value_base64"});
     if (object.contains("lease") || object.contains("lease_base64")) {
         result.lease = take_bytes_member(object, "lease").value_or("");
         if (!fsm::is_storable_name(result.lease)) {

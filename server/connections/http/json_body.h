@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <initializer_list>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -33,6 +34,18 @@ CheckedJson check_json(std::string_view text, std::size_t values_max = json_valu
 // Checks and parses a body. If it has a fault, the result is discarded (is_discarded()).
 nlohmann::json parse_json_body(std::string_view body, std::string& fault,
                                std::size_t values_max = json_values_max);
+
+// Where a body has values to store, in members named "value".
+enum class ValuePlace : std::uint8_t { none, body, operations };
+
+// The same for a body with such values. A boolean, number, object or array there becomes a string
+// with its compact text, and the rules of check_json() don't apply within it.
+nlohmann::json parse_json_body(std::string_view body, CheckedJson& checked, std::size_t values_max,
+                               ValuePlace place);
+
+// Removes these optional members if they are null. Never name a condition, a lease or a right: a
+// program's unset variable must not drop one.
+void erase_nulls(nlohmann::json& object, std::initializer_list<const char*> names);
 
 // Parses text that has passed check_json() in protobuf's JSON mapping. Returns why it can't, or
 // none.

@@ -18,31 +18,32 @@ def bytes_of(item: dict[str, Any], field: str) -> bytes:
     return str(item[field]).encode() if field in item else base64.b64decode(item.get(f"{field}_base64", ""))
 
 
-def read_folder(node: str, prefix: str, index: int, tls: ssl.SSLContext) -> tuple[int, dict[str, bytes]]:
-    """Waits for a change after `index`. Returns the new index and all values, or raises an HTTPError such as 304."""
+def read_folder(node: str, prefix: str, known: dict[str, Any], tls: ssl.SSLContext) -> tuple[dict[str, Any], dict[str, bytes]]:
+    """Waits for a change since `known`. Returns the next `known` and all values, or raises an HTTPError such as 304."""
     token, store = os.environ.get("CAIRN_TOKEN", "").strip(), os.environ.get("CAIRN_STORE")
     headers = ({"Authorization": f"Bearer {token}"} if token else {}) | ({"Cairn-Store": store} if store else {})
     values: dict[str, bytes] = {}
-    position: dict[str, Any] = {"after_index": index, "wait": "5s"}
+    position: dict[str, Any] = {**known, "wait": "5s"}
     while True:
         url = f"{node}/v1/values?" + urllib.parse.urlencode({"prefix": prefix, "limit": 1000, **position})
         with urllib.request.urlopen(urllib.request.Request(url, headers=headers), timeout=8, context=tls) as response:
             page = json.load(response)
         values |= {os.fsdecode(bytes_of(item, "name")): bytes_of(item, "value") for item in page["values"]}
-        index = page.get("index", index)  # the last of several pages has none
-        position = {"at_index": index, "after": bytes_of(page, "next")}
+        if "wait" in position:  # the first page
+            known = {"after_index": page["index"]} | ({"cluster": page["cluster"]} if "cluster" in page else {})
+        position = {"at_index": known["after_index"], "after": bytes_of(page, "next")}
         if not position["after"]:
-            return index, values
+            return known, values
 
 
 def follow(prefix: str) -> Iterator[dict[str, bytes]]:
     """Yields all values of the folder at the start and whenever they change. Tries the nodes in turn, forever."""
     tls = ssl.create_default_context(cafile=os.environ.get("CAIRN_CA"))
     nodes = itertools.cycle(url if "://" in url else f"http://{url}" for url in os.environ["CAIRN_ENDPOINT"].split(","))
-    node, index, previous = next(nodes), 0, None
+    node, known, previous = next(nodes), {"after_index": 0}, None
     while True:
         try:
-            index, values = read_folder(node, prefix, index, tls)
+            known, values = read_folder(node, prefix, known, tls)
         except (OSError, http.client.HTTPException) as error:
             if isinstance(error, urllib.error.HTTPError) and error.code == 304:
                 continue
@@ -50,7 +51,7 @@ def follow(prefix: str) -> Iterator[dict[str, bytes]]:
                 # Every node would reject this request, for example because of its token.
                 raise RuntimeError(error.read().decode(errors="replace")) from error
             logging.warning("%s failed, trying the next node: %s", node, error)
-            node, index = next(nodes), 0  # the cluster may have been created anew
+            node, known = next(nodes), {"after_index": 0}  # an older node would reject `cluster`
             time.sleep(0.5)
             continue
         if values != previous:

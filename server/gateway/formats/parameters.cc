@@ -8,6 +8,7 @@
 #include "server/base/clock.h"
 #include "server/base/duration.h"
 #include "server/base/percent.h"
+#include "server/connections/http/http_types.h"
 #include "server/connections/http/json_body.h"
 #include "server/service/problem.h"
 
@@ -31,8 +32,10 @@ Error parse_number(const QueryParameter& parameter, std::uint64_t& number) {
 }
 
 Error parse_flag(const QueryParameter& parameter, bool& flag) {
-    flag = parameter.value == "true";
-    return flag || parameter.value == "false" ? std::nullopt : must_be(parameter, "true or false");
+    flag = equal_ignoring_case(parameter.value, "true");
+    return flag || equal_ignoring_case(parameter.value, "false")
+               ? std::nullopt
+               : must_be(parameter, "true or false");
 }
 
 // A name or its start, which may be empty.
@@ -188,7 +191,8 @@ Error parse_founding_id(const QueryParameter& parameter, Parameters& out) {
     const auto parsed = std::from_chars(text.data(), end, out.stream.cluster.emplace(), 16);
     return text == "0" || (text.size() == 16 && parsed.ptr == end)
                ? std::nullopt
-               : must_be(parameter, "the 16 hexadecimal digits of a stream message, or 0");
+               : must_be(parameter,
+                         "the 16 hexadecimal digits of a stream message or a poll, or 0");
 }
 
 struct KnownParameter {
@@ -244,7 +248,7 @@ constexpr KnownParameter known_parameters[] = {
     {"cursor", Input::cursor, parse_cursor},
     {"consistency", Input::stream_parameters, parse_stream_consistency},
     {"heartbeat", Input::stream_parameters, parse_heartbeat},
-    {"cluster", Input::stream_parameters, parse_founding_id},
+    {"cluster", Input::stream_parameters | Input::after_name, parse_founding_id},
     {"names", Input::metric_names,
      [](const auto& given, auto& out) {
          out.metric_names = given.value;

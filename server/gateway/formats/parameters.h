@@ -28,7 +28,7 @@ struct Input {
     static constexpr std::uint32_t prefix_text = 1U << 5;  // prefix=TEXT, for lists
     static constexpr std::uint32_t prefix_flag = 1U << 6;  // prefix=true, for streams
     static constexpr std::uint32_t limit = 1U << 7;
-    static constexpr std::uint32_t after_name = 1U << 8;   // after=NAME and after_index, for lists
+    static constexpr std::uint32_t after_name = 1U << 8;   // after=NAME, after_index and cluster
     static constexpr std::uint32_t after_index = 1U << 9;  // after=INDEX, for long polls
     static constexpr std::uint32_t wait = 1U << 10;
     static constexpr std::uint32_t keys_only = 1U << 11;

@@ -25,8 +25,13 @@ fsm::Index index_of(std::string_view opaque) {
     return error == std::errc() && end == opaque.data() + opaque.size() ? index : never_index;
 }
 
-// Removes one entity tag from the front of `text`.
+// Removes one entity tag, or an index without quotes, from the front of `text`.
 bool take_tag(std::string_view& text, Tag& tag) {
+    if (const auto digits = text.substr(0, text.find_first_not_of("0123456789")); !digits.empty()) {
+        tag.index = index_of(digits);
+        text.remove_prefix(digits.size());
+        return true;
+    }
     tag.weak = text.substr(0, 2) == "W/";
     if (tag.weak) {
         text.remove_prefix(2);

@@ -1,4 +1,4 @@
-// If-Match and If-None-Match (RFC 9110 §13.1), whose entity tags are indexes: "42".
+// If-Match and If-None-Match (RFC 9110 §13.1), whose entity tags are indexes: "42", or just 42.
 //
 // Pure functions for any thread; any bytes may come in. Entity tags that can't be an index ("abc",
 // "0", "042", more than 64 bits) are valid and match nothing.

@@ -1,5 +1,7 @@
 #include "server/gateway/formats/socket_message.h"
 
+#include <nlohmann/json.hpp>
+
 #include "fsm/command.h"
 #include "fsm/transaction.h"
 #include "server/base/append.h"
@@ -14,12 +16,40 @@
 namespace cairn::server {
 namespace {
 
+std::optional<Problem> decode_protobuf_json(std::string_view text, v1::ClientMessage& message) {
+    if (const auto error = parse_protobuf_json(text, message)) {
+        return invalid(
+            "The message is invalid: " +
+            find_protobuf_json_error(text, *v1::ClientMessage::descriptor()).value_or(*error));
+    }
+    return std::nullopt;
+}
+
+// Decodes a message with "operations" as in POST /v1/txn. Its other members are those of any
+// message.
+std::optional<Problem> decode_plain_transaction(nlohmann::json& json, v1::ClientMessage& message) {
+    nlohmann::json operations = std::move(json["operations"]);
+    json.erase("operations");
+    if (auto problem = decode_protobuf_json(json.dump(), message);
+        problem || operations.is_null()) {
+        return problem;
+    }
+    if (message.request_case() != v1::ClientMessage::REQUEST_NOT_SET ||
+        !fsm::any_name(message).empty()) {
+        return invalid(
+            "Beside \"operations\", the message can have only \"id\", \"timeout\" and "
+            "\"idempotency_key\".");
+    }
+    return operations.is_array() ? take_operations(operations, *message.mutable_txn())
+                                 : invalid("\"operations\" must be an array.");
+}
+
 // Sets the message or the error.
 void decode_client_message(std::string_view bytes, StreamEncoding encoding, ParsedMessage& parsed) {
     if (encoding == StreamEncoding::protobuf) {
         if (!parsed.message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
             parsed.message.Clear();
-            parsed.error = "The message is not a valid ClientMessage.";
+            parsed.error = invalid("The message is not a valid ClientMessage.");
         }
         parsed.message.DiscardUnknownFields();
         if (parsed.message.has_txn()) {
@@ -27,14 +57,20 @@ void decode_client_message(std::string_view bytes, StreamEncoding encoding, Pars
         }
         return;
     }
-    const CheckedJson checked = check_json(bytes, transaction_json_values_max);
+    CheckedJson checked;
+    nlohmann::json json =
+        parse_json_body(bytes, checked, transaction_json_values_max, ValuePlace::operations);
     parsed.id = checked.id;
     if (!checked.fault.empty()) {
-        parsed.error = "The message " + checked.fault + ".";
-    } else if (const auto error = parse_protobuf_json(bytes, parsed.message)) {
-        parsed.error =
-            "The message is invalid: " +
-            find_protobuf_json_error(bytes, *v1::ClientMessage::descriptor()).value_or(*error);
+        parsed.error = invalid("The message " + checked.fault + ".");
+    } else if (json.contains("operations")) {
+        parsed.error = decode_plain_transaction(json, parsed.message);
+        if (parsed.error) {
+            parsed.error->outcome = Outcome::not_applied;
+        }
+    } else {
+        json = nullptr;  // protobuf makes its own copy of a large value
+        parsed.error = decode_protobuf_json(bytes, parsed.message);
     }
 }
 
@@ -60,17 +96,19 @@ v1::ServerMessage reply_to(std::uint64_t id, const Receipt& receipt) {
 ParsedMessage parse_client_message(std::string_view bytes, StreamEncoding encoding) {
     ParsedMessage parsed;
     decode_client_message(bytes, encoding, parsed);
-    if (!parsed.error.empty()) {
+    if (parsed.error) {
         return parsed;
     }
     parsed.id = parsed.message.has_id() ? MessageId(parsed.message.id()) : std::nullopt;
     if (!parsed.id) {
-        parsed.error = "The message must have an \"id\", a whole number that you choose.";
+        parsed.error = invalid("The message must have an \"id\", a whole number that you choose.");
     } else if (parsed.message.request_case() == v1::ClientMessage::REQUEST_NOT_SET) {
-        parsed.error =
-            "The message must have one of \"subscribe\", \"unsubscribe\", \"input\" and \"txn\".";
+        parsed.error = invalid(
+            "The message must have one of \"subscribe\", \"unsubscribe\", \"operations\", "
+            "\"input\" and \"txn\".");
     } else if (has_two_names(parsed.message) || has_two_names(parsed.message.subscribe())) {
-        parsed.error = "The message has the name both as text and as bytes; send only one of them.";
+        parsed.error =
+            invalid("The message has the name both as text and as bytes; send only one of them.");
     }
     return parsed;
 }

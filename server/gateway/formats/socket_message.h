@@ -18,8 +18,8 @@ namespace cairn::server {
 using MessageId = std::optional<std::uint64_t>;  // none: the client's message has no valid id
 
 struct ParsedMessage {
-    v1::ClientMessage message;  // without unknown fields
-    std::string error;          // empty: none, and the message has an id and a request
+    v1::ClientMessage message;     // without unknown fields
+    std::optional<Problem> error;  // none: the message has an id and a request
     MessageId id;
 };
 

@@ -33,6 +33,7 @@ MaybeProblem take_named(const nlohmann::json& json, std::string_view index_name,
 
 // One operation, such as {"check":{"name":"c","index":7}}.
 MaybeProblem take_operation(nlohmann::json& json, Message& message) {
+    erase_nulls(json, {"put", "delete", "check", "get"});
     if (!json.is_object() || json.size() != 1) {
         return invalid("must be an object with one member: put, delete, check or get");
     }
@@ -114,17 +115,22 @@ void append_result(const v1::TransactionResult& result, std::string& out) {
 }  // namespace
 
 MaybeProblem parse_transaction_json(std::string_view body, v1::Transaction& transaction) {
-    std::string fault;
-    nlohmann::json json = parse_json_body(body, fault, transaction_json_values_max);
-    if (!fault.empty()) {
-        return invalid("The body " + fault + ".");
+    CheckedJson checked;
+    nlohmann::json json =
+        parse_json_body(body, checked, transaction_json_values_max, ValuePlace::operations);
+    if (!checked.fault.empty()) {
+        return invalid("The body " + checked.fault + ".");
     }
     if (!json.is_object() || json.size() != 1 || !json.contains("operations") ||
         !json["operations"].is_array()) {
         return invalid("The body must be {\"operations\":[…]}.");
     }
+    return take_operations(json["operations"], transaction);
+}
+
+MaybeProblem take_operations(nlohmann::json& operations, v1::Transaction& transaction) {
     int number = 0;
-    for (nlohmann::json& operation : json["operations"]) {
+    for (nlohmann::json& operation : operations) {
         if (const MaybeProblem error = take_operation(operation, *transaction.add_operations())) {
             return invalid("Operation " + std::to_string(number) + " " + error->detail +
                                (error->detail.ends_with('.') ? "" : "."),

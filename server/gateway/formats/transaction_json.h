@@ -7,6 +7,8 @@
 #include <string>
 #include <string_view>
 
+#include <nlohmann/json_fwd.hpp>
+
 #include "cairn/server/v1/transaction.pb.h"
 #include "server/service/problem.h"
 
@@ -14,6 +16,8 @@ namespace cairn::server {
 
 // Parses {"operations":[…]}. Returns what is wrong, or none.
 std::optional<Problem> parse_transaction_json(std::string_view body, v1::Transaction& transaction);
+// The same for the array of operations, parsed with ValuePlace::operations. It moves their values.
+std::optional<Problem> take_operations(nlohmann::json& operations, v1::Transaction& transaction);
 
 // Keeps one operation too many, which is enough for the error. Freeing a million takes long, so
 // this belongs on the thread that parsed them.

@@ -7,6 +7,7 @@
 #include "server/base/append.h"
 #include "server/base/base64.h"
 #include "server/base/json_text.h"
+#include "server/base/printable.h"
 #include "server/base/rfc3339.h"
 
 namespace cairn::server {
@@ -221,6 +222,9 @@ void append_list_json(const ListPage& page, bool keys_only, std::int64_t utc_off
     }
     if (page.at_index && (!next.empty() || page.always_has_index)) {
         append_index(*page.at_index, out);
+    }
+    if (page.founding_id != 0) {
+        append_all(out, ",\"cluster\":\"", hexadecimal(page.founding_id), "\"");
     }
     out += '}';
 }

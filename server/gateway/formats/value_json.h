@@ -53,6 +53,7 @@ struct ListPage {
     bool has_details = false;
     std::span<const std::size_t> tied_counts = {};  // one for each item, or none
     bool always_has_index = false;                  // also without another page
+    std::uint64_t founding_id = 0;                  // sent as "cluster" unless it is 0
 };
 
 // {"values":[…]}, "folders":[…] if it has them, "folders_base64":[…] if some aren't UTF-8, and if

@@ -133,7 +133,7 @@ Result<TransferLeadership> parse_transfer(const ApiRequest& request) {
 }
 
 Awaitable<HttpResponse> post_leader(ApiRequest& request) {
-    if (!request.has_content_type(json_type)) {
+    if (!request.has_json_body()) {
         co_return unsupported_media_type();
     }
     const Result<TransferLeadership> transfer = co_await request.parse(parse_transfer);
@@ -157,7 +157,8 @@ std::uint64_t parse_disk_id(const nlohmann::json& json) {
 
 Result<ChangeMember> parse_new_member(const ApiRequest& request) {
     std::string fault;
-    const nlohmann::json json = parse_json_body(request.http.body, fault);
+    nlohmann::json json = parse_json_body(request.http.body, fault);
+    erase_nulls(json, {"learner", "disk_id"});
     if (!fault.empty()) {
         return invalid("The body " + fault + ".");
     }
@@ -207,7 +208,7 @@ Result<ChangeMember> parse_new_member(const ApiRequest& request) {
 }
 
 Awaitable<HttpResponse> post_member(ApiRequest& request) {
-    if (!request.has_content_type(json_type)) {
+    if (!request.has_json_body()) {
         co_return unsupported_media_type();
     }
     const Result<ChangeMember> change = co_await request.parse(parse_new_member);

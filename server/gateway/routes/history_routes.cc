@@ -71,7 +71,7 @@ Result<Moment> parse_forget(const ApiRequest& request) {
 }
 
 Awaitable<HttpResponse> post_forget(ApiRequest& request) {
-    if (!request.has_content_type(json_type)) {
+    if (!request.has_json_body()) {
         co_return unsupported_media_type();
     }
     const Result<Moment> before = co_await request.parse(parse_forget);

@@ -23,6 +23,9 @@
 
 namespace cairn::server {
 
+inline constexpr std::string_view json_type = "application/json";
+inline constexpr std::string_view protobuf_type = "application/x-protobuf";
+
 struct ApiRequest;
 
 // One method of one path; openapi.json describes the same.
@@ -79,6 +82,12 @@ struct ApiRequest {
     bool has_content_type(std::string_view type) const {
         return equal_ignoring_case(media_type(http.header("Content-Type")), type);
     }
+    // Whether the body is declared as JSON, or comes from a program with the default type of
+    // `curl -d`. A web page's form has that type too, but browsers send it with an Origin.
+    bool has_json_body() const {
+        return http.header("Content-Type") == json_type || has_content_type(json_type) ||
+               (has_content_type("application/x-www-form-urlencoded") && http.count("Origin") == 0);
+    }
     // Of the last call: UTC = log time (deadlines of values) + this.
     std::int64_t utc_offset_ns() const { return context.receipt.served->utc_offset_ns; }
 
@@ -127,9 +136,6 @@ Awaitable<HttpResponse> serve_call(ApiRequest& request) {
     }
     co_return render_result();
 }
-
-inline constexpr std::string_view json_type = "application/json";
-inline constexpr std::string_view protobuf_type = "application/x-protobuf";
 
 inline Problem unsupported_media_type(
     std::string_view detail = "Send the body as JSON with Content-Type: application/json.") {

@@ -22,6 +22,10 @@ std::span<const Route> find_routes(std::string_view path) {
     return {first, std::find_if_not(first, routes.end(), matches)};
 }
 
+std::size_t route_number_of(std::span<const Route> found) {
+    return static_cast<std::size_t>(found.data() - all_routes().data()) + 1;
+}
+
 const Route* find_method(std::span<const Route> found, std::string_view method) {
     const auto route = std::ranges::find_if(found, [method](const Route& row) {
         return method == "HEAD" ? row.methods.ends_with("HEAD") : method == row.first_method;
@@ -87,7 +91,7 @@ std::optional<std::string> read_conditions(ApiRequest& request) {
         const IfMatch::Kind kind = request.if_match.kind;
         if (kind == IfMatch::Kind::several || kind == IfMatch::Kind::malformed ||
             (kind != IfMatch::Kind::absent && http.count("If-Match") > 1)) {
-            return "If-Match must be one index in double quotes, such as \"42\", or *.";
+            return "If-Match must be one index, such as 42 or \"42\", or *.";
         }
     }
     if ((inputs & Input::if_none_match) != 0) {
@@ -95,7 +99,7 @@ std::optional<std::string> read_conditions(ApiRequest& request) {
         const IfNoneMatch::Kind kind = request.if_none_match.kind;
         if (kind == IfNoneMatch::Kind::malformed ||
             (kind != IfNoneMatch::Kind::absent && http.count("If-None-Match") > 1)) {
-            return "If-None-Match must be * or indexes in double quotes, such as \"42\".";
+            return "If-None-Match must be * or indexes, such as 42 or \"42\".";
         }
     }
     if (const auto key = http.header("Idempotency-Key");
@@ -105,7 +109,53 @@ std::optional<std::string> read_conditions(ApiRequest& request) {
     return std::nullopt;
 }
 
-// Of a route with {name}. Proxies and URL libraries rewrite paths with some names, so those are
+// Whether {name} in the path is a folder, as in /v1/values/app/. Only the query can name a value
+// that ends with a slash.
+bool names_folder(const ApiRequest& request) {
+    if ((!request.name.empty() && request.name.back() != '/') ||
+        (request.route->inputs & Input::name) == 0) {
+        return false;
+    }
+    std::vector<QueryParameter> given;
+    std::string error;  // parse_parameters() reports it
+    return request.is_name_valid && is_path_name(request.name, true) &&
+           parse_query(request.query, given, error) &&
+           std::ranges::count(given, "name", &QueryParameter::name) == 0;
+}
+
+// Makes a read of a folder a list, and its stream one of a prefix. No write is guessed to mean a
+// whole folder.
+void resolve_folder(ApiRequest& request) {
+    if ((request.route->inputs & Input::prefix_flag) != 0) {
+        request.parameters.is_prefix = true;
+    } else if (request.route->fixed_path == "/v1/values/" && !request.is_write) {
+        request.routes = find_routes("/v1/values");
+        request.route = find_method(request.routes, request.http.method);
+        request.route_number = route_number_of(request.routes);
+        request.context.route = request.route->path;
+        request.parameters.prefix = request.name;
+        request.parameters.is_prefix = true;
+    }
+}
+
+// Names the requests that a client can mean by a folder on a route for one value.
+std::string folder_error(const ApiRequest& request) {
+    const std::string_view route = request.route->fixed_path;
+    std::string folder;
+    percent_encode_path(request.name, folder);
+    const std::string way = request.http.method == "DELETE"
+                                ? "To delete all its values, use DELETE /v1/values?prefix=" + folder
+                            : request.is_write ? "Add the name of a value"
+                            : route == "/v1/history/"
+                                ? "To list its changes, use /v1/changes?prefix=" + folder
+                            : route == "/v1/raw/" ? "To list it, use /v1/values/" + folder
+                                                  : "To follow it, leave out prefix=false";
+    return "The path names a folder. " + way +
+           ". For one value whose name ends with a slash, use " + std::string(route) +
+           "?name=NAME.";
+}
+
+// Checks a route's {name}. Proxies and URL libraries rewrite paths with some names, so those are
 // only accepted in the query. Returns an error message, or none.
 std::optional<std::string> check_path_name(const ApiRequest& request) {
     const std::string_view route = request.route->fixed_path;
@@ -121,6 +171,9 @@ std::optional<std::string> check_path_name(const ApiRequest& request) {
     if (is_path_name(request.name, request.parameters.is_prefix)) {
         return std::nullopt;
     }
+    if (!request.name.empty() && names_folder(request)) {
+        return folder_error(request);
+    }
     return "Names in the path must be 1 to 512 bytes of UTF-8 without control characters, and "
            "without empty, \".\" or \"..\" segments. Send any other name percent-encoded in the "
            "query: " +
@@ -129,14 +182,25 @@ std::optional<std::string> check_path_name(const ApiRequest& request) {
 
 // Reads what the route supports into the request. Returns an error message, or none.
 std::optional<std::string> read_inputs(ApiRequest& request) {
+    if (names_folder(request)) {
+        resolve_folder(request);
+    }
     const Route& route = *request.route;
     if (!request.http.body.empty() && (route.inputs & Input::body) == 0) {
         return request.http.method == "DELETE"
                    ? "DELETE takes no body; send the expected index as If-Match."
                    : "This request takes no body.";
     }
-    std::optional<std::string> error =
-        parse_parameters(request.query, route.inputs, request.parameters);
+    // Beside a folder in the path, `prefix` is a flag, as it is for streams.
+    const bool lists_path = !request.parameters.prefix.empty();
+    std::optional<std::string> error = parse_parameters(
+        request.query,
+        lists_path ? (route.inputs & ~Input::prefix_text) | Input::prefix_flag : route.inputs,
+        request.parameters);
+    if (lists_path && !request.parameters.is_prefix) {
+        error =
+            "The request has a folder in the path and a prefix in the query; use only one of them.";
+    }
     if ((route.inputs & Input::prefix_text) != 0) {
         request.name = request.parameters.prefix;
     } else if (request.parameters.name) {
@@ -183,7 +247,7 @@ ApiRequest::ApiRequest(const HttpRequest& http_request, const ApiOptions& api_op
     routes = find_routes(path);
     route = find_method(routes, http.method);
     if (!routes.empty()) {
-        route_number = static_cast<std::size_t>(routes.data() - all_routes().data()) + 1;
+        route_number = route_number_of(routes);
         const std::string_view variable = path.substr(routes.front().fixed_path.size());
         if (routes.front().path.ends_with("{name}")) {
             is_name_valid = percent_decode(variable, name);

@@ -75,7 +75,7 @@ std::optional<fsm::StoreMove> move_in(const nlohmann::json& body) {
 // An object with no other members than these.
 Result<nlohmann::json> parse_store_body(const ApiRequest& request,
                                         std::initializer_list<std::string_view> members) {
-    if (!request.has_content_type(json_type)) {
+    if (!request.has_json_body()) {
         return unsupported_media_type();
     }
     std::string fault;
@@ -83,6 +83,7 @@ Result<nlohmann::json> parse_store_body(const ApiRequest& request,
     if (!fault.empty() || !json.is_object()) {
         return invalid("The body " + (fault.empty() ? "must be an object" : fault) + ".");
     }
+    erase_nulls(json, {"upload", "replace", "keep_tokens", "move", "dry_run_bytes", "suspended"});
     for (const auto& [key, value] : json.items()) {
         if (std::ranges::find(members, key) == members.end()) {
             return invalid("The body has an unknown member " + shown(key) + ".",
@@ -163,7 +164,7 @@ HttpResponse render_positions(const ApiRequest& /*request*/,
 }
 
 Result<ConfirmBackups> parse_confirmation(const ApiRequest& request) {
-    if (!request.has_content_type(json_type)) {
+    if (!request.has_json_body()) {
         return unsupported_media_type();
     }
     const char* const rule =

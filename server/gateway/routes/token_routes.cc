@@ -121,6 +121,7 @@ std::optional<Problem> take_body(std::string_view body, fsm::Token& token) {
     if (!fault.empty()) {
         return invalid("The body " + fault + ".");
     }
+    erase_nulls(json, {"ttl", "certificate"});
     const bool has_both = json.is_object() && json.contains("name") && json["name"].is_string() &&
                           json.contains("grants") && json["grants"].is_array();
     if (!has_both) {
@@ -173,7 +174,7 @@ Result<CreateToken> parse_new_token(const ApiRequest& request) {
 }
 
 Awaitable<HttpResponse> post_token(ApiRequest& request) {
-    if (!request.has_content_type(json_type)) {
+    if (!request.has_json_body()) {
         co_return unsupported_media_type();
     }
     Result<CreateToken> wanted = co_await request.parse(parse_new_token);

@@ -12,7 +12,7 @@ namespace {
 Result<Transact> parse_transaction(ApiRequest& request) {
     Transact call{.guard = {request.idempotency_key}};
     const std::string_view body = request.http.body;
-    if (request.has_content_type(json_type)) {
+    if (request.has_json_body()) {
         if (const auto error = parse_transaction_json(body, call.transaction)) {
             return *error;
         }

@@ -160,7 +160,7 @@ std::optional<Problem> add_conditions(const ApiRequest& request, Put& put) {
 
 Result<Put> parse_put(const ApiRequest& request) {
     Result<Put> put;
-    if (!request.has_content_type(json_type) && request.http.count("Content-Type") > 0) {
+    if (!request.has_json_body() && request.http.count("Content-Type") > 0) {
         put = unsupported_media_type(
             "Send the body as JSON with Content-Type: application/json, or send plain bytes to "
             "/v1/raw/NAME.");
@@ -193,7 +193,7 @@ HttpResponse written_response(const ApiRequest& request, const Written& written)
 }
 
 Result<Touch> parse_touch(const ApiRequest& request) {
-    if (!request.has_content_type(json_type)) {
+    if (!request.has_json_body()) {
         return unsupported_media_type();
     }
     std::int64_t ttl_ns = 0;
@@ -260,7 +260,7 @@ Awaitable<HttpResponse> post_input(ApiRequest& request) {
             "POST does not support If-Match and If-None-Match; set prevIndex in the command.");
     }
     // Required, because pages of other sites can send a POST without one.
-    if (!request.has_content_type(protobuf_type) && !request.has_content_type(json_type)) {
+    if (!request.has_content_type(protobuf_type) && !request.has_json_body()) {
         co_return unsupported_media_type(
             "Send an AtomicValueInput as application/json (protobuf's JSON mapping) or "
             "application/x-protobuf. Plain values are set with PUT.");
@@ -297,6 +297,9 @@ HttpResponse page_response(const ApiRequest& request, const fsm::Page& found) {
          !parameters.only.any() && parameters.lease.empty())) {
         page.at_index = request.context.receipt.served->index;
     }
+    if (parameters.known_index) {
+        page.founding_id = request.service.view(request.context).founding_id;
+    }
     HttpResponse response;
     if (parameters.details) {
         add_now_header(request, response);
@@ -308,6 +311,11 @@ HttpResponse page_response(const ApiRequest& request, const fsm::Page& found) {
 
 Result<List> parse_list(const ApiRequest& request) {
     const Parameters& given = request.parameters;
+    if (given.at &&
+        request.service.view(request.context).is_foreign(given.stream.cluster.value_or(0))) {
+        return Problem{Cause::too_old,
+                       "That moment belongs to another cluster; start the list again."};
+    }
     return List{given.prefix, given.read, given.after,   given.limit, given.delimiter,
                 given.search, given.at,   given.details, given.only,  given.lease};
 }
@@ -316,6 +324,7 @@ Awaitable<HttpResponse> poll_folder(ApiRequest& request) {
     Get poll = *parse_get(request);
     poll.name = request.parameters.prefix;
     poll.is_prefix = true;
+    poll.founding_id = request.parameters.stream.cluster.value_or(0);
     const Result<Get::Answer> waited = co_await request.call(std::move(poll));
     if (!waited) {
         co_return waited.error();

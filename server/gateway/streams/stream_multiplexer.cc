@@ -81,8 +81,8 @@ Awaitable<std::optional<CloseReason>> StreamMultiplexer::receive(std::shared_ptr
     const bool is_large = bytes.size() > Worker::small_request_bytes_max;
     const auto parse = [this, bytes] { return parse_client_message(bytes, encoding_); };
     ParsedMessage parsed = co_await service_.worker().run(is_large, parse);
-    if (!parsed.error.empty()) {
-        answer(error_message(parsed.id, invalid(parsed.error), encoding_));
+    if (parsed.error) {
+        answer(error_message(parsed.id, *parsed.error, encoding_));
     } else if (!is_detached_) {
         co_await handle(std::move(owner), *parsed.id, parsed.message, bytes.size());
         // The service has a large command encoded by the worker. The next must not overtake it.

@@ -28,8 +28,9 @@ bool ReadService::may_have_changed(const fsm::StateMachine& data, const Get& fol
     constexpr std::size_t searched_events_max = 20'000;
     const fsm::History& history = data.history();
     const fsm::Cursor place{folder.known_index};
-    if (place.index == 0 || place.index > state_.summary().applied_index() ||
-        place < history.oldest() || history.size_after(place) > searched_events_max) {
+    if (place.index == 0 || view_.is_foreign(folder.founding_id) ||
+        place.index > state_.summary().applied_index() || place < history.oldest() ||
+        history.size_after(place) > searched_events_max) {
         return true;
     }
     looked_at_ += history.size_after(place) / 10;

@@ -107,7 +107,7 @@ void ReadService::submit(AskedPointer<Get> get) {
         return queue_past(std::move(get));
     }
     Read read = read_of(std::move(get), raised_if_catching_up(query.read));
-    if (query.wait_ms > 0) {
+    if (query.wait_ms > 0 && !view_.is_foreign(query.founding_id)) {
         // Not the time of the last turn, which would shorten the wait.
         const std::int64_t until_ns = clock_.steady_ns() + query.wait_ms * ns_per_ms;
         read.wait_until_ns = until_ns;

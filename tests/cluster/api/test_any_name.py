@@ -85,7 +85,7 @@ def test_every_route_takes_any_name(cluster):
 def test_the_path_takes_only_plain_names(cluster):
     client = cluster.leader().client()
     for route in ("values", "raw", "history", "watch", "events"):
-        for name in ("/a", "a/", "a/../b", "%FF", "%00", "n" * 513, ""):
+        for name in ("/a", "a//", "a/../b", "%FF", "%00", "n" * 513, *(("a/", "") if route in ("raw", "history") else ())):
             answer = client.request("GET", f"/v1/{route}/{name}")
             assert answer.status == 400 and f"/v1/{route}/?name=" in answer.json["detail"], answer
         for target in (f"/v1/{route}/a?name=a", at(route, b""), at(route, b"n" * 4097), at(route, b"a", "&name=a")):

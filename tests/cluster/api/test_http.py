@@ -170,7 +170,7 @@ def test_conditions_and_what_is_ignored(cluster, name):
     client = cluster.nodes[0].client()
     index = client.put(name, "x").json["index"]
     for tags, status in ((f'"{index}"', 304), (f'W/"{index}"', 304), (f'"1", "{index}"', 304), (f'"abc",, "{index}"', 304),
-                         ("*", 304), ('"1"', 200), ('"1", W/"2"', 200), (f'"0{index}"', 200), ("1", 400), ('"', 400)):
+                         ("*", 304), ('"1"', 200), ('"1", W/"2"', 200), (f'"0{index}"', 200), ("1x", 400), ('"', 400)):
         for kind in ("values", "raw"):
             for method in ("GET", "HEAD"):
                 answer = client.request(method, f"/v1/{kind}/{name}", headers={"If-None-Match": tags})

@@ -23,8 +23,7 @@ def test_members_of_the_wrong_type_everywhere(cluster: harness.Cluster, name: st
         lambda put: on_socket({"input": {"set": put}}),
         lambda put: on_socket({"txn": {"operations": [{"put": {"name": name, **put}}]}}))
     for send in ways:
-        for put, member in (({"value": 42}, "value"), ({"value": {"a": 1}}, "value"), ({"value": "", "ttl": 300}, "ttl")):
-            assert f'"{member}" must be a string' in send(put)["detail"], put
+        assert '"ttl" must be a string' in send({"value": "", "ttl": 300})["detail"]
     for send in ways[:2]:
         for text, fault in (("hi there", "it has ' ' at byte 3"), ("aGk", "multiple of 4"), ("aGk=\n", "line break"),
                             ("_-8=", "use + and /"), ("eB==", "last character")):
@@ -32,6 +31,7 @@ def test_members_of_the_wrong_type_everywhere(cluster: harness.Cluster, name: st
             assert '"value_base64" is not valid base64' in detail and fault in detail, detail
         assert '"lease_base64" is not valid base64' in send({"value": "", "lease_base64": "!"})["detail"]
     for send in ways[2:]:
+        assert '"value" must be a string' in send({"value": 42})["detail"]
         assert '"value" is not valid base64' in send({"value": "hi there!"})["detail"]
         assert "number of seconds" in send({"value": "", "ttl": "1h30m500ms"})["detail"]
     stream.close()

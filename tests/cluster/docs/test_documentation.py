@@ -17,7 +17,7 @@ from manual_pages import GUIDES, REFERENCE, install_client
 STORES = [f"stores.md#{heading}" for heading in ("Create and use a store", "Back up and restore a store",
                                                  "Suspend a store", "Delete a store")]
 LOCAL = "examples.md#On your machine"
-QUICK_START_TOOLS = ("bash", "awk", "curl")  # Debian always has the first two, and deploy/up installs curl
+QUICK_START_TOOLS = ("bash", "awk", "curl", "jq")  # Debian always has the first two, and deploy/up installs the others
 
 
 def test_every_command_is_run_by_a_test():

@@ -341,6 +341,8 @@ class Document:
     def check_exchange(self, method, target, headers, body, answer):
         what = f"{method} {target[:200]} answered {answer.status}"
         path, _, query = target.partition("?")
+        if method in ("GET", "HEAD") and re.fullmatch("/v1/values/(.*/)?", path) and not re.search("(^|&)name(=|&|$)", query):
+            path = "/v1/values"  # a folder
         name, text, methods = self.find(path)
         answered = {}
         for key, value in answer.headers.items():

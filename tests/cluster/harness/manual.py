@@ -96,7 +96,7 @@ def blocks(page):
             heading = piece["heading"]
             continue
         code = textwrap.dedent(piece["text"])
-        if piece["language"] == "js" and not code.startswith("import "):
+        if piece["language"] == "js" and not code.startswith("import ") and not piece["reason"]:
             found[-1] = dataclasses.replace(found[-1], text=found[-1].text + code)
         else:
             line = text.count("\n", 0, piece.start("text"))

@@ -487,7 +487,8 @@ def test_a_simple_request_is_no_json(cluster, name):
     """The types that a form has are not taken for a message."""
     client = cluster.followers()[0].client()
     for kind in ("application/x-www-form-urlencoded", "multipart/form-data; boundary=x", "text/plain"):
-        answer = client.request("POST", f"/v1/values/{name}", b'{"set":{"value":"eA=="}}', {"Content-Type": kind})
+        headers = {"Content-Type": kind, "Origin": f"http://127.0.0.1:{client.port}"}
+        answer = client.request("POST", f"/v1/values/{name}", b'{"set":{"value":"eA=="}}', headers)
         assert answer.status == 415, (kind, answer)
     assert client.get(name).status == 404
 
@@ -599,7 +600,7 @@ def test_conditions_that_are_none(cluster, name):
     index = client.put(name, "x").json["index"]
     for field in ("If-Match", "If-None-Match"):
         for value in (f'W/"{index}"', f'"{index}", "{index + 1}"', '"18446744073709551616"', '"' + "9" * 300 + '"', f'"{index}',
-                      f"{index}", '"-1"', "*, *", '""', ",", "W/*", f'"0{index}"', f'"{index}" x', "\u00ff"):
+                      f"0{index}", '"-1"', "*, *", '""', ",", "W/*", f'"0{index}"', f'"{index}" x', "\u00ff"):
             answer = client.put(name, "no", headers={field: value})
             assert answer.status in (400, 412), (field, value, answer)
             assert client.get(name, headers={field: value}).status in (200, 304, 400, 412), (field, value)

@@ -94,7 +94,7 @@ def put(body=b'{"value":"x"}', target="/v1/values/a", content_type="application/
 def test_requests_that_should_have_been_refused():
     assert put() is None and put(content_type=None) is None and put(content_type="application/json; charset=utf-8") is None
     assert put(b'{"value_base64":"eA==","ttl":"1.5s","prev_index":3}') is None
-    for body, word in ((b"", "is not JSON"), (b'{"value":1}', "'string'"), (b'{}', "is not valid under any"),
+    for body, word in ((b"", "is not JSON"), (b'{"value_base64":1}', "'string'"), (b'{}', "is not valid under any"),
                        (b'{"value":"x","more":1}', "unexpected"), (b'{"value":"x","ttl":"5"}', "does not match"),
                        (b'{"value":"x","value":"x"}', "twice"), (b'{"value":"x","prev_index":-1}', "is not a 'uint64'")):
         problem = put(body)

@@ -90,7 +90,7 @@ TEST_CASE("members api: bodies that don't say who") {
         R"({"id":4,"raft":")" + std::string(10'000, 'a') + R"(:1"})",
         R"({"id":4,"raft":"a:1","learner":1})",
         R"({"id":4,"raft":"a:1","learner":"true"})",
-        R"({"id":4,"raft":"a:1","learner":null})",
+        R"({"id":4,"raft":"a:1","learner":[]})",
         R"({"id":4,"raft":"a:1","voter":true})",
         R"({"id":4,"raft":"a:1","":1})",
         R"({"id":4,"raft":"a:1","ID":5})",
@@ -117,7 +117,7 @@ TEST_CASE("members api: media types, parameters, origins") {
     CHECK(add(api, body, {}) == 415);
     CHECK(add(api, body, {{"Content-Type", "text/plain"}}) == 415);
     CHECK(add(api, body, {{"Content-Type", "application/jsonx"}}) == 415);
-    CHECK(add(api, body, {{"Content-Type", "application/x-www-form-urlencoded"}}) == 415);
+    CHECK(add(api, body, {{"Content-Type", "multipart/form-data"}}) == 415);
     for (const char* query : {"?x=1", "?timeout=", "?timeout=0s", "?timeout=61s",
                               "?consistency=local", "?timeout=1s&timeout=2s"}) {
         CAPTURE(query);

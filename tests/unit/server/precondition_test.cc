@@ -19,6 +19,7 @@ TEST_CASE("If-Match: one tag or *") {
     CHECK(parse_if_match("*").kind == Kind::any);
     CHECK(parse_if_match("\"42\"").kind == Kind::index);
     CHECK(parse_if_match("\"42\"").index == 42);
+    CHECK(parse_if_match("42").index == 42);
     CHECK(parse_if_match("\"42\",").index == 42);
     CHECK(parse_if_match("\"18446744073709551614\"").index == 18446744073709551614ULL);
 }
@@ -38,9 +39,9 @@ TEST_CASE("If-Match: lists and garbage") {
     CHECK(parse_if_match("\"1\", \"2\"").kind == Kind::several);
     CHECK(parse_if_match("\"1\",\"1\"").kind == Kind::several);
     CHECK(parse_if_match("W/\"1\", \"2\", \"3\"").kind == Kind::several);
-    for (const char* field : {"", ",", "42", "\"42", "42\"", "'42'", "\"4 2\"", "w/\"42\"",
+    for (const char* field : {"", ",", "4 2", "\"42", "42\"", "'42'", "\"4 2\"", "w/\"42\"",
                               "W/ \"42\"", "W/42", "\"42\" \"43\"", "\"42\"x", "*,\"42\"",
-                              "\"42\",*", "**", "* *", "\"1\", 2", "\"1\x01\""}) {
+                              "\"42\",*", "**", "* *", "\"1\", x", "\"1\x01\""}) {
         CAPTURE(field);
         CHECK(parse_if_match(field).kind == Kind::malformed);
     }
@@ -58,7 +59,7 @@ TEST_CASE("If-None-Match: lists, weakly") {
     CHECK(none_match("\"18446744073709551615\"").kind == NoneKind::tags);
     CHECK_FALSE(none_match("\"18446744073709551615\"").names(never_index));
     CHECK_FALSE(none_match("\"042\"").names(42));
-    for (const char* field : {"", "42", "\"42", "*, \"42\"", "\"1\" \"2\""}) {
+    for (const char* field : {"", "42x", "\"42", "*, \"42\"", "\"1\" \"2\""}) {
         CAPTURE(field);
         CHECK(none_match(field).kind == NoneKind::malformed);
         CHECK_FALSE(none_match(field).names(42));

@@ -67,7 +67,9 @@ TEST_CASE("router: names in paths are decoded once") {
         for (const char* prefix : {"/v1/values/", "/v1/raw/"}) {
             CHECK(api.status("PUT", std::string(prefix) + path, {}, put_x) == 400);
             CHECK(api.code() == "INVALID");
-            CHECK(api.status("GET", std::string(prefix) + path) == 400);
+            const std::string target = std::string(prefix) + path;
+            const bool is_folder = target == "/v1/values/" || target == "/v1/values/a/";
+            CHECK(api.status("GET", target) == (is_folder ? 200 : 400));
         }
     }
     CHECK(api.status("GET", "/v1/values/" + std::string(512, 'a')) == 404);
@@ -385,7 +387,7 @@ TEST_CASE("router: streams") {
     }
     CHECK_FALSE(api.opened().prefix);
     for (const char* target :
-         {"/v1/watch/", "/v1/watch/a/", "/v1/watch/a/?prefix=false", "/v1/watch/../a?prefix=true",
+         {"/v1/watch//", "/v1/watch/a//", "/v1/watch/a/?prefix=false", "/v1/watch/../a?prefix=true",
           "/v1/watch/a//?prefix=true", "/v1/watch/%ff?prefix=true", "/v1/watch//?prefix=true",
           "/v1/watch/a?prefix=1", "/v1/watch/a?prefix", "/v1/watch/a?cursor=",
           "/v1/watch/a?cursor=x", "/v1/watch/a?cursor=-1", "/v1/watch/a?cursor=1&cursor=2",

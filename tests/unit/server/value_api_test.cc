@@ -49,7 +49,7 @@ TEST_CASE("GET: 200, 304, 404") {
     CHECK(api.status("GET", "/v1/values/a", {{"If-None-Match", "*"}}) == 304);
     CHECK(api.status("GET", "/v1/values/b", {{"If-None-Match", "*"}}) == 404);
     CHECK(api.status("GET", "/v1/values/a", {{"If-None-Match", "\"9\""}}) == 200);
-    CHECK(api.status("GET", "/v1/values/a", {{"If-None-Match", "9"}}) == 400);
+    CHECK(api.status("GET", "/v1/values/a", {{"If-None-Match", "9x"}}) == 400);
 }
 
 TEST_CASE("GET with after: a long poll") {
@@ -213,7 +213,7 @@ TEST_CASE("PUT: preconditions that make no sense are 400 and not sent") {
     bad({{"If-None-Match", "*"}}, R"({"value":"x","prev_index":1})");
     bad({{"If-Match", "\"1\", \"2\""}});
     bad({{"If-Match", "\"1\""}, {"If-Match", "\"2\""}});
-    bad({{"If-Match", "1"}});
+    bad({{"If-Match", "1x"}});
     bad({{"If-Match", ""}});
     bad({{"Idempotency-Key", "two words"}});
     CHECK(api.detail().find("idempotency key") != std::string::npos);
@@ -227,9 +227,9 @@ TEST_CASE("PUT: content type") {
         CAPTURE(type);
         CHECK(api.send("PUT", "/v1/values/a", {{"Content-Type", type}}, put_x).status < 300);
     }
-    for (const char* type : {"application/x-www-form-urlencoded", "text/plain", "", "json",
-                             "application/json; charset=latin1", "application/jsonx",
-                             "text/plain; application/json"}) {
+    for (const char* type :
+         {"multipart/form-data", "text/plain", "", "json", "application/json; charset=latin1",
+          "application/jsonx", "text/plain; application/json"}) {
         CAPTURE(type);
         CHECK(api.status("PUT", "/v1/values/a", {{"Content-Type", type}}, put_x) == 415);
         CHECK(api.code() == "UNSUPPORTED_MEDIA_TYPE");

@@ -182,18 +182,15 @@ TEST_CASE("put body: what is none, and the error names it") {
         {R"({"value":"x","tll":"1s"})", "\"tll\""},
         {R"({"Value":"x"})", "\"Value\""},
         {R"({"value":"x","":1})", "unknown member"},
-        {R"({"value":1})", "\"value\" must be a string"},
-        {R"({"value":null})", "\"value\" must be a string"},
-        {R"({"value":true})", "\"value\" must be a string"},
-        {R"({"value":["x"]})", "\"value\" must be a string"},
-        {R"({"value":{"a":1}})", "\"value\" must be a string"},
+        {R"({"value":null})", "\"value\" can't be null"},
+        {R"({"value":[1,]})", "valid JSON"},
+        {R"({"value":{},"value":1})", "more than once"},
         {R"({"value_base64":7})", "\"value_base64\" must be a string"},
         {R"({"value_base64":"eA"})", "base64"},
         {R"({"value_base64":"eB=="})", "base64"},
         {R"({"value_base64":"_-8="})", "base64"},
         {R"({"value_base64":"eA== "})", "base64"},
         {R"({"value":"x","ttl":30})", "\"ttl\" must be a string"},
-        {R"({"value":"x","ttl":null})", "\"ttl\" must be a string"},
         {R"({"value":"x","ttl":"0s"})", "\"0s\""},
         {R"({"value":"x","ttl":"-1s"})", "\"-1s\""},
         {R"({"value":"x","ttl":"soon"})", "\"soon\""},
@@ -210,7 +207,7 @@ TEST_CASE("put body: what is none, and the error names it") {
         CAPTURE(error);
         CHECK(error.find(part) != std::string::npos);
     }
-    // Depth costs nothing: nesting is refused where it begins.
+    // Depth costs nothing: no tree is built for it.
     CHECK_FALSE(body_error("{\"value\":" + std::string(1'000'000, '[')).empty());
     CHECK_FALSE(body_error(std::string(1'000'000, '[')).empty());
 }
