@@ -6,6 +6,7 @@ import "./shell/shell.css";
 import "./cluster/cluster.css";
 import "./clients/clients.css";
 import "./parts/lists.css";
+import "./parts/row_controls.css";
 import "./editor/panel.css";
 import "./editor/conflict.css";
 import { startTheme } from "./shell/theme";

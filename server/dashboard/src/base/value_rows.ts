@@ -4,6 +4,7 @@ import type { Bytes, Expiry, Value } from "cairn-client/values";
 import { visibleName } from "./bytes";
 import { kubernetesKind } from "./kubernetes";
 import { previewOf } from "./preview";
+import { flagOf, type Flag } from "./flag_text";
 
 export interface Row extends Expiry {
   /** Of a folder: with the slash at its end. A value with the same name is listed inside the folder. */
@@ -15,6 +16,7 @@ export interface Row extends Expiry {
   /** The beginning of the value: the rest stays with the cluster. */
   text: string;
   is_binary: boolean;
+  flag?: Flag;
   /** When and with which token it was written, if that is known. */
   at_ms?: number;
   by?: string;
@@ -31,7 +33,7 @@ export function orderOf(name: string): string {
 
 export function rowOf({ name, value, index, expire, lease }: Value, more: Partial<Row> = {}): Row {
   const is_binary = typeof value !== "string" || kubernetesKind(value) !== null;
-  return { name, order: orderOf(name), index, text: previewOf(value), is_binary, expire, lease, ...more };
+  return { name, order: orderOf(name), index, text: previewOf(value), is_binary, flag: flagOf(value), expire, lease, ...more };
 }
 
 export function folderRow(name: string): Row {

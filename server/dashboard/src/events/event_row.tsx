@@ -4,6 +4,7 @@ import { serverNow } from "../connection/clock";
 import { ChangedCell } from "../parts/changed_cell";
 import { NameCell } from "../parts/name_cell";
 import { commonName, groupText, type Gap, type Hole, type Line } from "../past/timeline";
+import { SecretText } from "../parts/secret_text";
 
 function holeText(hole: Hole | Gap): string {
   if (hole.type === "gap") return "Events are missing here because they are no longer in the history.";
@@ -44,7 +45,7 @@ export function EventRow({ line, onToggle }: { line: Line; onToggle(): void }) {
         {is_inner && <span class="inner" />}
       </NameCell>
       <span class={`cell-value ${line.type}`} role="gridcell">
-        {line.type === "group" ? groupText(write, events) : line.event.text}
+        {line.type === "group" ? groupText(write, events) : <SecretText {...line.event} />}
       </span>
       <ChangedCell {...(is_inner ? { index: 0 } : write)} />
     </>

@@ -5,6 +5,8 @@ import { count, span } from "../base/format";
 import { previewOf } from "../base/preview";
 import { Difference } from "../editor/difference";
 import { hasSameEnding, isSameValue, type Item } from "./import_plan";
+import { isSecret } from "../base/secrets";
+import { Mask } from "../parts/secret_text";
 
 const page_rows = 100;
 const opened_rows = 3;
@@ -41,14 +43,15 @@ function Content({ entry, current, action }: Item) {
 function Row({ item, is_first, now_ms }: { item: Item; is_first: boolean; now_ms: number }) {
   const { entry, current, action } = item;
   const differs = (action === "change" || action === "keep") && !isSameValue(current?.value ?? null, entry.value);
-  const [is_open, setOpen] = useState(is_first && differs);
+  const is_secret = isSecret(entry.name, entry.value, current?.value ?? null);
+  const [is_open, setOpen] = useState(is_first && differs && !is_secret);
   const remark = remarkOf(item, now_ms);
   return (
     <details open={is_open} onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary>
         <span class={`badge ${actions[action].badge}`}>{actions[action].label}</span>{" "}
         <span class="mono preview-name">{visibleName(entry.name)}</span>{" "}
-        {remark ? <span class="preview-remark">{remark}</span> : <span class="preview-remark mono cut">{previewOf(entry.value)}</span>}
+        {remark ? <span class="preview-remark">{remark}</span> : <span class="preview-remark mono cut">{is_secret ? <Mask /> : previewOf(entry.value)}</span>}
       </summary>
       {is_open && <Content {...item} />}
     </details>

@@ -17,6 +17,7 @@ import { LeaseName } from "./lease_facts";
 import { etcdLeaseId, etcdQueueOf, holderText, inQueueOrder, lockRowOf, timeMeaning, type LockRow } from "./lock_rows";
 import { readDetails, readPage, usePolled } from "../connection/lease_reads";
 import { Release } from "./release";
+import { SecretText } from "../parts/secret_text";
 
 const interval_ms = 2000;
 const names_max = 50;
@@ -49,7 +50,7 @@ function Facts({ row, addressOf }: PartProps) {
   const etcd_id = etcdLeaseId(name);
   return (
     <dl class="details">
-      {text && <Fact name={etcd_id ? "Kind" : "Value"}>{etcd_id ? holderText(row) : <code>{text}</code>}</Fact>}
+      {text && <Fact name={etcd_id ? "Kind" : "Value"}>{etcd_id ? holderText(row) : <code><SecretText name={name} text={text} is_tab_stop /></code>}</Fact>}
       {etcd_id && <Fact name="Lease id"><code>{etcd_id}</code></Fact>}
       {time && (
         <Fact name={time_names[timeMeaning(row)]}>

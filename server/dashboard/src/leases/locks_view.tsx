@@ -19,6 +19,7 @@ import { Ago, LockPanel, QueueBadge } from "./lock_panel";
 import { etcdLeaseId, etcdQueueOf, holderText, timeMeaning, type LockRow } from "./lock_rows";
 import { LocksModel, type LocksState } from "./locks_model";
 import { useDeadline } from "../connection/renewals";
+import { SecretText } from "../parts/secret_text";
 import "./leases.css";
 
 const columns: Column[] = [
@@ -60,7 +61,7 @@ function Cells({ row, model, marked, onMark }: { row: LockRow; model: LocksModel
       <NameCell name={name} sign={lease && !etcdQueueOf(row) ? "file" : "lock"} />
       <span class={is_gone ? "cell-value gone" : "cell-value"} role="gridcell">
         {ahead !== null && <QueueBadge ahead={ahead} />}
-        {is_gone ? "no longer held" : holderText(row)}
+        {is_gone ? "no longer held" : <SecretText name={row.name} text={holderText(row)} />}
       </span>
       <span class="cell-ties" role="gridcell" title={tiesText(row)}>
         {tiesText(row)}

@@ -9,6 +9,7 @@ import { CopyButton } from "../parts/copy";
 import { Confirm } from "../parts/dialog";
 import { EndsWith } from "../parts/ends_with";
 import { holderText, type LockRow } from "./lock_rows";
+import { isSecret } from "../base/secrets";
 
 interface Props {
   /** As it was shown: only this version is deleted. */
@@ -43,7 +44,7 @@ export function Release({ row, onClose }: Props) {
       onClose={() => onClose(stage === "gone")}
       run={run}
     >
-      {row.text && <p class="mono cut">{holderText(row)}</p>}
+      {row.text && !isSecret(name, row.text) && <p class="mono cut">{holderText(row)}</p>}
       {stage !== "gone" && (
         <p>
           This deletes the value if its index is still {index}. If a program holds it as a lock, that keeps running until it

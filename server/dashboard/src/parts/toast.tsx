@@ -7,11 +7,14 @@ export interface Done {
   text: string;
   /** The writes that Undo takes back, oldest first; empty: there are none. */
   indexes: readonly number[];
+  /** Takes the change back, in place of an undo from the history. */
+  undo?: () => void;
 }
 
 const shown_ms = 6000;
 const undo_shown_ms = 20_000;
-const told = new Store<Done | null>(null);
+const failure_shown_ms = 20_000;
+const told = new Store<(Done & { is_failure?: boolean }) | null>(null);
 const undoing = new Store<Done | null>(null);
 let timer: ReturnType<typeof setTimeout> | undefined;
 
@@ -19,16 +22,25 @@ let timer: ReturnType<typeof setTimeout> | undefined;
 export const last_change = new Store<Done | null>(null);
 
 /** A change passes its `indexes`, even if they are empty: Undo must not take back an earlier change in its place. */
-export function tell(text: string, indexes?: readonly number[]): void {
+export function tell(text: string, indexes?: readonly number[], undo?: () => void): void {
   clearTimeout(timer);
-  told.set({ text, indexes: indexes ?? [] });
+  told.set({ text, indexes: indexes ?? [], undo });
   if (indexes) last_change.set(indexes.length > 0 ? told.get() : null);
   timer = setTimeout(() => told.set(null), indexes?.length ? undo_shown_ms : shown_ms);
 }
 
+/** For a failed change that has no dialog or form to show its error. */
+export function tellFailure(text: string): void {
+  clearTimeout(timer);
+  told.set({ text, indexes: [], is_failure: true });
+  timer = setTimeout(() => told.set(null), failure_shown_ms);
+}
+
 export function undoLastChange(): void {
   told.set(null);
-  undoing.set(last_change.get());
+  const change = last_change.get();
+  if (change?.undo) change.undo();
+  else undoing.set(change);
 }
 
 function UndoButton() {
@@ -47,7 +59,7 @@ export function Toast({ UndoDialog }: { UndoDialog: ComponentType<{ change: Done
     <>
       <div class="toast" role="status">
         {done && (
-          <p>
+          <p class={done.is_failure ? "failure" : ""}>
             <span>{done.text}</span>
             {done.indexes.length > 0 && <UndoButton />}
           </p>

@@ -164,9 +164,14 @@ function useKeys(props: Props, box: { current: Element | null }, { height, row_p
     element.scrollTop = Math.min(above, Math.max(below, element.scrollTop));
   };
   return (event: KeyboardEvent) => {
-    if (event.target !== event.currentTarget || event.ctrlKey || event.metaKey || event.altKey) return;
+    if (event.ctrlKey || event.metaKey || event.altKey) return;
     const page = Math.max(1, Math.floor((height - head_px) / row_px) - 1);
     const moved_to = target(event.key, selected, last_selected, page, count);
+    if (event.target !== event.currentTarget) {
+      // A control in a row keeps its keys, except those that move to another row.
+      if (moved_to === undefined) return;
+      (event.currentTarget as HTMLElement).focus();
+    }
     const is_there = selected >= 0 && selected < count;
     if (moved_to !== undefined) {
       if (event.shiftKey && marks) marks.toggle(moved_to, true);

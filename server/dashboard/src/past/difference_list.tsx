@@ -6,6 +6,8 @@ import { visibleName } from "../base/bytes";
 import { count } from "../base/format";
 import { previewOf } from "../base/preview";
 import { Difference } from "../editor/difference";
+import { isSecret } from "../base/secrets";
+import { Mask } from "../parts/secret_text";
 
 export interface NamedDifference {
   name: string;
@@ -28,12 +30,13 @@ interface RowProps {
 }
 
 function Row({ item: { name, label, badge, remark, old, now }, starts_open, below }: RowProps) {
-  const [is_open, setOpen] = useState(starts_open);
+  const is_secret = isSecret(name, old, now);
+  const [is_open, setOpen] = useState(starts_open && !is_secret);
   return (
     <details open={is_open} onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary>
         <span class={`badge ${badge}`}>{label}</span> <span class="mono preview-name">{visibleName(name)}</span>{" "}
-        {remark ? <span class="preview-remark">{remark}</span> : !is_open && <span class="preview-remark mono cut">{previewOf(now ?? old ?? "")}</span>}
+        {remark ? <span class="preview-remark">{remark}</span> : !is_open && <span class="preview-remark mono cut">{is_secret ? <Mask /> : previewOf(now ?? old ?? "")}</span>}
       </summary>
       {is_open && <Difference old={old} now={now} />}
       {is_open && below?.(name)}

@@ -25,6 +25,7 @@ import { PastPanel } from "./past_panel";
 import { ReadFailure } from "./read_failure";
 import { readChanges, useRead } from "./reading";
 import { RevertDialog } from "./restore_dialog";
+import { SecretText } from "../parts/secret_text";
 
 const columns: Column[] = [
   { cell: "cell-name", heading: "Name" },
@@ -73,7 +74,7 @@ function Cells({ row, prefix }: { row: Row; prefix: string }) {
     <>
       <NameCell name={row.name} folder_length={row.name.length > prefix.length ? prefix.length : 0} sign={row.index === 0 ? "folder" : "file"} />
       <span class={`cell-value ${row.is_binary ? "bytes" : ""}`} role="gridcell">
-        {ending && <span class="badge">{ending}</span>} {row.text}
+        {ending && <span class="badge">{ending}</span>} {row.is_binary ? row.text : <SecretText name={row.name} text={row.text} />}
       </span>
       <ChangedCell index={row.index} at_ms={row.at_ms} by={row.by} />
     </>

@@ -2,6 +2,7 @@
 import type { ChangesPage, Moment, PastChange } from "cairn-client/changes";
 import { count, counted } from "../base/format";
 import { previewOf } from "../base/preview";
+import { isSecret } from "../base/secrets";
 
 export const kinds = ["created", "updated", "deleted", "expired"] as const;
 export type Kind = (typeof kinds)[number];
@@ -11,6 +12,7 @@ export interface ValueEvent {
   kind: Kind;
   name: string;
   text: string;
+  is_secret: boolean;
 }
 
 /** One entry of the log: a single change, a transaction, or a lease with all that ended with it. */
@@ -78,7 +80,8 @@ export function takePage(hole: Hole, { changes, next }: ChangesPage, bytes: numb
     const { index, name, time, by } = change;
     if (writes.at(-1)?.index !== index) writes.push({ type: "write", index, events: [], is_whole: true, at_ms: Date.parse(time) });
     const write = writes.at(-1) as Write;
-    write.events.push({ kind: kindOf(change), name, text: changeText(change) });
+    const is_secret = isSecret(name, change.value, change.previous?.value ?? null);
+    write.events.push({ kind: kindOf(change), name, text: changeText(change), is_secret });
     // Expiries have no author, and can share their index with a write.
     write.by ??= by;
   }

@@ -24,6 +24,11 @@ import { ValuePanel } from "../editor/value_panel";
 import { levelName, RowList, type Row } from "../base/value_rows";
 import { valuesOf, type ValuesModel } from "./values_model";
 import { VirtualList, type Column } from "../parts/virtual_list";
+import { isSecret } from "../base/secrets";
+import { SecretText } from "../parts/secret_text";
+import { FlagControl, PercentageDialog } from "./flag_controls";
+import type { SeenFlag } from "./flag_write";
+import { focusValue } from "../editor/value_focus";
 
 const columns: Column[] = [
   { cell: "cell-mark", heading: "Selected" },
@@ -38,10 +43,20 @@ interface CellsProps {
   /** Of the folder that is shown, which all names begin with. */
   folder_length: number;
   marked: boolean;
+  is_selected: boolean;
+  may_change: boolean;
   onMark(): void;
+  onPercentage(seen: SeenFlag): void;
 }
 
-function Cells({ row, folder_length, marked, onMark }: CellsProps) {
+function RowValue({ row, is_selected, may_change, onPercentage }: CellsProps) {
+  const { name, index, flag, text } = row;
+  if (flag) return <FlagControl seen={{ name, index, flag }} disabled={!may_change} is_tab_stop={is_selected} onPercentage={onPercentage} />;
+  return row.is_binary ? <>{text}</> : <SecretText name={name} text={text} is_tab_stop={is_selected} />;
+}
+
+function Cells(props: CellsProps) {
+  const { row, folder_length, marked, is_selected, may_change, onMark } = props;
   const is_folder = row.index === 0;
   const name = visibleName(row.name);
   // A value can have the name of the folder itself.
@@ -57,7 +72,7 @@ function Cells({ row, folder_length, marked, onMark }: CellsProps) {
         </span>
         <NameCell name={row.name} folder_length={hidden_length} sign={is_folder ? "folder" : "file"} />
         <span class={`cell-value ${row.is_gone ? "gone" : row.is_binary ? "bytes" : ""}`} role="gridcell">
-          {row.is_gone ? "no longer in this list" : is_folder ? <FolderSize prefix={row.name} /> : row.text}
+          {row.is_gone ? "no longer in this list" : is_folder ? <FolderSize prefix={row.name} /> : <RowValue {...props} />}
         </span>
         <span class="cell-expire" role="gridcell">
           {row.is_gone ? null : row.expire ? (
@@ -69,7 +84,7 @@ function Cells({ row, folder_length, marked, onMark }: CellsProps) {
         <ChangedCell index={row.is_gone ? 0 : row.index} at_ms={row.at_ms} by={row.by} />
       </>
     ),
-    [row, folder_length, marked],
+    [row, folder_length, marked, is_selected, may_change],
   );
 }
 
@@ -118,7 +133,7 @@ function useRows(model: ValuesModel, version: number, is_held: boolean) {
 
 const follow_after_ms = 120;
 
-/** Folders are entered, values opened. While one is open, the keys that select another open that. */
+/** Folders are entered, values opened. While one is open, the keys that select another open that, unless it is a secret. */
 function useOpening(place: Place, rows: RowList) {
   const [selected, setSelected] = useState<string | null>(place.name);
   const [takes_focus, setTakesFocus] = useState(false);
@@ -138,7 +153,7 @@ function useOpening(place: Place, rows: RowList) {
     if (row.index === 0) return enter(row.name, null);
     setTakesFocus(by_key);
     if (row.name !== place.name || place.version !== null) openValue(row.name);
-    else if (by_key) document.querySelector<HTMLElement>(".side-panel textarea")?.focus();
+    else if (by_key) focusValue(row.name);
     return undefined;
   };
   const select = (position: number) => {
@@ -147,7 +162,7 @@ function useOpening(place: Place, rows: RowList) {
     clearTimeout(timer.current);
     timer.current = setTimeout(() => {
       const { name } = current_place.get();
-      if (row?.index && name && name !== row.name) openValue(row.name);
+      if (row?.index && name && name !== row.name && !isSecret(row.name, row.text)) openValue(row.name);
     }, follow_after_ms);
   };
   const onKey = (key: string) => {
@@ -171,9 +186,14 @@ interface ListProps {
   /** A click marks a value: fingers have no other keys. */
   marking: boolean;
   opening: ReturnType<typeof useOpening>;
+  onPercentage(seen: SeenFlag): void;
 }
 
-function ValueList({ place, rows, hold, onSight, marks, marking, opening }: ListProps) {
+function ValueList({ place, rows, hold, onSight, marks, marking, opening, onPercentage }: ListProps) {
+  const grants = useGrants();
+  const is_selecting = marking || marks.names.size > 0;
+  // The indexes of a replaced cluster mean nothing any more.
+  const { replaced } = useStore(connection);
   useEffect(() => {
     if (opening.entered.current) document.querySelector<HTMLElement>(".virtual")?.focus();
     opening.entered.current = false;
@@ -197,7 +217,10 @@ function ValueList({ place, rows, hold, onSight, marks, marking, opening }: List
       row={(position) => {
         const row = rows.at(position);
         const mark = () => marks.toggle(position, false);
-        return row && <Cells row={row} folder_length={folder_length} marked={marks.names.has(row.name)} onMark={mark} />;
+        if (!row) return null;
+        const is_selected = position === opening.selected_at;
+        const may_change = !is_selecting && !replaced && mayWrite(grants, row.name);
+        return <Cells {...{ row, folder_length, is_selected, may_change, onPercentage }} marked={marks.names.has(row.name)} onMark={mark} />;
       }}
     />
   );
@@ -213,6 +236,7 @@ export function ValuesView({ place }: { place: Place }) {
   const grants = useGrants();
   const marks = useMarks(rows);
   const [marking, setMarking] = useState(false);
+  const [percentage, setPercentage] = useState<SeenFlag | null>(null);
   const opening = useOpening(place, rows);
   const folder = useFolderActions(prefix);
   const list_path = withQuery("/v1/values", { prefix, search: search || undefined });
@@ -255,7 +279,7 @@ export function ValuesView({ place }: { place: Place }) {
         ) : rows.count === 0 ? (
           <NoValues place={place} model={model} />
         ) : (
-          <ValueList key={`${prefix}?${search}`} {...{ place, rows, hold, onSight, marks, marking, opening }} />
+          <ValueList key={`${prefix}?${search}`} {...{ place, rows, hold, onSight, marks, marking, opening }} onPercentage={setPercentage} />
         )}
         <ValuePanel place={place} takes_focus={opening.takes_focus} />
       </div>
@@ -263,6 +287,7 @@ export function ValuesView({ place }: { place: Place }) {
         <FolderFacts prefix={prefix} />
       </p>
       {folder.dialog}
+      {percentage && <PercentageDialog seen={percentage} onClose={() => setPercentage(null)} />}
       <MarkBar marks={marks} may_delete={[...marks.names].every((name) => mayWrite(grants, name))} />
     </section>
   );

@@ -1,0 +1,52 @@
+// Changes a flag with compare-and-set, and keeps its TTL and lease.
+import { hasReason, hasStatus } from "cairn-client/error";
+import { visibleName } from "../base/bytes";
+import { withSetting, type Flag } from "../base/flag_text";
+import { problemText } from "../connection/api";
+import { cairn } from "../connection/connection";
+import { mayBeApplied, withLeader } from "../connection/leader";
+import { tell, tellFailure } from "../parts/toast";
+
+/** The version of a flag that the user saw. */
+export interface SeenFlag {
+  name: string;
+  index: number;
+  flag: Flag;
+}
+
+/** Returns the new index. */
+async function replaceText(name: string, index: number, text: string): Promise<number> {
+  try {
+    return (await cairn.set(name, text, { index, keepExpiry: true })).index;
+  } catch (error) {
+    if (mayBeApplied(error)) throw error;
+    if (hasReason(error, "unknown_member", "cluster_too_old")) {
+      throw new Error("The cluster can't keep a TTL until its upgrade is finished. Open the value to change it.", { cause: error });
+    }
+    if (!hasStatus(error, 412)) throw error;
+    throw new Error("The value was changed or deleted meanwhile. Nothing was overwritten. Check it in the list.", { cause: error });
+  }
+}
+
+/** Shows a message if `write` fails. Returns whether it succeeded. */
+export async function reportingFailure(name: string, write: () => Promise<void>): Promise<boolean> {
+  try {
+    await withLeader(write);
+    return true;
+  } catch (error) {
+    tellFailure(`${visibleName(name)}: ${problemText(error)}`);
+    return false;
+  }
+}
+
+/** Shows a message with Undo, or throws an error for problemText(). */
+export async function setFlag({ name, index, flag }: SeenFlag, setting: Flag["setting"]): Promise<void> {
+  const { text, word } = withSetting(flag, setting);
+  const written = await replaceText(name, index, text);
+  // An undo from the history would leave out a flag with a TTL or a lease.
+  const undo = async () => {
+    await replaceText(name, written, flag.text);
+    tell(`${visibleName(name)} is ${flag.word} again.`, []);
+  };
+  tell(`${visibleName(name)} is now ${word}.`, [written], () => void reportingFailure(name, undo));
+}
