@@ -179,7 +179,7 @@ Awaitable<HttpResponse> HttpSession::refuse_body(ApiRequest& request) {
     if (reader_.refusal()) {
         co_return HttpResponse(*reader_.refusal());
     }
-    request.is_write = true;
+    request.is_write = request.route == nullptr || !request.route->only_reads;
     if (needs_confirmation(request)) {
         std::optional<Problem> problem = co_await request.service.confirm(context_);
         if (problem || context_.caller.is_admitted()) {
@@ -238,7 +238,7 @@ void HttpSession::complete(const ApiRequest& request, std::int64_t received_ns,
         std::ignore = std::exchange(response, passing(Cause::overloaded, too_much_buffered));
         response_charge_.set(0);
     }
-    if (response.problem) {
+    if (response.problem && response.body.empty()) {  // OFREP has its own bodies for errors
         explain_problem(request, response.problem->status, response.problem->problem);
         response.render_problem();
     }

@@ -66,6 +66,7 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
       steady_ns_(clock_.steady_ns()) {
     adopt_state(*state_.data());
     view_.founding_id = lineage_.founding_id();
+    view_.loaded = loaded_values();
     snapshots_.preparation = {.begin = [this] { history_keeper_.seal(); },
                               .is_running = [this] { return history_keeper_.is_sealing(); }};
     writes_.on_peers_write = options_.on_peers_write;
@@ -251,11 +252,22 @@ void Replica::show_state() {
                                  quota_bytes <= reported_.data_bytes + host_.free_data_bytes();
     view_.nearer_quota_bytes.store(is_quota_nearer ? quota_bytes : 0, std::memory_order_relaxed);
     has_caught_up_ = has_caught_up();
+    view_.loaded.store(loaded_values(), std::memory_order_relaxed);
     if (is_damaged_ && has_caught_up_) {
         is_damaged_ = false;
         spdlog::warn("{}repaired with the data of the leader", log_prefix());
     }
     idle_until_ns_ = core.options().shares_heartbeat ? next_turn_ns() : 0;
+}
+
+LoadedValues Replica::loaded_values() const {
+    if (has_caught_up_ || began_empty_) {
+        return has_caught_up_ ? LoadedValues::all : LoadedValues::none;
+    }
+    const raft::Core& core = node_.core();
+    const bool has_more = core.leader_id() != 0 || core.has_more_committed() ||
+                          summary().applied_index() < core.log().last_index();
+    return has_more ? LoadedValues::some : LoadedValues::all;
 }
 
 bool Replica::has_caught_up() const {

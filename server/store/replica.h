@@ -216,6 +216,7 @@ class Replica final : public raft::NodeHandler {
     bool has_memory_for(const Write& write) const;
     void report_use(const MemoryUse& use);
     void show_state();
+    LoadedValues loaded_values() const;
     void request_next_turn(bool has_more);
     std::int64_t next_turn_ns();
     void serve_reads();
@@ -260,6 +261,7 @@ class Replica final : public raft::NodeHandler {
     bool is_damaged_ = node_.core().lacks_lost_entries();
     bool has_configuration_changed_ = false;
     bool has_caught_up_ = false;
+    const bool began_empty_ = node_.core().log().last_index() == 0 || node_.core().needs_copy();
     bool stopped_ = false;
 };
 

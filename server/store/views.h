@@ -18,6 +18,13 @@
 
 namespace cairn::server {
 
+// How much of a store's values a node has loaded since its start.
+enum class LoadedValues : std::uint8_t {
+    none,  // it began without data, and hasn't caught up with a leader
+    some,  // it has earlier values, but its log or its leader has more
+    all,   // it has caught up once, or has applied its whole log and has no leader to ask
+};
+
 struct StoreView {
     // Whether a client's founding id is known to be that of another store.
     bool is_foreign(std::uint64_t given_id) const {
@@ -36,6 +43,7 @@ struct StoreView {
     std::atomic<std::uint64_t> founding_id{0};
     // The store's quota if that leaves less capacity than the limit for all stores; otherwise 0.
     std::atomic<std::uint64_t> nearer_quota_bytes{0};
+    std::atomic<LoadedValues> loaded{LoadedValues::none};
     // For streams, see freshness.h. The time is steady.
     std::atomic<bool> is_cut_off{false};
     std::atomic<std::int64_t> current_until_ns{INT64_MAX};

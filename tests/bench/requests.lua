@@ -40,12 +40,22 @@ local function with_headers(more)
 end
 
 local json = with_headers({ ["Content-Type"] = "application/json" })
+local context = '{"context":{"targetingKey":"user-123456","country":"CA","plan":"team"}}'
 local make = {
   ["cairn put"] = function(key, value)
     return wrk.format("PUT", "/v1/values/" .. key, json, '{"value":"' .. value .. '"}')
   end,
   ["cairn get"] = function(key)
     return wrk.format("GET", "/v1/values/" .. key)
+  end,
+  ["cairn local get"] = function(key)
+    return wrk.format("GET", "/v1/values/flags/" .. key .. "?consistency=local")
+  end,
+  ["cairn flag"] = function(key)
+    return wrk.format("POST", "/ofrep/v1/evaluate/flags/" .. key, json, context)
+  end,
+  ["cairn all flags"] = function()
+    return wrk.format("POST", "/ofrep/v1/evaluate/flags", json, context)
   end,
   ["etcd-json put"] = function(key, value)
     return wrk.format("POST", "/v3/kv/put", json,

@@ -17,6 +17,7 @@
 #include "server/connections/http/chunked_body.h"
 #include "server/connections/http/credentials.h"
 #include "server/connections/http/json_body.h"
+#include "server/gateway/formats/flag_json.h"
 #include "server/service/service.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/quiet_log.h"
@@ -314,6 +315,8 @@ void check_json_value(std::string_view text) {
 
 void run_input(std::string_view input) {
     check_json_value(input);
+    std::string flag;
+    require(append_flag("a", input, "u", flag) || nlohmann::json::accept(flag), "a flag is JSON");
     const QuietLog log;
     std::vector<DueAnswer> all_due;
     std::string rest(input);
@@ -375,6 +378,10 @@ std::vector<std::string> seed_inputs() {
             bare("DELETE /v1/values/a/b", "If-Match: 1\r\n") + bare("GET /v1/watch/a/", ""),
         with_body("POST /v1/txn", form, R"({"operations":[{"put":{"name":"a","value":[{},1]}}]})"),
         R"({"a":[true,-0,1e2,"\"{:"],"value":{}})",
+        with_body("PUT /v1/raw/flags/a", "", "25%") +
+            with_body("POST /ofrep/v1/evaluate/flags/a", "",
+                      R"({"context":{"targetingKey":"u"}})") +
+            with_body("POST /ofrep/v1/evaluate/flags", "Cairn-Prefix: flags\r\n", "{}"),
         "GET /livez HTTP/1.0\r\nConnection: keep-alive\r\n\r\n",
         with_body("PUT /v1/raw/e", "Expect: 100-continue\r\n", "later"),
         bare("PUT /v1/raw/bad", "Transfer-Encoding: gzip\r\n") + put,

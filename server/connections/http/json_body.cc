@@ -97,9 +97,15 @@ class JsonReader {
         return true;
     }
 
-    bool parse_error(std::size_t position, const std::string&, const nlohmann::json::exception&) {
+    bool parse_error(std::size_t position, const std::string&,
+                     const nlohmann::json::exception& error) {
+        constexpr int number_overflow = 406;
         result.id.reset();
-        return fail("is not valid JSON in UTF-8 (at byte " + std::to_string(position) + ")");
+        const std::string place = " (at byte " + std::to_string(position) + ")";
+        if (error.id == number_overflow && is_in_value()) {
+            return fail("has a number beyond 1e308" + place + "; send it as a string");
+        }
+        return fail("is not valid JSON in UTF-8" + place);
     }
 
  private:
@@ -232,7 +238,9 @@ bool parse_plain_body(std::string_view body, std::string& value) {
 std::optional<Problem> take_put_member(const std::string& name, nlohmann::json& member, Put& body) {
     if (name == "prev_index") {
         if (!member.is_number_unsigned()) {
-            return invalid("\"prev_index\" must be a whole number from 0 to 18446744073709551615.");
+            return invalid(
+                "\"prev_index\" must be a whole number from 0 to 18446744073709551615, without "
+                "quotes. For no condition, leave it out.");
         }
         body.prev_index = member.get<fsm::Index>();
         return std::nullopt;

@@ -197,7 +197,7 @@ Error parse_founding_id(const QueryParameter& parameter, Parameters& out) {
 
 struct KnownParameter {
     std::string_view name;
-    std::uint32_t input;
+    std::uint64_t input;
     Error (*parse)(const QueryParameter& parameter, Parameters& out);
 };
 
@@ -249,6 +249,8 @@ constexpr KnownParameter known_parameters[] = {
     {"consistency", Input::stream_parameters, parse_stream_consistency},
     {"heartbeat", Input::stream_parameters, parse_heartbeat},
     {"cluster", Input::stream_parameters | Input::after_name, parse_founding_id},
+    {"flagConfigEtag", Input::flag_config, [](const auto&, auto&) { return Error(); }},
+    {"flagConfigLastModified", Input::flag_config, [](const auto&, auto&) { return Error(); }},
     {"names", Input::metric_names,
      [](const auto& given, auto& out) {
          out.metric_names = given.value;
@@ -256,21 +258,32 @@ constexpr KnownParameter known_parameters[] = {
      }},
 };
 
+// Names the way to say what an unsupported parameter most likely means.
+const char* advice_for(std::string_view name, std::uint64_t inputs) {
+    if (name == "prev_index" && (inputs & Input::if_match) != 0) {
+        return " Send the index in the header If-Match.";
+    }
+    return name == "prefix" && (inputs & Input::if_match) != 0
+               ? " Requests for a prefix go to /v1/values?prefix=PREFIX."
+               : "";
+}
+
 }  // namespace
 
-std::optional<std::string> parse_parameter(const QueryParameter& given, std::uint32_t inputs,
+std::optional<std::string> parse_parameter(const QueryParameter& given, std::uint64_t inputs,
                                            Parameters& parameters) {
     const auto* const known = std::ranges::find_if(known_parameters, [&](const auto& row) {
         return row.name == given.name && (row.input & inputs) != 0;
     });
     if (known == std::end(known_parameters)) {
         parameters.has_unknown = true;
-        return "The query parameter " + shown(given.name) + " is not supported here.";
+        return "The query parameter " + shown(given.name) + " is not supported here." +
+               advice_for(given.name, inputs);
     }
     return known->parse(given, parameters);
 }
 
-std::optional<std::string> parse_parameters(std::string_view query, std::uint32_t inputs,
+std::optional<std::string> parse_parameters(std::string_view query, std::uint64_t inputs,
                                             Parameters& parameters) {
     if (query.empty()) {
         return std::nullopt;

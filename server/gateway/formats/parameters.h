@@ -20,42 +20,43 @@ namespace cairn::server {
 // Parts of a request that a route can support. One bit each.
 struct Input {
     // Query parameters. Two names have several meanings.
-    static constexpr std::uint32_t timeout = 1U << 0;
-    static constexpr std::uint32_t consistency = 1U << 1;
-    static constexpr std::uint32_t lease = 1U << 2;  // consistency=lease, too
-    static constexpr std::uint32_t min_index = 1U << 3;
-    static constexpr std::uint32_t ttl = 1U << 4;
-    static constexpr std::uint32_t prefix_text = 1U << 5;  // prefix=TEXT, for lists
-    static constexpr std::uint32_t prefix_flag = 1U << 6;  // prefix=true, for streams
-    static constexpr std::uint32_t limit = 1U << 7;
-    static constexpr std::uint32_t after_name = 1U << 8;   // after=NAME, after_index and cluster
-    static constexpr std::uint32_t after_index = 1U << 9;  // after=INDEX, for long polls
-    static constexpr std::uint32_t wait = 1U << 10;
-    static constexpr std::uint32_t keys_only = 1U << 11;
-    static constexpr std::uint32_t at_index = 1U << 12;  // the same as at=INDEX
-    static constexpr std::uint32_t cursor = 1U << 13;
+    static constexpr std::uint64_t timeout = 1U << 0;
+    static constexpr std::uint64_t consistency = 1U << 1;
+    static constexpr std::uint64_t lease = 1U << 2;  // consistency=lease, too
+    static constexpr std::uint64_t min_index = 1U << 3;
+    static constexpr std::uint64_t ttl = 1U << 4;
+    static constexpr std::uint64_t prefix_text = 1U << 5;  // prefix=TEXT, for lists
+    static constexpr std::uint64_t prefix_flag = 1U << 6;  // prefix=true, for streams
+    static constexpr std::uint64_t limit = 1U << 7;
+    static constexpr std::uint64_t after_name = 1U << 8;   // after=NAME, after_index and cluster
+    static constexpr std::uint64_t after_index = 1U << 9;  // after=INDEX, for long polls
+    static constexpr std::uint64_t wait = 1U << 10;
+    static constexpr std::uint64_t keys_only = 1U << 11;
+    static constexpr std::uint64_t at_index = 1U << 12;  // the same as at=INDEX
+    static constexpr std::uint64_t cursor = 1U << 13;
 
-    static constexpr std::uint32_t if_match = 1U << 14;
-    static constexpr std::uint32_t if_none_match = 1U << 15;
-    static constexpr std::uint32_t idempotency_key = 1U << 16;
-    static constexpr std::uint32_t websocket = 1U << 17;  // a stream, also without an upgrade
-    static constexpr std::uint32_t body = 1U << 18;
-    static constexpr std::uint32_t delimiter = 1U << 19;  // a query parameter, too
-    static constexpr std::uint32_t search = 1U << 20;     // a query parameter, too
-    static constexpr std::uint32_t metric_names = 1U << 21;
-    static constexpr std::uint32_t stream_parameters = 1U << 22;
-    static constexpr std::uint32_t keep_expiry = 1U << 23;  // a query parameter, like the next one
-    static constexpr std::uint32_t details = 1U << 24;
-    static constexpr std::uint32_t name = 1U << 25;  // name=NAME, instead of {name} in the path
-    static constexpr std::uint32_t selection = 1U << 26;  // only=KINDS and lease=NAME, for lists
-    static constexpr std::uint32_t at = 1U << 27;
-    static constexpr std::uint32_t changes = 1U << 28;       // since, until and by
-    static constexpr std::uint32_t after_cursor = 1U << 29;  // after=CURSOR
-    static constexpr std::uint32_t force = 1U << 30;
-    static constexpr std::uint32_t offset = 1U << 31;
+    static constexpr std::uint64_t if_match = 1U << 14;
+    static constexpr std::uint64_t if_none_match = 1U << 15;
+    static constexpr std::uint64_t idempotency_key = 1U << 16;
+    static constexpr std::uint64_t websocket = 1U << 17;  // a stream, also without an upgrade
+    static constexpr std::uint64_t body = 1U << 18;
+    static constexpr std::uint64_t delimiter = 1U << 19;  // a query parameter, too
+    static constexpr std::uint64_t search = 1U << 20;     // a query parameter, too
+    static constexpr std::uint64_t metric_names = 1U << 21;
+    static constexpr std::uint64_t stream_parameters = 1U << 22;
+    static constexpr std::uint64_t keep_expiry = 1U << 23;  // a query parameter, like the next one
+    static constexpr std::uint64_t details = 1U << 24;
+    static constexpr std::uint64_t name = 1U << 25;  // name=NAME, instead of {name} in the path
+    static constexpr std::uint64_t selection = 1U << 26;  // only=KINDS and lease=NAME, for lists
+    static constexpr std::uint64_t at = 1U << 27;
+    static constexpr std::uint64_t changes = 1U << 28;       // since, until and by
+    static constexpr std::uint64_t after_cursor = 1U << 29;  // after=CURSOR
+    static constexpr std::uint64_t force = 1U << 30;
+    static constexpr std::uint64_t offset = 1U << 31;
+    static constexpr std::uint64_t flag_config = 1ULL << 32;  // two of OFREP, which are ignored
 
-    static constexpr std::uint32_t read = timeout | consistency | min_index;
-    static constexpr std::uint32_t write = timeout | idempotency_key;
+    static constexpr std::uint64_t read = timeout | consistency | min_index;
+    static constexpr std::uint64_t write = timeout | idempotency_key;
 };
 
 struct Parameters {
@@ -98,10 +99,10 @@ constexpr int timeout_ms_max = 60'000;
 
 // Adds the query of a route that supports `inputs` to new parameters. Returns an error message, or
 // none.
-std::optional<std::string> parse_parameters(std::string_view query, std::uint32_t inputs,
+std::optional<std::string> parse_parameters(std::string_view query, std::uint64_t inputs,
                                             Parameters& parameters);
 // The same for one parameter that is already decoded.
-std::optional<std::string> parse_parameter(const QueryParameter& given, std::uint32_t inputs,
+std::optional<std::string> parse_parameter(const QueryParameter& given, std::uint64_t inputs,
                                            Parameters& parameters);
 
 }  // namespace cairn::server

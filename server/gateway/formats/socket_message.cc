@@ -68,9 +68,19 @@ void decode_client_message(std::string_view bytes, StreamEncoding encoding, Pars
         if (parsed.error) {
             parsed.error->outcome = Outcome::not_applied;
         }
+    } else if (json.contains("subscribe")) {
+        // An index is a cursor, and replies give indexes as numbers.
+        nlohmann::json& subscribe = json["subscribe"];
+        if (subscribe.contains("cursor") && subscribe["cursor"].is_number_unsigned()) {
+            subscribe["cursor"] = subscribe["cursor"].dump();
+        }
+        parsed.error = decode_protobuf_json(json.dump(), parsed.message);
     } else {
         json = nullptr;  // protobuf makes its own copy of a large value
         parsed.error = decode_protobuf_json(bytes, parsed.message);
+        if (parsed.error) {
+            parsed.error->detail += R"( To write text, send {"id":1,"operations":[{"put":{…}}]}.)";
+        }
     }
 }
 

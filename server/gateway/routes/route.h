@@ -32,10 +32,11 @@ struct ApiRequest;
 struct Route {
     std::string_view path;     // "/v1/values/{name}", also in metrics and logs
     std::string_view methods;  // "PUT", "GET" or "GET, HEAD"
-    std::uint32_t inputs;      // Input bits
+    std::uint64_t inputs;      // Input bits
     Awaitable<HttpResponse> (*handle)(ApiRequest& request);
     bool is_public = false;       // needs no token
     bool watches_client = false;  // its call may wait for long, and ends if the client leaves
+    bool only_reads = false;      // although its method is POST
 
     // Computed once, not for each request.
     std::string_view fixed_path = path.substr(0, path.find('{'));
@@ -46,6 +47,7 @@ struct Route {
 // Each source file lists its routes. Those of the same path are neighbors.
 std::span<const Route> value_routes();
 std::span<const Route> transaction_routes();
+std::span<const Route> flag_routes();
 std::span<const Route> history_routes();
 std::span<const Route> stream_routes();
 std::span<const Route> cluster_routes();
@@ -104,7 +106,7 @@ struct ApiRequest {
     std::size_t method = 0;         // its method_number()
     std::size_t route_number = 0;   // the same for all routes of a path; 0: it is unknown
 
-    std::string name;           // {name}, {id} or {file} of the path; name or prefix of the query
+    std::string name;           // the variable of the path; name or prefix of the query
     bool is_name_valid = true;  // as far as its percent-encoding goes
     bool is_write = false;      // errors then say whether it was applied
     bool is_read = false;       // the response says with which consistency

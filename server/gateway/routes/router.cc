@@ -85,7 +85,7 @@ std::optional<HttpResponse> check_destination(const ApiRequest& request) {
 // Reads the headers that the route supports. Returns an error message, or none.
 std::optional<std::string> read_conditions(ApiRequest& request) {
     const HttpRequest& http = request.http;
-    const std::uint32_t inputs = request.route->inputs;
+    const std::uint64_t inputs = request.route->inputs;
     if ((inputs & Input::if_match) != 0) {
         request.if_match = parse_if_match(http.header("If-Match"));
         const IfMatch::Kind kind = request.if_match.kind;
@@ -223,8 +223,8 @@ std::span<const Route> all_routes() {
     static const std::vector<Route> all = [] {
         std::vector<Route> routes;
         for (const std::span<const Route> some :
-             {value_routes(), transaction_routes(), history_routes(), stream_routes(),
-              cluster_routes(), store_routes(), client_routes(), token_routes(),
+             {value_routes(), transaction_routes(), flag_routes(), history_routes(),
+              stream_routes(), cluster_routes(), store_routes(), client_routes(), token_routes(),
               dashboard_routes()}) {
             routes.insert(routes.end(), some.begin(), some.end());
         }
@@ -241,15 +241,15 @@ ApiRequest::ApiRequest(const HttpRequest& http_request, const ApiOptions& api_op
       options(api_options),
       service(of_thread),
       context(of_session),
-      is_secure(has_tls),
-      is_write(http.is_write()) {
+      is_secure(has_tls) {
     std::tie(path, query) = split_target(http.target);
     routes = find_routes(path);
     route = find_method(routes, http.method);
+    is_write = http.is_write() && (route == nullptr || !route->only_reads);
     if (!routes.empty()) {
         route_number = route_number_of(routes);
         const std::string_view variable = path.substr(routes.front().fixed_path.size());
-        if (routes.front().path.ends_with("{name}")) {
+        if (routes.front().path.ends_with("{name}") || routes.front().path.ends_with("{key}")) {
             is_name_valid = percent_decode(variable, name);
         } else {
             name = variable;

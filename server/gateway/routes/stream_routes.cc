@@ -77,7 +77,7 @@ Awaitable<HttpResponse> open_socket(ApiRequest& request) {
 }  // namespace
 
 std::span<const Route> stream_routes() {
-    constexpr std::uint32_t stream = Input::name | Input::prefix_flag | Input::cursor |
+    constexpr std::uint64_t stream = Input::name | Input::prefix_flag | Input::cursor |
                                      Input::stream_parameters | Input::websocket;
     static constexpr Route routes[] = {
         {"/v1/watch/{name}", "GET", stream, open_stream<StreamKind::watch>},

@@ -384,15 +384,15 @@ HttpResponse usage_response(const ApiRequest& request, const GetUsage::Answer& c
 }  // namespace
 
 std::span<const Route> value_routes() {
-    constexpr std::uint32_t get = Input::name | Input::read | Input::lease | Input::after_index |
+    constexpr std::uint64_t get = Input::name | Input::read | Input::lease | Input::after_index |
                                   Input::wait | Input::if_match | Input::if_none_match |
                                   Input::details | Input::at;
-    constexpr std::uint32_t list = Input::read | Input::lease | Input::prefix_text | Input::limit |
+    constexpr std::uint64_t list = Input::read | Input::lease | Input::prefix_text | Input::limit |
                                    Input::after_name | Input::keys_only | Input::at_index |
                                    Input::delimiter | Input::search | Input::details |
                                    Input::selection | Input::at | Input::wait;
-    constexpr std::uint32_t write = Input::name | Input::write;
-    constexpr std::uint32_t put = write | Input::if_match | Input::if_none_match | Input::body;
+    constexpr std::uint64_t write = Input::name | Input::write;
+    constexpr std::uint64_t put = write | Input::if_match | Input::if_none_match | Input::body;
     static constexpr Route routes[] = {
         {"/v1/values/{name}", "GET, HEAD", get, serve_call<parse_get, found_response>},
         {"/v1/values/{name}", "PUT", put, serve_call<parse_put, written_response>},

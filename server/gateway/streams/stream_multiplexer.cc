@@ -22,7 +22,7 @@ Result<StreamRequest> parse_subscribe(const v1::Subscribe& subscribe, StreamEnco
                                         {"consistency", subscribe.consistency()},
                                         {"heartbeat", subscribe.heartbeat()},
                                         {"cluster", subscribe.cluster()}}) {
-        constexpr std::uint32_t inputs = Input::cursor | Input::stream_parameters;
+        constexpr std::uint64_t inputs = Input::cursor | Input::stream_parameters;
         if (const auto error =
                 given.value.empty() ? std::nullopt : parse_parameter(given, inputs, parameters)) {
             return invalid(*error);

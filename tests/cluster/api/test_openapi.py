@@ -60,7 +60,7 @@ def test_the_document_is_sound(cluster):
 def test_methods_are_those_of_the_document(cluster):
     node = cluster.nodes[0]
     for path, methods in document(node)["paths"].items():
-        allowed = node.client().request("OPTIONS", path.replace("{name}", "a").replace("{id}", "9").replace("{file}", "app.js"))
+        allowed = node.client().request("OPTIONS", re.sub("{name}|{key}|{id}", "9", path).replace("{file}", "app.js"))
         listed = set(allowed.headers["Allow"].split(", ")) - {"OPTIONS", "HEAD"}
         assert listed == {method.upper() for method in methods}, (path, listed)
 
@@ -78,7 +78,9 @@ def requests(cluster, name):
     leader = cluster.leader()
     member = {"id": leader.id, "raft": leader.raft_address}
     as_json = {"Content-Type": "application/json"}
+    leader.client().put(f"flags/{name}", "true")
     return {
+        "evaluateFlag": (b"{}", as_json, name), "evaluateFlags": (b"{}", as_json, ""),
         "putValue": (b'{"value":"x"}', as_json, name), "putBytes": (b"x", {}, name),
         "patchValue": (b'{"ttl":"1h"}', as_json, name),
         "transact": (b'{"operations":[{"delete":{"name":"nothing"}}]}', as_json, ""),
@@ -146,7 +148,16 @@ def if_match(cluster, operation, path, right, name):
         assert answer.status in status, (operation["operationId"], tag, answer)
 
 
+def cairn_prefix(cluster, _operation, path, _right, name):
+    cluster.leader().client().put(f"other/{name}", "elsewhere")
+    target = path + (name if path.endswith("/") else "")
+    assert b"elsewhere" in ask(cluster.leader(), "POST", target, b"{}", {"Cairn-Prefix": "other/"}).body
+
+
 def if_none_match(cluster, operation, path, right, name):
+    if operation["operationId"] == "evaluateFlags":
+        assert ask(cluster.leader(), "POST", path, b"{}", {"If-None-Match": "*"}).status == 304
+        return
     index = cluster.leader().client().put(name, "x").json["index"]
     body, headers, _ = right.get(operation["operationId"], (None, {}, ""))
     refused = 304 if operation["method"] == "GET" else 412
@@ -197,7 +208,8 @@ def max_version(cluster, _operation, path, _right, _name):
 
 def test_headers_of_the_document_are_understood(cluster, name):
     understood = {"If-Match": if_match, "If-None-Match": if_none_match, "Idempotency-Key": idempotency_key,
-                  "Last-Event-ID": last_event_id, "Cairn-Store": cairn_store, "Cairn-Max-Version": max_version}
+                  "Last-Event-ID": last_event_id, "Cairn-Store": cairn_store, "Cairn-Max-Version": max_version,
+                  "Cairn-Prefix": cairn_prefix}
     right = requests(cluster, name)
     seen = set()
     for path, method, operation in operations(document(cluster.leader())):

@@ -92,6 +92,9 @@ def test_operations_on_a_socket_have_the_options_of_commands(cluster, name):
     for more in ({"txn": {}}, {"unsubscribe": {}}, {"name": "a"}, {"typo": 1}, {"operations": {}}, {"operations": []}):
         reply = socket.ask(**{**message, **more})
         assert (reply["id"], reply["error"]["status"]) == (7, 400), more
+    assert '"operations"' in socket.ask(id=7, txn={"operations": [{"put": {"name": name, "value": "a b!"}}]})["error"]["detail"]
+    socket.say(id=8, subscribe={"name": name, "kind": "events", "cursor": first["output"]["index"] - 1})
+    assert [socket.hear()["type"] for _ in range(2)] == ["subscribed", "created"]
 
 
 def test_a_document_is_sent_to_the_raw_route(cluster, name):

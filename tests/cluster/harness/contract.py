@@ -383,7 +383,7 @@ class Document:
         is_compressed = headers.get("content-encoding") == ["gzip"]
         content = parsed(gzip.decompress(answer.body) if is_compressed else answer.body, what)
         validate(validator, content, what)
-        if answer.status >= 400 and content["status"] != answer.status:
+        if answer.status >= 400 and "errorCode" not in content and content["status"] != answer.status:
             raise Contradiction(f"{what}: the problem says {content['status']}")
 
     def check_request(self, operation, query, headers, body, what):

@@ -17,6 +17,7 @@ SECRET = "hush"  # in the name of the other store, and in all that it has
 WRITE_ALL = {"access": "write", "prefix": ""}
 ADMIN_TOKEN = {"name": "more", "grants": [{"access": "admin"}]}
 STORE_ROUTES = (
+    ("POST", "/ofrep/v1/evaluate/flags", {}), ("POST", "/ofrep/v1/evaluate/flags/k", {}),
     ("GET", "/v1/values/k", None), ("PUT", "/v1/values/k", {"value": "x"}), ("DELETE", "/v1/values/k", None),
     ("GET", "/v1/raw/k", None), ("GET", "/v1/values", None), ("GET", "/v1/history/k", None), ("GET", "/v1/changes", None),
     ("POST", "/v1/txn", {"operations": [{"get": {"name": "k"}}]}), ("GET", "/v1/usage", None), ("GET", "/v1/watch/k", None),

@@ -28,7 +28,7 @@ struct Guarded {
     }
 
     static Headers headers(const std::string& authorization) {
-        Headers headers{{"Content-Type", "application/json"}};
+        Headers headers{{"Content-Type", "application/json"}, {"Cairn-Prefix", "a/"}};
         if (!authorization.empty()) {
             headers.emplace_back("Authorization", authorization);
         }
@@ -106,7 +106,7 @@ TEST_CASE("access: what each route requires") {
             path.starts_with("/v1/history")) {
             return reads ? Needs::read : Needs::write;
         }
-        return Needs::admin;
+        return path.starts_with("/ofrep/") ? Needs::read : Needs::admin;
     };
     for (const Route& route : all_routes()) {
         CAPTURE(route.path);

@@ -1,0 +1,30 @@
+// Values as feature flags, in the JSON of OpenFeature's remote evaluation protocol (OFREP 0.3.0).
+//
+// Pure functions for any thread; any bytes may come in. A context holds personal data, so no error
+// repeats a part of it.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+
+namespace cairn::server {
+
+struct FlagError {
+    std::string_view code;  // an errorCode of OFREP
+    std::string_view details;
+};
+
+// Returns the targetingKey of {"context":{…}}, which is empty if the body or a member is missing.
+// Returns nullopt if the body is invalid. Other attributes are skipped, whatever their size.
+std::optional<std::string> parse_targeting_key(std::string_view body);
+
+// Appends the result of the flag whose value is `bytes`. After an error, `out` is unchanged.
+std::optional<FlagError> append_flag(std::string_view key, std::string_view bytes,
+                                     std::string_view targeting_key, std::string& out);
+
+// `key` is nullopt for an error that concerns all flags.
+void append_flag_error(std::optional<std::string_view> key, const FlagError& error,
+                       std::string& out);
+
+}  // namespace cairn::server
