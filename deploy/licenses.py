@@ -1,4 +1,5 @@
 """The licenses of the libraries that are linked into the program, which must accompany every copy of it."""
+import json
 import os
 
 # Debian keeps the license of each package in its copyright file.
@@ -7,12 +8,12 @@ DEBIAN_PACKAGES = {
     "fmt": "libfmt-dev",
     "jemalloc": "libjemalloc-dev",
     "JSON for Modern C++": "nlohmann-json3-dev",
+    "LibYAML": "libyaml-dev",
     "nghttp2": "libnghttp2-dev",
     "Protocol Buffers": "libprotobuf-dev",
     "spdlog": "libspdlog-dev",
     "toml++": "libtomlplusplus-dev",
 }
-DASHBOARD_PACKAGES = {"Inter": "@fontsource-variable/inter", "Preact": "preact", "uPlot": "uplot", "yaml": "yaml"}
 INTRODUCTION = """\
 Cairn contains the following libraries. It also contains parts of Boost (Boost
 Software License 1.0) and of GCC's libstdc++ and libgcc (GPL 3 with the GCC
@@ -30,12 +31,23 @@ def node_modules(program: str) -> str:
     return os.path.join(os.path.dirname(os.path.realpath(program)), "dashboard", "work", "node_modules")
 
 
+def dashboard_licenses(program: str) -> dict[str, str]:
+    """The license file of each package that the dashboard needs at run time, directly or not."""
+    work = os.path.dirname(node_modules(program))
+    try:
+        with open(os.path.join(work, "package-lock.json"), encoding="utf-8") as file:
+            packages = json.load(file)["packages"]
+    except FileNotFoundError as error:
+        raise SystemExit(f"can't pack {program} without the dashboard's licenses: {error.filename} is missing") from error
+    return {path.removeprefix("node_modules/"): os.path.join(work, path, "LICENSE")
+            for path, package in packages.items() if path and not package.get("dev")}
+
+
 def third_party_licenses(program: str) -> bytes:
     """One text for a program that was built on this machine and is still in its build directory."""
     paths = {name: f"/usr/share/doc/{package}/copyright" for name, package in DEBIAN_PACKAGES.items()}
     if has_dashboard(program):
-        paths |= {name: os.path.join(node_modules(program), package, "LICENSE")
-                  for name, package in DASHBOARD_PACKAGES.items()}
+        paths |= dashboard_licenses(program)
     parts = [INTRODUCTION.encode()]
     for name, path in paths.items():
         try:

@@ -15,6 +15,20 @@ if (!output) {
   process.exit(2);
 }
 await mkdir(output, { recursive: true });
+
+// CodeMirror adds its styles with a <style> element, which the Content-Security-Policy forbids. In a shadow root it uses a
+// constructed style sheet, which is allowed. This makes it do the same in a document.
+const constructed_styles = {
+  name: "constructed-styles",
+  setup(bundler) {
+    bundler.onLoad({ filter: /style-mod\.js$/ }, async ({ path }) => {
+      const source = await readFile(path, "utf8");
+      const contents = source.replace("!root.head && root.adoptedStyleSheets", "root.adoptedStyleSheets");
+      if (contents === source) throw new Error(`${path} has changed; adapt constructed_styles in build.mjs`);
+      return { contents };
+    });
+  },
+};
 const options = {
   outdir: output,
   bundle: true,
@@ -29,7 +43,7 @@ const options = {
   legalComments: "eof",
   logLevel: "warning",
 };
-await build({ ...options, entryPoints: { app: join(here, "src/main.tsx") }, splitting: true });
+await build({ ...options, entryPoints: { app: join(here, "src/main.tsx") }, splitting: true, plugins: [constructed_styles] });
 await build({ ...options, entryPoints: { cairn: "cairn-client/index" } });
 
 // Without the weights that the page doesn't use, the font is a quarter smaller.

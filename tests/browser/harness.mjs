@@ -127,6 +127,13 @@ export async function checkAccess(page, where) {
 /** The value that is open beside the list. */
 export const panel = (page, name) => page.getByRole("complementary", name ? { name, exact: true } : {});
 
+/** The text of the open value, once CodeMirror is loaded. `scope` is a page or a locator. */
+export const field = (scope) => scope.locator(".cm-content");
+
+/** Of a long text, this returns only the lines that are drawn. */
+export const fieldText = (scope) =>
+  field(scope).evaluate((own) => Array.from(own.querySelectorAll(".cm-line"), (line) => line.textContent).join("\n"));
+
 /** An action behind "⋯". */
 export async function choose(page, menu, item) {
   await page.getByRole("button", { name: menu }).click();

@@ -1,5 +1,5 @@
 // With whom the page speaks when nodes come, go, hang, or are replaced.
-import { ask, clusterOf, equal, good, longScenario, open, put, row, scenario, startCluster, until } from "./harness.mjs";
+import { ask, clusterOf, equal, field, good, longScenario, open, put, row, scenario, startCluster, until } from "./harness.mjs";
 
 const badge = (page) => page.locator(".connection");
 
@@ -31,7 +31,7 @@ scenario("connection: a node that hangs is left, and a value saved with another"
   const asked = cluster.ids.find((id) => id !== leader);
   await put(cluster.base, "h/a", "before");
   const { page, close } = await open(browser, { ...cluster, base: cluster.bases[asked] }, "#/values?name=h/a");
-  await page.locator("textarea").fill("after");
+  await field(page).fill("after");
   await ask({ do: "pause", node: asked });
   await page.getByRole("button", { name: "Save", exact: true }).click();
   await page.getByText(/^Saved\. The index is now/).waitFor();

@@ -7,6 +7,8 @@ import {
   checkAccess,
   choose,
   equal,
+  field,
+  fieldText,
   good,
   longScenario,
   open,
@@ -19,7 +21,6 @@ import {
 import { load, same } from "./units.mjs";
 
 const button = (page, name) => page.getByRole("button", { name, exact: true });
-const field = (page) => page.locator("textarea");
 const verdict = (page, text) => page.locator(".verdict", { hasText: text }).waitFor();
 const saved = (page) => verdict(page, /^Saved\. The index is now/);
 const question = (page, name) => page.getByRole("dialog", { name });
@@ -115,6 +116,9 @@ scenario("unit: editing knows what a text is meant to be, and where it is wrong"
     ["a", "false\n", "true", ""],
     ["a.json", "", null, "This value is meant to be text, but these bytes are not UTF-8."],
     ["a", "text", null, ""],
+    ["a.toml", "", "a = 9223372036854775807\nb = 'C:\\'\nc = [07:32:00, -inf, {d.e = 0xff}]\n[[constructor]]\n", "Valid TOML"],
+    ["a.toml", "", "a = 1\na = 2", /^Not valid TOML at line 2, column 1/],
+    ["a.toml", "", `a = ${"[".repeat(50_000)}`, /^Not valid TOML/],
     ["a.yml", "", "a: !Ref b\n---\n- !!binary x\n- &x {}\n- {<<: *x, <<: *x}\n", "Valid YAML"],
     ["a.yaml", "", `a0: &a0 x\n${laughs}`, "Valid YAML"],
     ["a.yaml", "", "a: 1\n---\nb: 1\nb: 2", "Not valid YAML at line 4, column 1: this key occurs twice."],
@@ -153,7 +157,7 @@ scenario("editing: a check asks before broken JSON, YAML or a typo for false is 
   await button(page, "Create").click();
   await question(page, "Save text that isn't valid JSON?").getByText("line 1, column 7").waitFor();
   await button(page, "Keep editing").click();
-  await until("the comma is selected", () => field(page).evaluate((own) => own.selectionStart === 6 && own.selectionEnd === 7));
+  await until("the comma is selected", () => page.evaluate(() => String(getSelection()) === ","));
   await page.keyboard.press("Control+s");
   await button(page, "Save anyway").click();
   await panel(page, "new.json").waitFor();
@@ -164,8 +168,8 @@ scenario("editing: a check asks before broken JSON, YAML or a typo for false is 
   await button(page, "Save").click();
   await question(page, "Save text that isn't true or false?").waitFor();
   await button(page, "Keep editing").click();
-  await page.getByRole("switch", { checked: false }).press("Space");
-  await page.getByRole("switch", { checked: true }).waitFor();
+  await panel(page).getByRole("switch", { checked: false }).press("Space");
+  await panel(page).getByRole("switch", { checked: true }).waitFor();
   same(await page.locator(".changes .difference > div > span:last-child").allTextContents(), ["False", "True"], "the change");
   equal(String(await stored(cluster, "flag")), "False\n", "before saving");
   await button(page, "Save").click();
@@ -184,7 +188,7 @@ scenario("editing: an INI file with mixed line ends is text, and keeps them", as
   const cluster = await startCluster(1);
   await put(cluster.base, "ini", "[db]\r\nhost=a\nport=1\r\n");
   const { page, close } = await open(browser, cluster, "#/values?name=ini");
-  equal(await field(page).inputValue(), "[db]\nhost=a\nport=1\n", "as text");
+  equal(await fieldText(page), "[db]\nhost=a\nport=1\n", "as text");
   await page.getByText("Saving keeps mixed line endings.").waitFor();
   equal(await page.locator(".verdict").textContent(), "", "no verdict");
   await field(page).fill("[db]\nhost=b\nport=1\n");
@@ -257,9 +261,11 @@ longScenario("editing: the place of an error comes into sight", async (browser) 
   const { page, close } = await open(browser, cluster, "#/values?name=long.json");
   await verdict(page, "line 202, column 1");
   await button(page, "Go there").click();
-  const line_top_px = 201 * 20;
-  const isInSight = (box, top) => box.scrollTop <= top + 8 && top < box.scrollTop + box.clientHeight;
-  await until("scrolled", () => page.locator(".text-field").evaluate(isInSight, line_top_px));
+  const isInSight = (mark) => {
+    const { x, y } = mark.getBoundingClientRect();
+    return mark.contains(document.elementFromPoint(x + 3, y + 3));
+  };
+  await until("scrolled", () => page.locator(".cm-error").evaluate(isInSight));
   await close();
 });
 
@@ -280,7 +286,7 @@ longScenario("editing: without a leader, saving and deleting say so and send not
   await checkAccess(page, "no leader");
   await button(page, "Cancel").click();
   same(writes, [], "what was sent");
-  equal(await field(page).inputValue(), "new", "kept");
+  equal(await fieldText(page), "new", "kept");
   await ask({ do: "start", node: 2 });
   await page.getByText(/Connected to node \d · ready/).waitFor();
   await button(page, "Save").click();
@@ -328,7 +334,7 @@ longScenario("editing: files in other encodings, large files, and files that are
   await page.locator(".changes .removed", { hasText: "UTF-16LE" }).waitFor();
   await button(page, "Revert").click();
   await show(page, "marked");
-  await page.getByRole("switch").click();
+  await panel(page).getByRole("switch").click();
   await button(page, "Save").click();
   await saved(page);
   equal(String(await stored(cluster, "marked")), "\ufefffalse\r\n", "byte order mark");
@@ -364,7 +370,7 @@ longScenario("editing: images are known by their bytes, and markup stays text", 
   await store(cluster, "absurd", png(60_000, 60_000));
   await store(cluster, "cut", png().subarray(0, 36));
   const { page, close } = await open(browser, cluster, "#/values?name=a.svg");
-  equal(await field(page).inputValue(), svg, "as text");
+  equal(await fieldText(page), svg, "as text");
   equal(await page.locator("#drawn, .picture").count(), 0, "drawn");
   await page.evaluate(() => {
     const [address, decode] = [URL.createObjectURL, createImageBitmap];
@@ -377,7 +383,7 @@ longScenario("editing: images are known by their bytes, and markup stays text", 
   await show(page, "absurd");
   await page.getByText("60000 × 60000 pixels. It has too many pixels for a preview.").waitFor();
   await button(page, "Show as hex").click();
-  good((await field(page).inputValue()).startsWith("89 50 4e 47"), "digits");
+  good((await fieldText(page)).startsWith("89 50 4e 47"), "digits");
   equal(await page.evaluate(() => window.decoded), 0, "decoded");
   await show(page, "cut");
   await page.getByText("It is damaged.").waitFor();
@@ -427,7 +433,7 @@ longScenario("editing: every state is accessible, wide and on a phone", async (b
   for (const [width, colorScheme] of [[1280, "light"], [390, "dark"]]) {
     const options = { viewport: { width, height: 800 }, colorScheme, bypassCSP: true };
     const { page, close } = await open(browser, cluster, "#/values?name=flag", options);
-    await page.getByRole("switch").click();
+    await panel(page).getByRole("switch").click();
     await checkAccess(page, "a switch and its change");
     await button(page, "Revert").click();
     await show(page, "a.json");

@@ -1,10 +1,24 @@
 // The editor where somebody else is faster, where a value is no plain text, and where a dialog opens and closes.
-import { choose, clusterOf, equal, good, open, panel, put, remove, row, scenario, startCluster, until } from "./harness.mjs";
+import {
+  choose,
+  clusterOf,
+  equal,
+  field,
+  fieldText,
+  good,
+  open,
+  panel,
+  put,
+  remove,
+  row,
+  scenario,
+  startCluster,
+  until,
+} from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 const valueOf = async (cluster, name) => (await (await fetch(`${cluster.base}/v1/values/${name}`)).json()).value;
 const button = (page, name) => page.getByRole("button", { name, exact: true });
-const field = (page) => page.locator("textarea");
 
 scenario("unit: JSON is only given white space", async () => {
   const { prettyJson } = await load("base/bytes.ts");
@@ -96,7 +110,7 @@ scenario("editor: a conflict whose other side can't be read isn't shown as delet
   equal((await page.locator(".sides pre").allTextContents()).join("|"), "theirs|mine", "both versions");
   // Escape goes back to what was typed.
   await page.keyboard.press("Escape");
-  equal(await field(page).inputValue(), "mine", "still there");
+  equal(await fieldText(page), "mine", "still there");
   await button(page, "Save").click();
   await button(page, "Overwrite with your version").click();
   await page.getByText(/^Saved\. The index is now/).waitFor();
@@ -212,7 +226,7 @@ scenario("editor: what was typed isn't lost without a question, and the focus co
   await field(page).waitFor();
   equal(await focused(), "grid", "after a click the keys are for the list");
   await page.keyboard.press("Enter");
-  await until("focus in the text", async () => (await focused()) === "TEXTAREA");
+  await until("focus in the text", async () => (await focused()) === "textbox");
   await page.keyboard.press("Escape");
   await until("focus in the list", async () => (await focused()) === "grid");
   await page.keyboard.press("Enter");
@@ -222,7 +236,7 @@ scenario("editor: what was typed isn't lost without a question, and the focus co
     await page.getByRole("dialog", { name: "Discard your changes?" }).waitFor();
     await page.keyboard.press("Escape");
     await page.getByRole("dialog", { name: "Discard your changes?" }).waitFor({ state: "detached" });
-    equal(await field(page).inputValue(), "typed", "kept");
+    equal(await fieldText(page), "typed", "kept");
   }
   // Nor by leaving the page.
   const asked = page.waitForEvent("dialog");
@@ -254,7 +268,7 @@ scenario("editor: Back and another address don't drop what was typed without a q
     equal(page.url(), opened, "the address");
     await button(page, "Keep editing").click();
     await question.waitFor({ state: "detached" });
-    equal(await field(page).inputValue(), "typed", "kept");
+    equal(await fieldText(page), "typed", "kept");
   }
   // In a conflict as well.
   await put(cluster.base, "kept", "theirs");
@@ -328,7 +342,7 @@ scenario("history: what each version changed, and one of them restored", async (
   await page.getByText("Save your changes first.").waitFor();
   equal(await button(page, "Restore").isDisabled(), true, "restoring");
   await versions.nth(0).click();
-  equal(await field(page).inputValue(), "typed", "kept");
+  equal(await fieldText(page), "typed", "kept");
   await field(page).fill('{"limit":30,"on":true}');
   await versions.nth(2).click();
   await button(page, "Compared with now").click();
@@ -337,7 +351,7 @@ scenario("history: what each version changed, and one of them restored", async (
   await page.getByText(/^Saved\. The index is now/).waitFor();
   equal(await valueOf(cluster, "h"), '{"limit":20,"on":true}', "restored");
   await until("another version", async () => (await versions.count()) === 5);
-  equal(await field(page).inputValue(), '{"limit":20,"on":true}', "shown");
+  equal(await fieldText(page), '{"limit":20,"on":true}', "shown");
   await close();
 });
 
@@ -353,7 +367,7 @@ scenario("history: a deleted value is shown and restored from its event", async 
   await button(page, "Restore").click();
   await page.getByText(/^Saved\. The index is now/).waitFor();
   equal(await valueOf(cluster, "lost"), "precious", "restored");
-  equal(await field(page).inputValue(), "precious", "shown");
+  equal(await fieldText(page), "precious", "shown");
   await close();
 });
 

@@ -1,11 +1,10 @@
 // No way to read, copy or rewrite a value in the client or the dashboard loses its expiry, its lease, or a colleague's change.
 import { readFile } from "node:fs/promises";
 import { connect } from "cairn-client";
-import { ask, checkAccess, choose, equal, good, open, panel, row, scenario, startCluster, until, watchCopies } from "./harness.mjs";
+import { ask, checkAccess, choose, equal, field, good, open, panel, row, scenario, startCluster, until, watchCopies } from "./harness.mjs";
 import { same } from "./units.mjs";
 
 const button = (page, name) => page.getByRole("button", { name, exact: true });
-const field = (page) => page.locator("textarea");
 const question = (page) => page.getByRole("dialog", { name: "When should this value expire?" });
 const conflict = (page) => page.getByRole("dialog", { name: /^Conflict/ });
 const ending = (value) => ({ expire: value?.expire, lease: value?.lease });

@@ -4,6 +4,8 @@ import {
   ask,
   clusterOf,
   equal,
+  field,
+  fieldText,
   good,
   is_long_run,
   open,
@@ -56,7 +58,7 @@ for (const [fault, mend, title] of [["cut", "heal", "cut off"], ["pause", "resum
     await put(endpoints[0], "lock", "another");
     const { page, close } = await open(browser, { bases, base: endpoints[0] }, "#/values?prefix=f/&name=f/k");
     await row(page, "old").waitFor();
-    await panel(page, "f/k").locator("textarea").waitFor();
+    await field(panel(page, "f/k")).waitFor();
     await page.evaluate(`import("/cairn.js").then((client) => (${follow})(client, ${JSON.stringify(endpoints)}))
       .then((done) => void (window.done = done))`);
     const followers = {
@@ -64,7 +66,7 @@ for (const [fault, mend, title] of [["cut", "heal", "cut off"], ["pause", "resum
       ...(await waitForLock(endpoints)),
       "client in a page": page.evaluate(() => Promise.all(Object.values(window.done))),
       list: row(page, "new").waitFor(),
-      editor: until("the editor", async () => (await page.locator("textarea").inputValue()) === "new"),
+      editor: until("the editor", async () => (await fieldText(page)) === "new"),
     };
     await ask({ do: fault, node: leader });
     const began = performance.now();

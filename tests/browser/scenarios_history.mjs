@@ -214,7 +214,7 @@ scenario("history: a deleted folder is viewed as it was, and reverted in steps",
   await row(page, "prod/").click();
   await row(page, "10000").click();
   await panel(page, "shop/prod/10000").getByText("deleted since").waitFor();
-  equal(await page.locator("textarea").count(), 0, "fields for editing");
+  equal(await page.locator(".text-field").count(), 0, "fields for editing");
   await checkAccess(page, "an earlier moment");
   await page.keyboard.press("Escape");
   await panel(page).waitFor({ state: "detached" });

@@ -1,6 +1,6 @@
 // Lists while values change: they hold still, begin with what is new, say who wrote what, and load little.
 import { connect, nameFromBytes } from "cairn-client";
-import { checkAccess, equal, good, longScenario, open, panel, put, remove, row, scenario, startCluster, until } from "./harness.mjs";
+import { checkAccess, equal, field, good, longScenario, open, panel, put, remove, row, scenario, startCluster, until } from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 const names = (page) => page.locator(".virtual-row .cell-name").evaluateAll((cells) => cells.map(({ title }) => title));
@@ -228,7 +228,7 @@ longScenario("live: any name opens by click, keys, link and search", async (brow
     await cairn.set(name, "wanted");
     const isOpen = async (how) => {
       await until(`${shown.slice(0, 20)} ${how}`, async () => (await panel(page).getAttribute("aria-label")) === shown);
-      await panel(page).getByText("wanted").or(panel(page).locator("textarea")).first().waitFor();
+      await panel(page).getByText("wanted").or(field(panel(page))).first().waitFor();
     };
     const descend = async (enter) => {
       await go(page, "#/values");

@@ -1,6 +1,6 @@
 // Names of any bytes in the JavaScript client and the dashboard.
 import { connect, nameFromBytes, nameToBytes } from "cairn-client";
-import { choose, equal, good, is_long_run, open, panel, row, scenario, startCluster, until } from "./harness.mjs";
+import { choose, equal, field, good, is_long_run, open, panel, row, scenario, startCluster, until } from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 const binary = nameFromBytes(Uint8Array.of(0x62, 0xff, 0xc3));
@@ -73,7 +73,7 @@ scenario("values: any name is listed, opened, edited and deleted", async (browse
       const kind = page.locator(".virtual-row", i === rows.length - 1 ? { hasText: "before" } : { hasNotText: "before" });
       await kind.getByTitle(shown, { exact: true }).click();
     }
-    await panel(page, rows.at(-1)).locator("textarea").fill("after");
+    await field(panel(page, rows.at(-1))).fill("after");
     await page.getByRole("button", { name: "Save", exact: true }).click();
     await until("it is saved", async () => (await cairn.get(name)).value === "after");
     await page.getByText("Saved.").waitFor();

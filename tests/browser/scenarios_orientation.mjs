@@ -2,7 +2,23 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { connect } from "cairn-client";
-import { ask, choose, equal, good, longScenario, open, panel, row, scenario, startCluster, toast, until, watchCopies } from "./harness.mjs";
+import {
+  ask,
+  choose,
+  equal,
+  field,
+  fieldText,
+  good,
+  longScenario,
+  open,
+  panel,
+  row,
+  scenario,
+  startCluster,
+  toast,
+  until,
+  watchCopies,
+} from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 const button = (page, name) => page.getByRole("button", { name, exact: true });
@@ -44,10 +60,10 @@ scenario("orientation: commands, links and warnings name their store, and an edi
   await openStore(page, "acme");
   await button(page, "Store acme").waitFor();
   await go(page, "#/values?store=acme&name=app/a");
-  await page.locator("textarea").fill("unsaved");
+  await field(page).fill("unsaved");
   await cairn.deleteStore("acme", { force: true });
   await page.getByText("The store acme is no longer available.").waitFor();
-  equal(await page.locator("textarea").inputValue(), "unsaved", "the text");
+  equal(await fieldText(page), "unsaved", "the text");
   await close();
 });
 
@@ -111,13 +127,13 @@ scenario("orientation: changes offer Undo, a conflict names its author, and sear
     await toast(page).getByText(`Undid ${changed} change`).waitFor();
     equal((await deploy.get("shop/db/pool")).value, "theirs", `after the undo of "${done}"`);
   };
-  await page.locator("textarea").fill("mine");
+  await field(page).fill("mine");
   await deploy.set("shop/db/pool", "theirs");
   await page.keyboard.press("Control+s");
   await page.getByRole("dialog").getByText("Written by deploy").waitFor();
   await button(page, "Overwrite with your version").click();
   await undo("Value changed.", 1);
-  await until("the editor shows the undo", async () => (await page.locator("textarea").inputValue()) === "theirs");
+  await until("the editor shows the undo", async () => (await fieldText(page)) === "theirs");
   equal(await page.getByText("Saved. The index is now").count(), 0, "messages about the version that was undone");
   await choose(page, "Actions for this list", "Delete folder…");
   await button(page, "Delete 2 values").click();

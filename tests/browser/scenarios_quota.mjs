@@ -1,6 +1,6 @@
 // The JavaScript client and the dashboard's editor when the store is full.
 import { connect } from "cairn-client";
-import { ask, equal, good, open, put, remove, row, scenario, until } from "./harness.mjs";
+import { ask, equal, field, fieldText, good, open, put, remove, row, scenario, until } from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 /** A store of 1000 bytes, in which "app/a" takes all. */
@@ -38,11 +38,11 @@ scenario("the editor keeps a text that a full store refuses", async (browser) =>
   const cluster = await fullCluster();
   const { page, close } = await open(browser, cluster, "#/values?prefix=app/");
   await row(page, "app/a").click();
-  const text = page.locator("textarea");
+  const text = field(page);
   await text.fill("y".repeat(796));
   await page.getByRole("button", { name: "Save", exact: true }).click();
   await page.getByText("The store is full.").waitFor();
-  equal(await text.inputValue(), "y".repeat(796), "the text");
+  equal(await fieldText(page), "y".repeat(796), "the text");
   await text.fill("shorter");
   await page.getByRole("button", { name: "Save", exact: true }).click();
   await page.getByText("Saved.").waitFor();

@@ -125,7 +125,7 @@ scenario("security: a team lands on its values, and what a token doesn't allow i
   equal(await button(page, "Create value").count(), 0, "creating");
   await page.getByRole("link", { name: "app/" }).click();
   await row(page, "app/a").click();
-  await page.locator("textarea").fill("changed");
+  await page.locator(".cm-content").fill("changed");
   await button(page, "Save").click();
   await page.getByText(/^Saved\. The index is now/).waitFor();
   equal((await succeed(cluster.base, "GET", "/v1/values/app/a", token)).value, "changed", "written");
@@ -233,12 +233,12 @@ scenario("security: a session that ends in the middle of an edit loses nothing",
   const made = await makeToken(cluster, "person", [{ prefix: "", access: "write" }]);
   const { page, close } = await open(browser, cluster, "#/values?name=a");
   await signIn(page, made.token);
-  await page.locator("textarea").fill("typed");
+  await page.locator(".cm-content").fill("typed");
   await revoke(cluster, made);
   await page.getByText("Your session has ended.").waitFor();
   await signIn(page, cluster.token);
   await field(page).waitFor({ state: "detached" });
-  equal(await page.locator("textarea").inputValue(), "typed", "the text");
+  equal(await page.locator(".cm-content").textContent(), "typed", "the text");
   await button(page, "Save").click();
   await page.getByText(/^Saved\. The index is now/).waitFor();
   await close();

@@ -1,6 +1,22 @@
 // Stores in the JavaScript client and in the dashboard.
 import { connect } from "cairn-client";
-import { checkAccess, choose, equal, good, is_long_run, open, panel, quickScenario, row, scenario, startCluster, toast, until, watchCopies } from "./harness.mjs";
+import {
+  checkAccess,
+  choose,
+  equal,
+  field,
+  good,
+  is_long_run,
+  open,
+  panel,
+  quickScenario,
+  row,
+  scenario,
+  startCluster,
+  toast,
+  until,
+  watchCopies,
+} from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 /** Each store has the value "of-NAME". */
@@ -77,7 +93,7 @@ quickScenario("the dashboard chooses, creates, limits and deletes stores", async
   equal(await page.locator("header").getByText(/Stores|default/).count(), 0, "signs of stores before there are any");
   const { admin, inStore } = await addStores(cluster, ["my-shop", "shop"]);
   await row(page, "of-default").click();
-  await page.locator("textarea").fill("unsaved");
+  await field(page).fill("unsaved");
 
   await page.getByRole("button", { name: "Store default" }).click();
   await page.getByRole("link", { name: "my-shop" }).waitFor();
@@ -213,7 +229,7 @@ scenario("the dashboard shows a suspended store without an alarm, keeps a draft,
   const { page, close } = await open(browser, cluster, "#/values?store=shop&name=of-shop", { bypassCSP: true });
   const notice = page.getByText("The store shop is suspended");
   await signIn(page, cluster.token);
-  await page.locator("textarea").fill("draft");
+  await field(page).fill("draft");
   await suspendShop(admin, true);
   await notice.waitFor();
   await checkNoAlarm(page);

@@ -5,6 +5,7 @@ import {
   choose,
   clusterOf,
   equal,
+  field,
   good,
   longScenario,
   open,
@@ -33,11 +34,10 @@ async function putMany(base, count) {
   }
 }
 
-scenario("unit: places, colours of JSON, and several values", async () => {
-  const { crumbsOf, exportLine, formatPlace, jsonParts, matchingItems, parsePlace, partsOf } = await load(
+scenario("unit: places and several values", async () => {
+  const { crumbsOf, exportLine, formatPlace, matchingItems, parsePlace, partsOf } = await load(
     "base/place.ts",
     "parts/feed_view.tsx",
-    "base/json_text.ts",
     "parts/marks.tsx",
     "shell/palette_items.ts",
   );
@@ -45,11 +45,6 @@ scenario("unit: places, colours of JSON, and several values", async () => {
   equal(formatPlace(place), "#/values?prefix=app/&search=a+b&name=app/x%3Fy&version=7", "an address");
   same(parsePlace(formatPlace(place)), place, "and back");
   same(crumbsOf("app/web/po").map(({ prefix, text }) => [prefix, text]), [["app/", "app"], ["app/web/", "web"], ["app/web/po", "po…"]], "folders");
-  const text = '{"a": [1, -2.5e3, "b\\"c", true],\n"d" : null}';
-  const parts = jsonParts(text);
-  equal(parts.map((part) => part.text).join(""), text, "nothing is lost");
-  equal(parts.filter(({ kind }) => kind !== "other").map((part) => part.text).join(), '"a",1,-2.5e3,"b\\"c",true,"d",null', "its parts");
-  equal(jsonParts("plain"), null, "no JSON");
   same(partsOf([1, 2, 3], 2), [[1, 2], [3]], "parts");
   equal(exportLine({ name: "a", value: new Uint8Array([1]), index: 3 }), '{"name":"a","value_base64":"AQ==","index":3}\n', "a line");
   const item = (label, detail) => ({ kind: "node", label, detail });
@@ -75,7 +70,7 @@ scenario("values: without a quorum the list and the search are complete", async 
   await page.getByText("No quorum · as node 1 has it, maybe out of date · 12,000 entries").waitFor();
   await page.getByLabel("Search").fill("VALUE 11998");
   await row(page, "many/11998").click();
-  await panel(page, "many/11998").locator("textarea").waitFor();
+  await field(panel(page, "many/11998")).waitFor();
   await close();
 });
 
@@ -182,7 +177,7 @@ scenario("values: Ctrl+K puts the focus in the value that it opens", async (brow
   // From another view, from another value, and with the value already open.
   for (const name of ["app/first", "web/second", "web/second"]) {
     await find(name);
-    await panel(page, name).locator("textarea:focus").waitFor();
+    await panel(page, name).locator(".cm-content:focus").waitFor();
   }
   await page.keyboard.type("draft");
   await find("logo.png");

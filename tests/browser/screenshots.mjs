@@ -1,6 +1,6 @@
 // The pictures of the manual: a cluster with a few values and some load.
 import { join } from "node:path";
-import { openBrowser, openPage, startCluster, until } from "./harness.mjs";
+import { field, fieldText, openBrowser, openPage, startCluster, until } from "./harness.mjs";
 
 const wide = { width: 1280, height: 720 };
 
@@ -37,6 +37,8 @@ async function fill(write) {
   await write("deploy", "config/db/host", "db-1");
   await write("deploy", "config/db/replica", "db-2");
   await write("web-team", "config/gift-cards", "true");
+  await write("web-team", "config/maintenance", "false");
+  await write("web-team", "config/new-checkout", "25%");
   await write("deploy", "config/shipping.json", `${JSON.stringify({ carriers: ["post", "courier"], days: 3, timeout_ms: 2500 }, null, 2)}\n`);
 }
 
@@ -63,8 +65,7 @@ export async function takeScreenshots(directory) {
   };
 
   await shoot("editor", "#/values?prefix=config/&name=config/shipping.json", async (page) => {
-    const text = page.locator("textarea");
-    await text.fill((await text.inputValue()).replace("2500", "250,"));
+    await field(page).fill((await fieldText(page)).replace("2500", "250,"));
     await page.getByText("remove this comma").waitFor();
   });
 

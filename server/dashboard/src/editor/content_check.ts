@@ -19,8 +19,8 @@ const no_text: Finding = {
 };
 const typing_pause_ms = 300;
 const load_timeout_ms = 5000;
-// Parsing longer YAML would interrupt typing, so it waits for the save.
-const live_yaml_characters_max = 50_000;
+// Parsing more would interrupt typing. Longer YAML waits for the save, and other texts wait for a pause.
+export const live_characters_max = 50_000;
 
 function findingOf(language: string, text: string, fault: Fault | null): Finding {
   if (!fault) return { text: `Valid ${language}`, question: null };
@@ -31,21 +31,33 @@ function findingOf(language: string, text: string, fault: Fault | null): Finding
   };
 }
 
-/** Null: it takes the YAML parser. */
+/** Null: it takes a parser that is loaded on demand. */
 function checkAtOnce(kind: Kind, text: string): Finding | null {
   if (kind === "json") return findingOf("JSON", text, jsonFault(text));
-  if (kind === "yaml" || kind === "yaml?") return null;
+  if (kind === "yaml" || kind === "yaml?" || kind === "toml") return null;
   if (kind === "text" || booleanOf(text) !== null) return nothing;
   return { text: "This value was true or false. Now it is neither.", question: "Save text that isn't true or false?" };
 }
 
-async function checkYaml(kind: Kind, before: string, text: string): Promise<Finding> {
+/** Returns null if the part fails to load, or takes too long. */
+function loadInTime<Part>(part: Promise<Part>): Promise<Part | null> {
   const late = new Promise<null>((done) => setTimeout(done, load_timeout_ms, null));
-  const parser = await Promise.race([import("./yaml_check").catch(() => null), late]);
-  if (!parser) {
-    const question = kind === "yaml" ? "Save YAML that wasn't checked?" : null;
-    return { text: "The YAML check could not be loaded. Reload the page to get it.", question };
-  }
+  return Promise.race([part.catch(() => null), late]);
+}
+
+function unchecked(language: string, asks: boolean): Finding {
+  const question = asks ? `Save ${language} that wasn't checked?` : null;
+  return { text: `The ${language} check could not be loaded. Reload the page to get it.`, question };
+}
+
+async function checkToml(text: string): Promise<Finding> {
+  const parser = await loadInTime(import("./toml_check"));
+  return parser ? findingOf("TOML", text, parser.tomlFault(text)) : unchecked("TOML", true);
+}
+
+async function checkYaml(kind: Kind, before: string, text: string): Promise<Finding> {
+  const parser = await loadInTime(import("./yaml_check"));
+  if (!parser) return unchecked("YAML", kind === "yaml");
   if (kind === "yaml?" && !parser.isYamlData(before)) return nothing;
   return findingOf("YAML", text, parser.yamlFault(text));
 }
@@ -54,18 +66,23 @@ async function checkYaml(kind: Kind, before: string, text: string): Promise<Find
 export async function checkContent(name: string, before: string, text: string | null): Promise<Finding> {
   const kind = kindOf(name, before, text ?? "");
   if (text === null) return kind === "text" ? nothing : no_text;
-  return checkAtOnce(kind, text) ?? checkYaml(kind, before, text);
+  return checkAtOnce(kind, text) ?? (kind === "toml" ? checkToml(text) : checkYaml(kind, before, text));
 }
 
 /** The same while somebody types. `text` null: there is nothing to check. */
 export function useFinding(name: string, before: string, text: string | null): Finding {
   const [later, setLater] = useState(nothing);
-  const at_once = useMemo(() => (text ? checkAtOnce(kindOf(name, before, text), text) : nothing), [name, before, text]);
+  const is_long = text !== null && text.length > live_characters_max;
+  const at_once = useMemo(() => {
+    if (!text) return nothing;
+    return is_long ? null : checkAtOnce(kindOf(name, before, text), text);
+  }, [name, before, text]);
   useEffect(() => {
-    if (at_once || !text || text.length > live_yaml_characters_max) return setLater(nothing);
+    if (at_once || !text) return setLater(nothing);
     let is_current = true;
     const timer = setTimeout(async () => {
-      const finding = await checkContent(name, before, text);
+      const waits_for_save = is_long && kindOf(name, before, text).startsWith("yaml");
+      const finding = waits_for_save ? nothing : await checkContent(name, before, text);
       if (is_current) setLater(finding);
     }, typing_pause_ms);
     return () => {

@@ -3,24 +3,14 @@ import { useMemo, useRef, useState } from "preact/hooks";
 import { toBytes } from "cairn-client/values";
 import { prettyJson, sizeText } from "../base/bytes";
 import { useStore } from "../base/store";
-import { useFinding, type Finding } from "./content_check";
-import { booleanOf, flipped } from "./content_kind";
+import { live_characters_max, useFinding, type Finding } from "./content_check";
+import { booleanOf, flipped, languageOf } from "./content_kind";
 import { ImageView, pictureOf } from "./image_view";
-import { TextField } from "./text_field";
-import type { ValueEdit } from "./value_edit";
+import { useSettled } from "./settled";
+import { FindButton, showPlace, TextField, verdict_id } from "./text_field";
+import { hasNewText, type ValueEdit } from "./value_edit";
 import { upload } from "./value_file";
 import { formatNote, hex_bytes_max, hexDraft, textDraft } from "./value_text";
-
-/** Puts the cursor at the place of an error. */
-export function showPlace(offset: number): void {
-  const field = document.querySelector<HTMLTextAreaElement>(".editor textarea");
-  if (!field) return;
-  field.blur();
-  field.setSelectionRange(offset, offset);
-  // Browsers scroll to the cursor when a field gets the focus, but not to a selection.
-  field.focus();
-  field.setSelectionRange(offset, offset + 1);
-}
 
 interface SwitchProps {
   text: string;
@@ -34,14 +24,30 @@ function Switch({ text, before, fixed, onText }: SwitchProps) {
   const word = booleanOf(text) === null ? before : text;
   const is_on = booleanOf(word);
   if (is_on === null) return null;
+  const is_unsaved = text !== before;
   return (
-    <button type="button" class="switch" role="switch" aria-checked={is_on} disabled={fixed} onClick={() => onText(flipped(word))}>
+    <button
+      type="button"
+      class={is_unsaved ? "switch unsaved" : "switch"}
+      role="switch"
+      aria-checked={is_on}
+      disabled={fixed}
+      onClick={() => onText(flipped(word))}
+    >
       <span class="sr">True or false</span>
       <span class="mono" aria-hidden="true">
         {word.trim()}
       </span>
+      {is_unsaved && <span class="badge warn">Not saved yet</span>}
     </button>
   );
+}
+
+/** Returns any other text unchanged. */
+function formattedJson(text: string): string {
+  const pretty = prettyJson(text);
+  if (pretty === null) return text;
+  return text.endsWith("\n") ? `${pretty}\n` : pretty;
 }
 
 /** Other ways to look at the text. */
@@ -49,10 +55,9 @@ function Formats({ edit, fixed }: { edit: ValueEdit; fixed: boolean }) {
   const { draft, bytes } = useStore(edit.state);
   const { format, text } = draft;
   const as_text = useMemo(() => (format === "hex" && bytes !== null ? textDraft(bytes) : null), [draft]);
-  const json = useMemo(() => {
-    const pretty = format === "text" && !fixed ? prettyJson(text) : null;
-    return pretty !== null && text.endsWith("\n") ? `${pretty}\n` : pretty;
-  }, [draft, fixed]);
+  const settled = useSettled(text) ?? "";
+  const sample = text.length > live_characters_max ? settled : text;
+  const can_format = useMemo(() => format === "text" && !fixed && formattedJson(sample) !== sample, [format, sample, fixed]);
   const toggle = () => {
     const other = as_text ?? hexDraft(bytes ?? "");
     if (other.format !== "large") edit.setDraft(other);
@@ -60,8 +65,8 @@ function Formats({ edit, fixed }: { edit: ValueEdit; fixed: boolean }) {
   };
   return (
     <>
-      {json !== null && json !== text && (
-        <button type="button" class="quiet" onClick={() => edit.type(json)}>
+      {can_format && (
+        <button type="button" class="quiet" onClick={() => edit.type(formattedJson(text))}>
           Format JSON
         </button>
       )}
@@ -97,7 +102,7 @@ function Verdict({ edit, finding: { text, question, offset } }: { edit: ValueEdi
   const { bytes, note } = useStore(edit.state);
   const is_bad = bytes === null || (note ? note.bad : question !== null);
   return (
-    <p role="status" class={`verdict ${is_bad ? "bad" : note ? "good" : ""}`}>
+    <p id={verdict_id} role="status" class={`verdict ${is_bad ? "bad" : note ? "good" : ""}`}>
       {note?.text ?? (bytes === null ? "Enter pairs of hexadecimal digits, such as 00 ff." : text)}
       {!note && offset !== undefined && (
         <button type="button" class="quiet" onClick={() => showPlace(offset)}>
@@ -128,17 +133,27 @@ export function ContentField({ edit, fixed }: { edit: ValueEdit; fixed: boolean 
       {shows_picture ? (
         <ImageView picture={picture} />
       ) : draft.format === "large" ? (
-        <p class="note too-large">
+        <p class="note">
           This value has {sizeText(toBytes(draft.bytes).length)} and is too large to edit here. To change it, download it
           and upload the changed file.
         </p>
       ) : (
-        <TextField key={draft.format} text={draft.text} invalid={bytes === null} fixed={fixed} onText={type} />
+        <TextField
+          key={draft.format}
+          text={draft.text}
+          is_stored={!hasNewText(edit.state.get())}
+          language={draft.format === "text" ? languageOf(name, draft.text) : null}
+          finding={finding}
+          invalid={bytes === null}
+          fixed={fixed}
+          onText={type}
+        />
       )}
       {format_note && <p class="note format">{format_note}</p>}
       <div class="bar">
         <Verdict edit={edit} finding={finding} />
         <span class="tools">
+          <FindButton />
           {picture && draft.format === "hex" ? (
             <button type="button" class="quiet" onClick={() => setWantsDigits(shows_picture)}>
               {shows_picture ? "Show as hex" : "Show as image"}

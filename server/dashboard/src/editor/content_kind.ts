@@ -2,7 +2,8 @@
 import { isJson, looksLikeJson } from "../base/json_text";
 
 /** `yaml?`: only if the text before was YAML, which takes the parser to find out. */
-export type Kind = "boolean" | "json" | "yaml" | "yaml?" | "text";
+export type Kind = "boolean" | "json" | "yaml" | "yaml?" | "toml" | "text";
+export type Language = "JSON" | "YAML" | "TOML";
 
 const boolean_pattern = /^(true|false|True|False|TRUE|FALSE)(\n?)$/;
 const opposites: Record<string, string> = {
@@ -15,7 +16,7 @@ const opposites: Record<string, string> = {
 };
 // Names such as app.db.host or example.com have dots too, so only known extensions count.
 const other_extensions =
-  /\.(cfg|conf|csv|env|hcl|html?|ini|j2|js|json[5cl]|log|md|ndjson|properties|py|sh|te?mpl|toml|tpl|txt|xml)$/i;
+  /\.(cfg|conf|csv|env|hcl|html?|ini|j2|js|json[5cl]|log|md|ndjson|properties|py|sh|te?mpl|tpl|txt|xml)$/i;
 
 /** Null: it is neither. */
 export function booleanOf(text: string): boolean | null {
@@ -38,8 +39,23 @@ export function kindOf(name: string, before: string, text: string): Kind {
   if (booleanOf(before) !== null) return "boolean";
   if (/\.json$/i.test(name)) return "json";
   if (/\.ya?ml$/i.test(name)) return "yaml";
+  if (/\.toml$/i.test(name)) return "toml";
   if (other_extensions.test(name)) return "text";
   if (/^\s*[{[]/.test(before) && isJson(before)) return "json";
   if (looksLikeYaml(before)) return "yaml?";
   return looksLikeJson(text) && (!looksLikeJson(before) || isJson(text)) ? "json" : "text";
+}
+
+const sample_characters = 4000;
+
+/** Chooses the highlighting. A wrong guess does no harm, so it reads only the beginning of the text. */
+export function languageOf(name: string, text: string): Language | null {
+  const sample = text.slice(0, sample_characters);
+  const kind = kindOf(name, "", sample);
+  if (kind === "json" || /\.(jsonl|ndjson)$/i.test(name)) return "JSON";
+  if (kind === "yaml") return "YAML";
+  if (kind === "toml") return "TOML";
+  if (other_extensions.test(name)) return null;
+  if (looksLikeYaml(sample)) return "YAML";
+  return /^\[+[\w.-]+\]+\n+[\w.-]+ *=/m.test(sample) ? "TOML" : null;
 }

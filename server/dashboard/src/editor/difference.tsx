@@ -63,6 +63,18 @@ interface Props {
   /** Null: there was no value, which is not an empty text. */
   old: Bytes | null;
   now: Bytes | null;
+  /** Very long lines are cut down to what is around their change, because their layout would interrupt typing. */
+  brief?: boolean;
+}
+
+const brief_line_characters_max = 2000;
+const context_characters = 60;
+
+function shortened(row: DiffRow): DiffRow {
+  const [begin, changed, end] = row.parts;
+  if (begin.length + changed.length + end.length <= brief_line_characters_max) return row;
+  const cut = (text: string, kept: number) => (text.length > 2 * kept ? `${text.slice(0, kept)} … ${text.slice(-kept)}` : text);
+  return { ...row, parts: [cut(begin, context_characters), cut(changed, brief_line_characters_max / 2), cut(end, context_characters)] };
 }
 
 function rowsOf({ old, now }: Props): DiffRow[] {
@@ -92,7 +104,7 @@ function Lines(props: Props) {
       {remark && <p class="note">{remark}</p>}
       <div class="difference" role="group" aria-label="Difference" tabIndex={0} ref={box}>
         {rows.map((row, i) => (
-          <Line key={i} {...row} />
+          <Line key={i} {...(props.brief ? shortened(row) : row)} />
         ))}
       </div>
     </>
@@ -100,11 +112,11 @@ function Lines(props: Props) {
 }
 
 /** What became of the older version. */
-export function Difference({ old, now }: Props) {
+export function Difference({ old, now, brief }: Props) {
   return useMemo(() => {
     const [before, after] = [pictureOf(old), pictureOf(now)];
     const has_pictures = (before || after) && (before || !old?.length) && (after || !now?.length);
-    if (!has_pictures) return <Lines old={old} now={now} />;
+    if (!has_pictures) return <Lines old={old} now={now} brief={brief} />;
     return (
       <div class="pictures" role="group" aria-label="Difference" tabIndex={0}>
         {before && <ImageView picture={before} label="Before" />}

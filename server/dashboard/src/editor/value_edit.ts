@@ -253,7 +253,7 @@ export class ValueEdit {
   }
 
   private async send(value: Bytes, options: SetOptions): Promise<boolean> {
-    const { name, basis, clash } = this.state.get();
+    const { name, basis, clash, bytes } = this.state.get();
     const before = clash?.theirs ?? basis;
     let index: number;
     try {
@@ -268,7 +268,8 @@ export class ValueEdit {
     tell(options.create ? "Value created." : "Value changed.", offers_undo ? [index] : []);
     // The stream brings the new deadline.
     const saved = { name, value, index, ...expiryOf(options.keepExpiry ? (before ?? {}) : { lease: options.lease }) };
-    const note = { text: `Saved. The index is now ${index}.`, bad: false };
+    const is_edited_since = this.state.get().bytes !== bytes;
+    const note = is_edited_since ? null : { text: `Saved. The index is now ${index}.`, bad: false };
     this.state.update({ basis: saved, is_foreign: false, ...no_input, unconfirmed: null, clash: null, note });
     this.is_created = true;
     return true;

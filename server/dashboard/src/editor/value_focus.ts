@@ -2,6 +2,9 @@
 import { useEffect } from "preact/hooks";
 import { Store, useStore } from "../base/store";
 
+/** Matches the editable text, before and after CodeMirror is loaded. */
+export const text_selector = ".text-field :is(textarea, .cm-content)";
+
 const requested_name = new Store<string | null>(null);
 
 export function focusValue(name: string): void {
@@ -12,12 +15,12 @@ export function focusValue(name: string): void {
 export function useValueFocus(name: string, takes_focus: boolean): void {
   const requested = useStore(requested_name);
   useEffect(() => {
-    if (takes_focus) document.querySelector<HTMLElement>(".side-panel textarea")?.focus();
+    if (takes_focus) document.querySelector<HTMLElement>(text_selector)?.focus();
   }, []);
   useEffect(() => {
     if (requested !== name) return;
     requested_name.set(null);
     // An image has no text field.
-    (document.querySelector<HTMLElement>(".side-panel textarea") ?? document.querySelector<HTMLElement>(".side-panel button"))?.focus();
+    (document.querySelector<HTMLElement>(text_selector) ?? document.querySelector<HTMLElement>(".side-panel button"))?.focus();
   }, [requested]);
 }

@@ -8,10 +8,13 @@ import { mayWrite, writablePrefixes } from "../connection/rights";
 import { useGrants } from "../connection/session";
 import { useStore } from "../base/store";
 import { checkContent, type Finding } from "./content_check";
-import { ContentField, showPlace } from "./content_field";
+import { ContentField } from "./content_field";
 import { Difference } from "./difference";
+import { useSettled } from "./settled";
+import { showPlace } from "./text_field";
 import { hasNewText, type ValueEdit } from "./value_edit";
 import { upload } from "./value_file";
+import { text_selector } from "./value_focus";
 import { textDraft } from "./value_text";
 import { Author } from "./value_history";
 import { Target } from "../parts/target";
@@ -56,27 +59,22 @@ function Changed({ edit, live }: { edit: ValueEdit; live: Value | null }) {
 
 // Comparing more with each key would slow down typing.
 const compared_at_once_bytes_max = 20_000;
-const typing_pause_ms = 400;
 
 /** What saving would change. It is in sight while somebody types, so that saving takes no extra step. */
 function Changes({ edit, old, now }: { edit: ValueEdit; old: Bytes; now: Bytes }) {
-  const [settled, setSettled] = useState<Bytes | null>(null);
+  const settled = useSettled(now);
   const is_small = old.length + now.length <= compared_at_once_bytes_max;
-  useEffect(() => {
-    const timer = setTimeout(() => setSettled(now), typing_pause_ms);
-    return () => clearTimeout(timer);
-  }, [now]);
   const shown = is_small ? now : settled;
   const revert = (button: HTMLButtonElement) => {
     // The button goes away with the changes.
-    button.form?.querySelector<HTMLElement>("textarea, .tools button")?.focus();
+    button.form?.querySelector<HTMLElement>(`${text_selector}, .tools button`)?.focus();
     edit.revert();
   };
   return (
     <div class="changes">
       <details open>
         <summary>Your changes</summary>
-        {shown === null ? <p class="note">Comparing…</p> : <Difference old={old} now={shown} />}
+        {shown === null ? <p class="note">Comparing…</p> : <Difference old={old} now={shown} brief />}
       </details>
       <button type="button" class="quiet" disabled={edit.state.get().busy} onClick={(event) => revert(event.currentTarget)}>
         Revert
@@ -140,7 +138,7 @@ function useCheckedSave(edit: ValueEdit, onSaved: Props["onSaved"]) {
 
 function Expiry({ edit }: { edit: ValueEdit }) {
   const { basis, ttl, drops_expiry } = useStore(edit.state);
-  const toggle = () => edit.state.update({ drops_expiry: !drops_expiry });
+  const toggle = () => edit.state.update({ drops_expiry: !drops_expiry, note: null });
   return (
     <>
       <label class="ttl">
@@ -149,7 +147,7 @@ function Expiry({ edit }: { edit: ValueEdit }) {
           class="short"
           placeholder={basis?.expire && !drops_expiry ? "unchanged" : "none"}
           value={ttl}
-          onInput={(event) => edit.state.update({ ttl: event.currentTarget.value })}
+          onInput={(event) => edit.state.update({ ttl: event.currentTarget.value, note: null })}
         />
       </label>
       {(basis?.lease || (!ttl && basis?.expire)) && (
@@ -218,16 +216,17 @@ export function ValueForm({ edit, live, onSaved }: Props) {
       )}
       {!may_write && <Refusal is_new={is_new} />}
       <ContentField edit={edit} fixed={fixed} />
-      {basis && bytes !== null && hasNewText(state) && <Changes edit={edit} old={basis.value} now={bytes} />}
       {!fixed && (
         <footer class="bar">
           <button type="submit" class="primary" disabled={!can_save} title="Ctrl+S">
             {busy ? "Saving…" : is_checking ? "Checking…" : basis && !is_new ? "Save" : "Create"}
           </button>
           <Expiry edit={edit} />
+          {edit.is_dirty && !is_new && <span class="badge warn">Not saved yet</span>}
           <Target scope="store" />
         </footer>
       )}
+      {basis && bytes !== null && hasNewText(state) && <Changes edit={edit} old={basis.value} now={bytes} />}
       {question}
     </form>
   );

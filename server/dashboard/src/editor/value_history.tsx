@@ -78,6 +78,8 @@ interface TimelineProps {
   shown: number | null;
   /** There is a value now. */
   exists: boolean;
+  /** The editor holds unsaved changes. */
+  has_draft: boolean;
   onShow(index: number | null): void;
 }
 
@@ -92,17 +94,17 @@ function step(event: KeyboardEvent): void {
   next?.click();
 }
 
-export function Timeline({ history, shown, exists, onShow }: TimelineProps) {
+export function Timeline({ history, shown, exists, has_draft, onShow }: TimelineProps) {
   const { versions, truncated, loading, failure } = history;
   return (
     <section class="timeline" aria-label="History">
       <h3>History</h3>
       {failure && <p class="bad">{failure}</p>}
       <ol onKeyDown={step}>
-        {exists && (
+        {(exists || has_draft) && (
           <li>
             <button type="button" aria-pressed={shown === null} onClick={() => onShow(null)}>
-              <b>Current value</b>
+              <b>{has_draft ? "Unsaved draft" : "Current value"}</b>
             </button>
           </li>
         )}

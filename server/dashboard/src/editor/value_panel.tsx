@@ -268,7 +268,8 @@ function OpenValue({ name, version: wanted, takes_focus, live, failure }: OpenPr
         <Timeline
           history={history}
           shown={version ? version.index : null}
-          exists={live !== null || edit.is_dirty}
+          exists={live !== null}
+          has_draft={edit.is_dirty}
           onShow={(index) => openValue(name, index)}
         />
       </div>
