@@ -83,13 +83,14 @@ boost_headers = dependency('boost', version: '>=1.81', include_type: 'system')
 has_sanitizer = get_option('b_sanitize') != 'none'
 # raft/base/spdlog_source.cc knows these versions.
 is_self_contained = not has_sanitizer and dependency('fmt', version: ['>=9', '<11'], required: false).found()
-foreach archive : ['protobuf', 'nghttp2', 'jemalloc', 'stdc++']
+foreach archive : ['protobuf', 'nghttp2', 'yaml', 'jemalloc', 'stdc++']
   is_self_contained = is_self_contained and compiler.find_library(archive, static: true, required: false).found()
 endforeach
 summary('Needs only glibc and OpenSSL', is_self_contained, bool_yn: true)
 
 protobuf = dependency('protobuf', static: is_self_contained, include_type: 'system')
 nghttp2 = dependency('libnghttp2', version: '>=1.52', static: is_self_contained, include_type: 'system')
+libyaml = dependency('yaml-0.1', version: '>=0.2.5', static: is_self_contained, include_type: 'system')
 spdlog = dependency('spdlog', include_type: 'system')
 cpp_runtime = declare_dependency()
 if is_self_contained

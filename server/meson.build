@@ -324,7 +324,7 @@ dashboard_library = static_library(
 library_options = {
   'include_directories': root_include,
   'implicit_include_directories': false,
-  'dependencies': [boost_asio, openssl, nghttp2, proto, nlohmann_json, cli11, spdlog],
+  'dependencies': [boost_asio, openssl, nghttp2, libyaml, proto, nlohmann_json, cli11, spdlog],
 }
 # -O3 only makes it larger and slower to compile.
 optimization = get_option('optimization') == '3' ? ['optimization=2'] : []

@@ -7,10 +7,8 @@
 #include <sstream>
 #include <utility>
 
-#define TOML_EXCEPTIONS 0
-#include <toml++/toml.h>
-
 #include "server/base/printable.h"
+#include "server/base/toml.h"
 
 namespace cairn::server {
 namespace {

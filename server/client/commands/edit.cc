@@ -16,6 +16,7 @@
 #include "server/client/api/expiry.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
+#include "server/client/documents/syntax_check.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 #include "server/client/terminal/value_text.h"
@@ -33,11 +34,8 @@ int run_editor(const std::string& path) {
     return WIFEXITED(status) ? WEXITSTATUS(status) : 1;
 }
 
-// Returns what the user makes of `bytes` in the file `path`.
+// Returns what the user makes of the file `path`, which at first had `bytes`.
 server::ParseResult<std::string> edit_in_file(const std::string& bytes, const std::string& path) {
-    if (std::string fault = write_file(path, bytes); !fault.empty()) {
-        return server::parse_error(std::move(fault));
-    }
     if (run_editor(path) != 0) {
         return server::parse_error("the editor failed, so nothing was changed");
     }
@@ -56,6 +54,7 @@ class EditCommand final : public ClusterCommand {
             "Uses $VISUAL, $EDITOR or vi, and keeps the expiry and the lease. Saves only if\n"
             "nobody else has changed the value meanwhile.\n\n");
         add_name(app, name_);
+        add_validate(app, validates_);
     }
 
     bool writes() const override { return true; }
@@ -78,7 +77,7 @@ class EditCommand final : public ClusterCommand {
         }
         ::close(file);
         const std::string kept = "; your text is in " + path;
-        const server::ParseResult<std::string> edited = edit_in_file(before->value.bytes, path);
+        const server::ParseResult<std::string> edited = edit_and_check(before->value.bytes, path);
         if (!edited) {
             complain(edited.error().text + kept);
             return exit_refused;
@@ -108,7 +107,35 @@ class EditCommand final : public ClusterCommand {
         return report_response(session, saved.asked, put_text(saved, !is_new));
     }
 
+    server::ParseResult<std::string> edit_and_check(const std::string& bytes,
+                                                    const std::string& path) const {
+        if (std::string fault = write_file(path, bytes); !fault.empty()) {
+            return server::parse_error(std::move(fault));
+        }
+        while (true) {  // each round needs a reply of the user
+            server::ParseResult<std::string> edited = edit_in_file(bytes, path);
+            const auto error = edited && *edited != bytes ? find_syntax_error(name_, *edited, bytes)
+                                                          : std::nullopt;
+            if (!error) {
+                return edited;
+            }
+            complain((validates_ ? "" : "warning: ") + *error);
+            const std::optional<std::string> reply =
+                can_prompt()
+                    ? prompt(validates_ ? "Edit again? [Y/n]"
+                                        : "Edit again? With n, it is saved as it is. [Y/n]")
+                    : "n";
+            if (!reply || reply->starts_with('n') || reply->starts_with('N')) {
+                if (validates_ || !reply) {
+                    return server::parse_error("nothing was changed");
+                }
+                return edited;
+            }
+        }
+    }
+
     std::string name_;
+    bool validates_ = false;
 };
 
 }  // namespace

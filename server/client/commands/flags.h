@@ -75,4 +75,6 @@ std::string as_folder(const std::string& prefix);
 void check_name(const std::string& operand, const std::string& name, bool may_be_empty);
 void check_exclude_patterns(const FolderOptions& options);
 
+void add_validate(CLI::App& app, bool& validates);
+
 }  // namespace cairn::client

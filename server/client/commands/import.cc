@@ -10,8 +10,9 @@ class ImportCommand final : public ClusterCommand {
     void add_flags(CLI::App& app) override {
         add_option(app, "FILE", "", options_.file, any_text,
                    "File to read; - or nothing reads standard input");
-        add_choice(app, "--format", "cairn|consul|etcd|env|properties", options_.format,
-                   "Format of the file\n[default found from the content]");
+        add_choice(app, "--format", "cairn|consul|etcd|env|properties|json|yaml|toml",
+                   options_.format,
+                   "Format of the file\n[default found from the content and the extension]");
         add_option(app, "--prefix", "PREFIX", options_.prefix, any_text,
                    "Put the values into this folder, such as app/");
         add_option(app, "--strip-prefix", "PREFIX", options_.stripped_prefix, any_text,
@@ -40,7 +41,7 @@ class ImportCommand final : public ClusterCommand {
 void add_import_commands(CommandSet& commands) {
     commands.add<ImportCommand>(
         "Files and programs", "import",
-        "Set values from an export of Cairn, Consul or etcd, or a .env or .properties file");
+        "Set values from a file of settings, or from an export of Cairn, Consul or etcd");
 }
 
 }  // namespace cairn::client

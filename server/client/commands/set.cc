@@ -3,6 +3,7 @@
 
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
+#include "server/client/documents/syntax_check.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/value_text.h"
 
@@ -28,6 +29,7 @@ class SetCommand final : public ClusterCommand {
         app.add_flag("--keep-expiry", request_.keep_expiry,
                      "Keep the expiry and the lease; the value must exist")
             ->excludes("--ttl");
+        add_validate(app, validates_);
         add_idempotency_key(app, request_.idempotency_key);
         if (is_update_) {
             request_.if_match = "*";
@@ -45,6 +47,9 @@ class SetCommand final : public ClusterCommand {
         if (file_.empty() && app.count("VALUE") == 0) {
             throw CLI::ValidationError(
                 "VALUE", "is missing; give a text, - for standard input, or --file FILE");
+        }
+        if (validates_ && is_curl()) {
+            throw CLI::ValidationError("--curl", "can't be used with --validate");
         }
         if (value_ == "-") {
             file_ = std::exchange(value_, {});
@@ -66,11 +71,53 @@ class SetCommand final : public ClusterCommand {
             }
             request_.bytes = value_;
         }
+        if (const int status = validates_ ? validate(session) : exit_done; status != exit_done) {
+            return status;
+        }
         const auto written = call(session.endpoints, request_);
+        if (written && !validates_) {
+            warn_of_syntax(session, written);
+        }
         return report_response(session, written.asked, put_text(written, is_update_));
     }
 
+    int validate(Session& session) const {
+        std::string previous;
+        if (needs_previous_value(request_.name, value_)) {
+            auto found = call(session.endpoints, GetBytes{request_.name});
+            if (found) {
+                previous = std::move(found.asked.reply.body);
+            } else if (found.status() != exit_not_found) {
+                return fail(session, found.asked);
+            }
+        }
+        const auto error = find_syntax_error(request_.name, value_, previous);
+        if (error) {
+            complain(*error + "; nothing was changed");
+        }
+        return error ? exit_refused : exit_done;
+    }
+
+    // This follows the write, so that it can't delay or fail that. A plain word on the command line
+    // isn't worth another request.
+    void warn_of_syntax(Session& session, const Response<WrittenValue>& written) const {
+        std::string previous = written->previous.bytes;
+        if (!is_update_ && written.asked.reply.status != 201 &&
+            (!file_.empty() || starts_like_json(value_)) &&
+            needs_previous_value(request_.name, value_)) {
+            auto found =
+                call(session.endpoints,
+                     GetBytes{.name = request_.name, .at = std::to_string(written->index - 1)});
+            // If the node no longer has that moment, nothing says that the value should be JSON.
+            previous = found ? std::move(found.asked.reply.body) : "";
+        }
+        if (const auto error = find_syntax_error(request_.name, value_, previous)) {
+            complain("warning: " + *error + "; to refuse such a value, add --validate");
+        }
+    }
+
     bool is_update_;
+    bool validates_ = false;
     PutValue request_;
     std::string value_;
     std::string file_;  // has the value, unless it is empty

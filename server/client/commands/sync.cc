@@ -23,6 +23,7 @@ class SyncCommand final : public ClusterCommand {
         app.add_flag("--prune", options_.prune, "Also delete values that have no file");
         app.add_flag("--allow-empty", options_.allow_empty, "Prune even if DIR has no files")
             ->needs("--prune");
+        add_validate(app, options_.validates);
         add_plan_flags(app, writing_, "Only show the changes; exit status 4 if there are any");
     }
 

@@ -12,6 +12,7 @@ struct FolderOptions {
     bool prune = false;                 // also deletes what the other side lacks
     bool allow_empty = false;           // prunes even if that deletes everything
     bool dry_run = false;
+    bool validates = false;  // sync refuses broken syntax, instead of warning
 };
 
 }  // namespace cairn::client

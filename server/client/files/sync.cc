@@ -12,6 +12,7 @@
 #include "fsm/text.h"
 #include "server/base/printable.h"
 #include "server/client/api/value_requests.h"
+#include "server/client/documents/syntax_check.h"
 #include "server/client/files/exclude_checks.h"
 #include "server/client/files/folder_reader.h"
 #include "server/client/files/folder_writer.h"
@@ -174,6 +175,28 @@ bool print_kept_ttls(const std::string& prefix, const FolderFiles& files,
     return is_json || print(text + "\n");
 }
 
+// Returns false if --validate refuses the folder. Without it, only changed files get a warning.
+bool check_folder_syntax(const FolderOptions& options, const FolderFiles& files,
+                         const StoredValues& values) {
+    Faults faults;
+    for (const auto& [rest, bytes] : files) {
+        const auto stored = values.find(rest);
+        const std::string_view previous =
+            stored == values.end() ? std::string_view() : stored->second.bytes;
+        if (!options.validates && stored != values.end() && previous == bytes) {
+            continue;
+        }
+        if (const auto error = find_syntax_error(options.prefix + rest, bytes, previous)) {
+            faults.add((options.validates ? "" : "warning: ") + *error);
+        }
+    }
+    if (!faults.empty()) {
+        faults.report(options.validates ? "nothing was changed"
+                                        : "to refuse such files, add --validate");
+    }
+    return faults.empty() || !options.validates;
+}
+
 }  // namespace
 
 int sync_folder(const FolderOptions& options, const PlanOptions& writing, Session& session) {
@@ -208,6 +231,9 @@ int sync_folder(const FolderOptions& options, const PlanOptions& writing, Sessio
         complain(server::printable(options.directory) +
                  " has no files, so --prune would delete every value; if you want that, add "
                  "--allow-empty");
+        return exit_refused;
+    }
+    if (!check_folder_syntax(options, files, values)) {
         return exit_refused;
     }
     SyncPlan plan = SyncPlanner(options, files, values).plan();

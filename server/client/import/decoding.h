@@ -5,6 +5,7 @@
 #include <string>
 #include <string_view>
 
+#include "server/client/documents/utf16.h"
 #include "server/client/import/report.h"
 #include "server/client/import/spool.h"
 
@@ -37,19 +38,6 @@ class PieceLimit {
 // Reads `descriptor` to its end. UTF-16 becomes UTF-8, and every line end "\n"; other bytes stay.
 // Throws Failure, with the name that `report` has for the file, if it isn't text.
 Spool decode_file(int descriptor, const Report& report);
-
-void append_utf8(char32_t code_point, std::string& out);
-
-// Joins the units of UTF-16.
-class Utf16Decoder {
- public:
-    // Appends UTF-8. False: a surrogate lacks its other half.
-    bool take(char16_t unit, std::string& out);
-    bool is_complete() const { return high_ == 0; }
-
- private:
-    char16_t high_ = 0;
-};
 
 // Walks through decoded text. Skips a byte order mark at the start of any line, because files get
 // joined. The spool must outlive it.

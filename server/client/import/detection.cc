@@ -12,13 +12,15 @@
 #include "server/base/printable.h"
 #include "server/client/import/decoding.h"
 #include "server/client/import/entry_file.h"
+#include "server/client/import/export_signs.h"
 #include "server/client/import/json_reader.h"
 
 namespace cairn::client::importing {
 namespace {
 
 constexpr std::string_view whole_file_advice =
-    "to store a file as one value, use cairn set NAME --file FILE, or for a folder of files "
+    "for nested settings, add --format json, yaml or toml; to store a file as one value, use cairn "
+    "set NAME --file FILE, or for a folder of files "
     "cairn sync DIR PREFIX";
 
 bool is_one_of(std::string_view word, std::initializer_list<std::string_view> words) {
@@ -41,8 +43,9 @@ std::string in_lower_case(std::string text) {
 void refuse_other_response(std::string_view key, std::string_view value, const Report& report) {
     if (is_one_of(key, {"\"error\"", "\"errors\"", "\"errorcode\"", "\"detail\""})) {
         constexpr std::size_t shown_bytes_max = 300;
-        throw Failure(fmt::format("{} is an error message, not an export: {}", report.source(),
-                                  server::printable(value.substr(0, shown_bytes_max))));
+        throw Failure(fmt::format(
+            "{} is an error message, not an export: {}; if it has settings, add --format json",
+            report.source(), server::printable(value.substr(0, shown_bytes_max))));
     }
     if (is_one_of(key, {"\"cluster_id\"", "\"raft_term\""}) ||
         (key == "\"status\"" && value.find("\"cluster_id\"") != std::string_view::npos)) {
@@ -308,18 +311,21 @@ Detected line_format(const Spool& text, const Report& report) {
 }  // namespace
 
 Detected detect_format(std::string_view named, const Spool& text, const Report& report) {
-    constexpr std::array<std::string_view, 5> names{"cairn", "consul", "etcd", "env", "properties"};
+    constexpr std::array<std::string_view, 8> names{"cairn",      "consul", "etcd", "env",
+                                                    "properties", "json",   "yaml", "toml"};
     const auto* const found = std::ranges::find(names, named);
     if (!named.empty() && found == names.end()) {
         throw Failure("--format: unknown format " + server::in_quotes(named));
     }
     const std::string file = in_lower_case(report.path().substr(report.path().rfind('/') + 1));
-    const std::string extension = file.substr(std::min(file.rfind('.'), file.size()));
+    const std::string extension = extension_of(file);
+    const std::optional<Syntax> syntax = syntax_of_extension(extension);
     Report ignored;
     const int first = JsonReader(text, ignored).peek();
     const bool is_json = first == '{' || first == '[';
     if (!is_json) {  // JSON can be one line of any length
-        refuse_other_output(text, named == "properties" || extension == ".properties", report);
+        refuse_other_output(
+            text, named == "properties" || named == "yaml" || extension == ".properties", report);
     }
     if (!named.empty()) {
         if (first == '{' && named == "properties") {
@@ -330,10 +336,15 @@ Detected detect_format(std::string_view named, const Spool& text, const Report& 
     if (first == TextCursor::end) {
         return {};
     }
-    if (is_json) {
-        return {json_format(text, report)};
+    if (syntax && !resembles_export(text)) {
+        return {syntax == Syntax::json   ? Format::json
+                : syntax == Syntax::yaml ? Format::yaml
+                                         : Format::toml};
     }
-    if (is_one_of(extension, {".yaml", ".yml", ".toml", ".ini", ".xml"})) {
+    if (is_json) {
+        return {.format = json_format(text, report), .may_be_settings = syntax && first == '{'};
+    }
+    if (is_one_of(extension, {".ini", ".xml"})) {
         refuse_application_file(report, extension);
     }
     if (extension == ".properties") {

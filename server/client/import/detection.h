@@ -11,12 +11,14 @@ namespace cairn::client::importing {
 struct Detected {
     Format format = Format::cairn;
     std::string note = {};  // for the user, if another format would give other values; else empty
+    bool may_be_settings = false;  // it resembles an export, but has the extension of settings
 };
 
 // `named` is the argument of --format, or empty. Otherwise the content decides, and for lines of
-// names and values the extension of report.path() comes first. Throws Failure if the file has no
-// such format, or could have two that give different values. Without an extension, `export` or
-// names like DB_HOST indicate .env, and names like db.host or comments with ! indicate properties.
+// names and values the extension of report.path() comes first. Nested settings need their
+// extension. Throws Failure if the file has no such format, or could have two that give different
+// values. Without an extension, `export` or names like DB_HOST indicate .env, and names like
+// db.host or comments with ! indicate properties.
 Detected detect_format(std::string_view named, const Spool& text, const Report& report);
 
 }  // namespace cairn::client::importing

@@ -9,12 +9,13 @@
 #include <optional>
 #include <string>
 
+#include "server/client/documents/document.h"
 #include "server/client/import/report.h"
 #include "server/client/import/spool.h"
 
 namespace cairn::client::importing {
 
-enum class Format : std::uint8_t { cairn, consul, etcd, env, properties };
+enum class Format : std::uint8_t { cairn, consul, etcd, env, properties, json, yaml, toml };
 
 struct Entry {
     Place place;
@@ -41,5 +42,9 @@ void read_env(const Spool& text, const EntrySink& sink, Report& report);
 
 // The syntax of java.util.Properties.load().
 void read_properties(const Spool& text, const EntrySink& sink, Report& report);
+
+// Nested settings, whose keys are joined with slashes. Unlike the others, it holds the whole file
+// in memory, and throws Failure if that is too large.
+void read_settings(Syntax syntax, const Spool& text, const EntrySink& sink, Report& report);
 
 }  // namespace cairn::client::importing

@@ -112,7 +112,7 @@ Spool Import::read_text() const {
 
 Plan Import::read_plan() {
     const Spool text = read_text();
-    const auto [format, note] = detect_format(options_.format, text, report_);
+    const auto [format, note, may_be_settings] = detect_format(options_.format, text, report_);
     if (!note.empty()) {
         complain(note);
     }
@@ -144,6 +144,18 @@ Plan Import::read_plan() {
         case Format::properties:
             read_properties(text, sink, report_);
             break;
+        case Format::json:
+            read_settings(Syntax::json, text, sink, report_);
+            break;
+        case Format::yaml:
+            read_settings(Syntax::yaml, text, sink, report_);
+            break;
+        case Format::toml:
+            read_settings(Syntax::toml, text, sink, report_);
+            break;
+    }
+    if (may_be_settings && report_.error_count() > 0) {
+        complain("reading the file as an export; if it has settings, add --format json");
     }
     tally_->folders = report_.error_count() == 0 ? folders : 0;
     return plan;

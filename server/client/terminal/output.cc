@@ -190,13 +190,22 @@ Exit read_value(const std::string& path, std::size_t bytes_max, std::string& val
     return exit_done;
 }
 
+bool can_prompt() {
+    return ::isatty(STDIN_FILENO) != 0 && ::isatty(STDERR_FILENO) != 0;
+}
+
+std::optional<std::string> prompt(std::string_view question) {
+    std::cerr << question << ' ';
+    std::string reply;
+    return std::getline(std::cin, reply) ? std::optional(reply) : std::nullopt;
+}
+
 bool confirm_at_terminal(std::string_view question) {
-    if (::isatty(STDIN_FILENO) == 0 || ::isatty(STDERR_FILENO) == 0) {
+    if (!can_prompt()) {
         return true;
     }
-    std::cerr << question << " [y/N] ";
-    std::string reply;
-    if (std::getline(std::cin, reply) && (reply == "y" || reply == "Y" || reply == "yes")) {
+    const std::optional<std::string> reply = prompt(std::string(question) + " [y/N]");
+    if (reply == "y" || reply == "Y" || reply == "yes") {
         return true;
     }
     complain("nothing was changed");

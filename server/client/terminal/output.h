@@ -4,6 +4,7 @@
 // and SIGINT when the user presses Ctrl-C.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -60,6 +61,11 @@ server::ParseResult<std::string> read_file(const std::string& path, std::size_t 
 // Reads the value of set and update, or the body of a transaction. The file "-" is standard input.
 // After an error, which it prints, it returns exit_usage, or exit_refused for too large an input.
 Exit read_value(const std::string& path, std::size_t bytes_max, std::string& value);
+
+// Whether standard input and standard error are terminals.
+bool can_prompt();
+// Returns the user's line, or nullopt at the end of the input.
+std::optional<std::string> prompt(std::string_view question);
 
 // Asks a yes-or-no question, and reports a refusal. Without a terminal, it returns true.
 bool confirm_at_terminal(std::string_view question);

@@ -101,7 +101,7 @@ def test_other_files_get_advice(cluster: harness.Cluster, directory: str) -> Non
     done(cairn(ports_of(cluster), "backup", backup))
     for path, advice in ((backup, "cairn restore"), (directory, "cairn sync"), (backup + "s", "No such file"),
                          (save(directory, "a.gz", gzip.compress(b"A=1\n")), "gzip -dc"),
-                         (save(directory, "a.yaml", b"a: 1\n"), "cairn set NAME --file FILE"),
+                         (save(directory, "a.ini", b"a=1\n"), "cairn set NAME --file FILE"),
                          (save(directory, "a.env", b"A=1\nB\nC='\n"), "a.env:3: ")):
         refused(load(cluster, "", path), advice)
 

@@ -1,0 +1,105 @@
+// Reads JSON with nlohmann_json's SAX interface, which gives the spelling of numbers.
+#include <sstream>
+#include <utility>
+
+#include <nlohmann/json.hpp>
+
+#include "server/base/printable.h"
+#include "server/client/documents/document.h"
+
+namespace cairn::client {
+namespace {
+
+class JsonDocumentReader {
+ public:
+    using Kind = DocumentNode::Kind;
+
+    JsonDocumentReader(std::string_view text, Document* document)
+        : text_(text), input_(std::string(text)), document_(document) {}
+
+    std::optional<DocumentError> read() {
+        nlohmann::json::sax_parse(input_, this, nlohmann::json::input_format_t::json,
+                                  /*strict=*/true, /*ignore_comments=*/true);
+        return error_;
+    }
+
+    bool null() { return add(Kind::null); }
+    bool boolean(bool value) { return add(Kind::literal, value ? "true" : "false"); }
+    // The parser calls this only for numbers with a minus sign.
+    bool number_integer(std::int64_t value) {
+        return add(Kind::literal, value == 0 ? "-0" : std::to_string(value));
+    }
+    bool number_unsigned(std::uint64_t value) { return add(Kind::literal, std::to_string(value)); }
+    bool number_float(double /*value*/, const std::string& text) {
+        return add(Kind::literal, text);
+    }
+    bool string(std::string& text) { return add(Kind::string, std::move(text)); }
+    static bool binary(nlohmann::json::binary_t& /*value*/) { return false; }  // not in text
+    bool start_object(std::size_t /*size*/) { return add(Kind::table); }
+    bool start_array(std::size_t /*size*/) { return add(Kind::list); }
+    bool end_object() { return end_array(); }
+
+    bool end_array() {
+        if (document_ != nullptr) {
+            document_->close();
+        }
+        return true;
+    }
+
+    bool key(std::string& name) {
+        if (document_ != nullptr) {
+            document_->add_key(std::move(name), line());
+        }
+        return true;
+    }
+
+    bool parse_error(std::size_t position, const std::string& /*token*/,
+                     const nlohmann::json::exception& error) {
+        constexpr int number_overflow = 406;
+        // The rest of the message repeats the text, which may be a secret.
+        std::string_view cause = error.what();
+        cause = cause.substr(0, cause.find("; last read"));
+        cause = error.id == number_overflow ? "the number is too large; put it in quotes"
+                                            : cause.substr(cause.find(" - ") + 3);
+        // The grammar of JSON allows any number, and half of a surrogate pair.
+        const bool may_be_valid =
+            error.id == number_overflow || cause.find("surrogate") != std::string_view::npos;
+        error_ = {line_at(text_, std::min(position, text_.size()) - 1), server::printable(cause),
+                  !may_be_valid};
+        return false;
+    }
+
+ private:
+    bool add(Kind kind, std::string text = {}) {
+        if (document_ != nullptr) {
+            document_->add(kind, std::move(text));
+            if (document_->depth() > document_depth_max) {
+                error_ = too_deep_error(line());
+            }
+        }
+        return !error_;
+    }
+
+    // Returns the line that the parser has reached.
+    std::uint64_t line() {
+        const auto offset = static_cast<std::size_t>(input_.tellg());
+        line_ += line_at(text_.substr(counted_bytes_), offset - counted_bytes_) - 1;
+        counted_bytes_ = offset;
+        return line_;
+    }
+
+    std::string_view text_;
+    std::istringstream input_;
+    Document* document_;
+    std::size_t counted_bytes_ = 0;
+    std::uint64_t line_ = 1;
+    std::optional<DocumentError> error_;
+};
+
+}  // namespace
+
+std::optional<DocumentError> parse_json_document(std::string_view text, Document* document) {
+    return JsonDocumentReader(text, document).read();
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,144 @@
+#include "server/client/documents/yaml_events.h"
+
+#include <algorithm>
+#include <memory>
+#include <new>
+#include <set>
+
+#include <spdlog/fmt/fmt.h>
+
+#include "server/base/printable.h"
+
+namespace cairn::client {
+namespace {
+
+std::string_view yaml_text(const yaml_char_t* text) {
+    return text == nullptr ? "" : reinterpret_cast<const char*>(text);
+}
+
+YamlEvent yaml_event_of(const yaml_event_t& parsed) {
+    YamlEvent event{parsed.type, parsed.start_mark.line + 1};
+    const auto take_properties = [&event](const auto& node) {
+        event.anchor = yaml_text(node.anchor);
+        event.tag = yaml_text(node.tag);
+    };
+    if (parsed.type == YAML_SCALAR_EVENT) {
+        const auto& scalar = parsed.data.scalar;
+        take_properties(scalar);
+        event.text = {reinterpret_cast<const char*>(scalar.value), scalar.length};
+        event.is_plain = scalar.style == YAML_PLAIN_SCALAR_STYLE;
+    } else if (parsed.type == YAML_MAPPING_START_EVENT) {
+        take_properties(parsed.data.mapping_start);
+    } else if (parsed.type == YAML_SEQUENCE_START_EVENT) {
+        take_properties(parsed.data.sequence_start);
+    } else if (parsed.type == YAML_ALIAS_EVENT) {
+        event.anchor = yaml_text(parsed.data.alias.anchor);
+    }
+    return event;
+}
+
+std::size_t yaml_offset(std::string_view text, const yaml_mark_t& mark) {
+    std::size_t at = 0;
+    for (std::size_t line = 0; line < mark.line && at < text.size(); ++at) {
+        line += text[at] == '\n' ? 1 : 0;
+    }
+    for (std::size_t column = 0; column < mark.column && at < text.size();) {
+        ++at;
+        column += at == text.size() || (text[at] & 0xc0) != 0x80 ? 1 : 0;
+    }
+    return at;
+}
+
+// libyaml reads YAML 1.1. Returns whether it has stopped at something that YAML 1.2 may allow.
+bool may_be_newer_yaml(const yaml_parser_t& parser, std::string_view message,
+                       std::string_view text) {
+    const auto has = [](std::string_view whole, std::string_view part) {
+        return whole.find(part) != std::string_view::npos;
+    };
+    const std::string_view before = text.substr(0, yaml_offset(text, parser.problem_mark));
+    const std::string_view rest =
+        text.substr(before.size(), text.find_first_of("\r\n", before.size()) - before.size());
+    if (rest.starts_with('\t')) {  // a tab can't indent a key or an entry, but it can separate
+        const std::string_view content =
+            rest.substr(std::min(rest.find_first_not_of(" \t"), rest.size()));
+        const bool is_entry =
+            has(content, ": ") || content.ends_with(':') || content.starts_with("- ");
+        return content.empty() || has("#[{", content.substr(0, 1)) ||
+               (parser.problem_mark.column > 0 && (!is_entry || has(message, "block scalar")));
+    }
+    if (rest.starts_with(':') && has(message, "',' or '}'")) {  // a key can span lines
+        return !has(before.substr(before.find_last_of("{,") + 1), ":");
+    }
+    if (rest.starts_with(':')) {  // a key can be empty, and a scalar or an anchor can have a colon
+        const std::string_view line = before.substr(before.rfind('\n') + 1);
+        return has(message, "expected key") || has(message, "node content") ||
+               has(message, "unexpected ':'") || has(message, "an anchor") || line.starts_with('&');
+    }
+    if (has(message, "<document start>")) {  // it needs no marker after ..., and no indentation
+        return has(before, "\n...") || has(before, "--- |") || has(before, "--- >");
+    }
+    return rest.starts_with("...") || has(message, "directive name") ||
+           has(message, "incompatible") || has(message, "an anchor") ||
+           has(message, "Unicode character escape");
+}
+
+DocumentError yaml_error(const yaml_parser_t& parser, std::string_view text) {
+    if (parser.error == YAML_MEMORY_ERROR) {
+        throw std::bad_alloc();
+    }
+    if (parser.error == YAML_READER_ERROR) {
+        // In quotes, YAML 1.2 allows every character that JSON does.
+        return {line_at(text, parser.problem_offset), parser.problem, parser.problem_value < ' '};
+    }
+    DocumentError error{parser.problem_mark.line + 1, parser.problem};
+    if (parser.context != nullptr) {
+        error.text +=
+            fmt::format(" {} that starts in line {}", parser.context, parser.context_mark.line + 1);
+    }
+    error.is_invalid = !may_be_newer_yaml(parser, error.text, text);
+    return error;
+}
+
+}  // namespace
+
+std::optional<DocumentError> read_yaml_events(std::string_view text, const YamlSink& sink) {
+    yaml_parser_t parser{};
+    if (yaml_parser_initialize(&parser) == 0) {
+        throw std::bad_alloc();
+    }
+    const std::unique_ptr<yaml_parser_t, void (*)(yaml_parser_t*)> owner(&parser,
+                                                                         yaml_parser_delete);
+    yaml_parser_set_input_string(
+        &parser, reinterpret_cast<const unsigned char*>(text.empty() ? "" : text.data()),
+        text.size());
+    std::set<std::string, std::less<>> anchors;
+    for (std::size_t depth = 0;;) {
+        yaml_event_t parsed{};
+        if (yaml_parser_parse(&parser, &parsed) == 0) {
+            return yaml_error(parser, text);
+        }
+        const std::unique_ptr<yaml_event_t, void (*)(yaml_event_t*)> held(&parsed,
+                                                                          yaml_event_delete);
+        const YamlEvent event = yaml_event_of(parsed);
+        // libyaml's time grows with the square of the depth.
+        depth = depth + (event.opens() ? 1 : 0) - (event.closes() ? 1 : 0);
+        if (depth > document_depth_max) {
+            return too_deep_error(event.line);
+        }
+        if (event.type == YAML_ALIAS_EVENT && !anchors.contains(event.anchor)) {
+            return DocumentError{
+                event.line,
+                "the alias has no anchor before it; put text that starts with * in quotes"};
+        }
+        if (event.type == YAML_DOCUMENT_END_EVENT) {
+            anchors.clear();
+        } else if (!event.anchor.empty()) {
+            anchors.emplace(event.anchor);
+        }
+        if (auto error = sink(event); error || event.type == YAML_STREAM_END_EVENT) {
+            return error;
+        }
+    }
+}
+
+}  // namespace cairn::client

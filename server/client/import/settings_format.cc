@@ -1,0 +1,121 @@
+// Turns the nested settings of JSON, YAML and TOML into values, one for each leaf.
+#include <map>
+#include <unordered_map>
+
+#include <spdlog/fmt/fmt.h>
+
+#include "server/base/byte_size.h"
+#include "server/base/compact_json.h"
+#include "server/client/import/formats.h"
+
+namespace cairn::client::importing {
+namespace {
+
+class SettingsFlattener {
+ public:
+    using Kind = DocumentNode::Kind;
+
+    SettingsFlattener(const EntrySink& sink, Report& report, std::size_t file_bytes)
+        : sink_(sink),
+          report_(report),
+          name_bytes_max_((std::size_t{32} << 20U) + 32 * file_bytes) {}
+
+    void add_table(const DocumentNode& table, const std::string& folder) {
+        if (!check_keys(table, folder)) {
+            return;
+        }
+        for (const auto& [key, line, node] : table.members) {
+            Entry entry{.place = {line}, .name = folder + key};
+            // Each leaf repeats the keys above it.
+            name_bytes_ += entry.name.size();
+            if (name_bytes_ > name_bytes_max_) {
+                throw Failure(report_.place_text(entry.place) +
+                              ": the names are too long; shorten the outer keys");
+            }
+            if (node->kind == Kind::table && !node->members.empty()) {
+                add_table(*node, entry.name + "/");
+            } else if (const auto [first, is_new] = lines_.emplace(entry.name, line); !is_new) {
+                report_repeat(entry.name, line, first->second);
+            } else {
+                entry.value = value_of(*node);
+                sink_(entry);
+            }
+        }
+    }
+
+ private:
+    // If two tables have one key, some libraries take the last, and others merge them.
+    bool check_keys(const DocumentNode& table, const std::string& folder) {
+        std::map<std::string_view, std::uint64_t> lines;
+        for (const DocumentNode::Member& member : table.members) {
+            if (const auto [first, is_new] = lines.emplace(member.key, member.line); !is_new) {
+                report_repeat(folder + member.key, member.line, first->second);
+                return false;
+            }
+        }
+        return true;
+    }
+
+    void report_repeat(std::string_view name, std::uint64_t line, std::uint64_t first_line) {
+        report_.error({line}, name,
+                      fmt::format("line {} has the same name; remove one of them", first_line));
+    }
+
+    std::string value_of(const DocumentNode& leaf) {
+        if (leaf.kind != Kind::list && leaf.kind != Kind::table) {
+            return leaf.kind == Kind::null ? "" : leaf.text;
+        }
+        server::CompactJson json;
+        write_json(leaf, json);
+        return json.take();
+    }
+
+    void write_json(const DocumentNode& node, server::CompactJson& json) {
+        const bool is_table = node.kind == Kind::table;
+        if (node.kind == Kind::string) {
+            json.string(node.text);
+        } else if (!is_table && node.kind != Kind::list) {
+            json.literal(node.kind == Kind::null ? "null" : node.text);
+        } else if (!is_table || check_keys(node, "")) {
+            json.open(is_table ? '{' : '[');
+            for (const DocumentNode::Member& member : node.members) {
+                if (is_table) {
+                    json.key(member.key);
+                }
+                write_json(*member.node, json);
+            }
+            json.close(is_table ? '}' : ']');
+        }
+    }
+
+    const EntrySink& sink_;
+    Report& report_;
+    const std::size_t name_bytes_max_;
+    std::size_t name_bytes_ = 0;
+    // By name, because a key can contain a slash. order-free: it isn't iterated.
+    std::unordered_map<std::string, std::uint64_t> lines_;
+};
+
+}  // namespace
+
+void read_settings(Syntax syntax, const Spool& text, const EntrySink& sink, Report& report) {
+    if (text.size_bytes() > document_bytes_max()) {
+        throw Failure(
+            fmt::format("{} is too large; with this machine's memory, nested settings can have {}",
+                        report.source(), server::byte_size_text(document_bytes_max())));
+    }
+    SpoolReader reader(text);
+    Document document;
+    if (const auto error = parse_document(syntax, reader.ahead(text.size_bytes()), &document)) {
+        report.error({error->line}, error->text);
+    } else if (const DocumentNode* const root = document.root();
+               root && root->kind == DocumentNode::Kind::table) {
+        SettingsFlattener(sink, report, text.size_bytes()).add_table(*root, "");
+    } else if (root != nullptr) {
+        report.error({},
+                     "the file is a list or a single value, so it has no names; to store it as one "
+                     "value, use cairn set NAME --file FILE");
+    }
+}
+
+}  // namespace cairn::client::importing
