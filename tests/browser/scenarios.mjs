@@ -40,6 +40,7 @@ import "./scenarios_leases.mjs";
 import "./scenarios_lists.mjs";
 import "./scenarios_live.mjs";
 import "./scenarios_names.mjs";
+import "./scenarios_openfeature.mjs";
 import "./scenarios_orientation.mjs";
 import "./scenarios_pages.mjs";
 import "./scenarios_quota.mjs";

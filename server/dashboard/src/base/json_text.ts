@@ -1,35 +1,8 @@
-// JSON as an editor shows it: its parts for colours, and what is wrong with it. Pure.
-
-export interface JsonPart {
-  kind: "key" | "string" | "number" | "word" | "other";
-  text: string;
-}
-
-// More takes too long with every key that is pressed.
-const coloured_characters_max = 50_000;
-const parts_pattern = /("(?:[^"\\\n]|\\.)*"?)(\s*:)?|(-?\d[\d.eE+-]*)|(\b(?:true|false|null)\b)|[^"\d\w-]+|./g;
+// Recognizes JSON, and says what is wrong with it. Pure.
 
 /** By its beginning. An INI section, a line of a log and a {{template}} begin with brackets too. */
 export function looksLikeJson(text: string): boolean {
   return /^[\s[]*(\{\s*(["'}]|\w+\s*:|$)|\[\s*(["\]]|(-?[\d.]+|true|false|null)\s*(,|\][\s\]]*$|\],)))/.test(text.slice(0, 200));
-}
-
-/** Null: it is shown as it is. */
-export function jsonParts(text: string): JsonPart[] | null {
-  if (text.length > coloured_characters_max || !looksLikeJson(text)) return null;
-  const parts: JsonPart[] = [];
-  const add = (kind: JsonPart["kind"], piece: string) => {
-    const last = parts[parts.length - 1];
-    if (last?.kind === kind) last.text += piece;
-    else if (piece) parts.push({ kind, text: piece });
-  };
-  for (const [all, quoted, colon, number, word] of text.matchAll(parts_pattern)) {
-    if (quoted !== undefined) {
-      add(colon === undefined ? "string" : "key", quoted);
-      add("other", colon ?? "");
-    } else add(number !== undefined ? "number" : word !== undefined ? "word" : "other", all);
-  }
-  return parts;
 }
 
 export interface Fault {

@@ -38,6 +38,7 @@ async function preloadParts(): Promise<void> {
     () => import("../cluster/admin_dialogs"),
     () => import("../folders/dialogs"),
     () => import("../editor/yaml_check"),
+    () => import("../editor/toml_check"),
   ];
   // Together they would take all of the browser's connections to the node, and delay the first view's requests.
   for (const load of loaders) await Promise.allSettled([load()]);
