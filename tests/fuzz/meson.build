@@ -119,7 +119,25 @@ if compiler.get_id() == 'clang' and get_option('b_sanitize') == 'none'
     build_by_default: false,
   )
 
+  fuzz_documents = static_library(
+    'fuzz_documents',
+    '../../server/base/machine.cc',
+    '../../server/base/printable.cc',
+    '../../server/client/documents/document.cc',
+    '../../server/client/documents/json_document.cc',
+    '../../server/client/documents/toml_document.cc',
+    '../../server/client/documents/yaml_document.cc',
+    '../../server/client/documents/yaml_events.cc',
+    include_directories: root_include,
+    implicit_include_directories: false,
+    cpp_args: fuzz_compile_arguments,
+    dependencies: [fuzz_dependencies, libyaml],
+    override_options: fuzz_override,
+    build_by_default: false,
+  )
+
   fuzz_targets = {
+    'document_fuzz': [fuzz_documents, fuzz_fsm],
     'etcd_fuzz': [fuzz_etcd, fuzz_server, fuzz_fsm],
     'etcd_snapshot_fuzz': [fuzz_etcd_snapshot, fuzz_fsm],
     'http_fuzz': [fuzz_server, fuzz_fsm],

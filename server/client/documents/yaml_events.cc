@@ -96,6 +96,9 @@ DocumentError yaml_error(const yaml_parser_t& parser, std::string_view text) {
             fmt::format(" {} that starts in line {}", parser.context, parser.context_mark.line + 1);
     }
     error.is_invalid = !may_be_newer_yaml(parser, error.text, text);
+    if (text.substr(yaml_offset(text, parser.problem_mark)).starts_with('\t')) {
+        error.text = "found a tab; use spaces here";
+    }
     return error;
 }
 

@@ -68,7 +68,8 @@ def test_errors_name_their_line_and_write_nothing(cluster, directory):
             ("a.yaml", "a: !!python/tuple [1]", "tag"), ("a.yaml", "a: {b: 1}\na/b: 2", ':2: "a/b": line 1 has the same name'),
             ("a.json", '{"a":1,\n"a":2}', ':2: "a": line 1'), ("a.toml", 'a.b = 1\n"a/b" = 2', ':2: "a/b": line 1'),
             ("a.yaml", "a: &a [*a]", "own anchor"), ("a.yaml", "a: {{ b }}", "can't be a key"), ("a.yaml", "<<: 1", "merge key"),
-            ("a.yaml", "- a", "cairn set"), ("a.yaml", b"a: 1\nb: gr\xfcn", ":2: this is not UTF-8"),
+            ("a.yaml", BROKEN["b.yml"], "a tab"), ("a.yaml", "- a", "cairn set"),
+            ("a.yaml", b"a: 1\nb: gr\xfcn", ":2: this is not UTF-8"),
             ("a.yaml", laughs, "aliases"), ("a.yaml", chain, "nested"), ("a.yaml", "a: " + "[" * 500_000, "nested"),
             ("a.json", '{"a":' * 200_000, "nested"), ("a.toml", "a." * 500_000 + "a = 1", "nested"),
             ("a.json", json.dumps({"k" * 500_000: dict.fromkeys(range(50_000))}), "too long")):
