@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <optional>
+#include <set>
 #include <string_view>
 #include <vector>
 
@@ -83,6 +84,36 @@ bool ends_first_version(const Json& deletion, Session& session) {
                return name_of(change) == name_of(deletion) &&
                       string_of(change, "type") == "created" && is_temporary_change(change);
            });
+}
+
+// Recognizes the leases and locks of the etcd API by their names, and those of `cairn lock` and the
+// JavaScript client by their default holders.
+bool is_lock_or_gone(const Json& change, Session& session) {
+    const std::string name = name_of(change);
+    const std::string lease = name_of(change, "lease");
+    if (fsm::is_reserved(name)) {
+        return true;
+    }
+    if (fsm::is_reserved(lease)) {
+        const std::size_t id_start = lease.find_first_not_of('0', lease.rfind('/') + 1);
+        return id_start != std::string::npos && name.ends_with('/' + lease.substr(id_start));
+    }
+    const auto now = call(session.endpoints, GetValue{name});
+    const std::string_view holder = now->value.bytes;
+    return now.status() == exit_not_found || holder.starts_with("web page http") ||
+           holder.substr(0, holder.find_last_not_of("0123456789") + 1).ends_with(" pid ");
+}
+
+int report_unclear_last(const Json& temporary, const Json& earlier, const Session& session) {
+    complain(
+        fmt::format("the write of {} at index {} is temporary, and may be a lock or a setting; to "
+                    "take it back, use cairn delete",
+                    server::in_quotes(name_of(temporary)), number_of(temporary, "index")));
+    complain(
+        fmt::format("nothing was changed; to take back the earlier write of {}: cairn undo {}{}",
+                    server::in_quotes(name_of(earlier)), number_of(earlier, "index"),
+                    server::printable(session.connection.words)));
+    return exit_refused;
 }
 
 ListChanges changes_after(std::uint64_t index, std::span<const std::string_view> names) {
@@ -332,12 +363,18 @@ int undo_writes(std::span<const IndexRange> ranges, const PlanOptions& options, 
 int find_last_write(const std::string& name, Session& session, Json& found) {
     const std::string folder = name.empty() || name.ends_with('/') ? name : name + '/';
     Json newest;
+    Json unclear;                // the newest temporary value that still exists and may be no lock
+    std::set<std::string> gone;  // ended values whose creation is still to come
     std::map<std::string, Json> releases;  // deletions of values whose creation is still to come
     const int status = for_each_change_page(
         {.prefix = name, .limit = 1, .keys_only = true}, session, [&](const ChangePage& page) {
             for (const Json& change : page.changes) {
                 const std::string changed = name_of(change);
                 const std::string type = string_of(change, "type");
+                const bool is_gone = type == "deleted" || gone.erase(changed) > 0;
+                if (is_gone && type != "created") {
+                    gone.insert(changed);
+                }
                 if (member_of(change, "expired") == true ||
                     (changed != name && !changed.starts_with(folder))) {
                     continue;
@@ -347,6 +384,9 @@ int find_last_write(const std::string& name, Session& session, Json& found) {
                     (type == "updated" && !is_of_lease(change))) {
                     found = change;
                     return false;
+                }
+                if (unclear.is_null() && !is_gone && !is_lock_or_gone(change, session)) {
+                    unclear = change;
                 }
                 releases.erase(changed);
                 if (type == "deleted" && !is_of_lease(change)) {
@@ -361,6 +401,9 @@ int find_last_write(const std::string& name, Session& session, Json& found) {
             !ends_first_version(change, session)) {
             found = change;
         }
+    }
+    if (status == exit_done && number_of(found, "index") < number_of(unclear, "index")) {
+        return report_unclear_last(unclear, found, session);
     }
     if (number_of(found, "index") < number_of(newest, "index")) {
         complain("passing over later writes of locks and other temporary values");

@@ -1,6 +1,7 @@
 """A TTL on a permanent value is an override, which is taken back. A lock is left alone."""
 import pathlib
 
+import cluster as harness
 from cluster_backups import cairn
 from stores import eventually
 
@@ -45,3 +46,19 @@ def test_undo_last_takes_no_override_for_a_lock(make_cluster):
     for line in ("set lock me --ttl 1h", "set other wrong", "delete lock", "undo --last"):
         cairn(cluster, *line.split())
     assert cluster.leader().client().get("other").json["value"] == "d"
+
+
+def test_undo_last_passes_over_only_locks_and_what_is_gone(make_cluster):
+    cluster = make_cluster(1)
+    client = cluster.leader().client()
+    client.put("session", "")
+    for ending in ({"ttl": "1h"}, {"lease": "session"}):
+        index = client.put("app/db", "new").json["index"]
+        client.put("flags/debug", "true", **ending)
+        error = cairn(cluster, "undo", "--last", status=1).stderr
+        assert '"flags/debug"' in error and f'"app/db": cairn undo {index}' in error and client.get("app/db").status == 200
+        cairn(cluster, "delete", "flags/debug")
+        client.put(".etcd-leases/00000000000000ab", "3600", ttl="1h")
+        assert client.put("mutex/ab", "", lease=".etcd-leases/00000000000000ab").status in (200, 201)
+        cairn(cluster, "lock", "job", "--", harness.binary, "undo", "--last")
+        assert client.get("app/db").status == 404
