@@ -1,5 +1,4 @@
 client_sources = files(
-  'api/batch_writer.cc',
   'api/call.cc',
   'api/cluster_requests.cc',
   'api/encoding.cc',
@@ -49,7 +48,6 @@ client_sources = files(
   'history/reversal.cc',
   'history/undo.cc',
   'import/cairn_format.cc',
-  'import/check.cc',
   'import/consul_format.cc',
   'import/decoding.cc',
   'import/detection.cc',
@@ -92,6 +90,7 @@ client_sources = files(
   'terminal/text.cc',
   'terminal/value_text.cc',
   'values/batch_delete.cc',
+  'values/batch_writer.cc',
   'values/change.cc',
   'values/delete_preview.cc',
   'values/follow.cc',
@@ -99,5 +98,6 @@ client_sources = files(
   'values/plan_writer.cc',
   'values/quota_forecast.cc',
   'values/undo_line.cc',
+  'values/write_limits.cc',
 )
 subdir('commands')

@@ -24,6 +24,7 @@ import {
 } from "./harness.mjs";
 import { takeScreenshots } from "./screenshots.mjs";
 import "./scenarios_arguments.mjs";
+import "./scenarios_bulk_writes.mjs";
 import "./scenarios_client.mjs";
 import "./scenarios_clients.mjs";
 import "./scenarios_cluster.mjs";

@@ -182,7 +182,7 @@ HttpQuestion ListValues::http() const {
     std::string target = "/v1/values";
     add_if_given("prefix", prefix, target);
     // Nodes that have a history end a page at about 2 MiB, and only they are asked for details.
-    const bool is_bounded = keys_only || !at.empty() || with_details;
+    const bool is_bounded = keys_only || !at.empty() || with_details || !only.empty();
     add_limit(limit, is_bounded ? page_names_max : page_values_max, target);
     add_if_given("keys_only", keys_only ? "true" : "", target);
     add_if_given("details", with_details ? "true" : "", target);
@@ -192,6 +192,7 @@ HttpQuestion ListValues::http() const {
     add_if_given("at_index", at_index, target);
     add_if_given("at", at, target);
     add_if_given("lease", lease, target);
+    add_if_given("only", only, target);
     return {.target = target};
 }
 

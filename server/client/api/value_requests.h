@@ -146,6 +146,7 @@ struct ListValues {
     bool with_details = false;
     bool by_folder = false;  // only one level
     std::string lease = {};  // only the values that are tied to it
+    std::string only = {};   // kinds of values, such as "expiring,tied"
     Consistency consistency = {};
     std::string after = {};
     std::string at_index = {};  // for later pages: the index of the first

@@ -90,8 +90,8 @@ SyncPlan SyncPlanner::plan() const {
     for (const FileChange& change : plan.changes) {
         plan.steps.push_back(step_for(change));
     }
-    // The largest value goes first, so that nothing is written if it is too large. Deletions come
-    // last, and leases after their values.
+    // The largest value goes first, so that nothing is written if a proxy refuses it. Deletions
+    // come last, and leases after their values.
     const auto largest = std::ranges::max_element(plan.changes, {}, [](const FileChange& change) {
         return change.after ? change.after->size() + 1 : 0;
     });
@@ -250,7 +250,7 @@ int sync_folder(const FolderOptions& options, const PlanOptions& writing, Sessio
         !print_kept_ttls(options.prefix, files, values, session.json)) {
         return exit_refused;
     }
-    int status = options.dry_run ? writer.rehearse() : writer.write();
+    int status = writer.apply();
     if (status == exit_done && !print_summary(session, options.dry_run, counts_of(plan.changes),
                                               plan.untouched, writer.indexes())) {
         status = exit_refused;

@@ -116,7 +116,7 @@ bool Reversal::add(const std::string& name, const Difference& difference) {
 }
 
 void Reversal::plan(const BatchOperation& operation) {
-    (operation.growth_bytes < 0 ? shrinking_ : growing_).push_back(spool_.size_bytes());
+    offsets_.push_back(spool_.size_bytes());
     const SpooledWriteHeader head{operation.index.value_or(0), operation.replaced_bytes,
                                   operation.growth_bytes, operation.name.size(),
                                   operation.value ? operation.value->size() : std::string::npos};
@@ -126,9 +126,7 @@ void Reversal::plan(const BatchOperation& operation) {
 }
 
 BatchOperation Reversal::operation_at(std::size_t position) {
-    const std::uint64_t offset = position < shrinking_.size()
-                                     ? shrinking_[position]
-                                     : growing_[position - shrinking_.size()];
+    const std::uint64_t offset = offsets_[position];
     SpooledWriteHeader head{};
     spool_.read(offset, reinterpret_cast<char*>(&head), sizeof head);
     const bool has_value = head.value_bytes != std::string::npos;
@@ -152,18 +150,15 @@ int Reversal::apply(std::string rest_advice, bool is_folder) {
             "--diff shows the earlier values, for cairn set");
         return exit_refused;
     }
-    PlanWriter writer(options_, session_,
-                      {shrinking_.size() + growing_.size(),
-                       [this](std::size_t position) { return operation_at(position); }},
-                      std::move(rest_advice));
+    PlanWriter writer(
+        options_, session_,
+        {offsets_.size(), [this](std::size_t position) { return operation_at(position); }},
+        std::move(rest_advice));
+    writer.free_space_first();
     if (!writer.announce()) {
         return exit_refused;
     }
-    // A missing right or a quota must not stop the steps halfway.
-    int status = options_.dry_run || writer.has_steps() ? writer.rehearse() : exit_done;
-    if (status == exit_done && !options_.dry_run) {
-        status = writer.write();
-    }
+    int status = writer.apply();
     const std::vector<std::uint64_t>& indexes = writer.indexes();
     if (status == exit_done &&
         !print_summary(session_, options_.dry_run, counts_, untouched_, indexes)) {

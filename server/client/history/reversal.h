@@ -1,7 +1,7 @@
 // What `cairn undo` and `cairn revert` share: it shows how values differ from earlier ones, and
 // writes those again. Locks and leases are left out.
 //
-// For the main thread; blocks. The values wait in a temporary file, so a change takes 8 bytes of
+// For the main thread; blocks. The values wait in a temporary file, so a change takes 24 bytes of
 // memory. Throws importing::Failure if that file fails.
 #pragma once
 
@@ -11,10 +11,10 @@
 #include <string_view>
 #include <vector>
 
-#include "server/client/api/batch_writer.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/import/spool.h"
 #include "server/client/session/session.h"
+#include "server/client/values/batch_writer.h"
 #include "server/client/values/change.h"
 #include "server/client/values/plan_writer.h"
 
@@ -56,11 +56,8 @@ class Reversal {
     const PlanOptions& options_;
     Session& session_;
     importing::Spool spool_;
-    // Offsets in `spool_`. What frees space is written first: if the result is within a quota, then
-    // so is every step.
-    std::vector<std::uint64_t> shrinking_;
-    std::vector<std::uint64_t> growing_;
-    std::string record_;  // name and value of the last operation_at()
+    std::vector<std::uint64_t> offsets_;  // in `spool_`
+    std::string record_;                  // name and value of the last operation_at()
     ChangeCounts counts_;
     Untouched untouched_;
 };

@@ -16,7 +16,6 @@
 #include "server/base/printable.h"
 #include "server/client/backup/etcd_source.h"
 #include "server/client/files/descriptor.h"
-#include "server/client/import/check.h"
 #include "server/client/import/decoding.h"
 #include "server/client/import/detection.h"
 #include "server/client/import/formats.h"
@@ -30,6 +29,7 @@
 #include "server/client/import/writer.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
+#include "server/client/values/batch_writer.h"
 #include "server/client/values/undo_line.h"
 
 namespace cairn::client {
@@ -51,7 +51,8 @@ class Import {
     Spool read_text() const;
     Plan read_plan();
     void apply(Plan& plan);
-    void check_room(const Plan& plan, Target& target);
+    void check_entries(const Plan& plan, Target& target);
+    void check_quotas(const Plan& plan, Target& target);
     // Throws if there are errors.
     void print_report();
     int fail_request(const RequestFailure& failure) const;
@@ -164,51 +165,79 @@ Plan Import::read_plan() {
 void Import::apply(Plan& plan) {
     Target target(session_.endpoints);
     plan.finish([&target](const Entry& entry) { return target.is_expired(entry); });
-    const std::string problem = check_with_cluster(plan, target, report_);
-    if (options_.json && report_.error_count() > 0 && parse_json(problem).is_object()) {
-        print(json_line(problem));
-    }
+    check_entries(plan, target);
     print_report();
-    check_room(plan, target);
+    check_quotas(plan, target);
     if (!options_.dry_run) {
         write_plan(plan, options_.replace, target, *tally_, report_);
     }
 }
 
+// Reports names that the token may not write, and values that are too large.
+void Import::check_entries(const Plan& plan, Target& target) {
+    WriteLimits& limits = target.limits();
+    std::optional<Asked> refusal;
+    std::optional<std::size_t> max_bytes;
+    plan.visit([&](const Entry& entry, bool is_overruled) {
+        if (is_overruled || target.is_expired(entry)) {
+            return true;
+        }
+        const std::string& name = limits.may_write(entry.name) ? entry.lease : entry.name;
+        if (!name.empty() && !limits.may_write(name)) {
+            report_.error(entry.place, name, "the token may not write this name");
+            refusal = refusal ? refusal : forbidden_write(name);
+            return true;
+        }
+        if (!max_bytes) {
+            max_bytes = limits.max_value_bytes(entry.name, plan.totals().largest_value_bytes)
+                            .value_or(SIZE_MAX);
+        }
+        if (entry.value.size() > *max_bytes) {
+            report_.error(
+                entry.place, entry.name,
+                fmt::format(
+                    "the value is too large: it has {} bytes; the limit is {} (--max-value-bytes)",
+                    entry.value.size(), *max_bytes));
+            refusal = refusal ? refusal : oversized_write(*max_bytes);
+        }
+        // Mostly the totals show that the rest passes.
+        return plan.totals().largest_value_bytes > *max_bytes ||
+               !limits.may_write(plan.totals().common_prefix);
+    });
+    if (refusal && options_.json) {
+        print(json_line(refusal->reply.body));
+    }
+}
+
 // This is also the dry run.
-void Import::check_room(const Plan& plan, Target& target) {
+void Import::check_quotas(const Plan& plan, Target& target) {
+    // The cluster itself refuses a single transaction as a whole. A larger one may be split.
     const Plan::Totals& totals = plan.totals();
-    const std::optional<Quota>& store = target.store_quota();
-    // The cluster itself refuses a single transaction as a whole.
-    if (!options_.dry_run &&
-        (!store || totals.stored_bytes <= store->free_bytes() || is_one_transaction(totals))) {
+    if (!options_.dry_run && is_one_transaction(totals) &&
+        (totals.count == 1 || totals.stored_bytes <= base_body_bytes / 2)) {
         return;
     }
-    std::vector<Quota> quotas = options_.dry_run ? target.token_quotas() : std::vector<Quota>();
-    if (store) {
-        quotas.push_back(*store);
+    QuotaForecast forecast(target.limits());
+    if (!options_.dry_run && forecast.has_free(totals.stored_bytes)) {
+        return;
     }
     Tally unused = *tally_;
-    const std::optional<Excess> excess =
-        preview(plan, options_, quotas, target, options_.dry_run ? *tally_ : unused);
+    preview(plan, options_, forecast, target, options_.dry_run ? *tally_ : unused);
+    const std::optional<Excess> excess = forecast.certain_excess();
     if (!excess) {
         return;
     }
     const Quota& quota = excess->quota;
+    const bool is_token = quota.owner == Quota::Owner::token;
     const std::string reason = fmt::format(
         "the values need {}, but {} has only {} free; delete values, or {}; nothing was imported",
         server::byte_size_text(excess->needed_bytes - std::min(quota.used_bytes, quota.max_bytes)),
-        quota.prefix ? "the token's quota under " + server::in_quotes(*quota.prefix) : "the store",
+        is_token ? "the token's quota under " + server::in_quotes(quota.prefix)
+        : quota.owner == Quota::Owner::store ? "the store"
+                                             : "the cluster",
         server::byte_size_text(quota.free_bytes()),
-        quota.prefix ? "use a token with a higher --max-bytes" : "raise --max-data-bytes");
-    if (options_.json) {  // as the node would have said later
-        const Json problem{{"status", 507},
-                           {"detail", reason},
-                           {"code", "QUOTA_EXCEEDED"},
-                           {"outcome", "not_applied"}};
-        print(json_line(problem.dump()));
-    }
-    throw Failure(reason);
+        is_token ? "use a token with a higher --max-bytes" : "raise --max-data-bytes");
+    throw RequestFailure{write_over_quota(quota, reason), {}};
 }
 
 void Import::print_report() {

@@ -25,19 +25,14 @@ namespace {
 
 class Preview {
  public:
-    Preview(const Plan& plan, const ImportOptions& options, Target& target, Tally& tally)
-        : plan_(plan), options_(options), target_(target), tally_(tally) {}
+    Preview(const Plan& plan, const ImportOptions& options, QuotaForecast& forecast, Target& target,
+            Tally& tally)
+        : plan_(plan), options_(options), forecast_(forecast), target_(target), tally_(tally) {}
 
-    std::optional<Excess> run(const std::vector<Quota>& quotas);
+    // Counts and prints the entries of one transaction.
+    void add(const std::vector<Entry>& batch);
 
  private:
-    struct Forecast {
-        Quota quota;
-        std::uint64_t used_bytes = 0;   // after the transactions so far
-        std::int64_t growth_bytes = 0;  // by `batch_`
-        std::uint64_t peak_bytes = 0;
-    };
-    void flush();
     // Counts it. Returns what would be done; null if it would be left out.
     const char* decide(const Entry& entry);
     // Whether the lease would have a lease itself. None: it wouldn't exist.
@@ -57,56 +52,24 @@ class Preview {
 
     const Plan& plan_;
     const ImportOptions& options_;
+    QuotaForecast& forecast_;
     Target& target_;
     Tally& tally_;
-    std::vector<Entry> batch_;
-    std::map<std::string, ExistingValue> stored_;  // of the names and leases in `batch_`
+    std::map<std::string, ExistingValue> stored_;  // of the names and leases in the batch
     std::map<std::string, Ties> ties_;             // by lease
-    std::vector<Forecast> forecasts_;
 };
 
-std::optional<Excess> Preview::run(const std::vector<Quota>& quotas) {
-    for (const Quota& quota : quotas) {
-        forecasts_.push_back({.quota = quota, .used_bytes = quota.used_bytes});
-    }
-    Progress progress("compared", plan_.totals().count);
-    Batching batching;
-    plan_.visit([&](Entry& entry, bool is_overruled) {
-        progress.advance(1, entry.value.size());
-        if (target_.is_expired(entry)) {
-            ++tally_.expired;
-        } else if (is_overruled) {
-            tally_.count_overruled();
-        } else if (entry.lease == entry.name) {  // through the prefix
-            tally_.leave_out(entry, true, plan_);
-        } else {
-            if (batching.starts_next(entry)) {
-                flush();
-            }
-            batch_.push_back(std::move(entry));
-        }
-        return true;
-    });
-    flush();
-    for (const Forecast& forecast : forecasts_) {
-        if (forecast.peak_bytes > forecast.quota.max_bytes) {
-            return Excess{forecast.quota, forecast.peak_bytes};
-        }
-    }
-    return std::nullopt;
-}
-
-void Preview::flush() {
+void Preview::add(const std::vector<Entry>& batch) {
     std::vector<Entry> leases;
-    for (const Entry& entry : batch_) {
+    for (const Entry& entry : batch) {
         if (!entry.lease.empty()) {
             leases.push_back({.name = entry.lease});
         }
     }
     target_.look_up(leases, stored_);
-    target_.look_up(batch_, stored_);
+    target_.look_up(batch, stored_);
     std::string lines;
-    for (const Entry& entry : batch_) {
+    for (const Entry& entry : batch) {
         const char* const action = decide(entry);
         if (action == nullptr || !options_.dry_run) {
             continue;
@@ -119,18 +82,10 @@ void Preview::flush() {
             lines += fmt::format("{:7} {}\n", action, server::printable(entry.name));
         }
     }
-    for (Forecast& forecast : forecasts_) {
-        const std::int64_t growth_bytes = std::exchange(forecast.growth_bytes, 0);
-        forecast.used_bytes = static_cast<std::uint64_t>(std::max<std::int64_t>(
-            static_cast<std::int64_t>(forecast.used_bytes) + growth_bytes, 0));
-        if (growth_bytes > 0) {  // other transactions pass even beyond the limit
-            forecast.peak_bytes = std::max(forecast.peak_bytes, forecast.used_bytes);
-        }
-    }
+    forecast_.end_transaction();
     if (!print(lines)) {
         throw Failure("the dry run is incomplete");
     }
-    batch_.clear();
     stored_.clear();
 }
 
@@ -189,21 +144,24 @@ const char* Preview::decide(const Entry& entry) {
     }
     ++tally_.imported;
     ++(exists ? tally_.replaced : tally_.created);
-    for (Forecast& forecast : forecasts_) {
-        if (!forecast.quota.prefix || entry.name.starts_with(*forecast.quota.prefix)) {
-            forecast.growth_bytes +=
-                static_cast<std::int64_t>(stored_bytes(entry.name, entry.value, entry.lease)) -
-                static_cast<std::int64_t>(exists ? stored->second.size_bytes : 0);
-        }
+    const std::size_t new_bytes = stored_bytes(entry.name, entry.value, entry.lease);
+    forecast_.add(entry.name,
+                  static_cast<std::int64_t>(new_bytes) -
+                      static_cast<std::int64_t>(exists ? stored->second.size_bytes : 0));
+    if (entry.expire_ns ? target_.limits().expires_soon(*entry.expire_ns)
+                        : entry.ttl_ns != 0 && entry.ttl_ns <= short_ttl_ns) {
+        forecast_.add_short_lived(new_bytes);
     }
     return exists ? "replace" : "create";
 }
 
 }  // namespace
 
-std::optional<Excess> preview(const Plan& plan, const ImportOptions& options,
-                              const std::vector<Quota>& quotas, Target& target, Tally& tally) {
-    return Preview(plan, options, target, tally).run(quotas);
+void preview(const Plan& plan, const ImportOptions& options, QuotaForecast& forecast,
+             Target& target, Tally& tally) {
+    Preview comparison(plan, options, forecast, target, tally);
+    for_each_batch(plan, "compared", target, tally,
+                   [&](const std::vector<Entry>& batch) { comparison.add(batch); });
 }
 
 }  // namespace cairn::client::importing

@@ -8,70 +8,20 @@
 
 #include "server/base/duration.h"
 #include "server/base/json_text.h"
-#include "server/base/percent.h"
-#include "server/client/api/cluster_requests.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/import/plan.h"
-#include "server/client/terminal/output.h"
 
 namespace cairn::client::importing {
 
-Target::Target(Endpoints& endpoints) : endpoints_(endpoints) {
-    // For the clock any response will do, also an error.
-    const Asked asked = endpoints_.ask(GetCluster().http(), Repeat::harmless);
-    if (asked.reply.status == 0) {
-        throw RequestFailure{asked, {}};
-    }
-    clock_.emplace(asked.reply);
-    const Json cluster = parse_json(asked.reply.body);
-    const Json& usage = member_of(cluster, "usage");
-    if (const std::uint64_t max_bytes = number_of(usage, "max_bytes"); max_bytes != 0) {
-        store_quota_ = Quota{std::nullopt, max_bytes, number_of(usage, "bytes")};
-    }
-}
-
-std::vector<Quota> Target::token_quotas() {
-    const auto has_quota = [](const Json& token) {
-        return std::ranges::any_of(member_of(token, "grants"), [](const Json& grant) {
-            return number_of(grant, "max_bytes") != 0;
-        });
-    };
-    // This succeeds for administrators, and in a cluster without tokens.
-    if (const auto list = call(endpoints_, ListTokens());
-        list && std::ranges::none_of(list->tokens, has_quota)) {
-        return {};
-    }
-    // On older nodes, only a session shows a token its own grants.
-    const Asked session =
-        endpoints_.ask({.method = "POST", .target = "/v1/session"}, Repeat::harmless);
-    if (session.verdict.exit_status != exit_done) {
-        complain("warning: the token's quota was not checked: " + session.verdict.reason);
-        return {};
-    }
-    const Json token = parse_json(session.reply.body);
-    std::vector<Quota> quotas;
-    for (const Json& grant : member_of(token, "grants")) {
-        if (const std::uint64_t max_bytes = number_of(grant, "max_bytes"); max_bytes != 0) {
-            const std::string prefix = name_of(grant, "prefix");
-            auto usage = call(endpoints_, GetUsage{prefix});
-            if (!usage) {
-                throw RequestFailure{std::move(usage.asked), {}};
-            }
-            quotas.push_back({prefix, max_bytes, usage->bytes});
-        }
-    }
-    return quotas;
-}
-
 bool Target::is_expired(const Entry& entry) const {
-    return entry.expire_ns && !clock_->ttl_until(*entry.expire_ns);
+    return entry.expire_ns && !limits_.clock().ttl_until(*entry.expire_ns);
 }
 
 std::optional<std::string> Target::ttl_of(const Entry& entry) const {
     if (!entry.expire_ns) {
         return entry.ttl_ns != 0 ? server::format_duration(entry.ttl_ns) : "";
     }
-    std::optional<std::string> ttl = clock_->ttl_until(*entry.expire_ns);
+    std::optional<std::string> ttl = limits_.clock().ttl_until(*entry.expire_ns);
     if (ttl && !server::parse_duration(*ttl)) {  // as for the year 9999
         return server::format_duration(server::duration_max_ns);
     }
@@ -113,7 +63,9 @@ void Target::look_up(std::span<const Entry> entries, std::map<std::string, Exist
         server::append_bytes_member("name", entry.name, operations);
         operations += "}},";
     }
-    Asked asked = probe(operations);
+    operations.pop_back();
+    const std::string body = fmt::format("{{\"operations\":[{}]}}", operations);
+    Asked asked = endpoints_.ask(Transaction{body}.http(), Repeat::harmless);
     // The values are too large for one response, or the names for one request.
     if ((asked.reply.status == 400 || asked.reply.status == 413) && entries.size() > 1) {
         look_up(entries.first(entries.size() / 2), found);
@@ -142,12 +94,6 @@ void Target::look_up(std::span<const Entry> entries, std::map<std::string, Exist
                 expires_alike && value.bytes == entry.value && value.lease == entry.lease};
         }
     }
-}
-
-Asked Target::probe(std::string_view operations) {
-    operations.remove_suffix(1);
-    const std::string body = fmt::format("{{\"operations\":[{}]}}", operations);
-    return endpoints_.ask(Transaction{body}.http(), Repeat::harmless);
 }
 
 }  // namespace cairn::client::importing

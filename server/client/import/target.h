@@ -1,35 +1,18 @@
 // The cluster that an import goes to. For the main thread; blocks.
 #pragma once
 
-#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "server/client/api/endpoints.h"
-#include "server/client/api/expiry.h"
 #include "server/client/import/formats.h"
+#include "server/client/values/write_limits.h"
 
 namespace cairn::client::importing {
-
-// Ends an import because a request has failed.
-struct RequestFailure {
-    Asked asked;
-    std::string where;  // what the import was doing, as one printable line; may be empty
-};
-
-// A limit for the data under a prefix.
-struct Quota {
-    std::optional<std::string> prefix;  // of the token's grant; none: the limit of the store
-    std::uint64_t max_bytes = 0;
-    std::uint64_t used_bytes = 0;  // can exceed the limit, after that was lowered
-
-    std::uint64_t free_bytes() const { return max_bytes - std::min(max_bytes, used_bytes); }
-};
 
 // A value in the cluster.
 struct ExistingValue {
@@ -40,14 +23,10 @@ struct ExistingValue {
 
 class Target {
  public:
-    // Asks a node for its clock and its free space. Throws RequestFailure if none responds.
-    explicit Target(Endpoints& endpoints);
+    // Throws RequestFailure, like WriteLimits.
+    explicit Target(Endpoints& endpoints) : endpoints_(endpoints), limits_(endpoints) {}
 
-    // None: unknown, or no limit.
-    const std::optional<Quota>& store_quota() const { return store_quota_; }
-    // Returns the quotas of the token. It can leave a dashboard session, which expires unused.
-    // Throws RequestFailure.
-    std::vector<Quota> token_quotas();
+    WriteLimits& limits() { return limits_; }
 
     // By the clock of the nodes.
     bool is_expired(const Entry& entry) const;
@@ -61,16 +40,11 @@ class Target {
     // Adds the values that exist for `entries` to `found`, by name. Throws RequestFailure.
     void look_up(std::span<const Entry> entries, std::map<std::string, ExistingValue>& found);
 
-    // For transactions that change nothing. `operations` are JSON objects, each followed by a
-    // comma.
-    Asked probe(std::string_view operations);
-
     Endpoints& endpoints() { return endpoints_; }
 
  private:
     Endpoints& endpoints_;
-    std::optional<NodeClock> clock_;
-    std::optional<Quota> store_quota_;
+    WriteLimits limits_;
 };
 
 }  // namespace cairn::client::importing

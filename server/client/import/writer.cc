@@ -13,11 +13,11 @@
 
 #include "fsm/transaction.h"
 #include "server/base/printable.h"
-#include "server/client/api/batch_writer.h"
 #include "server/client/import/formats.h"
 #include "server/client/import/report.h"
 #include "server/client/import/spool.h"
 #include "server/client/processes/stop_signals.h"
+#include "server/client/values/batch_writer.h"
 
 namespace cairn::client::importing {
 namespace {
@@ -34,12 +34,11 @@ class Writer {
           tally_(tally),
           report_(report) {}
 
-    void run();
-
- private:
     using Batch = std::vector<Entry>;
 
     void send(Batch batch);
+
+ private:
     // Drops the values that the cluster has already, so that watchers get no events for them.
     void drop_equal(Batch& batch);
     // Drops the values that have expired.
@@ -56,41 +55,9 @@ class Writer {
     const Report& report_;
 };
 
-void Writer::run() {
-    if (!is_one_transaction(plan_.totals())) {
-        defer_stop_signals();
-    }
-    Progress progress("wrote", plan_.totals().count);
-    Batch batch;
-    Batching batching;
-    std::size_t batch_bytes = 0;
-    plan_.visit([&](Entry& entry, bool is_overruled) {
-        if (target_.is_expired(entry)) {
-            ++tally_.expired;
-        } else if (is_overruled) {
-            tally_.count_overruled();
-        } else if (entry.lease == entry.name) {  // through the prefix
-            tally_.leave_out(entry, true, plan_);
-        } else {
-            if (batching.starts_next(entry)) {
-                const std::size_t count = batch.size();
-                send(std::exchange(batch, {}));
-                progress.advance(count, std::exchange(batch_bytes, 0));
-            }
-            batch_bytes += entry.value.size();
-            batch.push_back(std::move(entry));
-        }
-        return true;
-    });
-    send(std::move(batch));
-}
-
 // Ends, because each round makes the batch smaller.
 void Writer::send(Batch batch) {
-    if (is_stop_requested() && !batch.empty()) {
-        throw Failure("interrupted: " + stop_text(batch.front(), 0));
-    }
-    if (replaces_) {
+    if (replaces_ && !is_stop_requested()) {
         drop_equal(batch);
     }
     for (std::vector<std::string> ttls = ttls_of(batch); !batch.empty(); ttls = ttls_of(batch)) {
@@ -102,13 +69,19 @@ void Writer::send(Batch batch) {
                 .ttl = ttls[at],
                 .lease = batch[at].lease};
         };
-        auto [count, asked, committed] = writer_.send({batch.size(), operation_at}, 0);
-        if (asked.verdict.exit_status == exit_done) {
+        const auto record = [this](std::size_t count, const CommitResult& committed) {
             tally_.imported += count;
             tally_.indexes.push_back(committed.index);
-            batch.erase(batch.begin(), batch.begin() + static_cast<std::ptrdiff_t>(count));
-        } else if (!drop_failed(asked, batch)) {
-            std::string where = stop_text(batch.front(), asked.verdict.unknown ? count : 0);
+            return true;
+        };
+        auto [end, applied_count, failed_count, asked] =
+            writer_.write({batch.size(), operation_at}, record);
+        batch.erase(batch.begin(), batch.begin() + static_cast<std::ptrdiff_t>(applied_count));
+        if (end == BatchWriter::Outcome::End::interrupted) {
+            throw Failure("interrupted: " + stop_text(batch.front(), 0));
+        }
+        if (end == BatchWriter::Outcome::End::failed && !drop_failed(asked, batch)) {
+            std::string where = stop_text(batch.front(), asked.verdict.unknown ? failed_count : 0);
             throw RequestFailure{std::move(asked), std::move(where)};
         }
     }
@@ -183,16 +156,34 @@ std::string Writer::stop_text(const Entry& first, std::size_t unknown_count) con
 
 }  // namespace
 
-bool Batching::starts_next(const Entry& entry) {
-    const std::size_t entry_bytes = entry.name.size() + entry.value.size() + entry.lease.size();
-    // A lease must exist before the transaction that uses it.
-    const bool is_next = count_ > 0 && (count_ == fsm::transaction_operations_max ||
-                                        size_bytes_ + entry_bytes > batch_bytes_max ||
-                                        is_tied_ == entry.lease.empty());
-    count_ = (is_next ? 0 : count_) + 1;
-    size_bytes_ = (is_next ? 0 : size_bytes_) + entry_bytes;
-    is_tied_ = !entry.lease.empty();
-    return is_next;
+void for_each_batch(const Plan& plan, const char* verb, const Target& target, Tally& tally,
+                    const std::function<void(std::vector<Entry>)>& sink) {
+    Progress progress(verb, plan.totals().count);
+    std::vector<Entry> batch;
+    std::size_t batch_bytes = 0;
+    plan.visit([&](Entry& entry, bool is_overruled) {
+        if (target.is_expired(entry)) {
+            ++tally.expired;
+        } else if (is_overruled) {
+            tally.count_overruled();
+        } else if (entry.lease == entry.name) {  // through the prefix
+            tally.leave_out(entry, true, plan);
+        } else {
+            const std::size_t bytes = entry.name.size() + entry.value.size() + entry.lease.size();
+            const std::size_t count = batch.size();
+            // A lease must exist before the transaction that uses it.
+            if (count > 0 && (count == fsm::transaction_operations_max ||
+                              batch_bytes + bytes > batch_bytes_max ||
+                              batch.back().lease.empty() != entry.lease.empty())) {
+                sink(std::exchange(batch, {}));
+                progress.advance(count, std::exchange(batch_bytes, 0));
+            }
+            batch_bytes += bytes;
+            batch.push_back(std::move(entry));
+        }
+        return true;
+    });
+    sink(std::move(batch));
 }
 
 bool is_one_transaction(const Plan::Totals& totals) {
@@ -202,7 +193,12 @@ bool is_one_transaction(const Plan::Totals& totals) {
 
 void write_plan(const Plan& plan, bool replaces, Target& target, Tally& tally,
                 const Report& report) {
-    Writer(plan, replaces, target, tally, report).run();
+    if (!is_one_transaction(plan.totals())) {
+        defer_stop_signals();
+    }
+    Writer writer(plan, replaces, target, tally, report);
+    for_each_batch(plan, "wrote", target, tally,
+                   [&](Writer::Batch batch) { writer.send(std::move(batch)); });
 }
 
 }  // namespace cairn::client::importing

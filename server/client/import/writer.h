@@ -1,6 +1,9 @@
 // Writes the values of an import, one transaction after the other. For the main thread; blocks.
 #pragma once
 
+#include <functional>
+#include <vector>
+
 #include "server/client/import/plan.h"
 #include "server/client/import/tally.h"
 #include "server/client/import/target.h"
@@ -8,16 +11,9 @@
 namespace cairn::client::importing {
 
 // Divides the entries that count into transactions, for the import and for its preview.
-class Batching {
- public:
-    // Adds the entry. True: it starts a transaction, and isn't the first.
-    bool starts_next(const Entry& entry);
-
- private:
-    std::size_t count_ = 0;
-    std::size_t size_bytes_ = 0;
-    bool is_tied_ = false;
-};
+// Counts the others in `tally`, and shows progress with `verb`.
+void for_each_batch(const Plan& plan, const char* verb, const Target& target, Tally& tally,
+                    const std::function<void(std::vector<Entry>)>& sink);
 
 // Whether write_plan() writes everything at once.
 bool is_one_transaction(const Plan::Totals& totals);

@@ -15,11 +15,11 @@
 
 #include "fsm/text.h"
 #include "server/base/printable.h"
-#include "server/client/api/batch_writer.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/processes/stop_signals.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
+#include "server/client/values/batch_writer.h"
 #include "server/client/values/undo_line.h"
 
 namespace cairn::client {
@@ -58,7 +58,9 @@ class BatchDelete {
     bool delete_page(const std::vector<std::string>& names);
     bool delete_names(std::span<const std::string> names);
     Result delete_prefix(std::string_view prefix);
-    Result count_deleted(const Asked& asked, const CommitResult& committed);
+    Result report_failure(const Asked& asked);
+    // Returns false if the response makes no sense.
+    bool count_deleted(const CommitResult& committed);
     void show_progress();
     std::string summary() const;
 
@@ -159,18 +161,13 @@ bool BatchDelete::delete_page(const std::vector<std::string>& names) {
 bool BatchDelete::delete_names(std::span<const std::string> names) {
     const BatchSource source{names.size(),
                              [names](std::size_t at) { return BatchOperation{names[at]}; }};
-    for (std::size_t done = 0; done < names.size();) {
-        if (is_interrupted()) {
-            return false;
-        }
-        const BatchWriter::Sent sent = writer_.send(source, done);
-        // If even one name is too many, the last request reports that values are left.
-        if (count_deleted(sent.asked, sent.committed) == Result::stopped) {
-            return false;
-        }
-        done += sent.count;
-    }
-    return true;
+    const auto outcome = writer_.write(source, [this](std::size_t, const CommitResult& committed) {
+        return count_deleted(committed);
+    });
+    // If even one name is too many, the last request reports that values are left.
+    return outcome.end == BatchWriter::Outcome::End::failed
+               ? report_failure(outcome.asked) == Result::too_many
+               : !is_interrupted();
 }
 
 BatchDelete::Result BatchDelete::delete_prefix(std::string_view prefix) {
@@ -178,17 +175,23 @@ BatchDelete::Result BatchDelete::delete_prefix(std::string_view prefix) {
         return Result::stopped;
     }
     const auto [asked, committed] = call(session_.endpoints, DeletePrefix{std::string(prefix)});
-    return count_deleted(asked, committed);
+    return asked.verdict.exit_status == exit_done && count_deleted(committed)
+               ? Result::done
+               : report_failure(asked);
 }
 
-BatchDelete::Result BatchDelete::count_deleted(const Asked& asked, const CommitResult& committed) {
+BatchDelete::Result BatchDelete::report_failure(const Asked& asked) {
     if (asked.reply.failure.empty() && (asked.reply.status == 409 || asked.reply.status == 413)) {
         return Result::too_many;
     }
-    if (asked.verdict.exit_status != exit_done || committed.index == 0) {
-        exit_status_ =
-            asked.verdict.exit_status == exit_done ? foreign_answer(asked) : fail(session_, asked);
-        return Result::stopped;
+    exit_status_ =
+        asked.verdict.exit_status == exit_done ? foreign_answer(asked) : fail(session_, asked);
+    return Result::stopped;
+}
+
+bool BatchDelete::count_deleted(const CommitResult& committed) {
+    if (committed.index == 0) {
+        return false;
     }
     index_ = committed.index;
     deleted_ += committed.deleted;
@@ -196,7 +199,7 @@ BatchDelete::Result BatchDelete::count_deleted(const Asked& asked, const CommitR
         indexes_.push_back(index_);
     }
     show_progress();
-    return Result::done;
+    return true;
 }
 
 void BatchDelete::show_progress() {

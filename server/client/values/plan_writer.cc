@@ -1,6 +1,8 @@
 #include "server/client/values/plan_writer.h"
 
 #include <algorithm>
+#include <numeric>
+#include <utility>
 
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
@@ -12,7 +14,6 @@
 #include "server/client/processes/stop_signals.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
-#include "server/client/values/quota_forecast.h"
 
 namespace cairn::client {
 
@@ -29,19 +30,44 @@ BatchOperation planned_operation(std::string name, const StoredValue* stored,
     }
     if (stored != nullptr) {
         operation.index = stored->index;
+        operation.leaves_lease = !stored->lease.empty() && !keeps_expiry;
         operation.replaced_bytes = stored->bytes.size();
         operation.growth_bytes -= counted(stored->bytes, stored->lease);
     }
     return operation;
 }
 
+PlanWriter::PlanWriter(const PlanOptions& options, Session& session, BatchSource plan,
+                       std::string rest_advice)
+    : options_(options),
+      session_(session),
+      writer_(session.endpoints),
+      plan_(std::move(plan)),
+      rest_advice_(std::move(rest_advice)),
+      order_(plan_.count) {
+    std::iota(order_.begin(), order_.end(), std::size_t{0});
+}
+
+BatchSource PlanWriter::ordered() const {
+    return {plan_.count, [this](std::size_t at) { return plan_.at(order_[at]); }};
+}
+
+void PlanWriter::free_space_first() {
+    std::vector<std::size_t> growing;
+    order_.clear();
+    for (std::size_t at = 0; at < plan_.count; ++at) {
+        const BatchOperation operation = plan_.at(at);
+        (operation.growth_bytes < 0 || operation.leaves_lease ? order_ : growing).push_back(at);
+    }
+    order_.insert(order_.end(), growing.begin(), growing.end());
+}
+
 bool PlanWriter::announce() {
     std::size_t count = 0;
-    for (std::size_t at = done_; at < plan_.count; at += writer_.fitting(plan_, at)) {
+    for (std::size_t at = done_; at < plan_.count; at += writer_.fitting(ordered(), at)) {
         ++count;
     }
-    if (count > 1) {
-        has_steps_ = true;
+    if (std::exchange(transactions_, count) != count && count > 1) {
         complain(fmt::format(
             "{} changes are too many or too large for one transaction{}", plan_.count - done_,
             options_.atomic
@@ -51,83 +77,114 @@ bool PlanWriter::announce() {
     return count <= 1 || !options_.atomic;
 }
 
-std::optional<BatchWriter::Sent> PlanWriter::send_next(BatchWriter::Mode mode) {
-    bool may_split = true;
-    BatchWriter::Sent sent =
-        writer_.send(plan_, done_, mode, [&] { return may_split = announce(); });
-    return may_split ? std::optional(std::move(sent)) : std::nullopt;
+int PlanWriter::apply() {
+    try {
+        const int status = check();
+        return status != exit_done || options_.dry_run ? status : write();
+    } catch (const RequestFailure& failure) {
+        return report_progress(report_refusal(failure.asked, plan_.count), 0);
+    }
 }
 
-// Whether the token may write none of the names. A sample decides, because each refusal is a line
-// in the audit log.
-bool PlanWriter::is_read_only() {
-    constexpr std::size_t samples_max = 8;
-    const std::size_t samples = std::min(samples_max, plan_.count);
-    for (std::size_t i = 0; i < samples; ++i) {
-        const std::size_t at = i * (plan_.count - 1) / std::max<std::size_t>(samples - 1, 1);
-        const BatchSource sample{at + 1, plan_.at};
-        if (writer_.send(sample, at, BatchWriter::Mode::rehearse).asked.reply.status != 403) {
-            return false;
-        }
+int PlanWriter::check() {
+    // Any node takes a small plan as one transaction, and refuses that as a whole.
+    BatchWriter smallest(session_.endpoints);
+    smallest.fit_to(0);
+    if (plan_.count == 0 || (!options_.dry_run && smallest.fitting(plan_, 0) == plan_.count)) {
+        return exit_done;
     }
-    return true;
-}
-
-int PlanWriter::rehearse() {
-    importing::Progress progress("checked", plan_.count, "changes");
-    std::vector<std::size_t> ends;
-    for (done_ = 0; done_ < plan_.count; ends.push_back(done_)) {
-        const std::optional<BatchWriter::Sent> sent = send_next(BatchWriter::Mode::rehearse);
-        if (!sent) {
-            return exit_refused;
-        }
-        const unsigned status = sent->asked.reply.status;
-        if (status == 403 && options_.dry_run && done_ == 0 && is_read_only()) {
-            // Such tokens are meant for previews and for detecting drift.
-            complain("warning: this token may not write the values; the real run needs another");
-            return exit_done;
-        }
-        if (status != 412) {
-            return report_progress(report_refusal(*sent), 0);
-        }
-        done_ += sent->count;
-        progress.advance(sent->count, 0);
+    WriteLimits limits(session_.endpoints);
+    std::string allowed;
+    std::string forbidden;
+    std::size_t largest_bytes = 0;
+    std::size_t total_bytes = 0;
+    for (std::size_t at = plan_.count; at-- > 0;) {
+        const BatchOperation operation = plan_.at(at);
+        (limits.may_write(operation.name) ? allowed : forbidden) = operation.name;
+        largest_bytes = std::max(largest_bytes, operation.value.value_or("").size());
+        total_bytes += operation.name.size() + operation.value.value_or("").size();
     }
-    return forecast_quotas(session_, plan_, ends);
-}
-
-int PlanWriter::write() {
-    importing::Progress progress("applied", plan_.count, "changes");
-    if (has_steps_) {
-        defer_stop_signals();
+    if (allowed.empty() && options_.dry_run) {
+        // Such tokens are meant for previews and for detecting drift.
+        complain("warning: this token may not write the values; the real run needs another");
+        return exit_done;
     }
-    for (done_ = 0; done_ < plan_.count;) {
-        if (is_stop_requested()) {
-            complain("interrupted");
-            return report_progress(exit_refused, 0);
+    if (!forbidden.empty()) {
+        throw RequestFailure{forbidden_write(forbidden), {}};
+    }
+    // The limit for a value also decides whether one transaction can take them all.
+    if (const auto max_bytes =
+            limits.max_value_bytes(allowed, options_.atomic ? total_bytes : largest_bytes)) {
+        if (largest_bytes > *max_bytes) {
+            throw RequestFailure{oversized_write(*max_bytes), {}};
         }
-        const std::optional<BatchWriter::Sent> sent = send_next(BatchWriter::Mode::write);
-        if (!sent) {
-            return exit_refused;
-        }
-        const Asked& asked = sent->asked;
-        const std::uint64_t index = sent->committed.index;
-        if (asked.verdict.exit_status != exit_done || index == 0) {
-            const bool is_unknown = asked.verdict.unknown || asked.reply.status == 200;
-            return report_progress(report_refusal(*sent), is_unknown ? sent->count : 0);
-        }
-        indexes_.push_back(index);
-        done_ += sent->count;
-        progress.advance(sent->count, 0);
+        writer_.fit_to(*max_bytes);
+    }
+    if (!announce()) {
+        return exit_refused;
+    }
+    if (options_.dry_run || transactions_ > 1) {
+        check_quotas(limits);
     }
     return exit_done;
 }
 
-int PlanWriter::report_refusal(const BatchWriter::Sent& sent) const {
-    const Asked& asked = sent.asked;
-    if (asked.verdict.exit_status == exit_done) {
-        return foreign_answer(asked);
+void PlanWriter::check_quotas(WriteLimits& limits) {
+    const auto forecast_plan = [this, start = QuotaForecast(limits), source = ordered()] {
+        QuotaForecast forecast = start;
+        for (std::size_t at = 0; at < source.count; forecast.end_transaction()) {
+            for (const std::size_t end = at + writer_.fitting(source, at); at < end; ++at) {
+                const BatchOperation operation = source.at(at);
+                forecast.add(operation.name, operation.growth_bytes);
+            }
+        }
+        return forecast;
+    };
+    if (forecast_plan().fits()) {
+        return;
     }
+    free_space_first();
+    if (const std::optional<Excess> excess = forecast_plan().certain_excess()) {
+        const Quota& quota = excess->quota;
+        const std::string owner = quota.owner == Quota::Owner::token
+                                      ? "token under " + server::in_quotes(quota.prefix)
+                                  : quota.owner == Quota::Owner::store ? "store"
+                                                                       : "cluster";
+        const std::string detail = fmt::format(
+            "the changes would exceed the quota of the {}: {} of {}; delete values first", owner,
+            server::byte_size_text(excess->needed_bytes), server::byte_size_text(quota.max_bytes));
+        throw RequestFailure{write_over_quota(quota, detail), {}};
+    }
+}
+
+int PlanWriter::write() {
+    importing::Progress progress("applied", plan_.count, "changes");
+    if (transactions_ > 1) {
+        defer_stop_signals();
+    }
+    const auto record = [&](std::size_t count, const CommitResult& committed) {
+        if (committed.index != 0) {
+            indexes_.push_back(committed.index);
+            done_ += count;
+            progress.advance(count, 0);
+        }
+        return committed.index != 0;
+    };
+    using End = BatchWriter::Outcome::End;
+    const auto [end, applied_count, failed_count, asked] =
+        writer_.write(ordered(), record, [this] { return announce(); });
+    if (end == End::interrupted) {
+        complain("interrupted");
+        return report_progress(exit_refused, 0);
+    }
+    if (end == End::failed) {
+        const bool is_unknown = asked.verdict.unknown || asked.reply.status == 200;
+        return report_progress(report_refusal(asked, failed_count), is_unknown ? failed_count : 0);
+    }
+    return end == End::complete ? exit_done : exit_refused;
+}
+
+int PlanWriter::report_refusal(const Asked& asked, std::size_t count) const {
     if (asked.reply.status == 412 && !asked.verdict.unknown) {
         const Json answer = parse_json(asked.reply.body);
         std::string names;
@@ -138,8 +195,8 @@ int PlanWriter::report_refusal(const BatchWriter::Sent& sent) const {
     }
     std::string largest;
     std::size_t largest_bytes = 0;
-    for (std::size_t i = 0; i < sent.count && asked.reply.status == 413; ++i) {
-        const BatchOperation operation = plan_.at(done_ + i);
+    for (std::size_t i = 0; i < count && asked.reply.status == 413; ++i) {
+        const BatchOperation operation = plan_.at(order_[done_ + i]);
         if (operation.value && operation.value->size() > largest_bytes) {
             largest = operation.name.substr(options_.prefix.size());
             largest_bytes = operation.value->size();

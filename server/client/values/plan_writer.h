@@ -9,12 +9,12 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <vector>
 
-#include "server/client/api/batch_writer.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/session/session.h"
+#include "server/client/values/batch_writer.h"
+#include "server/client/values/quota_forecast.h"
 
 namespace cairn::client {
 
@@ -33,29 +33,30 @@ class PlanWriter {
  public:
     // `rest_advice` says what to do if only a part is applied.
     PlanWriter(const PlanOptions& options, Session& session, BatchSource plan,
-               std::string rest_advice)
-        : options_(options),
-          session_(session),
-          writer_(session.endpoints),
-          plan_(std::move(plan)),
-          rest_advice_(std::move(rest_advice)) {}
+               std::string rest_advice);
 
-    // Comes first. Says so if the plan needs several transactions. False: --atomic forbids that.
+    // Moves the changes that free space to the front: if the result is within a quota, then so is
+    // every step. apply() does that too, if the given order doesn't fit.
+    void free_space_first();
+
+    // Says so if the plan needs several transactions. False: --atomic forbids that.
     bool announce();
-    bool has_steps() const { return has_steps_; }
 
-    // Checks rights, sizes and quotas, and changes nothing. Both return the exit status.
-    int rehearse();
-    int write();
+    // Follows announce(). Checks rights, sizes and quotas, and writes unless it is a dry run.
+    // Returns the exit status.
+    int apply();
 
     // The log indexes of the transactions that were applied.
     const std::vector<std::uint64_t>& indexes() const { return indexes_; }
 
  private:
-    // None: --atomic forbids the smaller transactions that the node needs.
-    std::optional<BatchWriter::Sent> send_next(BatchWriter::Mode mode);
-    bool is_read_only();
-    int report_refusal(const BatchWriter::Sent& sent) const;
+    BatchSource ordered() const;
+    // An int is the exit status. The checks throw RequestFailure.
+    int check();
+    void check_quotas(WriteLimits& limits);
+    int write();
+    // `count` operations from `done_` on were refused.
+    int report_refusal(const Asked& asked, std::size_t count) const;
     int report_progress(int status, std::size_t unknown_count) const;
 
     const PlanOptions& options_;
@@ -63,8 +64,9 @@ class PlanWriter {
     BatchWriter writer_;
     BatchSource plan_;
     std::string rest_advice_;
-    bool has_steps_ = false;
-    std::size_t done_ = 0;  // operations, of the rehearsal or of the write
+    std::vector<std::size_t> order_;  // positions in `plan_`
+    std::size_t transactions_ = 0;    // as last announced
+    std::size_t done_ = 0;            // operations
     std::vector<std::uint64_t> indexes_;
 };
 

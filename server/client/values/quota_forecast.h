@@ -1,19 +1,52 @@
 // Finds out whether transactions would exceed a quota. Nodes can't be asked that, because they
 // check quotas only for writes that they then apply.
 //
-// For the main thread; blocks.
+// For the main thread; blocks. Its memory doesn't grow with the transactions.
 #pragma once
 
-#include <cstddef>
-#include <span>
+#include <cstdint>
+#include <optional>
+#include <string_view>
+#include <vector>
 
-#include "server/client/api/batch_writer.h"
-#include "server/client/session/session.h"
+#include "server/client/values/write_limits.h"
 
 namespace cairn::client {
 
-// `ends` has the position after the last operation of each transaction. Returns the exit status,
-// after reporting a quota that one of the transactions would exceed.
-int forecast_quotas(Session& session, const BatchSource& source, std::span<const std::size_t> ends);
+struct Excess {
+    Quota quota;
+    std::uint64_t needed_bytes = 0;  // the most after any transaction, with what is there now
+};
+
+class QuotaForecast {
+ public:
+    explicit QuotaForecast(WriteLimits& limits);
+
+    // Whether every quota has this much free.
+    bool has_free(std::uint64_t bytes) const;
+
+    void add(std::string_view name, std::int64_t growth_bytes);
+    // A value that was added may expire before the last transaction.
+    void add_short_lived(std::uint64_t bytes) { short_lived_bytes_ += bytes; }
+    void end_transaction();
+
+    // Whether the transactions fit beside the data that is there now.
+    bool fits() const;
+    // Returns a quota that is exceeded even if temporary values end meanwhile. If it depends on
+    // them, it only prints a warning.
+    std::optional<Excess> certain_excess() const;
+
+ private:
+    struct Course {
+        Quota quota;
+        std::int64_t used_bytes = 0;    // after the transactions so far
+        std::int64_t growth_bytes = 0;  // by the current transaction
+        std::uint64_t peak_bytes = 0;
+    };
+
+    WriteLimits* limits_;
+    std::vector<Course> courses_;
+    std::uint64_t short_lived_bytes_ = 0;
+};
 
 }  // namespace cairn::client

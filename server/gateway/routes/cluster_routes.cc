@@ -56,6 +56,7 @@ Awaitable<HttpResponse> get_cluster(ApiRequest& request) {
         co_return status.error();
     }
     nlohmann::ordered_json json = with_launcher(cluster_json(*status));
+    json["max_value_bytes"] = request.service.options().max_value_bytes;
     if (!request.options.cluster_name.empty()) {
         json["cluster_name"] = request.options.cluster_name;
     }

@@ -315,10 +315,33 @@ def test_what_the_cluster_would_refuse_is_found_first(make_cluster) -> None:
         refused(result, *texts)
         assert json.loads(result.stdout.splitlines()[0]).get("code") == code, result
     assert done(cairn(ports_of(cluster), "export", environment={"CAIRN_TOKEN": admin})) == b""
-    assert 412 in [line["status"] for line in audit.lines("/v1/txn")]
+    assert {operation["type"] for line in audit.lines("/v1/txn") for operation in line["operations"]} == {"get"}
+    assert not audit.lines("/v1/session") and not audit.lines('"status":4')
     # 128 of these values exceed the limit for a request. The second time, the store doesn't grow.
     for text in (many + "b/1=x\n", many.replace("x", "y") + "b/1=y\n"):
         assert done(load(cluster, text, "--replace", CAIRN_TOKEN=team)) == b"imported 131 values\n"
+
+
+def test_an_older_node_gets_one_probe_and_unreadable_usage_refuses_nothing() -> None:
+    probes = []
+
+    def respond(request) -> None:
+        path = request.path.split("?")[0]
+        if b"prev_index" in request.body:
+            probes.append(request)
+            request.answer(413 if len(request.body) > 1000 else 412, {"max_value_bytes": 900})
+        elif path == "/v1/session":
+            request.answer(201, {"grants": [{"access": "write", "prefix": "K", "max_bytes": 1}]})
+        else:
+            request.answer(404 if path in ("/v1/whoami", "/v1/usage") else 200, {})
+
+    many = "".join(f"K{number}=value\n" for number in range(300))
+    with StandIn(respond) as node:
+        for more, status, text in (("", 0, b"quota was not checked"), ("L=\n", 1, b"may not write"),
+                                   (f"K={'x' * 1000}\n", 1, b"the limit is 900")):
+            probes.clear()
+            result = cairn([node.port], "import", stdin=(many + more).encode())
+            assert (result.returncode, len(probes)) == (status, 1) and text in result.stderr, result
 
 
 def test_a_failure_while_writing_says_where_it_stopped() -> None:

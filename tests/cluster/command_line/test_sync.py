@@ -97,7 +97,7 @@ def test_limits_and_rights_of_the_cluster(make_cluster, directory):
     assert cairn(ports, "sync", directory, "app", "--dry-run", environment=reader).returncode == 4
     refused(cairn(ports, "sync", directory, "app", "--atomic", environment=writer), "too large for one transaction")
     refused(cairn(ports, "sync", directory, "app", environment=reader), "nothing was changed")
-    refused(cairn(ports, "sync", directory, "app", environment=partial), "they take", "of 41 changes were applied")
+    refused(cairn(ports, "sync", directory, "app", environment=partial), 'writing "app/z"', "nothing was changed")
     assert cairn(ports, "sync", directory, "app", environment=writer).returncode == 0
     done(cairn(ports, "sync", directory, "app", "--dry-run", environment=reader))
     mistaken = cairn(ports, "sync", directory, "app", "--token-file", writer["CAIRN_TOKEN"])

@@ -59,7 +59,7 @@ def take_back(ports, result):
 
 
 def before_write(number, action):
-    """For proxy(): runs `action` before the transaction with this number, not counting rehearsals."""
+    """For proxy(): runs `action` before the transaction with this number."""
     writes = []
 
     def before(request):

@@ -27,6 +27,7 @@ export interface Member {
 export interface Cluster {
   cluster_id: string;
   cluster_name?: string;
+  max_value_bytes?: number;
   /** The leader, term, indexes and usage are those of this store. Missing: the default store. */
   store?: string;
   node: number;

@@ -1,72 +1,50 @@
 // Imports a file into a folder: it compares first, and then writes only what the preview showed.
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { CairnError } from "cairn-client/error";
-import { sizeText, visibleName } from "../base/bytes";
+import { visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
-import { problemText, type Cluster } from "../connection/api";
+import { problemText } from "../connection/api";
 import { serverNow } from "../connection/clock";
-import { cairn, connection } from "../connection/connection";
+import { cairn } from "../connection/connection";
 import { session } from "../connection/session";
 import { Dialog } from "../parts/dialog";
+import { BatchWriter } from "./batch_writer";
 import { Faults, FileField, OtherFormat, readChosen, type ChosenFile } from "./import_file";
-import { batchesOf, becomesPermanent, growthOf, nameFaults, placeEntries, planImport, sourcesOf } from "./import_plan";
+import { batchesOf, becomesPermanent, footprintOfItem, nameFaults, placeEntries, planImport, sourcesOf, storedBytes } from "./import_plan";
 import type { CurrentValue, Item, PlacedEntry, Source } from "./import_plan";
 import { ImportPreview } from "./import_preview";
-import { ImportWriter, readCurrents } from "./import_run";
+import { putOf, readCurrents } from "./import_run";
 import type { Fault } from "./import_text";
-import { limitsOf, storeUsage } from "./limits";
+import { readCapacities, shortageOf, type Capacity } from "./write_checks";
 import { TaskStatus, useObstacle, useTask, type Task, type FolderDialogProps } from "./task";
 import { tell } from "../parts/toast";
 
 type ReportProgress = (done: number, total: number) => void;
 
-/** The space that a limit leaves for the names with a prefix. */
-interface FreeCapacity {
-  prefix: string;
-  free_bytes: number;
-  owner: string;
-}
-
 interface Comparison {
   entries: PlacedEntry[];
   currents: ReadonlyMap<string, CurrentValue>;
-  rooms: FreeCapacity[];
+  capacities: Capacity[];
   at_ms: number;
-}
-
-async function readRooms(signal: AbortSignal): Promise<FreeCapacity[]> {
-  // An older node has no limits.
-  if (!storeUsage(connection.get().cluster)) return [];
-  const store = storeUsage((await cairn.request({ method: "GET", path: "/v1/cluster" }, { signal })) as Cluster);
-  const rooms = store?.maxBytes ? [{ prefix: "", free_bytes: store.maxBytes - store.bytes, owner: "the store" }] : [];
-  const own = session.get().session;
-  for (const { prefix, max_bytes } of limitsOf(own ? [own] : [])) {
-    const { bytes } = await cairn.usage(prefix, { signal });
-    rooms.push({ prefix, free_bytes: max_bytes - bytes, owner: `your token's limit for ${visibleName(prefix) || "all names"}` });
-  }
-  return rooms;
-}
-
-/** Empty: it fits. */
-function shortageOf(written: readonly Item[], rooms: readonly FreeCapacity[]): string {
-  for (const { prefix, free_bytes, owner } of rooms) {
-    const needed = written.reduce((sum, item) => sum + (item.entry.name.startsWith(prefix) ? growthOf(item) : 0), 0);
-    const free = Math.max(0, free_bytes);
-    if (needed > free) return `This import needs ${sizeText(needed)}, but ${owner} has room for ${sizeText(free)}.`;
-  }
-  return "";
 }
 
 async function write(batches: Item[][], stop: AbortSignal, show: ReportProgress): Promise<void> {
   const total = batches.flat().length;
-  const writer = new ImportWriter(cairn, serverNow, stop, (done) => show(done, total));
+  const expired = new Set<string>();
+  const writer = new BatchWriter<Item>({
+    operationOf: (item) => putOf(item, serverNow(), expired),
+    labelOf: ({ entry }) => `Line ${entry.line}: ${visibleName(entry.name)}`,
+    advice: "import the file with cairn import",
+    stop,
+    onProgress: (written) => show(written + expired.size, total),
+  });
   if (batches.length > 1) show(0, total);
   await writer.write(batches).catch((error: unknown) => {
     const sure = error instanceof CairnError && error.outcome === "unknown" ? "At least " : "";
     const done = writer.written > 0 ? `${sure}${count(writer.written)} of ${counted(total, "value")} were written.` : sure ? "" : "Nothing was written.";
     throw new Error(`${problemText(error)} ${done}`);
   });
-  const { size } = writer.expired;
+  const { size } = expired;
   tell(`Imported ${counted(writer.written, "value")}.${size > 0 ? ` Skipped ${count(size)} that expired after the preview.` : ""}`, writer.indexes);
 }
 
@@ -93,9 +71,9 @@ function useComparison(prefix: string, task: Task, obstacle: string) {
     if (faults.length > 0 || entries.length === 0) return "";
     if (obstacle) throw new Error(`${obstacle} The file can't be compared now.`);
     const currents = await readCurrents(cairn, entries, stop, show);
-    const rooms = await readRooms(stop);
+    const capacities = await readCapacities(entries.reduce((sum, { name, value, lease }) => sum + storedBytes(name, value, lease), 0), stop);
     stop.throwIfAborted();
-    setState({ file, sources, source, comparison: { entries, currents, rooms, at_ms: serverNow() } });
+    setState({ file, sources, source, comparison: { entries, currents, capacities, at_ms: serverNow() } });
     return "";
   };
   return {
@@ -153,10 +131,10 @@ function usePlan(comparison: Comparison | undefined, replaces: boolean) {
   return useMemo(() => {
     const items = comparison ? planImport(comparison.entries, comparison.currents, replaces, comparison.at_ms) : [];
     const batches = batchesOf(items);
-    const written = batches.flat();
+    const footprints = batches.map((batch) => batch.map((item) => footprintOfItem(item, comparison?.at_ms)));
     const differs = items.some(({ action }) => action === "change" || action === "keep");
     const lasting = items.filter(becomesPermanent).length;
-    return { items, batches, differs, lasting, total: written.length, shortage: shortageOf(written, comparison?.rooms ?? []) };
+    return { items, batches, differs, lasting, total: batches.flat().length, shortage: shortageOf("This import", footprints, comparison?.capacities ?? []) };
   }, [comparison, replaces]);
 }
 

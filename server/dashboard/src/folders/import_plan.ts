@@ -3,9 +3,9 @@ import { binaryOf } from "cairn-client/names";
 import { toBytes, type Bytes, type Expiry } from "cairn-client/values";
 import { visibleName } from "../base/bytes";
 import { mayWrite, type Grants } from "../connection/rights";
-import { faults_max, type Entry } from "./import_reader";
+import { faults_max, ttlMs, type Entry } from "./import_reader";
 import type { Fault } from "./import_text";
-import { splitIntoBatches } from "./transactions";
+import { orderedBatches, type Footprint } from "./transactions";
 
 const name_bytes_max = 4096;
 const value_overhead_bytes = 200;
@@ -147,14 +147,9 @@ export function becomesPermanent({ entry, current, action }: Item): boolean {
   return action === "change" && !ends && (current?.expire !== undefined || current?.lease !== undefined);
 }
 
-/** By how much writing it grows the store. */
-export function growthOf({ entry: { name, value, lease }, current }: Item): number {
-  return storedBytes(name, value, lease) - (current?.stored_bytes ?? 0);
+export function footprintOfItem({ entry: { name, value, lease, ttl, expire_ms }, current }: Item, now_ms = 0): Footprint {
+  const sizes = { old_bytes: current?.stored_bytes ?? 0, new_bytes: storedBytes(name, value, lease) };
+  return { name, lease, ...sizes, expire_ms: ttl === undefined ? expire_ms : now_ms + ttlMs(ttl) };
 }
 
-/** What is written, as one list for each transaction. Leases come before their values. */
-export function batchesOf(items: readonly Item[]): Item[][] {
-  const written = items.filter(isWritten);
-  const ordered = [...written.filter(({ entry }) => !entry.lease), ...written.filter(({ entry }) => entry.lease)];
-  return splitIntoBatches(ordered, ({ entry: { name, value, lease }, current }) => [current?.stored_bytes ?? 0, storedBytes(name, value, lease)]);
-}
+export const batchesOf = (items: readonly Item[]) => orderedBatches(items.filter(isWritten), footprintOfItem);

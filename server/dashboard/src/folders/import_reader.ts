@@ -71,9 +71,14 @@ function timeOf(given: unknown): number {
 const units_ms = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1, us: 1e-3, ns: 1e-6 };
 const duration_pattern = new RegExp(`^${Object.keys(units_ms).map((unit) => `(?:(\\d+(?:\\.\\d+)?)${unit})?`).join("")}$`);
 
-function checkedTtl(given: unknown): string {
+/** Returns 0 for what isn't a duration. */
+export function ttlMs(given: unknown): number {
   const parts = (typeof given === "string" && duration_pattern.exec(given)) || [];
-  const ttl_ms = Object.values(units_ms).reduce((sum_ms, unit_ms, i) => sum_ms + Number(parts[i + 1] ?? 0) * unit_ms, 0);
+  return Object.values(units_ms).reduce((sum_ms, unit_ms, i) => sum_ms + Number(parts[i + 1] ?? 0) * unit_ms, 0);
+}
+
+function checkedTtl(given: unknown): string {
+  const ttl_ms = ttlMs(given);
   if (ttl_ms > 0 && ttl_ms <= ttl_max_ms) return given as string;
   throw new Mistake('"ttl" must be a duration of at most 100 years, such as "30s" or "1h30m"');
 }

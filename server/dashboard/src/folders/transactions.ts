@@ -7,12 +7,27 @@ export const operations_max = 128;
 const sent_bytes_max = 1 << 20;
 const returned_bytes_max = 3 << 20;
 
-/** One list for each transaction, in the same order. `bytesOf` gives the size of a value before and after its write. Pure. */
-export function splitIntoBatches<Item>(items: readonly Item[], bytesOf: (item: Item) => [old_bytes: number, new_bytes: number]): Item[][] {
+/** What a write changes, as quotas count it. A value that doesn't exist has 0 bytes. */
+export interface Footprint {
+  name: string;
+  old_bytes: number;
+  new_bytes: number;
+  lease?: string;
+  expire_ms?: number;
+}
+
+/**
+ * One list for each transaction. What frees space comes first: if the result is within a quota, then so is every step. Values
+ * with a lease come last, after their lease. Pure.
+ */
+export function orderedBatches<Item>(items: readonly Item[], footprintOf: (item: Item) => Footprint): Item[][] {
+  const rankOf = ({ lease, old_bytes, new_bytes }: Footprint) => (lease ? 2 : 0) + (new_bytes < old_bytes ? 0 : 1);
+  const ordered = items.map((item) => ({ item, ...footprintOf(item) })).sort((a, b) => rankOf(a) - rankOf(b));
   const batches: Item[][] = [];
   let [sent, returned] = [0, 0];
-  for (const item of items) {
-    const [old_bytes, new_bytes] = bytesOf(item);
+  for (const { item, name, ...sizes } of ordered) {
+    // A deletion sends only its name, and returns nothing.
+    const [old_bytes, new_bytes] = sizes.new_bytes === 0 ? [0, name.length] : [sizes.old_bytes, sizes.new_bytes];
     const last = batches[batches.length - 1];
     const fits = last && last.length < operations_max && sent + new_bytes <= sent_bytes_max && returned + old_bytes <= returned_bytes_max;
     if (fits) last.push(item);

@@ -5,6 +5,7 @@ import { visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
 import { problemText } from "../connection/api";
 import { mayBeApplied } from "../connection/leader";
+import type { BatchWriter } from "../folders/batch_writer";
 import { commandLine, TaskStatus, useObstacle, useTask } from "../folders/task";
 import { CopyButton } from "../parts/copy";
 import { Dialog } from "../parts/dialog";
@@ -12,7 +13,7 @@ import { DifferenceList, type NamedDifference } from "./difference_list";
 import { ReadFailure } from "./read_failure";
 import { readEntries, useRead, type LogEntry } from "./reading";
 import { isWritten, transactionsOf, type Plan, type Step } from "./restore_plan";
-import { planRevert, planUndo, RestoreWriter } from "./restore_run";
+import { checkUnchanged, planRevert, planUndo, restoreWriter } from "./restore_run";
 import { tell, type Done } from "../parts/toast";
 
 /** The list has this order, with the actions that can do harm first. */
@@ -80,7 +81,7 @@ function Preview({ plan: { steps, refusal, needs_command }, transactions, comman
   );
 }
 
-function doneText(verb: Props["verb"], { written, indexes }: RestoreWriter, left_out: number): string {
+function doneText(verb: Props["verb"], { written, indexes }: BatchWriter<Step>, left_out: number): string {
   const where = indexes.length === 1 ? `in a new write at index ${indexes[0]}` : `in ${count(indexes.length)} transactions`;
   return `${verb === "Undo" ? "Undid" : "Reverted"} ${counted(written, "change")} ${where}.${left_out > 0 ? ` Left out ${count(left_out)}.` : ""}`;
 }
@@ -111,8 +112,8 @@ function RestoreDialog({ title, verb, command, to_finish, is_confirmed, plan: re
   const run = async (stop: AbortSignal, show: (done: number, total: number) => void) => {
     setTried(plan);
     if (batches.length > 1) show(0, total);
-    const writer = new RestoreWriter(stop, (written) => batches.length > 1 && show(written, total));
-    await writer.write(batches).catch((error: unknown) => {
+    const writer = restoreWriter(stop, (written) => batches.length > 1 && show(written, total));
+    await checkUnchanged(batches.flat(), stop).then(() => writer.write(batches)).catch((error: unknown) => {
       const none = mayBeApplied(error) ? "" : " Nothing was written.";
       const state = writer.written > 0 ? ` Changed ${count(writer.written)} of ${counted(total, "value")}. ${to_finish}` : none;
       throw new Error(problemText(error) + state);

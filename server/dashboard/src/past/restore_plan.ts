@@ -5,7 +5,7 @@ import { visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
 import { mayWrite, type Grants } from "../connection/rights";
 import { isEtcdLease, isSameValue, storedBytes } from "../folders/import_plan";
-import { splitIntoBatches } from "../folders/transactions";
+import { orderedBatches, type Footprint } from "../folders/transactions";
 
 export interface StoredValue extends Expiry {
   value: Bytes;
@@ -135,11 +135,8 @@ export function hiddenRefusal(hidden: number): string {
   return `This write also changed ${counted(hidden, "value")} that your token can't read, so you can't undo it.`;
 }
 
-/** One list for each transaction. Deletions come first, because they free capacity under a size limit. */
-export function transactionsOf(steps: readonly Step[]): Step[][] {
-  const written = steps.filter(isWritten);
-  const ordered = [...written.filter(({ wanted }) => wanted === null), ...written.filter(({ wanted }) => wanted !== null)];
-  return splitIntoBatches(ordered, ({ name, current, wanted }) =>
-    wanted === null ? [0, storedBytes(name, "")] : [current ? storedBytes(name, current.value) : 0, storedBytes(name, wanted)],
-  );
+export function footprintOfStep({ name, current, wanted }: Step): Footprint {
+  return { name, old_bytes: current ? storedBytes(name, current.value) : 0, new_bytes: wanted === null ? 0 : storedBytes(name, wanted) };
 }
+
+export const transactionsOf = (steps: readonly Step[]) => orderedBatches(steps.filter(isWritten), footprintOfStep);

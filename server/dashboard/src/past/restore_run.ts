@@ -1,14 +1,16 @@
 // The requests of an undo or a revert: it reads what differs, and later writes what the preview showed.
-import { CairnError, hasStatus, isMissing } from "cairn-client/error";
+import { isMissing } from "cairn-client/error";
 import { namePath, withQuery, type Operation } from "cairn-client/requests";
 import { visibleName } from "../base/bytes";
 import { cairn } from "../connection/connection";
 import { session } from "../connection/session";
 import { commonFolder } from "./timeline";
+import { BatchWriter, changedText } from "../folders/batch_writer";
+import { readCapacities, shortageOf } from "../folders/write_checks";
 import { operations_max, readNames } from "../folders/transactions";
 import { readFirstNames, sortedNames } from "../connection/lease_reads";
 import { held_bytes_max, held_values_max, readChanges, type LogEntry } from "./reading";
-import { deletedNames, hiddenRefusal, isOverride, isTemporaryChange, omissionOfChange, planOf, revertSteps, too_large, undoSteps, type Plan, type Step, type StoredValue } from "./restore_plan";
+import { deletedNames, footprintOfStep, hiddenRefusal, isOverride, isTemporaryChange, omissionOfChange, planOf, revertSteps, too_large, transactionsOf, undoSteps, type Plan, type Step, type StoredValue } from "./restore_plan";
 
 const names_at_once = 4 * operations_max;
 // With more names than this, one search of their folder covers them all.
@@ -79,7 +81,13 @@ async function readFolder(prefix: string, at: number | undefined, signal: AbortS
 }
 
 async function completePlan(steps: Step[], signal: AbortSignal): Promise<Plan> {
-  return planOf(steps, await readLeases(deletedNames(steps), signal), session.get().session?.grants ?? null);
+  const plan = planOf(steps, await readLeases(deletedNames(steps), signal), session.get().session?.grants ?? null);
+  if (plan.refusal) return plan;
+  const batches = transactionsOf(plan.steps).map((batch) => batch.map(footprintOfStep));
+  // The cluster itself refuses a single transaction as a whole.
+  if (batches.length <= 1) return plan;
+  const capacities = await readCapacities(batches.flat().reduce((sum, { new_bytes }) => sum + new_bytes, 0), signal);
+  return { ...plan, refusal: shortageOf("This change", batches, capacities) };
 }
 
 export async function planUndo({ index, changes, hidden, is_whole }: LogEntry, signal: AbortSignal): Promise<Plan> {
@@ -115,15 +123,11 @@ export async function planRevert(prefix: string, index: number, signal: AbortSig
   return past && currents ? completePlan(revertSteps(past, currents, await readOverridden(past, currents, signal)), signal) : too_large;
 }
 
-function changedText(name: string, others = 0): string {
-  return `${visibleName(name)}${others > 0 ? ` and ${others} more have` : " has"} changed since the preview.`;
-}
-
 /**
  * Throws unless the values are as the preview showed them. The conditions of a transaction can't replace this: they cover
  * only its own part, and a value keeps its index when it gets a TTL or becomes a lease.
  */
-async function checkUnchanged(steps: readonly Step[], signal: AbortSignal): Promise<void> {
+export async function checkUnchanged(steps: readonly Step[], signal: AbortSignal): Promise<void> {
   const currents = await readCurrents(steps.map(({ name }) => name), signal);
   if (!currents) throw new Error("The values have grown since the preview.");
   const leases = await readLeases(deletedNames(steps), signal);
@@ -139,36 +143,6 @@ function operationOf({ name, current, wanted }: Step): Operation {
   return { put: { name, value: wanted, ...(current ? { index: current.index } : { create: true }) } };
 }
 
-export class RestoreWriter {
-  written = 0;
-  /** The index of each transaction so far. */
-  readonly indexes: number[] = [];
-
-  /** `stop` lets the current request end, so that the count is right. */
-  constructor(
-    private readonly stop: AbortSignal,
-    private readonly onProgress: (written: number) => void,
-  ) {}
-
-  async write(batches: readonly Step[][]): Promise<void> {
-    await checkUnchanged(batches.flat(), this.stop);
-    for (const batch of batches) await this.send(batch, batches.length > 1);
-  }
-
-  private async send(batch: Step[], may_split: boolean): Promise<void> {
-    this.stop.throwIfAborted();
-    try {
-      this.indexes.push((await cairn.txn(batch.map(operationOf))).index);
-    } catch (error) {
-      if (hasStatus(error, 412) && error.failed?.[0]) throw new CairnError(changedText(error.failed[0].name, error.failed.length - 1), error);
-      // A small --max-value-bytes, or a proxy, limits the size of a request.
-      if (!hasStatus(error, 413) || batch.length === 1) throw error;
-      if (!may_split) throw new CairnError(`${error.message} If each value fits, use the command line.`, error);
-      await this.send(batch.slice(0, batch.length >> 1), true);
-      await this.send(batch.slice(batch.length >> 1), true);
-      return;
-    }
-    this.written += batch.length;
-    this.onProgress(this.written);
-  }
+export function restoreWriter(stop: AbortSignal, onProgress: (written: number) => void): BatchWriter<Step> {
+  return new BatchWriter({ operationOf, labelOf: ({ name }) => visibleName(name), advice: "use the command line", stop, onProgress });
 }

@@ -1,35 +1,20 @@
-#include "server/client/api/batch_writer.h"
+#include "server/client/values/batch_writer.h"
 
 #include <algorithm>
 #include <utility>
 
 #include <spdlog/fmt/fmt.h>
 
-#include "fsm/text.h"
 #include "fsm/transaction.h"
 #include "server/base/base64.h"
 #include "server/base/json_text.h"
 #include "server/client/api/reason.h"
+#include "server/client/processes/stop_signals.h"
 
 namespace cairn::client {
 namespace {
 
 constexpr std::size_t batch_operations_max = fsm::transaction_operations_max;
-
-// No value ever has this index.
-constexpr std::uint64_t impossible_index = (std::uint64_t{1} << 53U) - 1;
-
-// What a rehearsal sends instead of a value: it takes as much space in JSON, but reveals no secret.
-std::string placeholder_for(std::string_view bytes) {
-    std::string placeholder(bytes.size(), '\xff');
-    if (fsm::is_valid_utf8(bytes)) {
-        std::ranges::transform(bytes, placeholder.begin(), [](char byte) {
-            return static_cast<unsigned char>(byte) < ' ' || byte == '"' || byte == '\\' ? byte
-                                                                                         : 'x';
-        });
-    }
-    return placeholder;
-}
 
 void append_compact_value(std::string_view bytes, std::string& json) {
     std::size_t escape_bytes = 0;
@@ -86,19 +71,10 @@ void append_batch_operation(const BatchOperation& operation, std::string& json) 
 BatchWriter::BatchWriter(Endpoints& endpoints)
     : endpoints_(endpoints), operations_max_(batch_operations_max) {}
 
-BatchWriter::Batch BatchWriter::batch_at(const BatchSource& source, std::size_t first,
-                                         Mode mode) const {
+BatchWriter::Batch BatchWriter::batch_at(const BatchSource& source, std::size_t first) const {
     Batch batch;
     for (std::size_t operations = 0; first + batch.count < source.count; ++batch.count) {
-        BatchOperation operation = source.at(first + batch.count);
-        std::string placeholder;
-        if (mode == Mode::rehearse && operation.value) {
-            placeholder = placeholder_for(*operation.value);
-            operation.value = placeholder;
-        }
-        if (mode == Mode::rehearse && batch.count == 0) {
-            operation.index = impossible_index;
-        }
+        const BatchOperation operation = source.at(first + batch.count);
         const std::size_t size_before = batch.operations.size();
         batch.operations += batch.count == 0 ? "" : ",";
         append_batch_operation(operation, batch.operations);
@@ -114,18 +90,33 @@ BatchWriter::Batch BatchWriter::batch_at(const BatchSource& source, std::size_t 
 }
 
 std::size_t BatchWriter::fitting(const BatchSource& source, std::size_t first) const {
-    return batch_at(source, first, Mode::write).count;
+    return batch_at(source, first).count;
 }
 
-BatchWriter::Sent BatchWriter::send(const BatchSource& source, std::size_t first, Mode mode,
-                                    const std::function<bool()>& may_split) {
-    // Ends, because each round makes the transaction smaller.
-    while (true) {
-        Batch batch = batch_at(source, first, mode);
+void BatchWriter::fit_to(std::size_t max_value_bytes) {
+    constexpr std::size_t envelope_bytes = std::string_view(R"({"operations":[]})").size();
+    bytes_max_ = std::min(bytes_max_, 6 * max_value_bytes + base_body_bytes - envelope_bytes);
+}
+
+BatchWriter::Outcome BatchWriter::write(const BatchSource& source, const CommitSink& sink,
+                                        const std::function<bool()>& may_split) {
+    // Ends, because each round applies a transaction or makes it smaller.
+    for (std::size_t done = 0; done < source.count;) {
+        if (is_stop_requested()) {
+            return {Outcome::End::interrupted, done};
+        }
+        Batch batch = batch_at(source, done);
         const std::size_t size_bytes = batch.operations.size();
         batch.operations.insert(0, R"({"operations":[)").append("]}");
-        auto [asked, committed] = call(endpoints_, Transaction{batch.operations},
-                                       {.is_harmless = mode == Mode::rehearse});
+        auto [asked, committed] = call(endpoints_, Transaction{batch.operations});
+        if (asked.verdict.exit_status == exit_done) {
+            if (sink(batch.count, committed)) {
+                operations_max_ = std::min(2 * operations_max_, batch_operations_max);
+                done += batch.count;
+                continue;
+            }
+            mark_malformed(asked);
+        }
         const unsigned status = asked.verdict.unknown || batch.count == 1 ? 0 : asked.reply.status;
         if (status == 413 && problem_reason(asked.reply) != Reason::value_too_large) {
             bytes_max_ = size_bytes / 2;
@@ -133,13 +124,13 @@ BatchWriter::Sent BatchWriter::send(const BatchSource& source, std::size_t first
             // Leases may have too many values together, but one alone never has.
             operations_max_ = batch.count / 2;
         } else {
-            operations_max_ = std::min(2 * operations_max_, batch_operations_max);
-            return {batch.count, std::move(asked), std::move(committed)};
+            return {Outcome::End::failed, done, batch.count, std::move(asked)};
         }
         if (may_split && !may_split()) {
-            return {batch.count, std::move(asked)};
+            return {Outcome::End::not_split, done};
         }
     }
+    return {Outcome::End::complete, source.count};
 }
 
 }  // namespace cairn::client

@@ -14,6 +14,9 @@
 
 namespace cairn::client {
 
+// A node accepts a body of this size, plus six times its --max-value-bytes.
+constexpr std::size_t base_body_bytes = std::size_t{64} << 10U;
+
 struct BatchOperation {
     std::string name;
     std::optional<std::string_view> value = {};  // none: the name is deleted
@@ -21,6 +24,7 @@ struct BatchOperation {
     std::optional<std::uint64_t> index = {};
     std::size_t replaced_bytes = 0;  // of the value with that index
     std::int64_t growth_bytes = 0;   // as quotas count them; only for forecasts
+    bool leaves_lease = false;       // so it must precede the deletion of that lease
     bool keeps_expiry = false;
     std::string ttl = {};  // as the API takes it; empty: none
     std::string_view lease = {};
@@ -35,25 +39,29 @@ struct BatchSource {
 
 class BatchWriter {
  public:
-    // A rehearsal changes nothing, because its first condition can't hold. A node checks rights and
-    // sizes before conditions, so status 412 means that they pass. It sends no values.
-    enum class Mode : std::uint8_t { write, rehearse };
-
-    struct Sent {
-        std::size_t count = 0;  // of the operations in the transaction; at least one
-        Asked asked;
-        CommitResult committed = {};  // if it has succeeded
+    struct Outcome {
+        enum class End : std::uint8_t { complete, interrupted, not_split, failed };
+        End end = End::complete;
+        std::size_t applied_count = 0;  // operations
+        std::size_t failed_count = 0;   // operations of the transaction that has failed
+        Asked asked = {};               // its response
     };
+    // Gets each applied transaction. Returns false if the response makes no sense.
+    using CommitSink = std::function<bool(std::size_t count, const CommitResult&)>;
 
     explicit BatchWriter(Endpoints& endpoints);
 
     // How many operations from `first` on the next transaction would have.
     std::size_t fitting(const BatchSource& source, std::size_t first) const;
 
-    // Sends one transaction that starts with the operation `first`. Retries apply it only once. If
-    // it is too large for the node, a smaller one follows, unless `may_split` returns false.
-    Sent send(const BatchSource& source, std::size_t first, Mode mode = Mode::write,
-              const std::function<bool()>& may_split = {});
+    // Keeps transactions within what a node with this --max-value-bytes accepts.
+    void fit_to(std::size_t max_value_bytes);
+
+    // Writes until a transaction fails or a deferred stop signal arrives. Retries apply each only
+    // once. If one is too large for the node, smaller ones follow, unless `may_split` returns
+    // false.
+    Outcome write(const BatchSource& source, const CommitSink& sink,
+                  const std::function<bool()>& may_split = {});
 
  private:
     struct Batch {
@@ -62,7 +70,7 @@ class BatchWriter {
         bool deletes = false;
     };
 
-    Batch batch_at(const BatchSource& source, std::size_t first, Mode mode) const;
+    Batch batch_at(const BatchSource& source, std::size_t first) const;
 
     Endpoints& endpoints_;
     std::size_t operations_max_;

@@ -1,0 +1,188 @@
+#include "server/client/values/write_limits.h"
+
+#include <set>
+#include <utility>
+
+#include <spdlog/fmt/fmt.h>
+
+#include "server/base/printable.h"
+#include "server/client/api/cluster_requests.h"
+#include "server/client/api/reason.h"
+#include "server/client/import/plan.h"
+#include "server/client/terminal/output.h"
+
+namespace cairn::client {
+namespace {
+
+Asked foreseen_error(unsigned status, const std::string& detail, Json problem) {
+    problem.update(Json{{"type", "about:blank"},
+                        {"status", status},
+                        {"detail", detail},
+                        {"outcome", "not_applied"}});
+    Asked asked{.verdict = {.exit_status = exit_refused, .reason = detail}};
+    asked.reply.status = status;
+    asked.reply.body = problem.dump();
+    return asked;
+}
+
+// Whether a grant covers all names that start with `prefix`.
+bool token_grants(const Json& token, std::string_view access, std::string_view prefix) {
+    return !token.contains("grants") ||
+           std::ranges::any_of(token["grants"], [&](const Json& grant) {
+               const std::string given = string_of(grant, "access");
+               return (given == access || given == "admin" ||
+                       (given == "write" && access == "read")) &&
+                      prefix.starts_with(name_of(grant, "prefix"));
+           });
+}
+
+std::string store_named_in(const Json& object) {
+    return object.contains("store") ? string_of(object, "store") : "default";
+}
+
+}  // namespace
+
+WriteLimits::WriteLimits(Endpoints& endpoints)
+    : endpoints_(endpoints),
+      cluster_(endpoints.ask(GetCluster().http(), Repeat::harmless)),
+      clock_(cluster_.reply) {
+    if (cluster_.reply.status == 0 || cluster_.reply.status == 401) {
+        throw RequestFailure{cluster_, {}};
+    }
+    const auto identity = call(endpoints_, GetIdentity());
+    token_ = member_of(identity->all, "token");
+    // On older nodes, only a session shows a token its own grants. It expires unused.
+    if (identity.asked.reply.status == 404 && cluster_.reply.status == 200) {
+        token_ =
+            parse_json(endpoints_.ask({.method = "POST", .target = "/v1/session"}, Repeat::harmless)
+                           .reply.body);
+    }
+}
+
+bool WriteLimits::may_write(std::string_view name) const {
+    return token_grants(token_, "write", name);
+}
+
+std::optional<std::size_t> WriteLimits::max_value_bytes(const std::string& name,
+                                                        std::size_t needed_bytes) {
+    if (const std::size_t stated = number_of(parse_json(cluster_.reply.body), "max_value_bytes")) {
+        return stated;
+    }
+    Json put = with_bytes("name", name);
+    put["prev_index"] = (std::uint64_t{1} << 53U) - 1;  // no value ever has this index
+    // The sizes grow, so that a huge value isn't sent in vain.
+    for (std::size_t bytes = 1; bytes < needed_bytes;) {
+        bytes = std::min(needed_bytes, std::max(4 * bytes, std::size_t{2} << 20U));
+        put["value"] = std::string(bytes, 'x');
+        const std::string body = R"({"operations":[{"put":)" + put.dump() + "}]}";
+        Asked asked = call(endpoints_, Transaction{body}, {.is_harmless = true}).asked;
+        const unsigned status = asked.reply.status;
+        if (status == 413) {
+            return stated_max_value_bytes(asked.reply).value_or(bytes - 1);
+        }
+        if (status != 200 && status != 412 && status != 507) {
+            throw RequestFailure{std::move(asked), {}};
+        }
+    }
+    return std::nullopt;
+}
+
+std::vector<Quota> WriteLimits::quotas() {
+    std::vector<Quota> found;
+    const auto cluster = call(endpoints_, GetCluster());
+    for (const Json& grant : member_of(token_, "grants")) {
+        // A token's quota doesn't apply in the other stores that it administers.
+        if (!grant.contains("max_bytes") ||
+            store_named_in(token_) != store_named_in(cluster->all)) {
+            continue;
+        }
+        const std::string prefix = name_of(grant, "prefix");
+        if (const auto usage = call(endpoints_, GetUsage{prefix})) {
+            found.push_back(
+                {Quota::Owner::token, prefix, number_of(grant, "max_bytes"), usage->bytes});
+        } else {
+            complain("warning: the token's quota was not checked: " + usage.asked.verdict.reason);
+        }
+    }
+    const Json& usage = member_of(cluster->all, "usage");
+    found.push_back(
+        {Quota::Owner::store, "", number_of(usage, "max_bytes"), number_of(usage, "bytes")});
+    if (usage.contains("max_bytes") && store_named_in(token_) == "default" &&
+        token_grants(token_, "admin", "")) {
+        Quota& all = found.emplace_back(Quota{.owner = Quota::Owner::cluster});
+        const auto list = call(endpoints_, ListStores());
+        for (const Json& store : list->stores) {
+            all.used_bytes += number_of(store, "bytes");
+            // That store has no quota, so it shows the cluster's limit.
+            all.max_bytes +=
+                string_of(store, "name") == "default" ? number_of(store, "max_bytes") : 0;
+        }
+    }
+    std::erase_if(found, [](const Quota& quota) { return quota.max_bytes == 0; });
+    return found;
+}
+
+bool WriteLimits::expires_soon(std::int64_t expire_ns) const {
+    return !clock_.ttl_until(expire_ns - short_ttl_ns);
+}
+
+bool WriteLimits::may_free(const std::string& prefix, std::uint64_t bytes) {
+    std::set<std::string> roots{prefix};
+    for (const Json& grant : member_of(token_, "grants")) {
+        roots.insert(name_of(grant, "prefix"));
+    }
+    std::optional<std::string> last_root;
+    std::size_t pages_left = 200;
+    for (const std::string& root : roots) {
+        if (!root.starts_with(prefix) || !token_grants(token_, "read", root) ||
+            (last_root && root.starts_with(*last_root))) {
+            continue;
+        }
+        last_root = root;
+        for (std::optional<std::string> after = ""; after && bytes > 0;) {
+            const auto page = call(
+                endpoints_, ListValues{.prefix = root, .only = "expiring,tied", .after = *after});
+            if (!page || --pages_left == 0) {
+                return page.asked.reply.status != 400;  // an older node lacks the filter
+            }
+            for (const Json& value : page->values) {
+                if (FoundValue found;
+                    found.read(value) &&
+                    (!found.value.lease.empty() || expires_soon(found.expire_ns.value_or(0)))) {
+                    bytes -=
+                        std::min(bytes, importing::stored_bytes(name_of(value), found.value.bytes,
+                                                                found.value.lease));
+                }
+            }
+            after = page->next;
+        }
+    }
+    return bytes == 0;
+}
+
+Asked forbidden_write(std::string_view name) {
+    return foreseen_error(
+        403, "Your token doesn't allow writing " + server::in_quotes(name) + ".",
+        {{"title", "Forbidden"}, {"code", "FORBIDDEN"}, {"reason", "not_permitted"}});
+}
+
+Asked oversized_write(std::size_t max_value_bytes) {
+    return foreseen_error(
+        413,
+        fmt::format("The value is too large; the limit is {} bytes (--max-value-bytes).",
+                    max_value_bytes),
+        {{"title", "Content Too Large"},
+         {"code", "TOO_LARGE"},
+         {"reason", "value_too_large"},
+         {"max_value_bytes", max_value_bytes}});
+}
+
+Asked write_over_quota(const Quota& quota, const std::string& detail) {
+    return foreseen_error(
+        507, detail,
+        {{"title", "Insufficient Storage"},
+         {"code", "QUOTA_EXCEEDED"},
+         {"reason", quota.owner == Quota::Owner::token ? "grant_full" : "store_full"}});
+}
+
+}  // namespace cairn::client

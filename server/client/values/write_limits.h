@@ -1,0 +1,69 @@
+// What a cluster lets this client write: rights, the size of a value, and quotas. Finding that out
+// takes only reads, except on older nodes. A limit that can't be read refuses nothing.
+//
+// For the main thread; blocks.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/client/api/expiry.h"
+
+namespace cairn::client {
+
+// Ends a command because a request has failed.
+struct RequestFailure {
+    Asked asked;
+    std::string where;  // what the command was doing, as one printable line; may be empty
+};
+
+// A value with no more time left may expire while a command writes.
+constexpr std::int64_t short_ttl_ns = 60'000'000'000;
+
+struct Quota {
+    enum class Owner : std::uint8_t { token, store, cluster };
+    Owner owner = Owner::store;
+    std::string prefix;  // of the names that count
+    std::uint64_t max_bytes = 0;
+    std::uint64_t used_bytes = 0;  // can exceed the limit, after that was lowered
+
+    std::uint64_t free_bytes() const { return max_bytes - std::min(max_bytes, used_bytes); }
+};
+
+class WriteLimits {
+ public:
+    // Throws RequestFailure if no node responds, or the token is invalid.
+    explicit WriteLimits(Endpoints& endpoints);
+
+    const NodeClock& clock() const { return clock_; }
+    bool may_write(std::string_view name) const;
+
+    // Returns none if an older node accepts `needed_bytes`. Such a node is sent a write of `name`
+    // whose condition can't hold. Throws RequestFailure.
+    std::optional<std::size_t> max_value_bytes(const std::string& name, std::size_t needed_bytes);
+
+    // Reads the current usage. Only the cluster's administrators can see that of all stores.
+    std::vector<Quota> quotas();
+
+    // Whether this deadline (UTC) is within short_ttl_ns.
+    bool expires_soon(std::int64_t expire_ns) const;
+    // Whether the readable values under `prefix` that expire soon or have a lease may free `bytes`.
+    bool may_free(const std::string& prefix, std::uint64_t bytes);
+
+ private:
+    Endpoints& endpoints_;
+    Asked cluster_;
+    NodeClock clock_;
+    Json token_;  // has no grants if they are unknown, or no token is required
+};
+
+// The errors that a node would return, for fail().
+Asked forbidden_write(std::string_view name);
+Asked oversized_write(std::size_t max_value_bytes);
+Asked write_over_quota(const Quota& quota, const std::string& detail);
+
+}  // namespace cairn::client

@@ -1,0 +1,114 @@
+// Runs each row of bulk_writes.json against every command and dialog that writes many values.
+//
+// A row turns the folder app/ from `now` into `wanted`. Both map the start of names to [count, bytes of each value].
+// `temporary` adds a value of 100 kB outside the folder. With `refusal`, the log must not grow; with `is_unsure`, writing must begin.
+// `except` is for imports: they delete nothing, and the command keeps the order of its file.
+import { execFile } from "node:child_process";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { connect } from "cairn-client";
+import { choose, equal, good, open, scenario, startCluster, toast, until } from "./harness.mjs";
+
+const rows = JSON.parse(await readFile(join(process.env.REPOSITORY, "tests/browser/bulk_writes.json"), "utf8"));
+
+const valuesOf = (groups = {}) =>
+  Object.entries(groups).flatMap(([start, [length, bytes]]) => Array.from({ length }, (_, i) => ({ name: `app/${start}${100 + i}`, value: "x".repeat(bytes) })));
+
+const exportOf = (values) => values.map(({ name, value }) => `${JSON.stringify({ name, value })}\n`).join("");
+
+const statusOf = (client) => client.request({ method: "GET", path: "/v1/cluster" });
+
+async function fill(client, values) {
+  for (let i = 0; i < values.length; i += 128) await client.txn(values.slice(i, i + 128).map((put) => ({ put })));
+  return (await statusOf(client)).commit_index;
+}
+
+async function prepare(cluster, admin, store, row) {
+  await admin.set("filler", "");
+  await admin.createStore(store);
+  const client = connect(cluster.base, { token: cluster.token, store });
+  const wanted = valuesOf(row.wanted);
+  const then = await fill(client, wanted);
+  await client.request({ method: "DELETE", path: "/v1/values?prefix=app/" });
+  const last = await fill(client, valuesOf(row.now));
+  if (row.temporary) {
+    await client.set("lease", "");
+    await client.set("temporary", "x".repeat(100_000), row.temporary);
+  }
+  if (row.other_store_bytes) await until("the space is free", () => admin.set("filler", "x".repeat(row.other_store_bytes)).catch((error) => equal(error.status, 507, "the status")));
+  if (row.store_bytes) {
+    await admin.updateStore(store, { maxBytes: row.store_bytes });
+    await until("the quota applies", async () => (await client.usage()).maxBytes === row.store_bytes);
+  }
+  const grants = [{ access: "read", prefix: "" }, { access: "write", prefix: row.writable ?? "app/", max_bytes: row.token_bytes }];
+  const request = { method: "POST", path: "/v1/tokens", headers: { "Content-Type": "application/json" }, body: JSON.stringify({ name: "team", grants }) };
+  const { token } = row.other_store_bytes ? cluster : await client.request(request);
+  return { cluster, client, store, token, wanted, then, last };
+}
+
+/** Each tool returns its error, or "" after a success, and the log index before it began. */
+async function command({ cluster, client, store, token }, words, input = "") {
+  const { commit_index } = await statusOf(client);
+  const all = [...words, "--endpoint", cluster.base, "--store", store];
+  const error = await new Promise((done) => {
+    execFile(process.env.CAIRN, all, { env: { CAIRN_TOKEN: token } }, (failure, _, stderr) => done(failure ? stderr : "")).stdin.end(input);
+  });
+  return { error, commit_index };
+}
+
+async function dialog({ cluster, client, store, token }, browser, query, begin) {
+  const { page, close } = await open(browser, cluster, `#/values?prefix=app/&store=${store}${query}`);
+  await page.getByLabel("Access token").fill(token);
+  await page.keyboard.press("Enter");
+  await page.locator(".crumbs").waitFor();
+  const { commit_index } = await statusOf(client);
+  await begin(page);
+  const confirm = page.getByRole("dialog").getByRole("button", { name: /^(Import|Revert) \d/, disabled: false });
+  const failure = page.getByRole("dialog").getByText(/has room for|token (can't|may not)|\d of \d+ values( were written)?\./);
+  await confirm.or(failure).waitFor();
+  if (await confirm.isVisible()) await confirm.click();
+  await toast(page).getByText(/^(Imported|Reverted)/).or(failure).waitFor();
+  const error = (await failure.allInnerTexts()).join("");
+  await close(/401|507/);
+  return { error, commit_index };
+}
+
+const tools = {
+  "cairn undo": (setup) => command(setup, ["undo", `${setup.then + 1}-${setup.last}`, "--keys-only"]),
+  "cairn revert": (setup) => command(setup, ["revert", "app/", "--to", `${setup.then}`, "--keys-only"]),
+  "cairn import": (setup) => command(setup, ["import", "--replace"], exportOf(setup.wanted)),
+  "cairn sync": async (setup) => {
+    const directory = await mkdtemp(join(tmpdir(), "cairn-sync-"));
+    await Promise.all(setup.wanted.map(({ name, value }) => writeFile(join(directory, name.slice("app/".length)), value)));
+    return command(setup, ["sync", directory, "app/", "--prune", "--keys-only"]).finally(() => rm(directory, { recursive: true }));
+  },
+  "dashboard revert": (setup, browser) => dialog(setup, browser, `&at=${setup.then}`, (page) => page.getByRole("button", { name: "Revert to this…" }).click()),
+  "dashboard import": (setup, browser, row) =>
+    dialog(setup, browser, "", async (page) => {
+      await choose(page, "Actions for this list", "Import…");
+      await page.getByLabel("File to import").setInputFiles({ name: "app.ndjson", mimeType: "text/plain", buffer: Buffer.from(exportOf(setup.wanted)) });
+      if (row.now) await page.getByLabel("Replace values that differ").check();
+    }),
+};
+
+for (const [name, tool] of Object.entries(tools)) {
+  scenario(`bulk writes: ${name}`, async (browser) => {
+    const cluster = await startCluster(1, true, ["--max-data-bytes", "1000000"]);
+    const admin = connect(cluster.base, { token: cluster.token });
+    for (const [number, row] of rows.filter(({ except }) => !except?.includes(name)).entries()) {
+      const setup = await prepare(cluster, admin, `row-${number}`, row);
+      const { error, commit_index } = await tool(setup, browser, row);
+      const values = [];
+      for await (const value of setup.client.list("app/")) values.push(value);
+      const what = `${row.title}: ${error}`;
+      if (row.refusal) {
+        good(error.includes(row.refusal), what);
+        equal((await statusOf(setup.client)).commit_index, commit_index, `${what}: the log index`);
+      } else {
+        good(row.is_unsure ? values.length > 0 : error === "" && exportOf(values) === exportOf(setup.wanted), what);
+      }
+      await admin.deleteStore(setup.store, { force: true });
+    }
+  });
+}
