@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "cairn/server/v1/command.pb.h"
+#include "fsm/legacy_encoding.h"
 #include "fsm/snapshot_format.h"
 #include "fsm/tokens.h"
 
@@ -14,6 +15,30 @@ namespace {
 constexpr std::size_t former_names_max = 10'000;
 constexpr std::size_t reservations_max = 256;
 constexpr std::size_t client_addresses_bytes_max = catalog_bytes_max / 4;
+constexpr std::size_t ancestors_max = 1000;
+constexpr std::string_view ancestors_extension = "ancestors";
+
+bool is_known_extension(const server::v1::Extension& extension) {
+    return extension.name() == ancestors_extension;
+}
+
+// Returns nullopt unless `bytes` are the message's usual encoding. The result lacks the extensions
+// that this release skips.
+std::optional<server::v1::Catalog> parse_catalog(std::string_view bytes) {
+    server::v1::Catalog message;
+    if (bytes.size() > catalog_bytes_max ||
+        !message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ||
+        message.SerializeAsString() != bytes) {
+        return std::nullopt;
+    }
+    auto& extensions = *message.mutable_extensions();
+    const auto is_skipped = [](const auto& each) {
+        return !is_known_extension(each) && !each.is_critical();
+    };
+    extensions.erase(std::remove_if(extensions.begin(), extensions.end(), is_skipped),
+                     extensions.end());
+    return message;
+}
 
 std::uint64_t hash_of_store_name(std::string_view name) {
     Digest digest;
@@ -81,17 +106,21 @@ bool Catalog::was_name_used(std::string_view name) const {
 }
 
 bool Catalog::has_ancestor(std::uint64_t founding_id) const {
-    return std::ranges::binary_search(former_names_, founding_id);
+    return std::ranges::count(ancestors_, founding_id) > 0 ||
+           legacy::has_ancestor(former_names_, founding_id);
 }
 
-void Catalog::add_ancestor(std::uint64_t founding_id) {
+void Catalog::add_ancestor(std::uint64_t founding_id, Version version) {
     if (founding_id == 0 || has_ancestor(founding_id)) {
         return;
     }
-    if (former_names_.size() == former_names_max) {
-        former_names_.pop_back();
+    if (version < extensions_version) {
+        return legacy::add_ancestor(former_names_, former_names_max, founding_id);
     }
-    former_names_.insert(std::ranges::lower_bound(former_names_, founding_id), founding_id);
+    if (ancestors_.size() == ancestors_max) {
+        ancestors_.erase(ancestors_.begin());
+    }
+    ancestors_.push_back(founding_id);
 }
 
 std::optional<std::int64_t> Catalog::backup_time_ns(StoreId store) const {
@@ -115,6 +144,9 @@ void Catalog::record_backups(const server::v1::SavedBackups& saved, std::int64_t
 
 Catalog Catalog::downgraded(Version version) const {
     Catalog copy = *this;
+    for (const std::uint64_t ancestor : std::exchange(copy.ancestors_, {})) {
+        copy.add_ancestor(ancestor, version);
+    }
     if (version < client_addresses_version) {
         copy.client_addresses_.clear();
     }
@@ -295,18 +327,31 @@ std::string Catalog::encode() const {
     if (!client_addresses_.empty()) {
         encode_client_addresses(client_addresses_, *message.mutable_client_addresses());
     }
+    if (!ancestors_.empty()) {
+        server::v1::Ancestors content;
+        content.mutable_founding_ids()->Add(ancestors_.begin(), ancestors_.end());
+        server::v1::Extension& extension = *message.add_extensions();
+        extension.set_name(std::string(ancestors_extension));
+        extension.set_content(content.SerializeAsString());
+    }
     message.set_own_name(own_name_);
     message.set_leaving_member(leaving_member_);
     message.mutable_former_names()->Add(former_names_.begin(), former_names_.end());
     return message.SerializeAsString();
 }
 
+bool Catalog::needs_later_release(std::string_view bytes) {
+    const std::optional<server::v1::Catalog> message = parse_catalog(bytes);
+    return message && !std::all_of(message->extensions().begin(), message->extensions().end(),
+                                   is_known_extension);
+}
+
 std::optional<Catalog> Catalog::decode(std::string_view bytes) {
-    server::v1::Catalog message;
-    if (bytes.size() > catalog_bytes_max ||
-        !message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+    const std::optional<server::v1::Catalog> parsed = parse_catalog(bytes);
+    if (!parsed) {
         return std::nullopt;
     }
+    const server::v1::Catalog& message = *parsed;
     Catalog catalog;
     for (const server::v1::Store& each : message.stores()) {
         StoreEntry store = entry_of(each);
@@ -328,12 +373,21 @@ std::optional<Catalog> Catalog::decode(std::string_view bytes) {
     if (catalog.set_client_addresses(message.client_addresses()).status != Status::ok) {
         return std::nullopt;
     }
+    for (const server::v1::Extension& extension : message.extensions()) {
+        server::v1::Ancestors content;
+        if (extension.name() != ancestors_extension ||
+            !content.ParseFromString(extension.content())) {
+            return std::nullopt;
+        }
+        catalog.ancestors_.assign(content.founding_ids().begin(), content.founding_ids().end());
+    }
     catalog.own_name_ = is_store_name(message.own_name()) ? message.own_name() : "";
     catalog.leaving_member_ = message.leaving_member();
     catalog.former_names_.assign(message.former_names().begin(), message.former_names().end());
     const bool is_valid = catalog.former_names_.size() <= former_names_max &&
                           std::ranges::is_sorted(catalog.former_names_) &&
-                          catalog.encode() == bytes;
+                          catalog.ancestors_.size() <= ancestors_max &&
+                          catalog.encode() == message.SerializeAsString();
     return is_valid ? std::optional(std::move(catalog)) : std::nullopt;
 }
 

@@ -77,9 +77,10 @@ class Catalog {
     // Whether a store with this name may have existed. Its clients may still hold indexes.
     bool was_name_used(std::string_view name) const;
     // Whether this cluster was restored or recovered from the one with this founding id, in any
-    // number of steps. Ancestors are kept among the former names, which all releases can read.
+    // number of steps.
     bool has_ancestor(std::uint64_t founding_id) const;
-    void add_ancestor(std::uint64_t founding_id);
+    // `version` is that of the state.
+    void add_ancestor(std::uint64_t founding_id, Version version);
     // The member that the stores remove, before the cluster does; 0: none. It stays afterwards.
     std::uint64_t leaving_member() const { return leaving_member_; }
     // The key is the index of the entry that made the reservation.
@@ -111,9 +112,11 @@ class Catalog {
     void end_changes();
 
     // For snapshots: the same bytes for the same catalog. decode() returns none for anything that
-    // encode() doesn't write.
+    // encode() doesn't write, but skips unknown extensions that aren't critical.
     std::string encode() const;
     static std::optional<Catalog> decode(std::string_view bytes);
+    // Whether decode() fails because only a later release knows a critical extension.
+    static bool needs_later_release(std::string_view bytes);
 
  private:
     Output create(StoreEntry store, std::size_t count_max);
@@ -125,6 +128,7 @@ class Catalog {
     std::map<StoreId, StoreEntry> stores_;
     std::map<Index, Reservation> reservations_;
     std::vector<std::uint64_t> former_names_;  // hashes, sorted
+    std::vector<std::uint64_t> ancestors_;     // founding ids, oldest first
     std::uint64_t leaving_member_ = 0;
     std::map<StoreId, std::int64_t> backup_times_ns_;
     std::string own_name_;

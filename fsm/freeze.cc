@@ -3,23 +3,15 @@
 #include <algorithm>
 
 #include "cairn/server/v1/command.pb.h"
+#include "fsm/legacy_encoding.h"
 
 namespace cairn::fsm {
-
-namespace {
-
-// Backups have an earlier format, in which these values of fenced_index stand for a suspension. No
-// reservation has so low an index, so earlier releases can read and replay such a backup.
-constexpr Index fence_of_suspended = 1;
-constexpr Index fence_of_move = 2;
-
-}  // namespace
 
 Output Freeze::run(const server::v1::FreezeCommand& command, std::uint64_t values,
                    const TokenTable& tokens) {
     if (!command.has_freeze() && !command.has_set_suspension()) {
-        fenced_index =
-            std::max(fenced_index, command.fence() > fence_of_move ? command.fence() : 0);
+        fenced_index = std::max(
+            fenced_index, command.fence() > legacy::suspension_fence_max ? command.fence() : 0);
         successor = successor == command.thaw() && successor != deletion ? 0 : successor;
         return {};
     }
@@ -50,16 +42,14 @@ void Freeze::encode(Version version, server::v1::SnapshotFields& fields) const {
     if (version >= suspension_version && suspension != Suspension()) {
         suspension.encode(*fields.mutable_suspension());
     } else if (version >= freeze_version && suspension.is_suspended) {
-        fields.set_fenced_index(suspension.is_for_move() ? fence_of_move : fence_of_suspended);
+        fields.set_fenced_index(legacy::fence_of(suspension));
     }
 }
 
 Freeze Freeze::decode(const server::v1::SnapshotFields& fields) {
     const Index fence = fields.fenced_index();
-    if (fence == fence_of_suspended || fence == fence_of_move) {
-        const auto stage =
-            fence == fence_of_move ? StoreMove::Stage::unknown : StoreMove::Stage::none;
-        return {.successor = fields.successor(), .suspension = {true, {stage}}};
+    if (const std::optional<Suspension> suspension = legacy::suspension_of(fence)) {
+        return {.successor = fields.successor(), .suspension = *suspension};
     }
     return {fields.successor(), fence, Suspension::decode(fields.suspension())};
 }

@@ -16,6 +16,7 @@ fsm_sources = files(
   'history.cc',
   'idempotency.cc',
   'interpreter.cc',
+  'legacy_encoding.cc',
   'limits.cc',
   'lease_index.cc',
   'list.cc',

@@ -187,6 +187,11 @@ void SnapshotLoader::on_catalog_head() {
 void SnapshotLoader::on_catalog() {
     const std::string_view bytes = record_.substr(snapshot::catalog_head_bytes);
     std::optional<Catalog> catalog = Catalog::decode(bytes);
+    if (!catalog && Catalog::needs_later_release(bytes)) {
+        failure_ = {
+            "the data has a feature that this program lacks; " + std::string(upgrade_advice), true};
+        return;
+    }
     if (!catalog || (!catalog->stores().empty() && !is_index(catalog->stores().rbegin()->first))) {
         return fail("invalid catalog");
     }

@@ -40,7 +40,7 @@ bool SnapshotDowngrade::rewrite_head(std::string_view piece) {
     freeze.encode(version_, fields);
     header_ = head->header;
     header_.version = version_;
-    result_ = {.body_offset = head->bytes};
+    result_ = {.body_offset = head->bytes, .store_name = catalog->own_name()};
     snapshot::append_header(header_, result_.head);
     result_.head += head->periods_and_limits;
     result_.head += snapshot::fields_record(fields);

@@ -24,6 +24,7 @@ class SnapshotDowngrade {
         std::uint64_t body_offset = 0;  // in the original
         std::uint64_t body_bytes = 0;
         std::string tail;
+        std::string store_name;  // the original's, which the head may lack
     };
 
     // `version` is at least stores_version. The result has a later one if a token or a suspension

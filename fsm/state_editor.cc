@@ -24,7 +24,7 @@ void StateEditor::raise_to_latest_version() {
 
 void StateEditor::add_ancestor(std::uint64_t founding_id) {
     auto next = std::make_shared<Catalog>(*machine_.catalog_);
-    next->add_ancestor(founding_id);
+    next->add_ancestor(founding_id, machine_.version_);
     machine_.catalog_ = std::move(next);
 }
 

@@ -143,8 +143,19 @@ Procedure<bool> StoreCreator::load_backup(Creation& creation) {
     const std::uint64_t bytes_max = data_bytes_max(creation);
     const auto load = [&files = options_.disk.directory->files(), path = creation.upload_path,
                        bytes_max](FirstState& first) { return first.load(files, path, bytes_max); };
-    co_return co_await run_steps(creation, load) &&
-        fits_disks(creation, creation.upload_bytes + creation.first->state().usage().bytes) &&
+    if (!co_await run_steps(creation, load)) {
+        co_return false;
+    }
+    const std::string& origin = creation.first->legacy_name();
+    if (creation.query.is_from_old_command_line && creation.entry.replaces != 0 &&
+        !origin.empty() && origin != creation.name) {
+        co_return creation.refuse(
+            {StoreRefusal::invalid_backup,
+             fmt::format("The backup has the store {}, not {}, which your release of cairn can't "
+                         "see in this file. To replace the store anyway, upgrade the command line.",
+                         origin, creation.name)});
+    }
+    co_return fits_disks(creation, creation.upload_bytes + creation.first->state().usage().bytes) &&
         (!creation.query.keeps_tokens || may_keep(creation, *creation.first->state().tokens()));
 }
 

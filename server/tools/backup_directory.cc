@@ -14,6 +14,7 @@
 #include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/history/record.h"
+#include "server/store/snapshot/state_loader.h"
 #include "server/tools/restore.h"
 
 namespace cairn::server {
@@ -42,9 +43,11 @@ raft::IoResult<void> read_changes_file(const std::string& path, std::string& byt
 }  // namespace
 
 BackupOrigin BackupOrigin::of(const LoadedSnapshot& backup) {
-    return {backup.meta.cluster_id, backup.state.tokens()->is_of_store()
-                                        ? backup.state.store_name()
-                                        : std::string(fsm::default_store_name)};
+    if (!backup.state.tokens()->is_of_store()) {
+        return {backup.meta.cluster_id, std::string(fsm::default_store_name)};
+    }
+    const std::string& name = backup.state.store_name();
+    return {backup.meta.cluster_id, name.empty() ? legacy_store_name(backup.meta) : name};
 }
 
 std::string BackupOrigin::text() const {

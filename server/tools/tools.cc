@@ -487,6 +487,10 @@ int run_convert(const ConvertOptions& options) {
         return print_refusal("can't write " + in_quotes(options.output, 1000) + ": " +
                              summary.error().message());
     }
+    if (!options.store.empty() && origin.store.empty() && !source.has_all_stores) {
+        summary->warnings.emplace_back(
+            "the backup has no store name, so Cairn couldn't check --from");
+    }
     if (count_access_tokens(state) > 0 || state.tokens()->is_of_store()) {
         summary->warnings.emplace_back(
             "etcd can't hold access tokens; protect it with client certificates or users");

@@ -200,7 +200,10 @@ HttpQuestion CreateStore::http() const {
         body["replace"] = replace;
         body["keep_tokens"] = keep_tokens;
     }
-    return json_request("POST", "/v1/stores", body);
+    HttpQuestion question = json_request("POST", "/v1/stores", body);
+    // The node then knows that this client checks the name in the backup itself.
+    question.headers.emplace_back("Cairn-Max-Version", std::to_string(fsm::latest_version));
+    return question;
 }
 
 void CreateStore::explain(Asked& asked) const {

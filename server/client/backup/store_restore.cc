@@ -66,6 +66,11 @@ server::ParseResult<std::unique_ptr<raft::File>> open_backup(const StoreRestoreO
         origin.store != options.from_store) {
         return server::parse_error("--from: the backup has only " + origin.text());
     }
+    if (origin.store.empty() && !source.has_all_stores &&
+        (options.request.replace || !options.from_store.empty())) {
+        complain("warning: the backup has no store name, so Cairn couldn't check that it is from " +
+                 (options.from_store.empty() ? options.request.name : options.from_store));
+    }
     fsm::StateMachine& state = source.backup->state;
     if (options.request.keep_tokens) {
         server::warn_of_revived_tokens(state);

@@ -8,6 +8,13 @@
 
 namespace cairn::server {
 
+// The command lines before Cairn-Max-Version all send the same bytes, with a timeout and without a
+// User-Agent.
+inline bool is_old_command_line(const ApiRequest& request) {
+    return request.parameters.timeout_ms != 0 && request.http.header("User-Agent").empty() &&
+           request.http.header("Cairn-Max-Version").empty();
+}
+
 // Returns the newest cluster version that the client is sure to read.
 inline Result<fsm::Version> backup_version_for(const ApiRequest& request) {
     if (const std::string_view text = request.http.header("Cairn-Max-Version"); !text.empty()) {
@@ -18,12 +25,9 @@ inline Result<fsm::Version> backup_version_for(const ApiRequest& request) {
         }
         return std::min(version, fsm::latest_version);
     }
-    // The command lines before that header all send the same request, with a timeout and without a
-    // User-Agent. Only a token for all stores shows that one of them is recent.
-    const bool is_command_line =
-        request.parameters.timeout_ms != 0 && request.http.header("User-Agent").empty();
+    // Only a token for all stores shows that an old command line is one of the recent ones.
     const fsm::Token* const token = request.context.caller.token();
-    return is_command_line
+    return is_old_command_line(request)
                ? std::max(fsm::stores_version, token ? fsm::version_of_grants(*token) : 0)
                : fsm::default_backup_version;
 }

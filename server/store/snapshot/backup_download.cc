@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string_view>
 
+#include "fsm/legacy_encoding.h"
 #include "raft/base/crc32c.h"
 #include "raft/core/little_endian.h"
 #include "server/store/snapshot/state_loader.h"
@@ -40,6 +41,11 @@ std::string BackupDownload::downgrade() {
         header_.meta.configuration.rejoins = 0;
     }
     const fsm::SnapshotDowngrade::Result& parts = downgrade_->result();
+    if (auto& members = header_.meta.configuration.details;
+        version_max_ < fsm::cluster_backup_version && !parts.store_name.empty() &&
+        !members.empty()) {
+        members.front().address = fsm::legacy::address_with_store_name(parts.store_name);
+    }
     footer_.content.bytes = parts.head.size() + parts.body_bytes + parts.tail.size();
     footer_.chunk_count = (footer_.content.bytes + header_.chunk_bytes - 1) / header_.chunk_bytes;
     phase_ = Phase::checking;

@@ -2,6 +2,8 @@
 
 #include <string>
 
+#include "fsm/legacy_encoding.h"
+
 namespace cairn::server {
 
 bool StateLoader::step() {
@@ -55,6 +57,11 @@ std::string error_text(const raft::IoResult<void>& read, const raft::SnapshotRea
     return read                      ? std::string()
            : reader.damage().empty() ? read.error().message()
                                      : reader.damage();
+}
+
+std::string legacy_store_name(const raft::SnapshotMeta& meta) {
+    const auto& members = meta.configuration.details;
+    return members.empty() ? "" : fsm::legacy::store_name_in(members.front().address);
 }
 
 }  // namespace cairn::server

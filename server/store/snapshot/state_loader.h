@@ -39,4 +39,8 @@ std::optional<fsm::StateMachine> load_state_machine(raft::SnapshotReader& reader
 // Why a file could not be read; empty if it was.
 std::string error_text(const raft::IoResult<void>& read, const raft::SnapshotReader& reader);
 
+// Returns the name of the store if the file has it only in the encoding for old clients
+// (fsm/legacy_encoding.h), and otherwise an empty string.
+std::string legacy_store_name(const raft::SnapshotMeta& meta);
+
 }  // namespace cairn::server

@@ -6,7 +6,7 @@ import cluster as harness
 import stores
 from backups import new_cluster
 from cluster_backups import cairn, new_store
-from recordings import VERSIONS, values_of
+from recordings import VERSIONS, recorded, values_of
 from stores import expect
 
 OLD_COMMAND_LINE = "?timeout=30s"  # without a User-Agent
@@ -53,3 +53,21 @@ def test_a_token_can_need_a_newer_format(make_cluster, directory):
     assert b"the token" in cut and b"backups" not in cut
     assert "Upgrade" in expect(client.request("GET", f"{changes}{index}"), 410).json["detail"]
     assert b"backups" in expect(stores.StoreClient(cluster.nodes[0], token).request("GET", f"{changes}{index}"), 200).body
+
+
+def test_the_oldest_format_keeps_the_name_of_its_store(make_cluster, directory):
+    cluster = make_cluster(1)
+    client, file = cluster.nodes[0].client(), pathlib.Path(directory, "red.backup")
+    red, blue = new_store(cluster, "red"), new_store(cluster, "blue")
+    body, version = download(red.client(), OLD_COMMAND_LINE)
+    file.write_bytes(body)
+    assert version == 14 and "store red" in cairn(cluster, "verify", file).stdout
+    replace = ("store", "restore", "blue", "--replace", "--from")
+    assert "only the store red" in cairn(cluster, *replace, "blue", file, status=1).stderr
+    # An old command line can't read the name, so the node checks it.
+    for name, status in (("blue", 400), ("red", 200), ("copy", 201)):
+        request = {"name": name, "upload": stores.upload(client, body), "replace": True}
+        expect(client.request("POST", f"/v1/stores{OLD_COMMAND_LINE}", request), status)
+    assert blue.contents() == {"name": "blue"}
+    assert cairn(cluster, *replace, "red", file).stderr == "" and blue.contents() == {"name": "red"}
+    assert "couldn't check" in cairn(cluster, *replace, "blue", recorded("14", "store-backup")).stderr

@@ -127,3 +127,35 @@ TEST_CASE("catalog: a reservation excludes others until it is released or its st
 }
 
 }  // namespace
+
+TEST_CASE("catalog: an unknown extension is skipped unless it is critical") {
+    Catalog catalog;
+    catalog.add_ancestor(7, extensions_version);
+    cairn::server::v1::Catalog message;
+    REQUIRE(message.ParseFromString(catalog.encode()));
+    cairn::server::v1::Extension& later = *message.add_extensions();
+    later.set_name("later");
+    later.set_content("anything");
+    const auto read = Catalog::decode(message.SerializeAsString());
+    CHECK((read && read->encode() == catalog.encode()));
+    later.set_is_critical(true);
+    CHECK_FALSE(Catalog::decode(message.SerializeAsString()));
+    CHECK(Catalog::needs_later_release(message.SerializeAsString()));
+    CHECK_FALSE(Catalog::needs_later_release("damaged"));
+}
+
+TEST_CASE("catalog: every format has the ancestors, and the old ones have no extension") {
+    Catalog old;
+    old.add_ancestor(7, extensions_version - 1);
+    Catalog catalog = old;
+    catalog.add_ancestor(5, extensions_version);
+    old.add_ancestor(5, extensions_version - 1);
+    CHECK(catalog.downgraded(extensions_version - 1).encode() == old.encode());
+    for (const Catalog* const each : {&old, &catalog}) {
+        cairn::server::v1::Catalog message;
+        REQUIRE(message.ParseFromString(each->encode()));
+        CHECK(message.extensions_size() == (each == &old ? 0 : 1));
+        const auto read = Catalog::decode(each->encode());
+        CHECK((read && read->has_ancestor(5) && read->has_ancestor(7) && !read->has_ancestor(6)));
+    }
+}
