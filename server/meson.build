@@ -269,6 +269,9 @@ etcd_transport_sources = files(
   'etcd/transport/transport.cc',
 )
 
+# continuous backups, with injected files, clock, cluster and remote
+subdir('backup')
+
 # what works on the data directory of a node that does not run
 subdir('tools')
 
@@ -336,7 +339,7 @@ if is_release
   busy_names += ['etcd_import.cc', 'etcd_key_batch.cc', 'etcd_snapshot_reader.cc']
   busy_sources = []
   command_sources = []
-  foreach source : settings_sources + tools_sources + client_sources + program_sources
+  foreach source : settings_sources + backup_sources + tools_sources + client_sources + program_sources
     if import('fs').name(source) in busy_names
       busy_sources += source
     else
@@ -380,6 +383,7 @@ else
     + connection_sources
     + gateway_sources
     + etcd_transport_sources
+    + backup_sources
     + tools_sources
     + client_sources
     + program_sources

@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <cstdio>
+#include <memory>
 
 #include <unistd.h>
 
@@ -27,5 +28,10 @@ class ProgressLine {
  private:
     const bool is_shown_ = ::isatty(STDERR_FILENO) != 0;
 };
+
+inline std::shared_ptr<void> show_progress_line(const char* action, std::size_t number,
+                                                std::size_t count) {
+    return std::make_shared<ProgressLine>(action, number, count);
+}
 
 }  // namespace cairn::server

@@ -10,11 +10,11 @@
 #include "cairn/server/v1/command.pb.h"
 #include "raft/disk/data_directory.h"
 #include "raft/disk/snapshot_reader.h"
+#include "server/backup/stores.h"
 #include "server/base/printable.h"
 #include "server/node/stored_data.h"
 #include "server/store/snapshot/state_loader.h"
 #include "server/tools/dump.h"
-#include "server/tools/stores.h"
 #include "server/tools/verify.h"
 
 namespace cairn::server {

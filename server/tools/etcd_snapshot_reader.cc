@@ -12,11 +12,11 @@
 
 #include "fsm/name_hash.h"
 #include "mvccpb/kv.pb.h"
+#include "server/backup/file_sha256.h"
 #include "server/base/backup_trailer.h"
 #include "server/tools/bolt_file.h"
 #include "server/tools/etcd_key_batch.h"
 #include "server/tools/etcd_snapshot.h"
-#include "server/tools/file_sha256.h"
 
 namespace cairn::server {
 namespace {

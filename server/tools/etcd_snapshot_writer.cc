@@ -7,12 +7,12 @@
 
 #include "fsm/name_range.h"
 #include "mvccpb/kv.pb.h"
+#include "server/backup/file_sha256.h"
 #include "server/base/backup_trailer.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/tools/bolt_file.h"
 #include "server/tools/etcd_snapshot.h"
-#include "server/tools/file_sha256.h"
 
 namespace cairn::server {
 namespace {

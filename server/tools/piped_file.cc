@@ -11,9 +11,9 @@
 #include <unistd.h>
 
 #include "raft/disk/snapshot_format.h"
+#include "server/backup/read_only_files.h"
 #include "server/base/machine.h"
 #include "server/tools/bolt_file.h"
-#include "server/tools/read_only_files.h"
 
 namespace cairn::server {
 namespace {

@@ -18,15 +18,6 @@
 
 namespace cairn::server {
 
-// The size of the backup in a file of `etcdctl snapshot save`. None if the file has no such
-// trailer, or can't be read.
-std::optional<std::uint64_t> bytes_before_trailer(raft::File& file);
-
-// Reads and checks a backup of any store. None, and `error` in one line, when it is damaged or not
-// a backup.
-std::optional<LoadedSnapshot> read_backup(raft::FileSystem& files, const std::string& path,
-                                          std::string& error);
-
 // Nodes restored from the same file with the same list get the same id; any other file or list
 // makes another, and so do access tokens that are kept. Never 0. It is written into data
 // directories, so the function can never change.

@@ -16,16 +16,17 @@
 #include "fsm/state_editor.h"
 #include "raft/disk/data_directory.h"
 #include "raft/disk/shared_lock.h"
+#include "server/backup/backup_report.h"
+#include "server/backup/point_in_time.h"
+#include "server/backup/stores.h"
 #include "server/base/byte_size.h"
 #include "server/base/clock.h"
 #include "server/base/printable.h"
+#include "server/base/progress_line.h"
 #include "server/base/random_number.h"
 #include "server/base/shell_word.h"
-#include "server/tools/backup_report.h"
 #include "server/tools/piped_file.h"
-#include "server/tools/point_in_time.h"
 #include "server/tools/restore.h"
-#include "server/tools/stores.h"
 #include "server/tools/verify.h"
 
 namespace cairn::server {
@@ -176,7 +177,7 @@ int verify_backup(const VerifyOptions& options) {
 }
 
 int verify_continuous_backup(const std::string& path, bool json) {
-    BackupReader reader;
+    BackupReader reader(raft::posix_file_system(), show_progress_line);
     if (const std::string error = reader.open(path); !error.empty()) {
         return print_refusal(error);
     }
@@ -194,7 +195,7 @@ std::string restored_state_line(const std::string& label, const fsm::StateMachin
 
 void read_continuous_backup(const std::string& path, const std::optional<Moment>& to,
                             const std::string& store, RestoreSource& source) {
-    BackupReader reader;
+    BackupReader reader(raft::posix_file_system(), show_progress_line);
     source.error = reader.open(path);
     if (!source.error.empty()) {
         return;
@@ -221,7 +222,8 @@ void read_continuous_backup(const std::string& path, const std::optional<Moment>
 
 // An index is only unambiguous within one generation of one store.
 std::string other_nodes_text(const RestoreOptions& options, fsm::Index index) {
-    const bool has_one_history = list_generations(options.file).size() == 1;
+    const bool has_one_history =
+        list_generations(raft::posix_file_system(), options.file).size() == 1;
     const std::optional<Moment> to = has_one_history ? Moment{index} : options.to;
     return fmt::format("On the other nodes, restore the same files {}.\n",
                        to ? "with --to " + to->text() : "without --to");
@@ -333,7 +335,8 @@ int run_verify(const VerifyOptions& options) {
     }
     const std::string& directory = options.file.empty() ? options.data_dir : options.file;
     if (!refuse_directory(raft::posix_file_system(), directory).empty() &&
-        (is_cluster_backup(directory) || !list_generations(directory).empty())) {
+        (is_cluster_backup(raft::posix_file_system(), directory) ||
+         !list_generations(raft::posix_file_system(), directory).empty())) {
         return verify_continuous_backup(directory, options.json);
     }
     std::string refusal;

@@ -11,10 +11,10 @@
 #include <optional>
 #include <string>
 
+#include "server/backup/backup_reader.h"
 #include "server/base/moment.h"
 #include "server/base/parse_result.h"
 #include "server/settings/initial_cluster.h"
-#include "server/tools/backup_reader.h"
 #include "server/tools/certs.h"
 #include "server/tools/dump.h"
 #include "server/tools/etcd_snapshot.h"

@@ -11,11 +11,11 @@
 #include "raft/disk/data_directory.h"
 #include "raft/disk/recovered_log.h"
 #include "raft/disk/wal_reader.h"
+#include "server/backup/stores.h"
 #include "server/base/printable.h"
 #include "server/node/stored_data.h"
 #include "server/store/apply_entry.h"
 #include "server/store/snapshot/state_loader.h"
-#include "server/tools/stores.h"
 
 namespace cairn::server {
 namespace {
@@ -557,37 +557,6 @@ std::optional<VerifyResult> verify_data_directory(raft::FileSystem& files,
         }
     }
     return result;
-}
-
-std::optional<LoadedSnapshot> load_snapshot(
-    raft::FileSystem& files, const std::string& path,
-    const std::function<std::string(const raft::SnapshotMeta&)>& objection,
-    raft::SnapshotFailure& failure) {
-    const auto fail = [&](const std::string& detail, std::optional<std::uint64_t> offset) {
-        failure = {raft::SnapshotError::damaged, detail, offset};
-        return std::nullopt;
-    };
-    const std::unique_ptr<raft::SnapshotReader> reader =
-        raft::SnapshotReader::open(files, path, failure);
-    if (!reader) {
-        return std::nullopt;
-    }
-    if (const std::string wrong = objection(reader->meta()); !wrong.empty()) {
-        return fail(path + ": " + wrong, 0);
-    }
-    if (const raft::IoResult<void> verified = reader->verify(); !verified) {
-        return fail(reader->damage().empty()
-                        ? path + ": can't be read: " + verified.error().message()
-                        : reader->damage(),
-                    reader->damage_offset());
-    }
-    fsm::LoadFailure unloadable;
-    std::optional<fsm::StateMachine> state = load_state_machine(*reader, unloadable);
-    if (!state) {
-        return fail(path + ": can't load the values: " + unloadable.text, std::nullopt);
-    }
-    return LoadedSnapshot{reader->meta(), reader->content(), reader->file_bytes(),
-                          *std::move(state)};
 }
 
 }  // namespace cairn::server

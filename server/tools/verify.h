@@ -24,6 +24,7 @@
 #include "raft/core/types.h"
 #include "raft/disk/file_system.h"
 #include "raft/disk/snapshot_reader.h"
+#include "server/backup/full_backup.h"
 
 namespace cairn::server {
 
@@ -79,20 +80,5 @@ std::ptrdiff_t count_access_tokens(const fsm::StateMachine& state);
 
 // Empty, or why this isn't a data directory, in one line.
 std::string refuse_directory(raft::FileSystem& files, const std::string& directory);
-
-// A snapshot file with its state.
-struct LoadedSnapshot {
-    raft::SnapshotMeta meta;
-    raft::SnapshotContent content;
-    std::uint64_t file_bytes = 0;
-    fsm::StateMachine state;
-};
-
-// Reads and checks the whole file. `objection` says what is wrong with a snapshot, or nothing,
-// before its content is read.
-std::optional<LoadedSnapshot> load_snapshot(
-    raft::FileSystem& files, const std::string& path,
-    const std::function<std::string(const raft::SnapshotMeta&)>& objection,
-    raft::SnapshotFailure& failure);
 
 }  // namespace cairn::server

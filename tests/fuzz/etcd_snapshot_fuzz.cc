@@ -5,11 +5,11 @@
 #include <utility>
 
 #include "mvccpb/kv.pb.h"
+#include "server/backup/file_sha256.h"
+#include "server/backup/read_only_files.h"
 #include "server/base/backup_trailer.h"
 #include "server/tools/bolt_file.h"
 #include "server/tools/etcd_snapshot.h"
-#include "server/tools/file_sha256.h"
-#include "server/tools/read_only_files.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace cairn::fuzz {

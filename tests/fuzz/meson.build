@@ -110,7 +110,7 @@ if compiler.get_id() == 'clang' and get_option('b_sanitize') == 'none'
     '../../server/tools/etcd_key_batch.cc',
     '../../server/tools/etcd_snapshot_reader.cc',
     '../../server/tools/etcd_snapshot_writer.cc',
-    '../../server/tools/file_sha256.cc',
+    '../../server/backup/file_sha256.cc',
     include_directories: root_include,
     implicit_include_directories: false,
     cpp_args: fuzz_compile_arguments,

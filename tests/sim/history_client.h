@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/tools/backup_directory.h"
+#include "server/backup/backup_directory.h"
 #include "tests/sim/clients.h"
 
 namespace cairn::sim {

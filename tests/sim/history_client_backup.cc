@@ -6,7 +6,7 @@
 #include <optional>
 
 #include "fsm/name_range.h"
-#include "server/tools/point_in_time.h"
+#include "server/backup/point_in_time.h"
 #include "server/tools/restore.h"
 #include "tests/sim/history_client.h"
 
@@ -73,7 +73,7 @@ void HistoryClient::add_base(const std::string& bytes) {
     if (!backup_) {
         std::string path = std::filesystem::temp_directory_path() / "cairn-sim-XXXXXX";
         require(::mkdtemp(path.data()) != nullptr, "can't create ", path);
-        backup_ = std::make_unique<server::BackupDirectory>(path);
+        backup_ = std::make_unique<server::BackupDirectory>(raft::posix_file_system(), path);
     }
     needs_base_ = false;
     save(file, bytes);

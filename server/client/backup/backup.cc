@@ -22,6 +22,7 @@
 
 #include "raft/base/crc32c.h"
 #include "raft/disk/snapshot_format.h"
+#include "server/backup/stores.h"
 #include "server/base/clock.h"
 #include "server/base/digest_field.h"
 #include "server/base/file_access.h"
@@ -36,7 +37,6 @@
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 #include "server/store/snapshot/new_cluster.h"
-#include "server/tools/stores.h"
 
 namespace cairn::client {
 namespace {

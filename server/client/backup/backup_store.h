@@ -1,4 +1,4 @@
-// Writes one generation of a continuous backup (server/tools/backup_directory.h): adds files,
+// Writes one generation of a continuous backup (server/backup/backup_directory.h): adds files,
 // merges small ones and deletes old ones. A crash at any point leaves a directory that can be
 // continued.
 //
@@ -14,8 +14,8 @@
 #include <utility>
 #include <vector>
 
+#include "server/backup/backup_directory.h"
 #include "server/client/backup/file_remover.h"
-#include "server/tools/backup_directory.h"
 
 namespace cairn::client {
 
@@ -23,7 +23,9 @@ class BackupStore {
  public:
     // Without `keep_ns`, it keeps all moments.
     BackupStore(std::string path, std::optional<std::int64_t> keep_ns, FileRemover& remover)
-        : directory_(std::move(path)), keep_ns_(keep_ns), remover_(remover) {}
+        : directory_(raft::posix_file_system(), std::move(path)),
+          keep_ns_(keep_ns),
+          remover_(remover) {}
 
     // Checks the files that the newest moment needs. The caller has locked the backup.
     // With `keep_ns` it reads all changes, because their clock steps decide what has expired.

@@ -24,8 +24,8 @@ BackupAttempt ClusterCheck::admit(const StoreFollower::Position& position) {
     if (position.founding_id == admitted_) {
         return {};
     }
-    server::BackupReader reader;
-    if (server::is_cluster_backup(options_.directory)) {
+    server::BackupReader reader(raft::posix_file_system());
+    if (server::is_cluster_backup(raft::posix_file_system(), options_.directory)) {
         if (std::string error = reader.open(options_.directory); !error.empty()) {
             return {BackupAttempt::Kind::refused, std::move(error)};
         }
@@ -132,7 +132,7 @@ bool ClusterCheck::may_expire(const std::string& generation_path) const {
     if (foreign_cluster_ids_.empty()) {
         return true;
     }
-    server::BackupDirectory generation(generation_path);
+    server::BackupDirectory generation(raft::posix_file_system(), generation_path);
     const std::uint64_t id = generation.list().empty() ? generation.read_cluster_id() : 0;
     return id != 0 && !foreign_cluster_ids_.contains(id);
 }

@@ -12,8 +12,8 @@
 #include <set>
 #include <string>
 
+#include "server/backup/backup_reader.h"
 #include "server/client/backup/store_follower.h"
-#include "server/tools/backup_reader.h"
 
 namespace cairn::client {
 

@@ -49,8 +49,8 @@ void CopyScheduler::start(std::uint64_t checkpoint_number, SavedTimes times) {
 }
 
 CopyResult CopyScheduler::run_after_command(const std::stop_token& stop) {
-    const ExternalCommand::Result result =
-        ExternalCommand{{"/bin/sh", "-c", options_.after}, after_time_limit_}.run(stop);
+    const server::ExternalCommand::Result result =
+        server::ExternalCommand{{"/bin/sh", "-c", options_.after}, after_time_limit_}.run(stop);
     if (result.is_timed_out) {  // it may just be slow
         after_time_limit_ =
             std::min<std::chrono::seconds>(2 * after_time_limit_, std::chrono::days(1));

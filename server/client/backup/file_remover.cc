@@ -6,9 +6,9 @@
 
 #include <unistd.h>
 
+#include "server/backup/backup_layout.h"
 #include "server/client/backup/backup_files.h"
 #include "server/client/terminal/output.h"
-#include "server/tools/backup_layout.h"
 
 namespace cairn::client {
 
@@ -27,7 +27,8 @@ std::string FileRemover::give_up_before(std::int64_t utc_ns) {
     if (!options_.all_stores) {
         return {};
     }
-    const std::vector<std::uint64_t> times = server::list_since_times(options_.directory);
+    const std::vector<std::uint64_t> times =
+        server::list_since_times(raft::posix_file_system(), options_.directory);
     const std::uint64_t newest = times.empty() ? 0 : times.back();
     const auto since =
         std::max(newest, static_cast<std::uint64_t>(std::max<std::int64_t>(utc_ns, 1)));

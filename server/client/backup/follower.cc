@@ -133,11 +133,11 @@ std::string BackupFollower::open() {
                                     : system_error(path);
     }
     if (!options_.all_stores) {
-        return server::is_cluster_backup(path)
+        return server::is_cluster_backup(raft::posix_file_system(), path)
                    ? path + ": has a backup of all stores; add --all-stores"
                    : "";
     }
-    if (!server::list_generations(path).empty()) {
+    if (!server::list_generations(raft::posix_file_system(), path).empty()) {
         return path + ": has the backup of one store; use a new directory for --all-stores";
     }
     return {};
@@ -147,7 +147,7 @@ std::string BackupFollower::open() {
 // files, an empty or damaged directory would start a new backup and accept any cluster.
 void BackupFollower::fetch() {
     const auto is_complete = [this] {
-        server::BackupReader reader;
+        server::BackupReader reader(raft::posix_file_system());
         return reader.open(options_.directory).empty() && reader.complete_checkpoint() != 0;
     };
     stores_.clear();
@@ -170,11 +170,12 @@ void BackupFollower::fetch() {
 }
 
 void BackupFollower::load_stores() {
-    server::BackupReader reader;
-    if (server::is_cluster_backup(options_.directory)) {
+    server::BackupReader reader(raft::posix_file_system());
+    if (server::is_cluster_backup(raft::posix_file_system(), options_.directory)) {
         state_.fail_unless_empty(reader.open(options_.directory));
     }
-    for (const std::uint64_t number : server::list_checkpoints(options_.directory)) {
+    for (const std::uint64_t number :
+         server::list_checkpoints(raft::posix_file_system(), options_.directory)) {
         state_.checkpoint_number = std::max(state_.checkpoint_number, number);
     }
     checkpoint_ = reader.checkpoint();
@@ -434,7 +435,8 @@ void BackupFollower::write_checkpoint(bool is_last) {
                                  ? publish_backup_file(path, server::encode_checkpoint(checkpoint_))
                                  : path + ": " + made.error().message());
     ++state_.written_files;
-    if (options_.follows && server::list_since_times(options_.directory).empty()) {
+    if (options_.follows &&
+        server::list_since_times(raft::posix_file_system(), options_.directory).empty()) {
         std::int64_t since_ns = 0;
         for (const auto& [name, store] : stores_) {
             since_ns = std::max(since_ns, store.oldest_ns());

@@ -172,8 +172,8 @@ bool OffsiteCopy::is_in_both(const std::string& name) const {
 
 CopyResult OffsiteCopy::upload(std::uint64_t checkpoint_number, std::stop_token stop) {
     rclone_.set_stop_token(std::move(stop));
-    const auto checkpoint =
-        server::read_checkpoint(server::checkpoint_path(root_, checkpoint_number));
+    const auto checkpoint = server::read_checkpoint(
+        raft::posix_file_system(), server::checkpoint_path(root_, checkpoint_number));
     if (CopyResult listed = list_both(); !listed.error.empty()) {
         return listed;
     }

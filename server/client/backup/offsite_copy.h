@@ -48,7 +48,7 @@ class OffsiteCopy {
 
     const std::string root_;  // begins with / or ./, so that rclone can't take it for a remote
     const std::string work_directory_;
-    Rclone rclone_;
+    server::Rclone rclone_;
     FileSizes local_;
     FileSizes remote_;
     std::set<std::string> damaged_local_;

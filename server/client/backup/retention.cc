@@ -32,14 +32,16 @@ void Retention::remove_checkpoints(std::uint64_t newest_number) {
     const std::string& root = options_.directory;
     const std::string store(fsm::default_store_name);
     const std::string newest = server::checkpoint_path(root, newest_number);
-    const std::vector<std::uint64_t> numbers = server::list_checkpoints(root);
+    const std::vector<std::uint64_t> numbers =
+        server::list_checkpoints(raft::posix_file_system(), root);
     std::map<std::string, bool> may_expire;  // by the path of the generation
     for (const std::uint64_t number : numbers | std::views::reverse) {
         const std::string path = server::checkpoint_path(root, number);
         if (!is_seen_by_all_copies(path)) {
             continue;
         }
-        const std::optional<server::Checkpoint> old = server::read_checkpoint(path);
+        const std::optional<server::Checkpoint> old =
+            server::read_checkpoint(raft::posix_file_system(), path);
         const std::string generation = server::generation_path(
             server::store_backup_path(root, store), old ? old->at(store).generation : 0);
         const auto [known, is_last] = may_expire.try_emplace(generation);
@@ -47,7 +49,8 @@ void Retention::remove_checkpoints(std::uint64_t newest_number) {
             known->second = cluster_.may_expire(generation);
         }
         if (path != newest &&
-            ((!is_last && known->second) || !server::is_backup_directory(generation))) {
+            ((!is_last && known->second) ||
+             !server::is_backup_directory(raft::posix_file_system(), generation))) {
             state_.fail_unless_empty(state_.remover.remove(path, newest));
         }
     }
@@ -56,10 +59,12 @@ void Retention::remove_checkpoints(std::uint64_t newest_number) {
 // A generation that has ended expires when `reference` has covered --keep since then.
 void Retention::remove_generations(const StoreFollower& reference) {
     const std::string& root = options_.directory;
-    for (const std::string& name :
-         options_.all_stores ? server::list_saved_stores(root) : std::vector<std::string>(1)) {
+    for (const std::string& name : options_.all_stores
+                                       ? server::list_saved_stores(raft::posix_file_system(), root)
+                                       : std::vector<std::string>(1)) {
         const std::string path = name.empty() ? root : server::store_backup_path(root, name);
-        for (const std::uint64_t generation : server::list_generations(path)) {
+        for (const std::uint64_t generation :
+             server::list_generations(raft::posix_file_system(), path)) {
             const std::string folder = server::generation_path(path, generation);
             const bool is_current =
                 stores_.contains(name) && stores_.at(name).generation() == generation;

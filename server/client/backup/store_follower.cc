@@ -49,7 +49,8 @@ StoreFollower::StoreFollower(const FollowOptions& options, Session& session, Fol
       state_(state),
       path_(name.empty() ? options.directory : server::store_backup_path(options.directory, name)),
       subject_(name.empty() ? "the backup" : "the backup of the store " + name) {
-    const std::vector<std::uint64_t> generations = server::list_generations(path_);
+    const std::vector<std::uint64_t> generations =
+        server::list_generations(raft::posix_file_system(), path_);
     if (generations.empty()) {
         return;
     }
@@ -83,8 +84,9 @@ void StoreFollower::open_generation(std::uint64_t number) {
 // The newest generation can be that of a restore drill, which was fetched from the remote.
 void StoreFollower::choose_generation() {
     std::uint64_t chosen = generation_;
-    for (const std::uint64_t number : server::list_generations(path_)) {
-        server::BackupDirectory generation(server::generation_path(path_, number));
+    for (const std::uint64_t number : server::list_generations(raft::posix_file_system(), path_)) {
+        server::BackupDirectory generation(raft::posix_file_system(),
+                                           server::generation_path(path_, number));
         chosen =
             generation.list().empty() && generation.founding_id() == founding_id_ ? number : chosen;
     }
@@ -373,7 +375,8 @@ BackupAttempt StoreFollower::start_range(bool has_diverged) {
     // `cairn verify` reports a gap within a generation as a hole. Gaps between single backups are
     // expected, so each of those starts a new generation.
     if (has_diverged || (options_.all_stores && !(saved_ && options_.follows))) {
-        const std::vector<std::uint64_t> numbers = server::list_generations(path_);
+        const std::vector<std::uint64_t> numbers =
+            server::list_generations(raft::posix_file_system(), path_);
         generation_ = next_backup_number(std::max(
             {generation_, state_.checkpoint_number, numbers.empty() ? 0 : numbers.back()}));
         store_.reset();

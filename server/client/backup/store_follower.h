@@ -1,5 +1,5 @@
 // Keeps the backup of one store up to date, in steps. It begins a new generation
-// (server/tools/backup_layout.h) when the store no longer continues the saved history.
+// (server/backup/backup_layout.h) when the store no longer continues the saved history.
 //
 // For one thread; blocks. The session's client must have chosen the store.
 #pragma once
@@ -9,10 +9,10 @@
 #include <optional>
 #include <string>
 
+#include "server/backup/backup_layout.h"
 #include "server/client/backup/backup_store.h"
 #include "server/client/backup/confirmation.h"
 #include "server/client/backup/follower.h"
-#include "server/tools/backup_layout.h"
 
 namespace cairn::client {
 

@@ -16,6 +16,7 @@
 
 #include "fsm/state_editor.h"
 #include "fsm/state_machine.h"
+#include "server/backup/stores.h"
 #include "server/base/moment.h"
 #include "server/base/parse_result.h"
 #include "server/base/printable.h"
@@ -27,7 +28,6 @@
 #include "server/client/session/connection.h"
 #include "server/client/terminal/output.h"
 #include "server/tools/restore.h"
-#include "server/tools/stores.h"
 #include "server/tools/tools.h"
 
 namespace cairn::client {

@@ -51,9 +51,9 @@ std::optional<BackupPath> BackupPath::parse(const std::string& path) {
 
 FileSizes list_backup_files(const std::string& root) {
     std::vector<std::string> folders{"", "checkpoints/"};
-    for (const std::string& store : server::list_saved_stores(root)) {
-        for (const std::uint64_t number :
-             server::list_generations(server::store_backup_path(root, store))) {
+    for (const std::string& store : server::list_saved_stores(raft::posix_file_system(), root)) {
+        for (const std::uint64_t number : server::list_generations(
+                 raft::posix_file_system(), server::store_backup_path(root, store))) {
             folders.push_back(relative_generation_path(store, number) + "/");
         }
     }
@@ -80,10 +80,12 @@ bool is_intact_backup_file(const std::string& root, const std::string& path) {
         return ::access(whole.c_str(), R_OK) == 0;
     }
     if (parsed.kind == BackupPath::Kind::checkpoint) {
-        return server::read_checkpoint(whole).has_value();
+        return server::read_checkpoint(raft::posix_file_system(), whole).has_value();
     }
     if (!parsed.file.is_base) {
-        return server::BackupDirectory(whole.parent_path()).read_changes(parsed.file).has_value();
+        return server::BackupDirectory(raft::posix_file_system(), whole.parent_path())
+            .read_changes(parsed.file)
+            .has_value();
     }
     raft::SnapshotFailure failure;
     const auto reader = raft::SnapshotReader::open(raft::posix_file_system(), whole, failure);
@@ -100,7 +102,8 @@ std::optional<std::vector<FileSizes>> plan_upload(const FileSizes& local, const 
         const BackupPath path = BackupPath::parse(name).value_or(BackupPath());
         if (path.kind == BackupPath::Kind::store_file) {
             stores[path.store]
-                .try_emplace(path.number, relative_generation_path(path.store, path.number))
+                .try_emplace(path.number, raft::posix_file_system(),
+                             relative_generation_path(path.store, path.number))
                 .first->second.accept(path.file);
         } else if ((path.kind == BackupPath::Kind::since || path.number == number) &&
                    !remote.contains(name)) {

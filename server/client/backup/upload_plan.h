@@ -1,16 +1,18 @@
-// The names of the files in a backup of all stores (server/tools/backup_layout.h), and the order in
-// which they can be uploaded. For any thread; the functions with a `root` block.
+// The names of the files in a backup of all stores (server/backup/backup_layout.h), and the order
+// in which they can be uploaded. For any thread; the functions with a `root` block.
 #pragma once
 
 #include <optional>
 #include <string>
 #include <vector>
 
-#include "server/client/backup/rclone.h"
-#include "server/tools/backup_directory.h"
-#include "server/tools/backup_layout.h"
+#include "server/backup/backup_directory.h"
+#include "server/backup/backup_layout.h"
+#include "server/tools/rclone.h"
 
 namespace cairn::client {
+
+using server::FileSizes;
 
 struct BackupPath {
     enum class Kind : std::uint8_t { store_file, checkpoint, since };

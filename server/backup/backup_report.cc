@@ -1,4 +1,4 @@
-#include "server/tools/backup_report.h"
+#include "server/backup/backup_report.h"
 
 #include <algorithm>
 #include <vector>
@@ -6,11 +6,10 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "fsm/snapshot.h"
+#include "server/backup/cluster_periods.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
-#include "server/base/progress_line.h"
 #include "server/base/rfc3339.h"
-#include "server/tools/cluster_periods.h"
 
 namespace cairn::server {
 namespace {
@@ -112,14 +111,15 @@ std::string backup_verdict(const std::string& path, bool is_sound, bool is_damag
 
 nlohmann::ordered_json verify_backups(BackupReader& reader, std::string& text) {
     nlohmann::ordered_json stores = nlohmann::ordered_json::array();
-    const std::vector<std::uint64_t> times = list_since_times(reader.path());
+    const std::vector<std::uint64_t> times = list_since_times(reader.files(), reader.path());
     const auto since_ns = static_cast<std::int64_t>(times.empty() ? 0 : times.back());
     StoreLifetimes lifetimes;
     bool is_sound = true;
     bool is_newer = false;
     bool is_damaged = !reader.damaged_checkpoints().empty();
     for (auto& [name, generations] : reader.stores()) {
-        const ProgressLine progress("checking store", stores.size() + 1, reader.stores().size());
+        const auto progress =
+            reader.show_progress("checking store", stores.size() + 1, reader.stores().size());
         nlohmann::ordered_json report = verify_generations(generations, since_ns, lifetimes);
         is_sound = is_sound && report["sound"] == true;
         for (const nlohmann::ordered_json& damage : report["damage"]) {

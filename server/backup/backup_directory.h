@@ -19,8 +19,8 @@
 
 #include "cairn/server/v1/history.pb.h"
 #include "fsm/history.h"
+#include "server/backup/full_backup.h"
 #include "server/history/timeline.h"
-#include "server/tools/verify.h"
 
 namespace cairn::server {
 
@@ -74,7 +74,8 @@ std::string encode_changes(const v1::HistoryPart& part);
 class BackupDirectory {
  public:
     // It is empty until list().
-    explicit BackupDirectory(std::string path) : path_(std::move(path)) {}
+    BackupDirectory(raft::FileSystem& files, std::string path)
+        : files_(&files), path_(std::move(path)) {}
 
     // Reads the names again. Returns an empty string, or an error in one line, also if the files
     // are of several clusters.
@@ -122,6 +123,7 @@ class BackupDirectory {
     const std::map<BackupFile, std::string>& damage() const { return damage_; }
 
  private:
+    raft::FileSystem* files_;
     std::string path_;
     std::uint64_t founding_id_ = 0;
     fsm::Cursor newest_;
@@ -134,7 +136,11 @@ class BackupDirectory {
     BackupOrigin origin_;
 };
 
+// Fails for a file of 2 GiB or more.
+raft::IoResult<void> read_whole_file(raft::FileSystem& files, const std::string& path,
+                                     std::string& bytes);
+
 // Whether `path` is a directory with .backup or .changes files.
-bool is_backup_directory(const std::string& path);
+bool is_backup_directory(raft::FileSystem& files, const std::string& path);
 
 }  // namespace cairn::server

@@ -10,8 +10,8 @@
 
 #include <nlohmann/json.hpp>
 
+#include "server/backup/backup_directory.h"
 #include "server/base/moment.h"
-#include "server/tools/backup_directory.h"
 
 namespace cairn::server {
 

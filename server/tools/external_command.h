@@ -8,7 +8,7 @@
 
 #include <unistd.h>
 
-namespace cairn::client {
+namespace cairn::server {
 
 struct ExternalCommand {
     struct Result {
@@ -26,4 +26,4 @@ struct ExternalCommand {
     int output = STDERR_FILENO;  // gets its standard output
 };
 
-}  // namespace cairn::client
+}  // namespace cairn::server

@@ -1,26 +1,26 @@
-#include "server/tools/backup_layout.h"
+#include "server/backup/backup_layout.h"
 
 #include <algorithm>
 #include <charconv>
-#include <fstream>
+#include <sstream>
 
 #include <spdlog/fmt/fmt.h>
 
 #include "raft/base/crc32c.h"
-#include "server/tools/backup_directory.h"
+#include "server/backup/backup_directory.h"
 
 namespace cairn::server {
 namespace {
 
-std::vector<std::string> backup_entries_of(const std::string& path) {
-    raft::IoResult<std::vector<std::string>> names = raft::posix_file_system().list(path);
+std::vector<std::string> backup_entries_of(raft::FileSystem& files, const std::string& path) {
+    raft::IoResult<std::vector<std::string>> names = files.list(path);
     return names ? *std::move(names) : std::vector<std::string>();
 }
 
-std::vector<std::uint64_t> numbered_entries_of(const std::string& path, std::string_view prefix,
-                                               std::string_view suffix) {
+std::vector<std::uint64_t> numbered_entries_of(raft::FileSystem& files, const std::string& path,
+                                               std::string_view prefix, std::string_view suffix) {
     std::vector<std::uint64_t> numbers;
-    for (const std::string& name : backup_entries_of(path)) {
+    for (const std::string& name : backup_entries_of(files, path)) {
         std::uint64_t number = 0;
         std::from_chars(name.data() + std::min(prefix.size(), name.size()),
                         name.data() + name.size(), number);
@@ -43,9 +43,13 @@ std::string encode_checkpoint(const Checkpoint& checkpoint) {
     return fmt::format("{:08x}\n{}", raft::crc32c(lines), lines);
 }
 
-std::optional<Checkpoint> read_checkpoint(const std::string& path) {
+std::optional<Checkpoint> read_checkpoint(raft::FileSystem& files, const std::string& path) {
     constexpr std::streamsize word_bytes_max = 64;
-    std::ifstream file(path);
+    std::string bytes;
+    if (!read_whole_file(files, path, bytes)) {
+        return std::nullopt;
+    }
+    std::istringstream file(bytes);
     const auto read_word = [&file](std::string& word) -> std::istream& {
         file.width(word_bytes_max);
         return file >> word;
@@ -86,36 +90,38 @@ std::string generation_path(const std::string& store_path, std::uint64_t generat
     return generation == 0 ? store_path : fmt::format("{}/generation-{}", store_path, generation);
 }
 
-std::vector<std::uint64_t> list_checkpoints(const std::string& root) {
-    return numbered_entries_of(root + "/checkpoints", "", ".checkpoint");
+std::vector<std::uint64_t> list_checkpoints(raft::FileSystem& files, const std::string& root) {
+    return numbered_entries_of(files, root + "/checkpoints", "", ".checkpoint");
 }
 
-std::vector<std::uint64_t> list_since_times(const std::string& root) {
-    return numbered_entries_of(root, "", ".since");
+std::vector<std::uint64_t> list_since_times(raft::FileSystem& files, const std::string& root) {
+    return numbered_entries_of(files, root, "", ".since");
 }
 
-std::vector<std::string> list_saved_stores(const std::string& root) {
-    std::vector<std::string> names = backup_entries_of(root + "/stores");
-    std::erase_if(names, [&root](const std::string& name) {
-        return !fsm::is_store_name(name) || list_generations(store_backup_path(root, name)).empty();
+std::vector<std::string> list_saved_stores(raft::FileSystem& files, const std::string& root) {
+    std::vector<std::string> names = backup_entries_of(files, root + "/stores");
+    std::erase_if(names, [&](const std::string& name) {
+        return !fsm::is_store_name(name) ||
+               list_generations(files, store_backup_path(root, name)).empty();
     });
     std::ranges::sort(names);
     return names;
 }
 
-std::vector<std::uint64_t> list_generations(const std::string& store_path) {
-    std::vector<std::uint64_t> numbers = numbered_entries_of(store_path, "generation-", "");
+std::vector<std::uint64_t> list_generations(raft::FileSystem& files,
+                                            const std::string& store_path) {
+    std::vector<std::uint64_t> numbers = numbered_entries_of(files, store_path, "generation-", "");
     numbers.insert(numbers.begin(), 0);
-    std::erase_if(numbers, [&store_path](std::uint64_t number) {
+    std::erase_if(numbers, [&](std::uint64_t number) {
         const std::string path = generation_path(store_path, number);
         // One that can't be listed stays, so that its reader reports the error.
-        return !is_backup_directory(path) && (number == 0 || raft::posix_file_system().list(path));
+        return !is_backup_directory(files, path) && (number == 0 || files.list(path));
     });
     return numbers;
 }
 
-bool is_cluster_backup(const std::string& root) {
-    return !list_checkpoints(root).empty() || !list_saved_stores(root).empty();
+bool is_cluster_backup(raft::FileSystem& files, const std::string& root) {
+    return !list_checkpoints(files, root).empty() || !list_saved_stores(files, root).empty();
 }
 
 }  // namespace cairn::server

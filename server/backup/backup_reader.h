@@ -4,13 +4,14 @@
 #pragma once
 
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
 #include <vector>
 
-#include "server/tools/backup_layout.h"
-#include "server/tools/point_in_time.h"
+#include "server/backup/backup_layout.h"
+#include "server/backup/point_in_time.h"
 
 namespace cairn::server {
 
@@ -27,9 +28,22 @@ struct SavedCluster {
     bool is_fork = false;
 };
 
+// Shows "`action` 3 of 20" for as long as its result exists.
+using ShowProgress = std::shared_ptr<void> (*)(const char* action, std::size_t number,
+                                               std::size_t count);
+
 class BackupReader {
  public:
     using Generations = std::map<std::uint64_t, BackupDirectory>;
+
+    explicit BackupReader(raft::FileSystem& files, ShowProgress progress = nullptr)
+        : files_(&files), progress_(progress) {}
+
+    raft::FileSystem& files() const { return *files_; }
+    std::shared_ptr<void> show_progress(const char* action, std::size_t number,
+                                        std::size_t count) const {
+        return progress_ != nullptr ? progress_(action, number, count) : nullptr;
+    }
 
     // Lists the directory. Returns an empty string, or an error in one line.
     std::string open(const std::string& path);
@@ -71,6 +85,8 @@ class BackupReader {
     ReadBackup read_generation(BackupDirectory& directory, const std::optional<Moment>& to);
     ReadBackup read_marked(const std::string& store);
 
+    raft::FileSystem* files_;
+    ShowProgress progress_;
     std::string path_;
     bool has_all_stores_ = false;
     std::map<std::string, Generations> stores_;

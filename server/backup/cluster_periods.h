@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "server/tools/backup_reader.h"
+#include "server/backup/backup_reader.h"
 
 namespace cairn::server {
 

@@ -1,4 +1,4 @@
-#include "server/tools/backup_reader.h"
+#include "server/backup/backup_reader.h"
 
 #include <algorithm>
 #include <ranges>
@@ -10,7 +10,6 @@
 #include "raft/base/crc32c.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
-#include "server/base/progress_line.h"
 
 namespace cairn::server {
 namespace {
@@ -32,17 +31,17 @@ void drop_expired_tokens(LoadedSnapshot& backup, std::int64_t utc_ns) {
 
 std::string BackupReader::open(const std::string& path) {
     path_ = path;
-    if (const auto names = raft::posix_file_system().list(path); !names) {
+    if (const auto names = files_->list(path); !names) {
         return in_quotes(path, 1000) + ": " + names.error().message();
     }
     // The checkpoints are listed first, because a running backup writes them last.
-    const std::vector<std::uint64_t> checkpoints = list_checkpoints(path);
-    has_all_stores_ = is_cluster_backup(path);
+    const std::vector<std::uint64_t> checkpoints = list_checkpoints(*files_, path);
+    has_all_stores_ = is_cluster_backup(*files_, path);
     for (const std::string& name :
-         has_all_stores_ ? list_saved_stores(path) : std::vector<std::string>(1)) {
+         has_all_stores_ ? list_saved_stores(*files_, path) : std::vector<std::string>(1)) {
         const std::string store_path = has_all_stores_ ? store_backup_path(path, name) : path;
-        for (const std::uint64_t number : list_generations(store_path)) {
-            BackupDirectory directory(generation_path(store_path, number));
+        for (const std::uint64_t number : list_generations(*files_, store_path)) {
+            BackupDirectory directory(*files_, generation_path(store_path, number));
             if (std::string error = directory.list(); !error.empty()) {
                 return error;
             }
@@ -72,7 +71,7 @@ void BackupReader::read_idle_times(const std::vector<std::uint64_t>& numbers) {
     for (const std::uint64_t number :
          numbers | std::views::reverse | std::views::take(read_checkpoints_max)) {
         for (const auto& [name, mark] :
-             read_checkpoint(checkpoint_path(path_, number)).value_or(Checkpoint())) {
+             read_checkpoint(*files_, checkpoint_path(path_, number)).value_or(Checkpoint())) {
             if (!stores_.contains(name) || !stores_.at(name).contains(mark.generation)) {
                 continue;
             }
@@ -140,7 +139,8 @@ void BackupReader::choose_checkpoint(const std::vector<std::uint64_t>& numbers) 
     std::string lacking;
     for (const std::uint64_t number :
          numbers | std::views::reverse | std::views::take(read_checkpoints_max)) {
-        const std::optional<Checkpoint> read = read_checkpoint(checkpoint_path(path_, number));
+        const std::optional<Checkpoint> read =
+            read_checkpoint(*files_, checkpoint_path(path_, number));
         if (!read) {
             damaged_checkpoints_.push_back(checkpoint_path(path_, number));
             warnings_.push_back(damaged_checkpoints_.back() +
@@ -253,8 +253,8 @@ RestoredCluster BackupReader::read_cluster(const std::optional<Moment>& to) {
                                 " is left out, because it had no backup yet");
             continue;
         }
-        const ProgressLine progress("reading store", cluster.stores.size() + 1,
-                                    catalog->stores().size());
+        const auto progress =
+            show_progress("reading store", cluster.stores.size() + 1, catalog->stores().size());
         ReadBackup store = read(entry.name, id);
         if (!store.backup) {
             return {std::move(store), {}};

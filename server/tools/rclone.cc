@@ -1,14 +1,13 @@
-#include "server/client/backup/rclone.h"
+#include "server/tools/rclone.h"
 
 #include <algorithm>
+#include <cerrno>
+#include <cstdio>
+#include <cstring>
 #include <fstream>
+#include <memory>
 
-#include <fcntl.h>
-
-#include "server/client/files/descriptor.h"
-#include "server/client/terminal/output.h"
-
-namespace cairn::client {
+namespace cairn::server {
 
 std::string Rclone::run(std::vector<std::string> words, std::uint64_t extra_s, int output) {
     constexpr int doublings_max = 6;
@@ -44,7 +43,7 @@ std::string Rclone::run_on(const FileSizes& files, std::vector<std::string> word
         bytes += size;
     }
     if (!names.flush()) {
-        return system_error(path);
+        return path + ": " + std::strerror(errno);
     }
     words.insert(words.end(), {"--no-traverse", "--files-from-raw", path});
     return run(std::move(words), files.size() + bytes / 100'000);
@@ -53,14 +52,15 @@ std::string Rclone::run_on(const FileSizes& files, std::vector<std::string> word
 std::string Rclone::list(FileSizes& files) {
     constexpr int directory_not_found = 3;
     const std::string path = work_directory_ + "/listing";
-    const Descriptor output(::open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600));
+    const std::unique_ptr<std::FILE, int (*)(std::FILE*)> output(std::fopen(path.c_str(), "we"),
+                                                                 std::fclose);
     std::ifstream listing(path);
-    if (!output.is_open() || !listing) {
-        return system_error(path);
+    if (!output || !listing) {
+        return path + ": " + std::strerror(errno);
     }
     std::string error = run({"lsf", remote_, "--recursive", "--files-only", "--fast-list",
                              "--format=sp", "--separator=;"},
-                            0, output.get());
+                            0, ::fileno(output.get()));
     files.clear();
     for (std::string line; std::getline(listing, line);) {
         files[line.substr(line.find(';') + 1)] = std::strtoull(line.c_str(), nullptr, 10);
@@ -91,4 +91,4 @@ std::string Rclone::remove_empty_folders(const std::string& parent) {
     return run({"rmdirs", remote_ + slash + parent, "--leave-root", "--fast-list"});
 }
 
-}  // namespace cairn::client
+}  // namespace cairn::server

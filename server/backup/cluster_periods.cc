@@ -1,4 +1,4 @@
-#include "server/tools/cluster_periods.h"
+#include "server/backup/cluster_periods.h"
 
 #include <algorithm>
 #include <map>

@@ -1,4 +1,4 @@
-#include "server/tools/backup_directory.h"
+#include "server/backup/backup_directory.h"
 
 #include <algorithm>
 #include <charconv>
@@ -15,7 +15,6 @@
 #include "server/base/printable.h"
 #include "server/history/record.h"
 #include "server/store/snapshot/state_loader.h"
-#include "server/tools/restore.h"
 
 namespace cairn::server {
 namespace {
@@ -29,8 +28,11 @@ std::string_view take_name_field(std::string_view& name) {
     return field;
 }
 
-raft::IoResult<void> read_changes_file(const std::string& path, std::string& bytes) {
-    const auto file = raft::posix_file_system().open(path, raft::FileSystem::OpenMode::read);
+}  // namespace
+
+raft::IoResult<void> read_whole_file(raft::FileSystem& files, const std::string& path,
+                                     std::string& bytes) {
+    const auto file = files.open(path, raft::FileSystem::OpenMode::read);
     RAFT_RETURN_IF_FAILED(file);
     const raft::IoResult<std::uint64_t> size = (*file)->size();
     RAFT_RETURN_IF_FAILED(size);
@@ -39,8 +41,6 @@ raft::IoResult<void> read_changes_file(const std::string& path, std::string& byt
     }
     return (*file)->read_at(0, *size, bytes);
 }
-
-}  // namespace
 
 BackupOrigin BackupOrigin::of(const LoadedSnapshot& backup) {
     if (!backup.state.tokens()->is_of_store()) {
@@ -132,7 +132,7 @@ std::string BackupDirectory::list() {
     changes_.clear();
     founding_id_ = 0;
     newest_ = {};
-    const raft::IoResult<std::vector<std::string>> names = raft::posix_file_system().list(path_);
+    const raft::IoResult<std::vector<std::string>> names = files_->list(path_);
     if (!names) {
         return in_quotes(path_, 1000) + ": " + names.error().message();
     }
@@ -216,8 +216,7 @@ void BackupDirectory::extend(const fsm::TimedCursor& idle) {
 std::uint64_t BackupDirectory::read_cluster_id() const {
     for (const BackupFile& base : bases_) {
         raft::SnapshotFailure failure;
-        if (const auto reader =
-                raft::SnapshotReader::open(raft::posix_file_system(), path_of(base), failure)) {
+        if (const auto reader = raft::SnapshotReader::open(*files_, path_of(base), failure)) {
             return reader->meta().cluster_id;
         }
     }
@@ -237,7 +236,7 @@ std::optional<BackupFile> BackupDirectory::changes_after(const fsm::Cursor& plac
 std::optional<LoadedSnapshot> BackupDirectory::read_base(BackupFile file) {
     const std::string path = path_of(file);
     std::string error;
-    std::optional<LoadedSnapshot> base = read_backup(raft::posix_file_system(), path, error);
+    std::optional<LoadedSnapshot> base = read_backup(*files_, path, error);
     if (base && BackupFile::of(*base) == file) {
         origin_ = BackupOrigin::of(*base);
         return base;
@@ -251,7 +250,7 @@ std::optional<LoadedSnapshot> BackupDirectory::read_base(BackupFile file) {
 
 std::optional<v1::HistoryPart> BackupDirectory::read_changes(BackupFile file) {
     std::string bytes;
-    if (const raft::IoResult<void> read = read_changes_file(path_of(file), bytes); !read) {
+    if (const raft::IoResult<void> read = read_whole_file(*files_, path_of(file), bytes); !read) {
         reject(file, "can't be read: " + read.error().message());
         return std::nullopt;
     }
@@ -303,8 +302,8 @@ void BackupDirectory::reject(BackupFile file, std::string what) {
     }
 }
 
-bool is_backup_directory(const std::string& path) {
-    const raft::IoResult<std::vector<std::string>> names = raft::posix_file_system().list(path);
+bool is_backup_directory(raft::FileSystem& files, const std::string& path) {
+    const raft::IoResult<std::vector<std::string>> names = files.list(path);
     return names && std::ranges::any_of(*names, [](const std::string& name) {
                return BackupFile::parse(name).has_value();
            });

@@ -1,4 +1,4 @@
-#include "server/tools/stores.h"
+#include "server/backup/stores.h"
 
 #include <algorithm>
 #include <charconv>

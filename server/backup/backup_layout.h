@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "fsm/history.h"
+#include "raft/disk/file_system.h"
 
 namespace cairn::server {
 
@@ -35,7 +36,7 @@ using Checkpoint = std::map<std::string, StoreMark>;
 
 std::string encode_checkpoint(const Checkpoint& checkpoint);
 // Returns nullopt if the file is damaged or can't be read.
-std::optional<Checkpoint> read_checkpoint(const std::string& path);
+std::optional<Checkpoint> read_checkpoint(raft::FileSystem& files, const std::string& path);
 
 std::string checkpoint_path(const std::string& root, std::uint64_t number);
 std::string since_path(const std::string& root, std::uint64_t utc_ns);
@@ -45,13 +46,13 @@ std::string store_backup_path(const std::string& root, const std::string& store)
 std::string generation_path(const std::string& store_path, std::uint64_t generation);
 
 // These are sorted, and empty if the directory can't be listed.
-std::vector<std::uint64_t> list_checkpoints(const std::string& root);
-std::vector<std::uint64_t> list_since_times(const std::string& root);
-std::vector<std::string> list_saved_stores(const std::string& root);
+std::vector<std::uint64_t> list_checkpoints(raft::FileSystem& files, const std::string& root);
+std::vector<std::uint64_t> list_since_times(raft::FileSystem& files, const std::string& root);
+std::vector<std::string> list_saved_stores(raft::FileSystem& files, const std::string& root);
 // Leaves out generations without files.
-std::vector<std::uint64_t> list_generations(const std::string& store_path);
+std::vector<std::uint64_t> list_generations(raft::FileSystem& files, const std::string& store_path);
 
 // Whether `cairn backup --all-stores` has written to the directory.
-bool is_cluster_backup(const std::string& root);
+bool is_cluster_backup(raft::FileSystem& files, const std::string& root);
 
 }  // namespace cairn::server

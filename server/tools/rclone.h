@@ -10,14 +10,12 @@
 #include <string>
 #include <utility>
 
-#include "server/client/backup/external_command.h"
+#include "server/backup/remote.h"
+#include "server/tools/external_command.h"
 
-namespace cairn::client {
+namespace cairn::server {
 
-// Maps paths below the root of a backup to sizes in bytes.
-using FileSizes = std::map<std::string, std::uint64_t>;
-
-class Rclone {
+class Rclone final : public Remote {
  public:
     // It keeps temporary files in `work_directory`. Each file and each 100 KB add a second to the
     // time limit of a call.
@@ -26,18 +24,15 @@ class Rclone {
           work_directory_(std::move(work_directory)),
           time_limit_(time_limit) {}
 
-    // A stop request on this token aborts the calls that follow.
-    void set_stop_token(std::stop_token stop) { stop_ = std::move(stop); }
-    // Whether the last call failed because there is no such program.
-    bool is_missing() const { return last_status_ == 127; }
+    void set_stop_token(std::stop_token stop) override { stop_ = std::move(stop); }
+    bool is_missing() const override { return last_status_ == 127; }
 
-    // A remote that doesn't exist is empty.
-    std::string list(FileSizes& files);
-    // These skip files that the source doesn't have.
-    std::string download(const FileSizes& files, const std::string& directory);
-    std::string upload(const FileSizes& files, const std::string& directory, bool replaces);
-    std::string remove(const FileSizes& files);
-    std::string remove_empty_folders(const std::string& parent);
+    std::string list(FileSizes& files) override;
+    std::string download(const FileSizes& files, const std::string& directory) override;
+    std::string upload(const FileSizes& files, const std::string& directory,
+                       bool replaces) override;
+    std::string remove(const FileSizes& files) override;
+    std::string remove_empty_folders(const std::string& parent) override;
 
  private:
     std::string run(std::vector<std::string> words, std::uint64_t extra_s = 0,
@@ -53,4 +48,4 @@ class Rclone {
     bool exists_ = true;
 };
 
-}  // namespace cairn::client
+}  // namespace cairn::server

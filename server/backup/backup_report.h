@@ -5,7 +5,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "server/tools/backup_reader.h"
+#include "server/backup/backup_reader.h"
 
 namespace cairn::server {
 

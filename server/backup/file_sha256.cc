@@ -1,4 +1,4 @@
-#include "server/tools/file_sha256.h"
+#include "server/backup/file_sha256.h"
 
 #include <algorithm>
 #include <array>

@@ -1,4 +1,4 @@
-#include "server/tools/point_in_time.h"
+#include "server/backup/point_in_time.h"
 
 #include <algorithm>
 #include <functional>
@@ -9,11 +9,11 @@
 
 #include "fsm/redo.h"
 #include "fsm/snapshot.h"
+#include "server/backup/stores.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/base/rfc3339.h"
 #include "server/history/record.h"
-#include "server/tools/stores.h"
 
 namespace cairn::server {
 namespace {

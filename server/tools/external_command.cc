@@ -1,6 +1,8 @@
-#include "server/client/backup/external_command.h"
+#include "server/tools/external_command.h"
 
+#include <cerrno>
 #include <csignal>
+#include <cstring>
 #include <thread>
 
 #include <fcntl.h>
@@ -8,9 +10,7 @@
 #include <sys/prctl.h>
 #include <sys/wait.h>
 
-#include "server/client/terminal/output.h"
-
-namespace cairn::client {
+namespace cairn::server {
 namespace {
 
 constexpr std::chrono::milliseconds external_poll_interval{10};
@@ -53,7 +53,7 @@ ExternalCommand::Result ExternalCommand::run(const std::stop_token& stop) const 
     std::signal(SIGCHLD, SIG_DFL);  // if it is ignored, the exit status is lost
     const pid_t pid = ::fork();
     if (pid < 0) {
-        return {.failure = system_error("can't be started")};
+        return {.failure = fmt::format("can't be started: {}", std::strerror(errno))};
     }
     if (pid == 0) {
         exec_external(arguments.data(), output);
@@ -79,4 +79,4 @@ ExternalCommand::Result ExternalCommand::run(const std::stop_token& stop) const 
             status == 0 ? "" : fmt::format("ended with status {}", WEXITSTATUS(status))};
 }
 
-}  // namespace cairn::client
+}  // namespace cairn::server

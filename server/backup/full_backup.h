@@ -1,0 +1,39 @@
+// Reads a full backup, which is a snapshot file. For any thread; blocks.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "fsm/state_machine.h"
+#include "raft/disk/file_system.h"
+#include "raft/disk/snapshot_reader.h"
+
+namespace cairn::server {
+
+// A snapshot file with its state.
+struct LoadedSnapshot {
+    raft::SnapshotMeta meta;
+    raft::SnapshotContent content;
+    std::uint64_t file_bytes = 0;
+    fsm::StateMachine state;
+};
+
+// Reads and checks the whole file. `objection` says what is wrong with a snapshot, or nothing,
+// before its content is read.
+std::optional<LoadedSnapshot> load_snapshot(
+    raft::FileSystem& files, const std::string& path,
+    const std::function<std::string(const raft::SnapshotMeta&)>& objection,
+    raft::SnapshotFailure& failure);
+
+// The size of the backup in a file of `etcdctl snapshot save`. None if the file has no such
+// trailer, or can't be read.
+std::optional<std::uint64_t> bytes_before_trailer(raft::File& file);
+
+// Reads and checks a backup of any store. None, and `error` in one line, when it is damaged or not
+// a backup.
+std::optional<LoadedSnapshot> read_backup(raft::FileSystem& files, const std::string& path,
+                                          std::string& error);
+
+}  // namespace cairn::server
