@@ -61,6 +61,11 @@ class JsonDocumentReader {
         cause = cause.substr(0, cause.find("; last read"));
         cause = error.id == number_overflow ? "the number is too large; put it in quotes"
                                             : cause.substr(cause.find(" - ") + 3);
+        const std::string_view before = text_.substr(0, position - 1);
+        if ((cause.starts_with("unexpected '}'") || cause.starts_with("unexpected ']'")) &&
+            before.substr(0, before.find_last_not_of(" \t\r\n") + 1).ends_with(',')) {
+            cause = "remove the comma before the closing bracket";
+        }
         // The grammar of JSON allows any number, and half of a surrogate pair.
         const bool may_be_valid =
             error.id == number_overflow || cause.find("surrogate") != std::string_view::npos;

@@ -90,14 +90,19 @@ DocumentError yaml_error(const yaml_parser_t& parser, std::string_view text) {
         // In quotes, YAML 1.2 allows every character that JSON does.
         return {line_at(text, parser.problem_offset), parser.problem, parser.problem_value < ' '};
     }
-    DocumentError error{parser.problem_mark.line + 1, parser.problem};
+    const std::uint64_t last_line = line_at(text, text.size() - 1);
+    DocumentError error{std::min<std::uint64_t>(parser.problem_mark.line + 1, last_line),
+                        parser.problem};
     if (parser.context != nullptr) {
         error.text +=
             fmt::format(" {} that starts in line {}", parser.context, parser.context_mark.line + 1);
     }
     error.is_invalid = !may_be_newer_yaml(parser, error.text, text);
-    if (text.substr(yaml_offset(text, parser.problem_mark)).starts_with('\t')) {
+    const std::string_view found = text.substr(yaml_offset(text, parser.problem_mark), 1);
+    if (found == "\t") {
         error.text = "found a tab; use spaces here";
+    } else if (error.text.starts_with("found character that cannot start")) {
+        error.text = "put text that starts with " + server::in_quotes(found) + " in quotes";
     }
     return error;
 }

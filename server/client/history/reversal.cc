@@ -147,7 +147,8 @@ int Reversal::apply(std::string rest_advice, bool is_folder) {
         }
         complain(
             "nothing was changed, because every name that differs is left out; cairn changes "
-            "--diff shows the earlier values, for cairn set");
+            "--diff shows the earlier values, for cairn set; to remove a new value, use cairn "
+            "delete");
         return exit_refused;
     }
     PlanWriter writer(

@@ -59,7 +59,8 @@ void refuse_other_response(std::string_view key, std::string_view value, const R
 }
 
 // Goes by the members of the first object, as far as that is valid.
-Format json_format(const Spool& text, const Report& report) {
+// `is_suspect`: resembles_export() has said so.
+Format json_format(const Spool& text, bool is_suspect, const Report& report) {
     constexpr int members_max = 32;
     Report ignored;
     JsonReader json(text, ignored);
@@ -106,7 +107,7 @@ Format json_format(const Spool& text, const Report& report) {
     // The errors of the reader help more with a line of an export that has a mistake.
     const bool is_broken = count < members_max && !json.take('}');
 
-    if ((has_name && (has_value || count == 1)) ||
+    if ((is_suspect && !is_array) || (has_name && (has_value || count == 1)) ||
         (!is_array && (is_broken || json.peek() == '{'))) {
         return Format::cairn;
     }
@@ -342,7 +343,8 @@ Detected detect_format(std::string_view named, const Spool& text, const Report& 
                                          : Format::toml};
     }
     if (is_json) {
-        return {.format = json_format(text, report), .may_be_settings = syntax && first == '{'};
+        return {.format = json_format(text, syntax.has_value(), report),
+                .may_be_settings = syntax && first == '{'};
     }
     if (is_one_of(extension, {".ini", ".xml"})) {
         refuse_application_file(report, extension);

@@ -236,7 +236,10 @@ void Import::check_quotas(const Plan& plan, Target& target) {
         : quota.owner == Quota::Owner::store ? "the store"
                                              : "the cluster",
         server::byte_size_text(quota.free_bytes()),
-        is_token ? "use a token with a higher --max-bytes" : "raise --max-data-bytes");
+        is_token ? "use a token with a higher --max-bytes"
+        : quota.owner == Quota::Owner::store
+            ? "raise --max-data-bytes or the store's quota (cairn store update)"
+            : "raise --max-data-bytes");
     throw RequestFailure{write_over_quota(quota, reason), {}};
 }
 

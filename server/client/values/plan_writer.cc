@@ -151,8 +151,10 @@ void PlanWriter::check_quotas(WriteLimits& limits) {
                                   : quota.owner == Quota::Owner::store ? "store"
                                                                        : "cluster";
         const std::string detail = fmt::format(
-            "the changes would exceed the quota of the {}: {} of {}; delete values first", owner,
-            server::byte_size_text(excess->needed_bytes), server::byte_size_text(quota.max_bytes));
+            "the changes would exceed the quota of the {}: {} of {}; delete values first, or raise "
+            "the quota",
+            owner, server::byte_size_text(excess->needed_bytes),
+            server::byte_size_text(quota.max_bytes));
         throw RequestFailure{write_over_quota(quota, detail), {}};
     }
 }

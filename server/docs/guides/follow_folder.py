@@ -18,7 +18,8 @@ def bytes_of(item: dict[str, Any], field: str) -> bytes:
     return str(item[field]).encode() if field in item else base64.b64decode(item.get(f"{field}_base64", ""))
 
 
-def read_folder(node: str, prefix: str, known: dict[str, Any], tls: ssl.SSLContext) -> tuple[dict[str, Any], dict[str, bytes]]:
+def read_folder(node: str, prefix: str, known: dict[str, Any],
+                tls: ssl.SSLContext) -> tuple[dict[str, Any], dict[str, bytes]]:
     """Waits for a change since `known`. Returns the next `known` and all values, or raises an HTTPError such as 304."""
     token, store = os.environ.get("CAIRN_TOKEN", "").strip(), os.environ.get("CAIRN_STORE")
     headers = ({"Authorization": f"Bearer {token}"} if token else {}) | ({"Cairn-Store": store} if store else {})

@@ -22,7 +22,8 @@ def test_values_become_flags(cluster, name):
     client = cluster.leader().client()
     texts = {"\ufeffTRUE\r\n": True, "False": False, " 1.0 ": 1.0, "-1": -1, '"25%"': "25%", '{"a":\n[null]}': {"a": [None]},
              '{"context":1}': {"context": 1}, "blue\n": "blue",
-             **{text: text for text in ("", "tRue", "01234", "null", "101%", "2.5%", "05%", "%", "1\0x", '1,"a":2', "{", "é")}}
+             **{text: text
+                for text in ("", "tRue", "01234", "null", "101%", "2.5%", "05%", "%", "1\0x", '1,"a":2', "{", "é")}}
     for number, text in enumerate(texts):
         client.put(f"{name}/a/{number:02}", text)
     for key, value in (("bytes", b"\xff"), ("deep", "[" * 9999 + "]" * 9999), ("share", "100%\n")):
@@ -43,7 +44,8 @@ def test_any_context_is_accepted_and_only_its_key_counts(cluster, name):
     client.put(f"{name}/a", "100%")
     large = {"user_id": 1, "userId": 2, "groups": list(range(50_000)), "deep": json.loads("[" * 50 + "]" * 50)}
     assert evaluate(client, "a", {"context": {**large, "targetingKey": "ü" * 512}, "more": 1}, name).json["value"]
-    for body in (b"", {"context": None}, {"targetingKey": "a"}, {"context": {"targetingKey": None, "org": {"targetingKey": "a"}}}):
+    for body in (b"", {"context": None}, {"targetingKey": "a"},
+                 {"context": {"targetingKey": None, "org": {"targetingKey": "a"}}}):
         assert evaluate(client, "a", body, name).json["errorCode"] == "TARGETING_KEY_MISSING", body
     for body in (b"{", b"[]", {"context": "a"}, {"context": []}, {"context": {"targetingKey": 7}}):
         for key in ("a", None):

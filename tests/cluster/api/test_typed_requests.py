@@ -77,7 +77,8 @@ def test_null_never_drops_a_condition(cluster, name):
                       {"check": {"name": name, "index": None}}, {"check": None}):
         refused = client.request("POST", "/v1/txn", {"operations": [operation]})
         assert refused.status == 400 and socket.ask(id=1, operations=[operation]) == {"id": 1, "error": refused.json}
-    for grants in (None, [None], [{"access": "read", "prefix": None}], [{"access": "write", "prefix": "", "max_bytes": None}]):
+    for grants in (None, [None], [{"access": "read", "prefix": None}],
+                   [{"access": "write", "prefix": "", "max_bytes": None}]):
         assert client.request("POST", "/v1/tokens", {"name": "a", "grants": grants}).status == 400
     assert client.get(name).json["index"] == index
 
@@ -92,7 +93,8 @@ def test_operations_on_a_socket_have_the_options_of_commands(cluster, name):
     for more in ({"txn": {}}, {"unsubscribe": {}}, {"name": "a"}, {"typo": 1}, {"operations": {}}, {"operations": []}):
         reply = socket.ask(**{**message, **more})
         assert (reply["id"], reply["error"]["status"]) == (7, 400), more
-    assert '"operations"' in socket.ask(id=7, txn={"operations": [{"put": {"name": name, "value": "a b!"}}]})["error"]["detail"]
+    refused = socket.ask(id=7, txn={"operations": [{"put": {"name": name, "value": "a b!"}}]})
+    assert '"operations"' in refused["error"]["detail"]
     socket.say(id=8, subscribe={"name": name, "kind": "events", "cursor": first["output"]["index"] - 1})
     assert [socket.hear()["type"] for _ in range(2)] == ["subscribed", "created"]
 

@@ -14,7 +14,8 @@ FILES = {
                        "  - {z: 1, a: true}\n  - x\n---\n",
     "appsettings.JSON": '// settings\n{"db": {"host": "gr\\u00fcn", /* many */ "pool.size": 20},\n"motd": "a\\nb\\n",\n'
                         '"none": {}, "servers": [{"z": 1, "a": true}, "x"]}\n',
-    "config.toml": 'motd = """\na\nb\n"""\nservers = [{z = 1, a = true}, "x"]\n[db]\nhost = "grün"\n"pool.size" = 2_0\n[none]\n',
+    "config.toml": 'motd = """\na\nb\n"""\nservers = [{z = 1, a = true}, "x"]\n'
+                   '[db]\nhost = "grün"\n"pool.size" = 2_0\n[none]\n',
 }
 BROKEN = {"a.json": '{\n"pool":30,}', "a.YAML": "a: 1\nb: c: d\n", "b.yml": "a:\n\tb: 1\n", "c.yml": "a: 1\nb: *.log\n",
           "a.toml": "a = 1\na = 2\n", "b.toml": "\n[=]\n", "c.toml": "\na = [}\n", "d.toml": "\na = é\n"}
@@ -45,15 +46,19 @@ def test_each_format_gives_the_same_values(cluster, directory, name):
 def test_scalars_aliases_and_merge_keys(cluster, directory):
     for file, text, wanted in (
             ("a.yaml", "NO: NO\nb: 010\nc: 1.10\nd: ~\ne: 'null'\nf: ${A:b}\ng: [NO, 010, 1.10, ~, '1', !!str 2, -1e3]",
-             {"NO": "NO", "b": "010", "c": "1.10", "d": "", "e": "null", "f": "${A:b}", "g": '["NO","010",1.10,null,"1","2",-1e3]'}),
+             {"NO": "NO", "b": "010", "c": "1.10", "d": "", "e": "null", "f": "${A:b}",
+              "g": '["NO","010",1.10,null,"1","2",-1e3]'}),
             ("a.yaml", "a: &a {x: &one 1, t: {p: 1}}\nb: &b {x: 2, y: 2}\nc:\n  t: {q: *one}\n  <<: [*a, *b]\n'<<': [*b]",
-             {"a/x": "1", "a/t/p": "1", "b/x": "2", "b/y": "2", "c/t/q": "1", "c/x": "1", "c/y": "2", "<<": '[{"x":2,"y":2}]'}),
+             {"a/x": "1", "a/t/p": "1", "b/x": "2", "b/y": "2", "c/t/q": "1", "c/x": "1", "c/y": "2",
+              "<<": '[{"x":2,"y":2}]'}),
             ("a.json", '{"a":1.10,"b":null,"c":-0,"d":123456789012345678901234567890,"e":[]}',
              {"a": "1.10", "b": "", "c": "-0", "d": "123456789012345678901234567890", "e": "[]"}),
             ("a.toml", "[[a]]\nx = inf\n[b]\nc = 0.1\nd = 3.0\ne = 0xff\nf = 1979-05-27T07:32:00Z\ng = '" + "." * 200 + "'",
-             {"a": '[{"x":"inf"}]', "b/c": "0.1", "b/d": "3.0", "b/e": "255", "b/f": "1979-05-27T07:32:00Z", "b/g": "." * 200}),
+             {"a": '[{"x":"inf"}]', "b/c": "0.1", "b/d": "3.0", "b/e": "255", "b/f": "1979-05-27T07:32:00Z",
+              "b/g": "." * 200}),
             ("package.json", '{"name":"shop","version":"1.0"}', {"name": "shop", "version": "1.0"}),
-            ("a.json", '{"errors":{"show":true},"port":80,"header":"x"}', {"errors/show": "true", "port": "80", "header": "x"}),
+            ("a.json", '{"errors":{"show":true},"port":80,"header":"x"}',
+             {"errors/show": "true", "port": "80", "header": "x"}),
             ("export.json", '{"name":"a","value":"1"}', {"a": "1"}), ("a.yaml", "# nothing\n", {}), ("a.json", "{}", {})):
         result, values = load(cluster, directory, file, text)
         assert result.returncode == 0 and values == wanted, (result, values)
@@ -64,11 +69,14 @@ def test_errors_name_their_line_and_write_nothing(cluster, directory):
     chain = "a0: &a0 [x]\n" + "".join(f"a{n}: &a{n} [*a{n - 1}]\n" for n in range(1, 200))
     for file, text, cause in (
             *((file, text, ":2: ") for file, text in BROKEN.items()),
-            ("a.yaml", "a: 1\n---\nb: 2", ":3: this is a second document"), ("a.yaml", "a: 1\nb: !Ref c", ":2: only the app"),
-            ("a.yaml", "a: !!python/tuple [1]", "tag"), ("a.yaml", "a: {b: 1}\na/b: 2", ':2: "a/b": line 1 has the same name'),
+            ("a.yaml", "a: 1\n---\nb: 2", ":3: this is a second document"),
+            ("a.yaml", "a: 1\nb: !Ref c", ":2: only the app"),
+            ("a.yaml", "a: !!python/tuple [1]", "tag"),
+            ("a.yaml", "a: {b: 1}\na/b: 2", ':2: "a/b": line 1 has the same name'),
             ("a.json", '{"a":1,\n"a":2}', ':2: "a": line 1'), ("a.toml", 'a.b = 1\n"a/b" = 2', ':2: "a/b": line 1'),
-            ("a.yaml", "a: &a [*a]", "own anchor"), ("a.yaml", "a: {{ b }}", "can't be a key"), ("a.yaml", "<<: 1", "merge key"),
-            ("a.yaml", BROKEN["b.yml"], "a tab"), ("a.yaml", "- a", "cairn set"),
+            ("a.yaml", "a: &a [*a]", "own anchor"), ("a.yaml", "a: {{ b }}", "can't be a key"),
+            ("a.yaml", "<<: 1", "merge key"),
+            ("a.yaml", BROKEN["b.yml"], "a tab"), ("a.yaml", "a: @b@", '"@" in quotes'), ("a.yaml", "- a", "cairn set"),
             ("a.yaml", b"a: 1\nb: gr\xfcn", ":2: this is not UTF-8"),
             ("a.yaml", laughs, "aliases"), ("a.yaml", chain, "nested"), ("a.yaml", "a: " + "[" * 500_000, "nested"),
             ("a.json", '{"a":' * 200_000, "nested"), ("a.toml", "a." * 500_000 + "a = 1", "nested"),
@@ -99,7 +107,8 @@ def test_broken_syntax_warns_or_is_refused(cluster, directory, name):
             client.put(value, "{}\n")
             before = client.get(f"{name}/").json
             refused = cairn(ports, *command, "--validate", environment=editor)
-            assert refused.returncode == 1 and b": line 2: " in refused.stderr and client.get(f"{name}/").json == before, refused
+            assert refused.returncode == 1 and b": line 2: " in refused.stderr, refused
+            assert client.get(f"{name}/").json == before
             warned = cairn(ports, *command, environment=editor)
             assert warned.returncode == 0 and b"warning" in warned.stderr and b": line 2: " in warned.stderr, warned
             assert client.get(value).json["value"] == text
@@ -129,7 +138,8 @@ def test_edit_offers_to_edit_again_in_a_terminal(cluster, directory, name):
         client.put(name, "[1]")
         user, terminal = pty.openpty()
         os.write(user, reply)
-        result = subprocess.run([harness.binary, "edit", name, *more], stdin=terminal, stderr=terminal, stdout=subprocess.PIPE,
+        result = subprocess.run([harness.binary, "edit", name, *more], stdin=terminal, stderr=terminal,
+                                stdout=subprocess.PIPE,
                                 env=environment, check=False, timeout=60)
         assert (result.returncode, client.get(name).json["value"]) == (status, stored), reply
         os.close(user)

@@ -233,7 +233,7 @@ def test_refusals_are_ordinary_answers(cluster, name, transport):
     for path, options, status in (
             (f"/v1/watch/{name}?cursor=x", {}, 400), (f"/v1/events/{name}?cursor=-1", {}, 400),
             (f"/v1/watch/{name}?cursor=1.2.3", {}, 400), (f"/v1/events/{name}?prefix=maybe", {}, 400),
-            (f"/v1/events/{name}?nonsense=1", {}, 400), ("/v1/watch/", {}, 400), ("/v1/watch/a/../b", {}, 400),
+            (f"/v1/events/{name}?nonsense=1", {}, 400), ("/v1/watch/a//b", {}, 400), ("/v1/watch/a/../b", {}, 400),
             (f"/v1/watch/{name}", evil, 403), (f"/v1/events/{name}", evil, 403), (f"/v1/nothing/{name}", {}, 404)):
         try:
             node.stream(path, transport=transport, **options)

@@ -32,7 +32,7 @@ function Consequences({ prefix, usage: { values, bytes } }: { prefix: string; us
         {values > deleted_together_max
           ? `More than ${count(deleted_together_max)} values take several steps. Other clients can see a part of the folder meanwhile, and what they write there is deleted, too.`
           : "They are deleted at once."}{" "}
-        You can revert the folder while the history has these values. To keep them longer, export it first.
+        You can revert the folder while the history has these values, except those with a TTL or a lease. To keep them longer, export it first.
       </p>
     </>
   );
