@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <charconv>
 #include <climits>
+#include <ranges>
 #include <set>
 #include <tuple>
 
@@ -214,7 +215,10 @@ void BackupDirectory::extend(const fsm::TimedCursor& idle) {
 }
 
 std::uint64_t BackupDirectory::read_cluster_id() const {
-    for (const BackupFile& base : bases_) {
+    if (origin_.cluster_id != 0) {
+        return origin_.cluster_id;
+    }
+    for (const BackupFile& base : bases_ | std::views::reverse) {
         raft::SnapshotFailure failure;
         if (const auto reader = raft::SnapshotReader::open(*files_, path_of(base), failure)) {
             return reader->meta().cluster_id;
@@ -291,6 +295,7 @@ void BackupDirectory::add_clock_steps(const v1::HistoryPart& part) {
         }
         if (const std::optional<v1::ClockStep> step = history::clock_step_of(*record)) {
             timeline_.add(*step);
+            has_clock_jump_ = has_clock_jump_ || step->before_ns() != 0;
         }
     }
 }

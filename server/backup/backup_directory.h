@@ -106,6 +106,8 @@ class BackupDirectory {
 
     // Has the clock steps of the changes that were read or added.
     const history::Timeline& timeline() const { return timeline_; }
+    // Whether any of those steps has changed a clock that was already set.
+    bool has_clock_jump() const { return has_clock_jump_; }
     void add_clock_steps(const v1::HistoryPart& part);
     // The newest record of those changes.
     const fsm::TimedCursor& last_record() const { return last_record_; }
@@ -131,6 +133,7 @@ class BackupDirectory {
     std::vector<BackupFile> changes_;
     std::map<BackupFile, std::string> damage_;
     history::Timeline timeline_;
+    bool has_clock_jump_ = false;
     fsm::TimedCursor last_record_;
     std::map<fsm::Cursor, std::int64_t> idle_until_ns_;
     BackupOrigin origin_;

@@ -8,6 +8,7 @@
 
 #include "fsm/state_editor.h"
 #include "raft/base/crc32c.h"
+#include "server/backup/stores.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
 
@@ -48,7 +49,10 @@ std::string BackupReader::open(const std::string& path) {
             stores_[name].emplace(number, std::move(directory));
         }
     }
-    read_idle_times(checkpoints);
+    unread_checkpoints_.assign(
+        checkpoints.end() - std::min<std::ptrdiff_t>(std::ssize(checkpoints), read_checkpoints_max),
+        checkpoints.end());
+    read_idle_times(remote_ != nullptr && is_newest_checkpoint_enough() ? 1 : read_checkpoints_max);
     leave_out_forks();
     choose_checkpoint(checkpoints);
     for (const auto& [name, generations] : stores_) {
@@ -66,10 +70,31 @@ bool BackupReader::reaches(const std::string& store, const StoreMark& mark) cons
            found->second.at(mark.generation).has_index(mark.index);
 }
 
+// Older checkpoints replace an incomplete one, and show which of several clusters is a fork.
+bool BackupReader::is_newest_checkpoint_enough() {
+    const auto defaults = stores_.find(std::string(fsm::default_store_name));
+    if (unread_checkpoints_.empty() || defaults == stores_.end() || defaults->second.size() > 1) {
+        return false;
+    }
+    const auto newest =
+        read_checkpoint(*files_, checkpoint_path(path_, unread_checkpoints_.back()));
+    return newest && std::ranges::all_of(*newest, [this](const auto& each) {
+               return each.second.generation == 0 || reaches(each.first, each.second);
+           });
+}
+
 // Every checkpoint counts, so that a later one whose files are missing takes no moment away.
-void BackupReader::read_idle_times(const std::vector<std::uint64_t>& numbers) {
-    for (const std::uint64_t number :
-         numbers | std::views::reverse | std::views::take(read_checkpoints_max)) {
+void BackupReader::read_idle_times(std::size_t count) {
+    std::vector<std::uint64_t> numbers;
+    std::vector<std::string> paths;
+    for (; numbers.size() < count && !unread_checkpoints_.empty(); unread_checkpoints_.pop_back()) {
+        numbers.push_back(unread_checkpoints_.back());
+        paths.push_back(checkpoint_path(path_, numbers.back()));
+    }
+    if (remote_ != nullptr) {
+        remote_->fetch(paths);
+    }
+    for (const std::uint64_t number : numbers) {
         for (const auto& [name, mark] :
              read_checkpoint(*files_, checkpoint_path(path_, number)).value_or(Checkpoint())) {
             if (!stores_.contains(name) || !stores_.at(name).contains(mark.generation)) {
@@ -93,18 +118,18 @@ void BackupReader::leave_out_forks() {
     if (defaults == stores_.end()) {
         return;
     }
-    std::uint64_t current_number = 0;
-    std::map<std::uint64_t, bool> is_kept;  // by cluster id
     for (const auto& [number, generation] : defaults->second) {
         SavedCluster& cluster = clusters_[generation.founding_id()];
-        cluster.cluster_id = generation.read_cluster_id();
         cluster.is_fork =
             current_cluster_ != 0 && current_cluster_ != generation.founding_id() &&
             std::cmp_greater(clusters_.at(current_cluster_).last_seen_ns / ns_per_ms, number);
-        is_kept[cluster.cluster_id] |= !cluster.is_fork;
+        if (remote_ == nullptr || cluster.is_fork) {
+            cluster.cluster_id = generation.read_cluster_id();
+            is_cluster_kept_[cluster.cluster_id] |= !cluster.is_fork;
+        }
         if (!cluster.is_fork) {
             current_cluster_ = generation.founding_id();
-            current_number = number;
+            current_generation_ = number;
             continue;
         }
         fork_generations_.insert(number);
@@ -116,16 +141,36 @@ void BackupReader::leave_out_forks() {
     }
     std::erase_if(defaults->second,
                   [this](const auto& each) { return fork_generations_.contains(each.first); });
+    if (remote_ != nullptr) {
+        return;  // read_store() checks the generations that it has downloaded
+    }
     for (auto& [name, generations] : stores_) {
-        // An unknown cluster is one whose default store hasn't arrived, or has expired.
-        std::erase_if(generations, [&](const auto& each) {
-            const std::uint64_t id = each.second.read_cluster_id();
-            return id != 0 &&
-                   (is_kept.contains(id) ? !is_kept.at(id)
-                                         : !is_kept.contains(0) && each.first > current_number);
+        std::erase_if(generations, [this](const auto& each) {
+            return is_of_ignored_cluster(each.first, each.second);
         });
     }
     std::erase_if(stores_, [](const auto& each) { return each.second.empty(); });
+}
+
+bool BackupReader::is_of_ignored_cluster(std::uint64_t number, const BackupDirectory& generation) {
+    if (current_cluster_ == 0 || (fork_generations_.empty() && number <= current_generation_)) {
+        return false;
+    }
+    const std::uint64_t id = generation.read_cluster_id();
+    if (remote_ != nullptr) {
+        for (const auto& [kept_number, kept] :
+             stores_.at(std::string(fsm::default_store_name)) | std::views::reverse) {
+            const std::uint64_t kept_id = kept.read_cluster_id();
+            if (kept_id == id) {
+                return false;
+            }
+            is_cluster_kept_[kept_id] = true;
+        }
+    }
+    // An unknown cluster is one whose default store hasn't arrived, or has expired.
+    return id != 0 && (is_cluster_kept_.contains(id)
+                           ? !is_cluster_kept_.at(id)
+                           : !is_cluster_kept_.contains(0) && number > current_generation_);
 }
 
 bool BackupReader::has_hole_before(const std::string& store, const StoreMark& mark) const {
@@ -143,8 +188,11 @@ void BackupReader::choose_checkpoint(const std::vector<std::uint64_t>& numbers) 
             read_checkpoint(*files_, checkpoint_path(path_, number));
         if (!read) {
             damaged_checkpoints_.push_back(checkpoint_path(path_, number));
-            warnings_.push_back(damaged_checkpoints_.back() +
-                                ": can't be read, so an older one is used");
+            warnings_.push_back(
+                damaged_checkpoints_.back() +
+                (remote_ != nullptr
+                     ? ": can't be read, so each store's own files show where it ends"
+                     : ": can't be read, so an older one is used"));
             continue;
         }
         if (fork_generations_.contains(read->at(std::string(fsm::default_store_name)).generation)) {
@@ -180,7 +228,7 @@ void BackupReader::choose_checkpoint(const std::vector<std::uint64_t>& numbers) 
 
 ReadBackup BackupReader::read_generation(BackupDirectory& directory,
                                          const std::optional<Moment>& to) {
-    ReadBackup read = read_moment(directory, to);
+    ReadBackup read = read_moment(directory, to, remote_);
     if (read.backup) {
         drop_expired_tokens(*read.backup, end_ns_);
         for (const auto& [file, what] : directory.damage()) {
@@ -200,9 +248,19 @@ ReadBackup BackupReader::read_store(const std::string& store, const std::optiona
                     path_, store),
                 .is_damaged = id.has_value()};
     }
+    const StoreMark mark = checkpoint_.contains(store) ? checkpoint_.at(store) : StoreMark();
+    if (!to && mark.generation != 0 && !reaches(store, mark)) {
+        warnings_.push_back(
+            fmt::format("the store {} had reached index {}, but the backup lacks files for it",
+                        store, mark.index));
+    }
     ReadBackup failed;
     for (auto& [number, directory] : found->second | std::views::reverse) {
         ReadBackup read = read_generation(directory, to);
+        if (remote_ != nullptr && number != mark.generation && (read.backup || !to) &&
+            is_of_ignored_cluster(number, directory)) {
+            continue;
+        }
         if (read.backup && id && read.backup->meta.group != *id) {
             read = {.error =
                         directory.path() + ": has another store of that name; choose another time"};
@@ -214,10 +272,45 @@ ReadBackup BackupReader::read_store(const std::string& store, const std::optiona
         failed.error += (failed.error.empty() ? "" : ". ") + read.error;
         failed.is_damaged = failed.is_damaged || read.is_damaged;
     }
+    if (failed.error.empty()) {
+        failed.error = fmt::format("{}: only an ignored cluster has the store {}", path_, store);
+    } else if (to && to->utc_ns && !unread_checkpoints_.empty()) {
+        read_idle_times(read_checkpoints_max);  // the store may have been idle at that time
+        return read_store(store, to, id);
+    }
     return failed;
 }
 
+// An upload sends its checkpoint last, so the files that it refers to are there.
+bool BackupReader::reads_past_checkpoint() const {
+    return remote_ != nullptr && !damaged_checkpoints_.empty() && complete_checkpoint_ != 0;
+}
+
+void BackupReader::fetch_stores(const fsm::Catalog& catalog, const std::optional<Moment>& to) {
+    std::vector<std::pair<BackupDirectory*, std::optional<Moment>>> moments;
+    for (const std::string& name : store_names(catalog)) {
+        if (!stores_.contains(name)) {
+            continue;
+        }
+        Generations& generations = stores_.at(name);
+        if (to) {
+            for (auto& [number, generation] : generations) {
+                moments.emplace_back(&generation, to);
+            }
+        } else if (reads_past_checkpoint()) {
+            moments.emplace_back(&generations.rbegin()->second, std::nullopt);
+        } else if (checkpoint_.contains(name) && reaches(name, checkpoint_.at(name))) {
+            const StoreMark& mark = checkpoint_.at(name);
+            moments.emplace_back(&generations.at(mark.generation), Moment{mark.index});
+        }
+    }
+    fetch_moments(*remote_, moments);
+}
+
 ReadBackup BackupReader::read_marked(const std::string& store) {
+    if (reads_past_checkpoint()) {
+        return read_store(store, std::nullopt);
+    }
     const auto mark = checkpoint_.find(store);
     if (mark == checkpoint_.end() || !reaches(store, mark->second)) {
         return {.error = fmt::format(
@@ -243,11 +336,14 @@ RestoredCluster BackupReader::read_cluster(const std::optional<Moment>& to) {
         return cluster;
     }
     const fsm::SharedCatalog catalog = cluster.backup->state.catalog();
+    if (remote_ != nullptr) {
+        fetch_stores(*catalog, to);
+    }
     for (const auto& [id, entry] : catalog->stores()) {
         if (!entry.is_published()) {
             continue;
         }
-        if (!to &&
+        if (!to && !(reads_past_checkpoint() && stores_.contains(entry.name)) &&
             (!checkpoint_.contains(entry.name) || checkpoint_.at(entry.name).generation == 0)) {
             warnings_.push_back("the store " + entry.name +
                                 " is left out, because it had no backup yet");

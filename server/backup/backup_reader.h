@@ -38,6 +38,13 @@ class BackupReader {
 
     explicit BackupReader(raft::FileSystem& files, ShowProgress progress = nullptr)
         : files_(&files), progress_(progress) {}
+    // Makes a reader that downloads only what read_store() and read_cluster() need. Its stores()
+    // can include those of ignored clusters, and its clusters() can lack their ids.
+    static BackupReader for_restore(RemoteFiles& remote, ShowProgress progress = nullptr) {
+        BackupReader reader(remote, progress);
+        reader.remote_ = &remote;
+        return reader;
+    }
 
     raft::FileSystem& files() const { return *files_; }
     std::shared_ptr<void> show_progress(const char* action, std::size_t number,
@@ -79,20 +86,30 @@ class BackupReader {
  private:
     // For a mark that isn't reached: whether there are files that end at or after it.
     bool has_hole_before(const std::string& store, const StoreMark& mark) const;
-    void read_idle_times(const std::vector<std::uint64_t>& numbers);
+    bool is_newest_checkpoint_enough();
+    // Reads the newest `count` of unread_checkpoints_.
+    void read_idle_times(std::size_t count);
     void leave_out_forks();
+    bool is_of_ignored_cluster(std::uint64_t number, const BackupDirectory& generation);
     void choose_checkpoint(const std::vector<std::uint64_t>& numbers);
     ReadBackup read_generation(BackupDirectory& directory, const std::optional<Moment>& to);
     ReadBackup read_marked(const std::string& store);
+    // Whether the newest moment is the end of the files, because its checkpoint can't be read.
+    bool reads_past_checkpoint() const;
+    void fetch_stores(const fsm::Catalog& catalog, const std::optional<Moment>& to);
 
     raft::FileSystem* files_;
+    RemoteFiles* remote_ = nullptr;
     ShowProgress progress_;
     std::string path_;
     bool has_all_stores_ = false;
     std::map<std::string, Generations> stores_;
     std::map<std::uint64_t, SavedCluster> clusters_;
     std::uint64_t current_cluster_ = 0;
-    std::set<std::uint64_t> fork_generations_;  // of the default store
+    std::uint64_t current_generation_ = 0;           // of the default store
+    std::map<std::uint64_t, bool> is_cluster_kept_;  // by cluster id
+    std::set<std::uint64_t> fork_generations_;       // of the default store
+    std::vector<std::uint64_t> unread_checkpoints_;
     Checkpoint checkpoint_;
     std::uint64_t complete_checkpoint_ = 0;
     std::int64_t end_ns_ = 0;  // UTC

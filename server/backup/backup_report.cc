@@ -14,12 +14,34 @@
 namespace cairn::server {
 namespace {
 
+// A remote keeps expired generations if its key can't delete.
+void excuse_expired_generation(nlohmann::ordered_json& report, std::vector<std::string>& warnings) {
+    if (report["sound"] == false) {
+        warnings.push_back(report["directory"].get<std::string>() +
+                           ": has damaged or missing files, but they have expired");
+        report["holes"] = report["damage"] = nlohmann::ordered_json::array();
+        report["sound"] = true;
+    }
+}
+
 // The report of the newest generation, with the ranges and problems of all.
-nlohmann::ordered_json verify_generations(BackupReader::Generations& generations,
-                                          std::int64_t since_ns, StoreLifetimes& lifetimes) {
+nlohmann::ordered_json verify_generations(BackupReader& reader, const std::string& store,
+                                          std::int64_t since_ns, StoreLifetimes& lifetimes,
+                                          std::vector<std::string>* warnings) {
     nlohmann::ordered_json all;
-    for (auto& [number, directory] : generations) {
-        nlohmann::ordered_json one = verify_backup_directory(directory, since_ns, lifetimes);
+    const auto mark = reader.checkpoint().find(store);
+    for (auto& [number, directory] : reader.stores().at(store)) {
+        const auto is_old = [since_ns](const BackupFile& file) { return file.time_ns <= since_ns; };
+        const bool has_expired =
+            !reader.checkpoint().empty() &&
+            (mark == reader.checkpoint().end() || number < mark->second.generation) &&
+            std::ranges::all_of(directory.bases(), is_old) &&
+            std::ranges::all_of(directory.changes(), is_old);
+        nlohmann::ordered_json one =
+            verify_backup_directory(directory, since_ns, lifetimes, warnings);
+        if (warnings != nullptr && has_expired) {
+            excuse_expired_generation(one, *warnings);
+        }
         one["cluster_id"] = hexadecimal(directory.origin().cluster_id);
         one["store"] = directory.origin().store;
         if (!all.is_null()) {
@@ -109,7 +131,8 @@ std::string backup_verdict(const std::string& path, bool is_sound, bool is_damag
 
 }  // namespace
 
-nlohmann::ordered_json verify_backups(BackupReader& reader, std::string& text) {
+nlohmann::ordered_json verify_backups(BackupReader& reader, std::string& text,
+                                      std::vector<std::string>* warnings) {
     nlohmann::ordered_json stores = nlohmann::ordered_json::array();
     const std::vector<std::uint64_t> times = list_since_times(reader.files(), reader.path());
     const auto since_ns = static_cast<std::int64_t>(times.empty() ? 0 : times.back());
@@ -120,7 +143,8 @@ nlohmann::ordered_json verify_backups(BackupReader& reader, std::string& text) {
     for (auto& [name, generations] : reader.stores()) {
         const auto progress =
             reader.show_progress("checking store", stores.size() + 1, reader.stores().size());
-        nlohmann::ordered_json report = verify_generations(generations, since_ns, lifetimes);
+        nlohmann::ordered_json report =
+            verify_generations(reader, name, since_ns, lifetimes, warnings);
         is_sound = is_sound && report["sound"] == true;
         for (const nlohmann::ordered_json& damage : report["damage"]) {
             (damage["what"].get<std::string>().ends_with(fsm::upgrade_advice) ? is_newer

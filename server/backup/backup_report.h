@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include <nlohmann/json.hpp>
 
@@ -10,6 +11,8 @@
 namespace cairn::server {
 
 // Checks all generations of all stores. Returns what --json prints, and sets `text` for people.
-nlohmann::ordered_json verify_backups(BackupReader& reader, std::string& text);
+// With `warnings`, damaged files that the backup doesn't need are listed there, and are no problem.
+nlohmann::ordered_json verify_backups(BackupReader& reader, std::string& text,
+                                      std::vector<std::string>* warnings = nullptr);
 
 }  // namespace cairn::server

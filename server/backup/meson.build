@@ -7,5 +7,6 @@ backup_sources = files(
   'file_sha256.cc',
   'full_backup.cc',
   'point_in_time.cc',
+  'remote_files.cc',
   'stores.cc',
 )

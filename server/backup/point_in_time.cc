@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <functional>
+#include <iterator>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -156,9 +158,62 @@ fsm::Index last_index_of_base(const BackupDirectory& directory, const BackupFile
     return next == directory.bases().end() ? last : std::min(last, next->last.index);
 }
 
+// A write that was under way has an earlier time than the name of the file before it.
+constexpr std::int64_t name_lead_ns_max = ns_per_s;
+
+// Returns the files that lead from the base to the moment, in order.
+std::vector<BackupFile> changes_up_to(const BackupDirectory& directory, const BackupFile& base,
+                                      const Moment& moment) {
+    const history::StampedTime time = locate_in_backup(directory, moment);
+    const fsm::Cursor end{std::min(time.last, last_index_of_base(directory, base))};
+    std::vector<BackupFile> files;
+    for (BackupFile file = base;
+         file.last < end && time.includes(file.last.index, file.time_ns - name_lead_ns_max);) {
+        const std::optional<BackupFile> next = directory.changes_after(file.last);
+        if (!next) {
+            break;
+        }
+        file = files.emplace_back(*next);
+    }
+    return files;
+}
+
+// Whether the names, or the changes that were read, show that a clock may have been wrong.
+bool has_doubtful_times(const BackupDirectory& directory) {
+    std::vector<BackupFile> files = directory.changes();
+    files.insert(files.end(), directory.bases().begin(), directory.bases().end());
+    std::ranges::sort(files, {},
+                      [](const BackupFile& file) { return std::pair(file.last, file.time_ns); });
+    const auto goes_back = [](const BackupFile& file, const BackupFile& next) {
+        return next.time_ns < file.time_ns - name_lead_ns_max;
+    };
+    return directory.has_clock_jump() ||
+           std::ranges::adjacent_find(files, goes_back) != files.end();
+}
+
+// The result can change when these files are read, because they may show damage or a clock's jump.
+std::vector<BackupFile> files_for_moment(const BackupDirectory& directory,
+                                         const std::optional<Moment>& moment) {
+    const std::vector<BackupRange> ranges = directory.ranges();
+    if (ranges.empty()) {
+        return {};
+    }
+    const Moment wanted = moment.value_or(Moment{ranges.back().last_index()});
+    std::vector<BackupFile> files;
+    if (wanted.utc_ns && has_doubtful_times(directory)) {
+        files = outermost_files(directory.changes());
+    }
+    if (const std::optional<BackupRange> range = backup_range_with(directory, wanted)) {
+        const BackupFile base = base_before(directory, *range, wanted);
+        std::ranges::copy(changes_up_to(directory, base, wanted), std::back_inserter(files));
+        files.push_back(base);
+    }
+    return files;
+}
+
 // Returns nullopt if a file has been rejected.
 std::optional<fsm::Index> backup_index_at(BackupDirectory& directory, const BackupRange& range,
-                                          const Moment& moment) {
+                                          const Moment& moment, bool is_remote) {
     if (!moment.utc_ns) {
         return moment.index;
     }
@@ -169,9 +224,13 @@ std::optional<fsm::Index> backup_index_at(BackupDirectory& directory, const Back
         index = time.includes(record.end.index, record.time_ns) ? record.end.index : index;
         return true;
     };
-    return visit_backup_records(directory, index, last_index_of_base(directory, base), take)
-               ? std::optional(index)
-               : std::nullopt;
+    fsm::Index last = last_index_of_base(directory, base);
+    if (is_remote) {
+        const std::vector<BackupFile> files = changes_up_to(directory, base, moment);
+        last = std::min(
+            last, BackupRange{.end = files.empty() ? base.last : files.back().last}.last_index());
+    }
+    return visit_backup_records(directory, index, last, take) ? std::optional(index) : std::nullopt;
 }
 
 nlohmann::ordered_json backup_moment_json(fsm::Index index, std::int64_t utc_ns) {
@@ -187,9 +246,21 @@ std::string backup_moment_text(const nlohmann::ordered_json& moment, std::int64_
                        moment["index"].dump());
 }
 
+// Whether the damaged file has expired, or other files have all its moments.
+bool is_dispensable(const BackupFile& file, const std::vector<BackupRange>& ranges,
+                    std::int64_t since_ns) {
+    const auto replaces = [&](const BackupRange& range) {
+        return file.last <= range.end &&
+               (range.first_ns <= since_ns ||
+                (fsm::Cursor{range.first_index} <= file.after && range.first_ns <= file.time_ns));
+    };
+    return std::ranges::any_of(ranges, replaces);
+}
+
 // The ranges, the holes and the damage that is known so far.
 nlohmann::ordered_json describe_backup_directory(const BackupDirectory& directory,
-                                                 std::int64_t since_ns = 0) {
+                                                 std::int64_t since_ns = 0,
+                                                 std::vector<std::string>* warnings = nullptr) {
     using Report = nlohmann::ordered_json;
     Report ranges = Report::array();
     Report holes = Report::array();
@@ -218,7 +289,12 @@ nlohmann::ordered_json describe_backup_directory(const BackupDirectory& director
         holes.emplace_back()["after"] = ranges.back()["last"];
     }
     for (const auto& [file, what] : directory.damage()) {
-        damage.push_back({{"file", directory.path_of(file)}, {"what", what}});
+        if (warnings != nullptr && is_dispensable(file, found, since_ns)) {
+            warnings->push_back(directory.path_of(file) + ": " + what +
+                                "; the backup doesn't need the file");
+        } else {
+            damage.push_back({{"file", directory.path_of(file)}, {"what", what}});
+        }
     }
     return {{"directory", directory.path()},
             {"sound", (!ranges.empty() || has_expired) && holes.empty() && damage.empty()},
@@ -284,12 +360,46 @@ void verify_from_base(BackupDirectory& directory, const BackupFile& base,
 
 }  // namespace
 
-ReadBackup read_moment(BackupDirectory& directory, const std::optional<Moment>& moment) {
-    if (moment && moment->utc_ns) {
+void fetch_moments(RemoteFiles& remote,
+                   const std::vector<std::pair<BackupDirectory*, std::optional<Moment>>>& moments) {
+    std::set<std::string> seen;
+    while (true) {  // each round but the last adds to `seen`
+        std::vector<std::string> paths;
+        std::vector<std::pair<BackupDirectory*, BackupFile>> with_times;
+        for (const auto& [directory, moment] : moments) {
+            for (const BackupFile& file : files_for_moment(*directory, moment)) {
+                if (!seen.insert(directory->path_of(file)).second) {
+                    continue;
+                }
+                paths.push_back(directory->path_of(file));
+                if (!file.is_base && moment && moment->utc_ns) {
+                    with_times.emplace_back(directory, file);
+                }
+            }
+        }
+        remote.fetch(paths);
+        if (with_times.empty()) {
+            return;
+        }
+        for (const auto& [directory, file] : with_times) {
+            directory->read_changes(file);
+        }
+    }
+}
+
+ReadBackup read_moment(BackupDirectory& directory, const std::optional<Moment>& moment,
+                       RemoteFiles* remote) {
+    if (moment && moment->utc_ns && remote == nullptr) {
         directory.read_all_changes();  // any of them can show that the clock was wrong
     }
     // The loop ends, because each retry follows the rejection of a file.
     while (true) {
+        if (remote != nullptr) {
+            fetch_moments(*remote, {{&directory, moment}});
+            if (!remote->failure().empty()) {
+                return {.error = remote->failure()};
+            }
+        }
         const std::vector<BackupRange> ranges = directory.ranges();
         if (ranges.empty() || (!moment && ranges.back().end < directory.newest())) {
             return refuse_backup_moment(directory, moment);
@@ -299,7 +409,8 @@ ReadBackup read_moment(BackupDirectory& directory, const std::optional<Moment>& 
         if (!range) {
             return refuse_backup_moment(directory, moment);
         }
-        const std::optional<fsm::Index> index = backup_index_at(directory, *range, wanted);
+        const std::optional<fsm::Index> index =
+            backup_index_at(directory, *range, wanted, remote != nullptr);
         if (!index || !backup_range_with(directory, {*index})) {
             continue;
         }
@@ -311,14 +422,15 @@ ReadBackup read_moment(BackupDirectory& directory, const std::optional<Moment>& 
 }
 
 nlohmann::ordered_json verify_backup_directory(BackupDirectory& directory, std::int64_t since_ns,
-                                               StoreLifetimes& lifetimes) {
+                                               StoreLifetimes& lifetimes,
+                                               std::vector<std::string>* warnings) {
     directory.read_all_changes();
     // An older base has to reach further if a newer one is damaged.
     const std::vector<BackupFile> bases = directory.bases();
     for (auto base = bases.rbegin(); base != bases.rend(); ++base) {
         verify_from_base(directory, *base, lifetimes);
     }
-    return describe_backup_directory(directory, since_ns);
+    return describe_backup_directory(directory, since_ns, warnings);
 }
 
 std::string backup_report_text(const nlohmann::ordered_json& report, const std::string& indent) {

@@ -6,11 +6,13 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include <nlohmann/json.hpp>
 
 #include "server/backup/backup_directory.h"
+#include "server/backup/remote_files.h"
 #include "server/base/moment.h"
 
 namespace cairn::server {
@@ -24,7 +26,14 @@ struct ReadBackup {
 // Reads the newest state if `moment` is nullopt. The result depends only on the files and on its
 // last_included_index: reading that index gives the same state. Damaged files are an error only if
 // no others replace them.
-ReadBackup read_moment(BackupDirectory& directory, const std::optional<Moment>& moment);
+//
+// Pass `remote` if the directory is in one. Then only the files that lead to the moment are read.
+// A clock error goes unnoticed if neither these files nor the names of the others show it.
+ReadBackup read_moment(BackupDirectory& directory, const std::optional<Moment>& moment,
+                       RemoteFiles* remote = nullptr);
+// Downloads what read_moment() will need from these directories, in few calls.
+void fetch_moments(RemoteFiles& remote,
+                   const std::vector<std::pair<BackupDirectory*, std::optional<Moment>>>& moments);
 
 // Both times are UTC, and included.
 struct BackupPeriod {
@@ -36,9 +45,11 @@ using StoreLifetimes = std::map<std::string, std::vector<BackupPeriod>>;
 
 // Reads all files and replays their changes. The result is what `cairn verify --json` prints;
 // "sound" is false if there are holes or damage. Holes before `since_ns` are left by an unfinished
-// deletion, and don't count; 0: that time is unknown. It adds to `lifetimes`.
+// deletion, and don't count; 0: that time is unknown. It adds to `lifetimes`. With `warnings`,
+// damaged files that no moment since `since_ns` needs are listed there, and don't count either.
 nlohmann::ordered_json verify_backup_directory(BackupDirectory& directory, std::int64_t since_ns,
-                                               StoreLifetimes& lifetimes);
+                                               StoreLifetimes& lifetimes,
+                                               std::vector<std::string>* warnings = nullptr);
 // Formats the report's ranges and problems for the user, one per line.
 std::string backup_report_text(const nlohmann::ordered_json& report,
                                const std::string& indent = "");

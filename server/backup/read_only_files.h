@@ -23,10 +23,8 @@ class ReadOnlyFile : public raft::File {
     raft::IoResult<void> sync() override { return read_only_error(); }
 };
 
-// Has one file, under any name.
-class OneFileSystem : public raft::FileSystem {
+class ReadOnlyFileSystem : public raft::FileSystem {
  public:
-    raft::IoResult<bool> exists(const std::string&) override { return true; }
     raft::IoResult<void> create_directories(const std::string&) override {
         return read_only_error();
     }
@@ -35,10 +33,16 @@ class OneFileSystem : public raft::FileSystem {
     }
     raft::IoResult<void> remove(const std::string&) override { return read_only_error(); }
     raft::IoResult<void> remove_tree(const std::string&) override { return read_only_error(); }
+    raft::IoResult<void> sync_directory(const std::string&) override { return read_only_error(); }
+};
+
+// Has one file, under any name.
+class OneFileSystem : public ReadOnlyFileSystem {
+ public:
+    raft::IoResult<bool> exists(const std::string&) override { return true; }
     raft::IoResult<std::vector<std::string>> list(const std::string&) override {
         return make_error_code(boost::system::errc::not_a_directory);
     }
-    raft::IoResult<void> sync_directory(const std::string&) override { return read_only_error(); }
 };
 
 }  // namespace cairn::server

@@ -56,7 +56,8 @@ void add_verify_and_dump(CLI::App& app, CommandLineResult& result) {
         "checked.");
     add_option(verify, "FILE", "", result.verify.file, parse_path,
                "Backup file, directory with one store or all, or snapshot of etcd,\n"
-               "to check instead of the data directory; - is standard input");
+               "to check instead of the data directory; - is standard input, and\n"
+               "REMOTE:PATH is read with rclone");
     verify.add_flag("--json", result.verify.json, "Print JSON");
     verify.callback([&result, &verify] {
         result.action = Action::verify;
@@ -123,12 +124,13 @@ void add_restore(CLI::App& app, CommandLineResult& result) {
     CLI::App& restore =
         add_tool(app, "restore", "Create a node of a new cluster from a backup", options.data_dir);
     restore.footer(
-        "The data directory must be new. For several nodes, restore the same file with the\n"
-        "same --initial-cluster and --keep-tokens on each of them before you start any.\n"
+        "The data directory must be new. If the command is interrupted, run it again.\n"
+        "Restore one node, and let the others --join it. Or restore the same file with the\n"
+        "same --initial-cluster and --keep-tokens on each node before you start any.\n"
         "Exit status: 0 done, 1 the backup is corrupt or has a hole, 2 not done.");
-    add_option(
-        restore, "FILE", "", options.file, parse_path,
-        "Backup file, directory with one store or all, or snapshot of etcd;\n- is standard input")
+    add_option(restore, "FILE", "", options.file, parse_path,
+               "Backup file, directory with one store or all, or snapshot of etcd;\n"
+               "- is standard input, and REMOTE:PATH is read with rclone")
         .required();
     add_option(restore, "--to", "MOMENT", options.to, parse_restored_moment,
                "For a directory: an index, a time such as 14:05 or\n"
@@ -174,7 +176,8 @@ void add_convert(CLI::App& app, CommandLineResult& result) {
         "Restore the result with etcdutl snapshot restore. Warnings say what etcd can't hold.\n"
         "Exit status: 0 done, 1 the backup is corrupt or has a hole, 2 not done.");
     add_option(convert, "BACKUP", "FILE", options.backup, parse_path,
-               "Backup file, or directory with one store or all; - is standard\ninput")
+               "Backup file, or directory with one store or all; - is standard\n"
+               "input, and REMOTE:PATH is read with rclone")
         .required();
     add_option(convert, "OUT", "FILE", options.output, parse_path, "File to write or replace")
         .required();

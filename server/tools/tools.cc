@@ -26,7 +26,9 @@
 #include "server/base/random_number.h"
 #include "server/base/shell_word.h"
 #include "server/tools/piped_file.h"
+#include "server/tools/remote_backup.h"
 #include "server/tools/restore.h"
+#include "server/tools/restore_target.h"
 #include "server/tools/verify.h"
 
 namespace cairn::server {
@@ -109,21 +111,39 @@ std::string prefix_refusal(const std::string& file) {
     return "--prefix: needs a snapshot of etcd, but " + backup_name(file) + " is not one";
 }
 
-RestoreSource read_file_or_pipe(const std::string& file, const std::string& prefix) {
+// Returns null for a local path.
+std::shared_ptr<RemoteBackup> open_if_remote(const std::string& path) {
+    if (!is_remote_path(path)) {
+        return nullptr;
+    }
+    std::fprintf(stderr, "listing %s\n", printable(path).c_str());
+    return std::make_shared<RemoteBackup>(path);
+}
+
+RestoreSource read_single_file(const std::string& file, const std::string& prefix,
+                               const std::shared_ptr<RemoteBackup>& remote) {
     RestoreSource source;
-    source.error = file == "-" ? "" : unreadable(file);
+    source.error = file == "-" || remote ? "" : unreadable(file);
     if (!source.error.empty()) {
         return source;
     }
     const std::string name = backup_name(file);
-    if (is_piped(file)) {
-        source.piped = read_piped_file(file, source.error);
-        if (!source.piped) {
+    if (remote) {
+        source.files = {remote, &remote->files()};
+        if (const auto opened = source.files->open(file, raft::FileSystem::OpenMode::read);
+            !opened) {
+            source.error =
+                remote->error().empty() ? name + ": " + opened.error().message() : remote->error();
+            return source;
+        }
+    } else if (is_piped(file)) {
+        source.files = read_piped_file(file, source.error);
+        if (!source.files) {
             source.error = name + ": " + source.error;
             return source;
         }
     }
-    raft::FileSystem& files = source.piped ? *source.piped : raft::posix_file_system();
+    raft::FileSystem& files = source.files ? *source.files : raft::posix_file_system();
     if (is_etcd_snapshot(files, name)) {
         read_etcd_file(files, name, prefix, source);
     } else if (!prefix.empty()) {
@@ -136,8 +156,8 @@ RestoreSource read_file_or_pipe(const std::string& file, const std::string& pref
     return source;
 }
 
-int verify_backup(const VerifyOptions& options) {
-    const RestoreSource source = read_file_or_pipe(options.file, "");
+int verify_backup(const VerifyOptions& options, const std::shared_ptr<RemoteBackup>& remote) {
+    const RestoreSource source = read_single_file(options.file, "", remote);
     const auto& [backup, error, is_damaged] = static_cast<const ReadBackup&>(source);
     if (!backup && !is_damaged) {
         return print_refusal(error);
@@ -176,13 +196,26 @@ int verify_backup(const VerifyOptions& options) {
     return finish(backup ? 0 : 1);
 }
 
-int verify_continuous_backup(const std::string& path, bool json) {
-    BackupReader reader(raft::posix_file_system(), show_progress_line);
+int verify_continuous_backup(const std::string& path, bool json, RemoteBackup* remote) {
+    std::vector<std::string> warnings;
+    if (remote != nullptr) {
+        remote->files().fetch_all();
+    }
+    BackupReader reader(remote != nullptr ? remote->files() : raft::posix_file_system(),
+                        show_progress_line);
     if (const std::string error = reader.open(path); !error.empty()) {
         return print_refusal(error);
     }
     std::string text;
-    const nlohmann::ordered_json report = verify_backups(reader, text);
+    nlohmann::ordered_json report =
+        verify_backups(reader, text, remote != nullptr ? &warnings : nullptr);
+    if (remote != nullptr && !remote->error().empty()) {
+        return print_refusal(remote->error());
+    }
+    for (const std::string& warning : warnings) {
+        report["warnings"].push_back(warning);
+        print(json ? "" : "warning: " + printable(warning) + "\n");
+    }
     print(json ? json_text(report) + "\n" : text);
     return finish(report["sound"] == true ? 0 : 1);
 }
@@ -194,16 +227,22 @@ std::string restored_state_line(const std::string& label, const fsm::StateMachin
 }
 
 void read_continuous_backup(const std::string& path, const std::optional<Moment>& to,
-                            const std::string& store, RestoreSource& source) {
-    BackupReader reader(raft::posix_file_system(), show_progress_line);
+                            const std::string& store, RemoteBackup* remote, RestoreSource& source) {
+    BackupReader reader = remote != nullptr
+                              ? BackupReader::for_restore(remote->files(), show_progress_line)
+                              : BackupReader(raft::posix_file_system(), show_progress_line);
     source.error = reader.open(path);
     if (!source.error.empty()) {
         return;
     }
     source.has_all_stores = reader.has_all_stores();
+    source.has_one_history = list_generations(reader.files(), path).size() == 1;
     const bool reads_all = source.has_all_stores && store.empty();
     static_cast<RestoredCluster&>(source) =
         reads_all ? reader.read_cluster(to) : RestoredCluster{reader.read_store(store, to), {}};
+    if (remote != nullptr && !remote->error().empty()) {
+        static_cast<RestoredCluster&>(source) = {{.error = remote->error()}, {}};
+    }
     if (!source.backup) {
         return;
     }
@@ -221,10 +260,12 @@ void read_continuous_backup(const std::string& path, const std::optional<Moment>
 }
 
 // An index is only unambiguous within one generation of one store.
-std::string other_nodes_text(const RestoreOptions& options, fsm::Index index) {
-    const bool has_one_history =
-        list_generations(raft::posix_file_system(), options.file).size() == 1;
-    const std::optional<Moment> to = has_one_history ? Moment{index} : options.to;
+std::string other_nodes_text(const RestoreOptions& options, const RestoreSource& source) {
+    const std::optional<Moment> to =
+        source.has_one_history ? Moment{source.backup->state.applied_index()} : options.to;
+    if (source.has_all_stores && options.founders.size() == 1) {
+        return "Start this node, and let the others join it with empty data directories.\n";
+    }
     return fmt::format("On the other nodes, restore the same files {}.\n",
                        to ? "with --to " + to->text() : "without --to");
 }
@@ -313,31 +354,45 @@ void warn_of_revived_tokens(const fsm::StateMachine& state) {
 RestoreSource read_restore_source(const std::string& file, const std::optional<Moment>& to,
                                   const std::string& store, const std::string& prefix) {
     RestoreSource source;
-    std::error_code unknown;  // read_file_or_pipe() reports a path that it can't use
-    source.is_continuous = file != "-" && std::filesystem::is_directory(file, unknown);
+    const std::shared_ptr<RemoteBackup> remote = open_if_remote(file);
+    if (remote && !remote->error().empty()) {
+        source.error = remote->error();
+        return source;
+    }
+    std::error_code unknown;  // read_single_file() reports a path that it can't use
+    source.is_continuous = remote ? !remote->is_single_file()
+                                  : file != "-" && std::filesystem::is_directory(file, unknown);
     if (source.is_continuous && !prefix.empty()) {
         source.error = prefix_refusal(file);
     } else if (source.is_continuous) {
-        read_continuous_backup(file, to, store, source);
+        read_continuous_backup(file, to, store, remote.get(), source);
     } else if (to) {
         source.error = "--to: needs the directory of cairn backup --follow, but " +
                        in_quotes(file, 1000) + " is not a directory";
     } else {
-        source = read_file_or_pipe(file, prefix);
+        source = read_single_file(file, prefix, remote);
     }
     return source;
 }
 
 int run_verify(const VerifyOptions& options) {
+    if (const std::shared_ptr<RemoteBackup> remote = open_if_remote(options.file)) {
+        if (!remote->error().empty()) {
+            return print_refusal(remote->error());
+        }
+        return remote->is_single_file()
+                   ? verify_backup(options, remote)
+                   : verify_continuous_backup(options.file, options.json, remote.get());
+    }
     std::error_code unknown;  // verify_backup() reports a path that it can't use
     if (!options.file.empty() && !std::filesystem::is_directory(options.file, unknown)) {
-        return verify_backup(options);
+        return verify_backup(options, nullptr);
     }
     const std::string& directory = options.file.empty() ? options.data_dir : options.file;
     if (!refuse_directory(raft::posix_file_system(), directory).empty() &&
         (is_cluster_backup(raft::posix_file_system(), directory) ||
          !list_generations(raft::posix_file_system(), directory).empty())) {
-        return verify_continuous_backup(directory, options.json);
+        return verify_continuous_backup(directory, options.json, nullptr);
     }
     std::string refusal;
     const std::unique_ptr<raft::SharedLock> lock = raft::SharedLock::acquire(directory, refusal);
@@ -401,8 +456,13 @@ int run_recover(const RecoverOptions& options) {
 
 int run_restore(const RestoreOptions& options) {
     raft::FileSystem& files = raft::posix_file_system();
+    std::string error;
+    const auto directory = open_restore_target(files, options.data_dir, error);
+    if (!directory) {
+        return print_refusal(error);
+    }
     RestoreSource source = read_restore_source(options.file, options.to, "", options.prefix);
-    source.piped.reset();
+    source.files.reset();
     std::optional<LoadedSnapshot>& backup = source.backup;
     if (!backup) {
         return print_refusal(source.error, source.is_damaged ? 1 : 2);
@@ -414,17 +474,7 @@ int run_restore(const RestoreOptions& options) {
     }
     std::string text = source.text;
     if (source.is_continuous) {
-        text += other_nodes_text(options, backup->state.applied_index());
-    }
-    std::string error;
-    const std::unique_ptr<raft::DataDirectory> directory =
-        raft::DataDirectory::open(files, options.data_dir, error);
-    if (!directory) {
-        return print_refusal(error);
-    }
-    if (directory->identity()) {
-        return print_refusal(in_quotes(options.data_dir, 1000) +
-                             ": the directory already contains data; restore into a new one");
+        text += other_nodes_text(options, source);
     }
     const std::ptrdiff_t token_count =
         count_access_tokens(backup->state) + restore_store_tokens(source, options.keep_tokens);
@@ -454,12 +504,13 @@ int run_restore(const RestoreOptions& options) {
                       "first token, clients need none.\n";
     }
     text += source.has_all_stores ? "" : left_stores_text(*backup->state.catalog(), options);
-    error = restore_backup(files, options.data_dir, *std::move(backup), options.id,
-                           options.founders, {random_number(), random_number(), random_number()},
-                           {}, std::move(source.stores));
+    error = fill_restore_target(*directory, [&](const std::string& path) {
+        return restore_backup(files, path, *std::move(backup), options.id, options.founders,
+                              {random_number(), random_number(), random_number()}, {},
+                              std::move(source.stores));
+    });
     if (!error.empty()) {
-        return print_refusal(
-            error + "; the restore is incomplete, delete the directory before you try again");
+        return print_refusal(error + "; the restore is incomplete, so run it again");
     }
     print(text);
     return 0;

@@ -52,12 +52,14 @@ ParseResult<std::string> parse_key_prefix(const std::string& text);
 struct RestoreSource : RestoredCluster {
     bool has_all_stores = false;  // the backup has; `stores` may still be empty
     bool is_continuous = false;
+    bool has_one_history = false;  // the directory has a single generation of a single store
     std::optional<EtcdSnapshotSummary> etcd;  // set if the file is a snapshot of etcd
-    std::unique_ptr<raft::FileSystem> piped;  // has the file if it came through a pipe
+    std::shared_ptr<raft::FileSystem> files;  // has the file if it came from a pipe or a remote
     std::string text;                         // lines that say what was read
 };
 
 // Reads one store at a moment out of any backup: a file, "-" for standard input, or a directory.
+// The file or directory can be in a remote of rclone.
 // `store` chooses it in a backup of all stores, where an empty name reads them all. Other backups
 // ignore it; see BackupOrigin. The file can be a snapshot of etcd, and must be one if there is a
 // `prefix`. Prints warnings.

@@ -35,7 +35,7 @@ namespace {
 
 // A backup without a trailer, which is the first `bytes` of `file`.
 struct PlainBackup {
-    std::unique_ptr<raft::FileSystem> piped;  // `file` may refer to it
+    std::shared_ptr<raft::FileSystem> files;  // `file` may refer to it
     std::unique_ptr<raft::File> file;
     std::uint64_t bytes = 0;
     std::optional<server::BackupOrigin> origin;  // none for etcd
@@ -86,8 +86,8 @@ server::ParseResult<std::unique_ptr<raft::File>> open_backup(const StoreRestoreO
         fsm::StateEditor(state).forget_history();
         return make_backup(state, source.backup->meta.cluster_id, "");
     }
-    backup.piped = std::move(source.piped);
-    auto file = (backup.piped ? *backup.piped : raft::posix_file_system())
+    backup.files = std::move(source.files);
+    auto file = (backup.files ? *backup.files : raft::posix_file_system())
                     .open(options.backup_file, raft::FileSystem::OpenMode::read);
     if (!file) {
         return server::parse_error(options.backup_file + ": " + file.error().message());

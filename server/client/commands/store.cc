@@ -229,7 +229,8 @@ class RestoreStoreCommand final : public StoreCommand {
         CLI::Option& file = add_option(
             app, "FILE", "", options_.backup_file, server::parse_path,
             "Backup file of any store or cluster, or directory of cairn "
-            "backup\n--follow or --all-stores, or snapshot of etcd; - is standard input");
+            "backup\n--follow or --all-stores, or snapshot of etcd; - is standard input,\n"
+            "and REMOTE:PATH is read with rclone");
         add_option(app, "--prefix", "TEXT", options_.prefix, server::parse_key_prefix,
                    "For a snapshot of etcd: only the keys that start with this, and\ntheir leases")
             .needs(&file);

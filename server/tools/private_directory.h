@@ -1,0 +1,36 @@
+// A temporary directory in TMPDIR for decrypted files, which only this user can enter.
+//
+// The destructor removes it. If this process is killed, a child process does that. If both are
+// killed, the next create() does. For one thread; blocks.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include <sys/types.h>
+
+namespace cairn::server {
+
+class PrivateDirectory {
+ public:
+    // Returns null, and `error` in one line, if that fails.
+    static std::unique_ptr<PrivateDirectory> create(std::string& error);
+    ~PrivateDirectory();
+    PrivateDirectory(const PrivateDirectory&) = delete;
+    PrivateDirectory& operator=(const PrivateDirectory&) = delete;
+
+    // The path is absolute.
+    const std::string& path() const { return path_; }
+
+ private:
+    explicit PrivateDirectory(std::string path);
+    // Returns false, with errno, if that fails.
+    bool start_cleaner();
+
+    const std::string path_;
+    const int lock_;  // shows other processes that the directory is in use
+    int pipe_ = -1;   // the cleaner waits until it is closed
+    pid_t cleaner_ = -1;
+};
+
+}  // namespace cairn::server

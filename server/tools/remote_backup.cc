@@ -1,0 +1,114 @@
+#include "server/tools/remote_backup.h"
+
+#include <algorithm>
+#include <condition_variable>
+#include <cstdio>
+#include <filesystem>
+#include <mutex>
+#include <thread>
+
+#include <unistd.h>
+
+#include "server/backup/backup_layout.h"
+#include "server/base/byte_size.h"
+#include "server/base/printable.h"
+
+namespace cairn::server {
+namespace {
+
+// The result is an estimate, because rclone renames files meanwhile.
+std::uint64_t downloaded_bytes_in(const std::string& directory) {
+    std::uint64_t sum = 0;
+    std::error_code error;
+    for (std::filesystem::recursive_directory_iterator entry(directory, error), end;
+         !error && entry != end; entry.increment(error)) {
+        const std::uint64_t bytes = entry->file_size(error);
+        sum += error ? 0 : bytes;
+    }
+    return sum;
+}
+
+// A terminal gets one line that changes, and a log gets a new line every few seconds.
+std::shared_ptr<void> show_download(const std::string& directory, std::size_t files,
+                                    std::uint64_t bytes) {
+    std::fprintf(stderr, "fetching %zu file%s, %s\n", files, files == 1 ? "" : "s",
+                 byte_size_text(bytes).c_str());
+    const std::uint64_t before = downloaded_bytes_in(directory);
+    return std::make_shared<std::jthread>([directory, bytes, before](const std::stop_token& stop) {
+        const bool is_terminal = ::isatty(STDERR_FILENO) != 0;
+        std::mutex mutex;
+        std::unique_lock lock(mutex);
+        std::condition_variable_any stopped;
+        while (!stopped.wait_for(lock, stop, std::chrono::seconds(is_terminal ? 1 : 5),
+                                 [&stop] { return stop.stop_requested(); })) {
+            const std::uint64_t done = std::max(downloaded_bytes_in(directory), before) - before;
+            std::fprintf(stderr, "fetched %s of %s%s", byte_size_text(done).c_str(),
+                         byte_size_text(bytes).c_str(), is_terminal ? "\033[K\r" : "\n");
+        }
+        std::fputs(is_terminal ? "\033[K" : "", stderr);
+    });
+}
+
+std::string no_backup_text(const FileSizes& listing) {
+    for (const auto& [name, bytes] : listing) {
+        if (const std::size_t end = name.rfind("/checkpoints/"); end != std::string::npos) {
+            return "the remote has no backup at this path, but one in its folder " +
+                   in_quotes(name.substr(0, end), 1000) + "; add that to the path";
+        }
+    }
+    return listing.empty()
+               ? "the remote is empty or doesn't exist; check the path, and the bucket and "
+                 "password in rclone's configuration"
+               : "the remote has no backup directory, only files such as " +
+                     in_quotes(listing.begin()->first, 1000) +
+                     "; name a file, another folder, or the remote that decrypts this one";
+}
+
+}  // namespace
+
+bool is_remote_path(const std::string& path) {
+    std::error_code unknown;  // a path that can't be examined doesn't count as a local one
+    // Options can follow the remote's name after a comma, and they can contain slashes.
+    return path.find(':') != std::string::npos && path[path.find_first_of(":,/")] != '/' &&
+           !path.starts_with('-') &&
+           !std::filesystem::exists(std::filesystem::symlink_status(path, unknown));
+}
+
+RemoteBackup::RemoteBackup(const std::string& path, std::chrono::seconds time_limit)
+    : path_(path), directory_(PrivateDirectory::create(error_)) {
+    if (!directory_) {
+        return;
+    }
+    const std::string cache = directory_->path() + "/files";
+    if (const auto made = raft::posix_file_system().create_directories(cache); !made) {
+        error_ = cache + ": " + made.error().message();
+        return;
+    }
+    FileSizes listing;
+    error_ = rclone_.emplace(path, directory_->path(), time_limit).list(listing);
+    if (!error_.empty()) {
+        error_ = "it is no local file, and can't be read as a remote: " + error_;
+        return;
+    }
+    // rclone lists a file as if it were alone in its folder.
+    const std::string only = listing.size() == 1 ? listing.begin()->first : "";
+    is_single_file_ = !only.empty() && (path.ends_with(":" + only) || path.ends_with("/" + only));
+    const std::string prefix =
+        is_single_file_ ? path.substr(0, path.size() - only.size()) : path + "/";
+    if (is_single_file_) {
+        rclone_.emplace(prefix, directory_->path(), time_limit);
+    }
+    files_.emplace(*rclone_, listing, prefix, raft::posix_file_system(), cache,
+                   std::bind_front(show_download, cache));
+    const bool has_backup = is_single_file_ || is_cluster_backup(*files_, path) ||
+                            !list_generations(*files_, path).empty();
+    state_ = has_backup ? State::has_backup : State::empty;
+    error_ = has_backup ? "" : no_backup_text(listing);
+}
+
+std::string RemoteBackup::error() const {
+    const std::string& text = files_ && !files_->failure().empty() ? files_->failure() : error_;
+    return text.empty() ? "" : in_quotes(path_, 1000) + ": " + text;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,196 @@
+"""`cairn verify`, `restore` and `store restore` read an encrypted remote of rclone."""
+import json
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import tempfile
+
+import cluster as harness
+from cluster_backups import cairn, following, new_store, now, restore, wait_saved
+from offsite import files_in
+from program import needs
+from stores import Store
+
+# Logs each call, and the files that it names. Then it runs the shell lines in FAULT.
+RCLONE = """#!/bin/bash
+echo $1 >> {home}/calls
+[[ $* =~ --files-from-raw\\ ([^ ]+) ]] && names=$(tee -a {home}/fetched < ${{BASH_REMATCH[1]}})
+eval "$FAULT"
+exec {rclone} "$@"
+"""
+
+
+class Bucket:
+    """A directory behind the remotes `offsite:` and `other:`, which have different passwords."""
+
+    def __init__(self, cluster, directory):
+        needs("rclone")
+        self.cluster, self.home = cluster, pathlib.Path(directory)
+        self.local, self.objects, self.temporary = (self.home / name for name in ("backup", "bucket", "tmp"))
+        self.objects.mkdir()
+        self.temporary.mkdir()
+        (self.home / "rclone").write_text(RCLONE.format(home=self.home, rclone=shutil.which("rclone")))
+        (self.home / "rclone").chmod(0o755)
+        for name in ("offsite", "other"):
+            self.rclone("config", "create", name, "crypt", f"remote={self.objects}", f"password={name}", "--obscure")
+
+    def rclone(self, *words):
+        return subprocess.run(["rclone", "--config", self.home / "rclone.conf", *words], capture_output=True, text=True,
+                              check=True).stdout
+
+    def upload(self):
+        self.rclone("sync", self.local, "offsite:")
+
+    def names(self, pattern):
+        """Returns the matching files of the backup, oldest first."""
+        paths = sorted(self.local.glob(pattern), key=lambda path: int(path.stem.split("-")[-1]))
+        return [str(path.relative_to(self.local)) for path in paths]
+
+    def cut_short(self, *names):
+        for line in self.rclone("cryptdecode", "--reverse", "offsite:", *names).splitlines():
+            path = self.objects / line.split()[-1]
+            os.truncate(path, path.stat().st_size - 5)
+
+    def run(self, *arguments, status=0, **settings):
+        for log in ("calls", "fetched"):
+            (self.home / log).write_text("")
+        settings = {"PATH": f"{self.home}:{os.environ['PATH']}", "RCLONE_CONFIG": "rclone.conf", "TMPDIR": "tmp", **settings}
+        wrapper = ["env", "-C", self.home, *(f"{name}={value}" for name, value in settings.items())]
+        result = cairn(self.cluster, *arguments, status=status, wrapper=wrapper)
+        assert not any(self.temporary.iterdir())
+        return result
+
+    def restore(self, *options, source="offsite:", **settings):
+        return self.run("restore", source, "--data-dir", tempfile.mkdtemp(dir=self.home), *options, **settings)
+
+    def logged(self, log):
+        return (self.home / log).read_text().split()
+
+
+def counts(result):
+    return {name: int(count) for name, count in re.findall(r"(?m)^store (\S+): (\d+) value", result.stdout)}
+
+
+def filled_bucket(make_cluster, directory):
+    """`red` has two full backups, and changes after each. Also returns a time at which it had 2 of its 4 values."""
+    cluster = make_cluster(1)
+    bucket = Bucket(cluster, directory)
+    red = new_store(cluster, "red")
+    new_store(cluster, "blue")
+    with following(cluster, bucket.local, "--all-stores"):
+        wait_saved(cluster)
+        red.write("a", "1")
+        then = now()
+        red.write("b", "2")
+    cairn(cluster, "backup", "--all-stores", bucket.home / "single")
+    shutil.copy(next(bucket.home.glob("single/stores/red/*/*.backup")), next(bucket.local.glob("stores/red/*")))
+    with following(cluster, bucket.local, "--all-stores"):
+        red.write("c", "the last value")
+    bucket.upload()
+    return bucket, then
+
+
+def test_a_restore_fetches_only_what_it_needs(make_cluster, directory):
+    bucket, then = filled_bucket(make_cluster, directory)
+    before = files_in(bucket.objects)
+    old_base, new_base = bucket.names("stores/red/*/*.backup")
+    for options, values, unneeded in (((), 4, old_base), (("--to", then), 2, new_base)):
+        expected = bucket.restore(*options, source=bucket.local)
+        result = bucket.restore(*options)
+        assert result.stdout == expected.stdout and counts(result) == {"default": 0, "red": values, "blue": 1}
+        assert "fetching" in result.stderr and "warning" not in result.stderr
+        assert unneeded not in bucket.logged("fetched") and bucket.logged("calls").count("copy") == 3
+    bucket.run("store", "restore", "copy", "offsite:", "--from", "red", "--to", then)
+    assert all(name.startswith(("stores/red/", "checkpoints/")) for name in bucket.logged("fetched"))
+    assert bucket.names("stores/red/*/*.changes")[-1] not in bucket.logged("fetched")
+    assert cairn(bucket.cluster, "get", "a", "--store", "copy").stdout.strip() == "1"
+    assert "3 values" in bucket.run("store", "restore", "from-file", f"offsite:{new_base}").stdout
+    assert "4 keys" in bucket.run("convert", "offsite:stores/red", "etcd.db", "--format", "etcd").stdout
+    assert bucket.run("verify", "offsite:").stdout == bucket.run("verify", "backup").stdout.replace("backup:", "offsite::")
+    assert files_in(bucket.objects) == before
+    (bucket.home / "single").rename(bucket.home / "offsite:")
+    assert counts(bucket.restore())["red"] == 3 and not bucket.logged("calls")
+
+
+def test_only_a_needed_object_fails_a_restore(make_cluster, directory):
+    bucket, then = filled_bucket(make_cluster, directory)
+    new_base = bucket.names("stores/red/*/*.backup")[-1]
+    bucket.cut_short(new_base)
+    assert new_base in json.loads(bucket.run("verify", "offsite:", "--json").stdout)["warnings"][0]
+    bucket.cut_short(*bucket.names("checkpoints/*")[1:])
+    result = bucket.restore()
+    assert counts(result)["red"] == 4 and f"warning: offsite:/{new_base}" in result.stderr
+    bucket.upload()
+    bucket.cut_short(*(name for name in bucket.names("stores/red/*/*.changes")
+                       if b"the last value" in (bucket.local / name).read_bytes()))
+    assert "archived or cut short" in bucket.restore(status=1).stderr
+    assert "--to" in bucket.run("store", "restore", "red", "offsite:", "--replace", status=1).stderr
+    bucket.run("verify", "offsite:", status=1)
+    assert counts(bucket.restore("--to", then))["red"] == 2
+
+
+def test_a_remote_that_fails_is_no_damaged_backup(make_cluster, directory):
+    bucket, _ = filled_bucket(make_cluster, directory)
+    assert "downloads fail" in bucket.restore(status=2, FAULT="[[ $names == *red* ]] && exit 1").stderr
+    assert "downloads fail" in bucket.run("verify", "offsite:", status=2, FAULT="[ $1 = copy ] && exit 1").stderr
+    bucket.restore(status=2, FAULT="grep -q red fetched && exit 1")
+    assert counts(bucket.restore(FAULT="[[ $names == *red* ]] && mkdir once && exit 1"))["red"] == 4
+    for source, text in (("offsite:nothing", "empty or doesn't exist"), ("typo:", "can't be read"), ("other:", "password"),
+                         ("offsite:stores", "no backup directory")):
+        assert text in bucket.restore(source=source, status=2).stderr
+    assert "rclone is not on PATH" in bucket.restore(status=2, PATH="/nowhere").stderr
+    assert "TMPDIR" in bucket.restore(status=2, TMPDIR="nowhere").stderr
+
+
+def test_a_remote_has_deleted_stores_and_ignores_a_drill(make_cluster, directory):
+    bucket, then = filled_bucket(make_cluster, directory)
+    drill = restore(make_cluster, bucket.cluster, bucket.local)
+    Store(drill, "red").write("d", "only in the drill")
+    cairn(drill, "backup", "--all-stores", bucket.home / "drill")
+    cairn(bucket.cluster, "store", "delete", "blue", "--force")
+    with following(bucket.cluster, bucket.local, "--all-stores"):
+        Store(bucket.cluster, "default").write("production", "goes on")
+    for part in ("stores/red", "."):  # the drill's upload has begun, and then it is complete
+        shutil.copytree(bucket.home / "drill" / part, bucket.local / part, dirs_exist_ok=True)
+        bucket.upload()
+        assert "4 values" in bucket.run("store", "restore", "red", "offsite:", "--replace").stdout
+        assert counts(bucket.restore("--to", then)) == {"default": 0, "red": 2, "blue": 1}
+    assert counts(bucket.restore()) == {"default": 1, "red": 4}
+
+
+def test_a_killed_download_leaves_no_files(make_cluster, directory):
+    bucket, _ = filled_bucket(make_cluster, directory)
+    command = ("restore", "offsite:", "--data-dir", "data")
+    bucket.run(*command, status=-9, FAULT="[[ $names == *red* ]] && cp -a tmp seen && kill -9 $PPID")
+    seen, = (bucket.home / "seen").iterdir()
+    assert seen.stat().st_mode & 0o777 == 0o700 and any(seen.rglob("*.backup"))
+    seen.rename(bucket.temporary / seen.name)  # as after a power loss
+    assert counts(bucket.run(*command))["red"] == 4
+
+
+def test_a_restore_that_is_killed_while_it_writes_can_be_repeated(make_cluster, directory):
+    needs("strace")
+    cluster, backup = make_cluster(1), f"{directory}/backup"
+    new_store(cluster, "red")
+    cairn(cluster, "backup", "--all-stores", backup)
+    copy = make_cluster(1, start=False)
+    node = copy.nodes[0]
+    data = pathlib.Path(node.data_dir)
+    command = ("restore", backup, "--data-dir", data, "--initial-cluster", copy.initial_cluster)
+    for step in range(1, 30):
+        kill = ("strace", "-o", "/dev/null", "-e", f"inject=/^rename:signal=KILL:when={step}")
+        if cairn(cluster, *command, wrapper=kill, status=None).returncode != -9:
+            break
+        refusal = cairn(cluster, "serve", "--data-dir", data, "--http", f"{node.host}:{node.http_port}",
+                        "--raft", copy.initial_cluster.split("=")[1], status=None)
+        assert "restore a backup" in refusal.stderr
+    assert step > 4 and "already contains data" in cairn(cluster, *command, status=2).stderr
+    assert cairn(copy.start(), "get", "name", "--store", "red").stdout.strip() == "red"
+    node.terminate()
+    (data / "identity").unlink()
+    (data / "unfinished-restore").mkdir()
+    before = files_in(data)
+    cairn(cluster, *command, status=2)
+    assert files_in(data) == before, "a node's own data is never taken for an unfinished restore"
