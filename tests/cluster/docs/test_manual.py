@@ -161,8 +161,8 @@ def schedule_backups(lab):
     """A directory stands in for the bucket. test_manual_backup.py has a real one."""
     needs("rclone")
     lab.run(READER, "ln -sf /bin/true /usr/local/bin/rclone")
-    lab.run(READER, r"printf '[offsite]\ntype = alias\nremote = /srv/bucket\n' > rclone.conf")
-    lab.run(TOOLS, "mkdir -pm 777 /srv/bucket")
+    lab.run(READER, rf"printf '[offsite]\ntype = alias\nremote = {lab.shared}/bucket\n' > rclone.conf")
+    lab.run(TOOLS, f"mkdir -pm 777 {lab.shared}/bucket")
     lab.follow("backup.md#Schedule backups", slice(-1))
 
 
@@ -175,8 +175,9 @@ def write_and_wait_for_backup(lab, value):
 def restore_scheduled_backup(lab):
     write_and_wait_for_backup(lab, "just before the restore")
     before = voters(lab)
-    lab.follow("backup.md#Restore a backup", slice(1, None))
+    lab.follow("backup.md#Restore a backup")
     assert voters(lab) == before and lab.reader.run("cairn get last") == "just before the restore"
+    lab.run("10.0.0.1", "systemctl restart cairn")  # its new settings must suit its data
     write_and_wait_for_backup(lab, "after the restore")
 
 
@@ -227,9 +228,9 @@ def test_production_cluster(directory):
         replace_lost_server(lab)
         lab.follow("membership.md#Move leadership")
         replace_ca(lab)
+        restored_at_s = int(lab.run("10.0.0.1", "date +%s"))
         restore_scheduled_backup(lab)
         # Prometheus has kept up with the new node, the new CA and the restore.
-        restored_at_s = int(lab.run("10.0.0.1", "stat -c %Y /etc/cairn/cairn.toml"))
         query = f"count(cairn_started_timestamp_seconds >= {restored_at_s})"
         wait_for_output(lab, f"promtool query instant http://{TOOLS}:9090 '{query}'", "=> 3 ")
         rules = json.loads(lab.run(TOOLS, "curl -s http://localhost:9090/api/v1/rules"))["data"]["groups"]

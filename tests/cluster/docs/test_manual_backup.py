@@ -18,7 +18,7 @@ from lab import BACKUPS, READER, SERVERS, TOOLS, Lab, installed, needs
 
 STORES = ("default", *(f"tenant-{number}" for number in range(1, 21)))
 SCHEDULE, RESTORE = "backup.md#Schedule backups", "backup.md#Restore a backup"
-S3_ADDRESS, S3_KEY, S3_SECRET = "127.0.0.1:9000", "drill", "only-for-the-drill"  # in the lab, all ports are free
+S3_ADDRESS, S3_KEY, S3_SECRET = f"{TOOLS}:9000", "drill", "only-for-the-drill"  # in the lab, all ports are free
 PLAINTEXT = "nobody reads this in the bucket"
 RCLONE = "rclone --config /etc/cairn/rclone.conf"
 ALERT_AGE_S = 15
@@ -31,7 +31,7 @@ def wait_for(condition, what):
 
 @contextlib.contextmanager
 def s3_server(lab, minio, home):
-    """Runs MinIO on the loopback interface of the backup's machine. Its files are in `home`, which outlives the lab."""
+    """Runs MinIO on the backup's machine. Its files are in `home`, which outlives the lab."""
     settings = {"PATH": os.environ["PATH"], "HOME": home, "MINIO_ROOT_USER": S3_KEY, "MINIO_ROOT_PASSWORD": S3_SECRET,
                 "MINIO_UPDATE": "off", "MINIO_CALLHOME_ENABLE": "off", "MINIO_BROWSER": "off"}
     log = pathlib.Path(home, "minio.log")
@@ -192,7 +192,7 @@ def restore_on_new_machines(lab, moment, state):
     wait_for(lambda: sum(name.endswith(".backup") for name in bucket_files(lab) - before) >= len(STORES),
              "the bucket has every store of the new cluster")
     lab.run(TOOLS, f"cairn verify {BACKUPS}")
-    lab.reader.run(f"cairn store restore undeleted $BACKUP --from tenant-2 --to {moment}")
+    lab.reader.run(f"RCLONE_CONFIG=rclone.conf cairn store restore undeleted $BACKUP --from tenant-2 --to {moment}")
     assert Admin(lab).state()["undeleted"][1] == state["tenant-2"][1]
 
 
