@@ -99,7 +99,7 @@ scenario("live: unit: rows that hold still, transactions, ages and searches", as
   same([newest.index, others, hole.index], [9, [], 7], "a transaction waits for its next page");
   same(take("7.1", 1), [], "also after an empty one");
   const [older] = take("5.0", 1, { type: "updated", name: "a/b/1", index: 7, by: "me", value: long, previous: { value: long } });
-  same([older.by, older.events[0]], ["me", { kind: "updated", name: "a/b/1", text: "x".repeat(160) }], "an event is kept without its values");
+  same([older.by, older.events[0]], ["me", { kind: "updated", name: "a/b/1", text: "x".repeat(160), is_secret: false }], "an event is kept without its values");
   equal(groupText(older, older.events), "2 changes at once: 1 updated, 1 expired", "a whole one");
   equal(commonName(older.events), "a/…", "its folder");
   const lines = (hidden, ...opened) => linesOf([older, newest], hidden, new Set(opened)).map(({ type }) => type);

@@ -76,7 +76,7 @@ scenario("orientation: all views and stores work after the page's own node has d
     const loaded = await page.evaluate(() => performance.getEntriesByType("resource").map(({ name }) => name).join());
     const parts = loaded.match(/\/dashboard\/[\w-]+\.js/g);
     const sources = await Promise.all(parts.map(async (path) => (await fetch(cluster.base + path)).text()));
-    return [...sources.join().matchAll(/"\.(\/[\w-]+\.js)"/g)].every(([, file]) => loaded.includes(file));
+    return [...sources.join().matchAll(/"\.(\/[\w-]+\.js)"/g)].every(([, file]) => loaded.includes(file) || file.startsWith("/code_editor"));
   });
   await ask({ do: "kill", node: 1 });
   await page.getByText(/Connected to node [23] · ready/).waitFor();
@@ -87,7 +87,11 @@ scenario("orientation: all views and stores work after the page's own node has d
     await page.getByRole("region", { name, exact: true }).waitFor();
   }
   await openStore(page, "acme");
-  await row(page, "of-acme").waitFor();
+  // CodeMirror is only loaded on demand, so a text area takes its place.
+  await row(page, "of-acme").click();
+  await page.locator("textarea").fill("2");
+  await page.keyboard.press("Control+s");
+  await page.getByText("Saved. The index is now").waitFor();
   await close();
 });
 

@@ -198,7 +198,8 @@ const suspendShop = (admin, suspended) => sendJson(admin, "PATCH", "/v1/stores/s
 const moveStep = (stage, endpoint) => ({ stage, id: "0123456789abcdef", cluster: "fedcba9876543210", endpoint });
 
 async function checkNoAlarm(page) {
-  same(await page.locator(".incident:not(.waiting), .warn, .trouble, .bad:not(:empty), .dot.broken").allTextContents(), [], "alarms");
+  const alarms = page.locator(".incident:not(.waiting), .warn, .trouble, .bad:not(:empty), .dot.broken", { hasNotText: "Not saved yet" });
+  same(await alarms.allTextContents(), [], "alarms");
   const text = await page.locator("body").innerText();
   good(!/not ready|unreachable|no quorum|no response|not respond|disconnected/i.test(text), text);
 }
