@@ -1,4 +1,4 @@
-// HistoryClient: the continuous backup, as server/client/backup/follower.cc keeps it,
+// HistoryClient: the continuous backup, as server/backup/follower.cc keeps it,
 // and restores from it with the code of `cairn restore`.
 #include <cstdlib>
 #include <filesystem>

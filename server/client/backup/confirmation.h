@@ -5,12 +5,12 @@
 #include <map>
 #include <string>
 
+#include "server/backup/dependencies.h"
 #include "server/client/api/endpoints.h"
 
 namespace cairn::client {
 
-// Maps a store's founding id to the steady time before which all its writes are in the backup.
-using SavedTimes = std::map<std::uint64_t, std::int64_t>;
+using server::SavedTimes;
 
 // Tries each node once. Returns a warning, or an empty string after a success and for a cluster
 // that is too old to record it.

@@ -8,7 +8,7 @@
 #include "server/base/endpoint.h"
 #include "server/base/parse_result.h"
 #include "server/base/printable.h"
-#include "server/client/backup/follower.h"
+#include "server/client/backup/follow_command.h"
 #include "server/client/commands/command.h"
 #include "server/settings/options.h"
 
@@ -143,7 +143,7 @@ class BackupCommand final : public ClusterCommand {
     }
 
     BackupOptions options_;
-    FollowOptions directory_;
+    server::FollowOptions directory_;
 };
 
 }  // namespace

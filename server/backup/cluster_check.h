@@ -13,17 +13,17 @@
 #include <string>
 
 #include "server/backup/backup_reader.h"
-#include "server/client/backup/store_follower.h"
+#include "server/backup/store_follower.h"
 
-namespace cairn::client {
+namespace cairn::server {
 
 class ClusterCheck {
  public:
-    ClusterCheck(const FollowOptions& options, Session& session, FollowerState& state)
-        : options_(options), session_(session), state_(state) {}
+    ClusterCheck(const FollowOptions& options, FollowerState& state)
+        : options_(options), state_(state) {}
 
-    // `position` is that of the default store, which the session's client has chosen.
-    BackupAttempt admit(const StoreFollower::Position& position);
+    // `position` is that of the default store, which the source has chosen.
+    BackupAttempt admit(const ListedPosition& position);
     bool has_admitted() const { return admitted_ != 0; }
     // Whether the directory has files of a drill, which don't belong in the remote.
     bool has_refused_fork() const { return has_refused_fork_; }
@@ -33,8 +33,7 @@ class ClusterCheck {
     bool may_expire(const std::string& generation_path) const;
 
  private:
-    BackupAttempt check(const StoreFollower::Position& position,
-                        const server::BackupReader& reader);
+    BackupAttempt check(const ListedPosition& position, const BackupReader& reader);
     void delay_first_upload(std::int64_t last_seen_ns);
     BackupAttempt refuse(const std::string& reason) const;
     bool is_own(std::uint64_t cluster) const {
@@ -43,7 +42,6 @@ class ClusterCheck {
     std::string record_path() const;
 
     const FollowOptions& options_;
-    Session& session_;
     FollowerState& state_;
     std::uint64_t admitted_ = 0;
     bool has_refused_fork_ = false;
@@ -51,4 +49,4 @@ class ClusterCheck {
     std::set<std::uint64_t> foreign_cluster_ids_;  // the files of all stores have a cluster id
 };
 
-}  // namespace cairn::client
+}  // namespace cairn::server

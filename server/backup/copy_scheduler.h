@@ -5,21 +5,21 @@
 #pragma once
 
 #include <chrono>
-#include <future>
 #include <optional>
 #include <stop_token>
 
-#include "server/client/backup/offsite_copy.h"
-#include "server/client/backup/store_follower.h"
+#include "server/backup/offsite_copy.h"
+#include "server/backup/store_follower.h"
 
-namespace cairn::client {
+namespace cairn::server {
+
+// A run that takes longer is reported.
+std::chrono::seconds slow_copy_time(const FollowOptions& options);
 
 class CopyScheduler {
  public:
-    using Clock = std::chrono::steady_clock;
-
     CopyScheduler(const FollowOptions& options, FollowerState& state);
-    ~CopyScheduler() { stop_.request_stop(); }
+    ~CopyScheduler();
     CopyScheduler(const CopyScheduler&) = delete;
     CopyScheduler& operator=(const CopyScheduler&) = delete;
 
@@ -39,7 +39,7 @@ class CopyScheduler {
     // Returns true once for each run that has succeeded. It doesn't wait.
     bool poll();
     // Waits for the current run, and ends it at the deadline or on a stop request.
-    void finish(Clock::time_point deadline, const std::stop_token& stop = {});
+    void finish(BackupTime deadline, const std::stop_token& stop = {});
     // Ends the current run, and calls OffsiteCopy::fetch(). Returns whether that has succeeded.
     bool fetch(std::stop_token stop);
 
@@ -50,23 +50,19 @@ class CopyScheduler {
         SavedTimes times;
     };
 
-    CopyResult run_after_command(const std::stop_token& stop);
     bool report(const CopyResult& result);
     const char* flag() const { return offsite_ ? "--copy-to" : "--after"; }
 
     const FollowOptions& options_;
     FollowerState& state_;
-    const std::chrono::seconds slow_time_;  // a run that takes longer is reported
-    // These two belong to the other thread during a run.
-    std::optional<OffsiteCopy> offsite_;
-    std::chrono::seconds after_time_limit_;
+    const std::chrono::seconds slow_time_;
+    std::optional<OffsiteCopy> offsite_;  // belongs to the other thread during a run
     DirectoryState copying_;
     DirectoryState copied_;
-    std::optional<Clock::time_point> started_at_;
+    std::optional<BackupTime> started_at_;
     bool is_slow_ = false;
     bool is_failing_ = false;
-    std::stop_source stop_;
-    std::future<CopyResult> running_;  // the last member, because its destructor waits for the run
+    bool is_running_ = false;
 };
 
-}  // namespace cairn::client
+}  // namespace cairn::server

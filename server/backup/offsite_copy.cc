@@ -1,20 +1,13 @@
-#include "server/client/backup/offsite_copy.h"
+#include "server/backup/offsite_copy.h"
 
 #include <algorithm>
-#include <filesystem>
-#include <fstream>
 #include <ranges>
+#include <sstream>
 #include <utility>
 
-#include <fcntl.h>
 #include <spdlog/fmt/fmt.h>
-#include <sys/stat.h>
 
-#include "server/client/backup/backup_files.h"
-#include "server/client/files/descriptor.h"
-#include "server/client/terminal/output.h"
-
-namespace cairn::client {
+namespace cairn::server {
 namespace {
 
 // Returns the founding ids of the clusters that the files are from.
@@ -36,11 +29,13 @@ CopyResult harmed_directory() {
 
 }  // namespace
 
-OffsiteCopy::OffsiteCopy(const FollowOptions& options, std::chrono::seconds time_limit)
+OffsiteCopy::OffsiteCopy(const FollowOptions& options, const BackupDependencies& dependencies)
     : root_(options.directory.starts_with('/') ? options.directory : "./" + options.directory),
-      work_directory_(server::copy_state_path(root_)),
-      rclone_(options.copy_to, work_directory_, time_limit) {
-    std::ifstream file(work_directory_ + "/retired");
+      work_directory_(copy_state_path(root_)),
+      with_(dependencies) {
+    std::string lines;
+    std::istringstream file(
+        read_whole_file(with_.files(), work_directory_ + "/retired", lines) ? lines : "");
     for (std::string name, replacement; file >> name >> replacement;) {
         retired_[name] = replacement;
     }
@@ -56,18 +51,18 @@ void OffsiteCopy::add_retired(RetiredFiles files) {
 }
 
 std::string OffsiteCopy::list_remote() {
-    std::string error = rclone_.list(remote_);
+    std::string error = with_.remote.list(remote_);
     std::erase_if(remote_, [](const auto& each) { return !BackupPath::parse(each.first); });
     return error;
 }
 
 CopyResult OffsiteCopy::list_both() {
-    local_ = list_backup_files(root_);
-    if (const auto made = raft::posix_file_system().create_directories(work_directory_); !made) {
+    local_ = list_backup_files(with_.disk, root_);
+    if (const auto made = with_.files().create_directories(work_directory_); !made) {
         return {work_directory_ + ": " + made.error().message()};
     }
     if (std::string error = list_remote(); !error.empty()) {
-        return {std::move(error), rclone_.is_missing()};
+        return {std::move(error), with_.remote.is_missing()};
     }
     const std::set<std::uint64_t> own = clusters_among(local_);
     const std::set<std::uint64_t> theirs = clusters_among(remote_);
@@ -99,18 +94,18 @@ std::string OffsiteCopy::update_retired() {
     }
     return std::exchange(retired_, remaining).empty()
                ? ""
-               : publish_backup_file(work_directory_ + "/retired", lines);
+               : with_.disk.publish(work_directory_ + "/retired", lines);
 }
 
 CopyResult OffsiteCopy::fetch(std::stop_token stop) {
-    rclone_.set_stop_token(std::move(stop));
+    with_.remote.set_stop_token(std::move(stop));
     if (CopyResult listed = list_both(); !listed.error.empty()) {
         return listed;
     }
     damaged_local_.clear();
     damaged_remote_.clear();
     for (const std::string& name : local_ | std::views::keys) {
-        if (!is_intact_backup_file(root_, name)) {
+        if (!is_intact_backup_file(with_.disk, root_, name)) {
             damaged_local_.insert(name);
         }
     }
@@ -123,18 +118,17 @@ CopyResult OffsiteCopy::fetch(std::stop_token stop) {
         }
     }
     if (!wanted.empty()) {
-        complain(fmt::format("--copy-to: fetching {} missing or damaged file{}", wanted.size(),
-                             wanted.size() == 1 ? "" : "s"));
+        with_.log.write(fmt::format("--copy-to: fetching {} missing or damaged file{}",
+                                    wanted.size(), wanted.size() == 1 ? "" : "s"));
     }
     const std::string downloads = work_directory_ + "/downloads";
-    std::string error = rclone_.download(wanted, downloads);
+    std::string error = with_.remote.download(wanted, downloads);
     const bool is_whole = error.empty();
     for (const std::string& name : wanted | std::views::keys) {
         const std::string failure = take_downloaded(name, is_whole);
         error = error.empty() ? failure : error;
     }
-    std::error_code ignored;  // the next fetch checks and removes what stays
-    std::filesystem::remove_all(downloads, ignored);
+    (void)with_.files().remove_tree(downloads);  // the next fetch checks and removes what stays
     return {error};
 }
 
@@ -142,27 +136,21 @@ CopyResult OffsiteCopy::fetch(std::stop_token stop) {
 std::string OffsiteCopy::take_downloaded(const std::string& name, bool is_whole) {
     const std::string downloads = work_directory_ + "/downloads";
     const std::string from = downloads + "/" + name;
-    const Descriptor file(::open(from.c_str(), O_RDONLY | O_CLOEXEC));
-    if (is_intact_backup_file(downloads, name)) {
+    if (is_intact_backup_file(with_.disk, downloads, name)) {
         damaged_local_.erase(name);
-    } else if (!is_whole || !file.is_open()) {
+    } else if (!is_whole || !with_.disk.status(from)) {
         return is_whole ? "rclone didn't download " + name : "";
     } else {
-        complain("warning: --copy-to: the remote's file " + name + " is damaged");
+        with_.log.write("warning: --copy-to: the remote's file " + name + " is damaged");
         damaged_remote_.insert(name);
         if (local_.contains(name)) {
             return {};
         }
         damaged_local_.insert(name);
     }
-    const std::filesystem::path to = root_ + "/" + name;
-    if (const auto made = raft::posix_file_system().create_directories(to.parent_path()); !made) {
-        return to.string() + ": " + made.error().message();
-    }
-    const bool is_moved = ::fchmod(file.get(), 0600) == 0 &&
-                          ::rename(from.c_str(), to.c_str()) == 0 &&
-                          raft::give_to_owner_of_parent(to);
-    return is_moved ? "" : system_error(to);
+    const std::string to = root_ + "/" + name;
+    const auto made = with_.files().create_directories(folder_of_path(to));
+    return made ? with_.disk.adopt(from, to) : to + ": " + made.error().message();
 }
 
 bool OffsiteCopy::is_in_both(const std::string& name) const {
@@ -171,14 +159,15 @@ bool OffsiteCopy::is_in_both(const std::string& name) const {
 }
 
 CopyResult OffsiteCopy::upload(std::uint64_t checkpoint_number, std::stop_token stop) {
-    rclone_.set_stop_token(std::move(stop));
-    const auto checkpoint = server::read_checkpoint(
-        raft::posix_file_system(), server::checkpoint_path(root_, checkpoint_number));
+    with_.remote.set_stop_token(std::move(stop));
+    const auto checkpoint =
+        read_checkpoint(with_.files(), checkpoint_path(root_, checkpoint_number));
     if (CopyResult listed = list_both(); !listed.error.empty()) {
         return listed;
     }
-    std::erase_if(damaged_local_,
-                  [this](const auto& name) { return is_intact_backup_file(root_, name); });
+    std::erase_if(damaged_local_, [this](const auto& name) {
+        return is_intact_backup_file(with_.disk, root_, name);
+    });
     FileSizes usable = local_;
     std::erase_if(usable, [this](const auto& each) { return damaged_local_.contains(each.first); });
     FileSizes present;
@@ -195,8 +184,9 @@ CopyResult OffsiteCopy::upload(std::uint64_t checkpoint_number, std::stop_token 
             present[name] = repairs[name] = usable.at(name);
         }
     }
-    auto steps =
-        checkpoint ? plan_upload(usable, present, checkpoint_number, *checkpoint) : std::nullopt;
+    auto steps = checkpoint
+                     ? plan_upload(with_.disk, usable, present, checkpoint_number, *checkpoint)
+                     : std::nullopt;
     if (!steps) {
         return harmed_directory();
     }
@@ -224,14 +214,15 @@ CopyResult OffsiteCopy::upload(std::uint64_t checkpoint_number, std::stop_token 
 // The files are either all new, or all damaged in the remote.
 CopyResult OffsiteCopy::upload_step(const FileSizes& files) {
     const auto are_intact = [&] {
-        return std::ranges::all_of(
-            files, [this](const auto& each) { return is_intact_backup_file(root_, each.first); });
+        return std::ranges::all_of(files, [this](const auto& each) {
+            return is_intact_backup_file(with_.disk, root_, each.first);
+        });
     };
     if (!are_intact()) {
         return harmed_directory();
     }
     const bool replaces = !files.empty() && damaged_remote_.contains(files.begin()->first);
-    if (std::string error = rclone_.upload(files, root_, replaces); !error.empty()) {
+    if (std::string error = with_.remote.upload(files, root_, replaces); !error.empty()) {
         return {std::move(error)};
     }
     std::erase_if(damaged_remote_, [&files](const auto& name) { return files.contains(name); });
@@ -252,19 +243,19 @@ void OffsiteCopy::delete_retired() {
             has_base = has_base || name.ends_with(".backup");
         }
     }
-    const auto now = std::chrono::steady_clock::now();
+    const auto now = with_.now();
     if (files.empty() || now < next_deletion_at_) {
         return;
     }
-    std::string error = rclone_.remove(files);
+    std::string error = with_.remote.remove(files);
     if (error.empty() && (has_base || failed_deletions_ > 0)) {
-        error = rclone_.remove_empty_folders("stores");
+        error = with_.remote.remove_empty_folders("stores");
     }
     if (!error.empty() && failed_deletions_ == 0) {
-        complain("warning: --copy-to: old files stay in the remote, because " + error);
+        with_.log.write("warning: --copy-to: old files stay in the remote, because " + error);
     }
     failed_deletions_ = error.empty() ? 0 : std::min(failed_deletions_ + 1, 16);
     next_deletion_at_ = now + std::chrono::seconds((1 << failed_deletions_) - 1);
 }
 
-}  // namespace cairn::client
+}  // namespace cairn::server

@@ -8,9 +8,9 @@
 #include <map>
 #include <string>
 
-#include "server/client/backup/cluster_check.h"
+#include "server/backup/cluster_check.h"
 
-namespace cairn::client {
+namespace cairn::server {
 
 class Retention {
  public:
@@ -29,7 +29,7 @@ class Retention {
     FollowerState& state_;
     const ClusterCheck& cluster_;
     const std::map<std::string, StoreFollower>& stores_;
-    std::chrono::steady_clock::time_point next_removal_at_;
+    BackupTime next_removal_at_;
 };
 
-}  // namespace cairn::client
+}  // namespace cairn::server

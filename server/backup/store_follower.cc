@@ -1,56 +1,36 @@
-#include "server/client/backup/store_follower.h"
+#include "server/backup/store_follower.h"
 
 #include <algorithm>
 #include <chrono>
 #include <climits>
 #include <utility>
 
-#include <fcntl.h>
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/clock.h"
 #include "server/base/duration.h"
 #include "server/base/moment.h"
 #include "server/base/printable.h"
-#include "server/base/random_number.h"
-#include "server/client/api/encoding.h"
-#include "server/client/backup/backup.h"
-#include "server/client/backup/backup_files.h"
-#include "server/client/files/descriptor.h"
-#include "server/client/terminal/output.h"
-#include "server/client/terminal/text.h"
 #include "server/history/record.h"
-#include "server/tools/restore.h"
 
-namespace cairn::client {
+namespace cairn::server {
 namespace {
 
-BackupAttempt backup_attempt_of(const server::HttpReply& reply, const Verdict& verdict) {
-    using enum BackupAttempt::Kind;
-    return {verdict.exit_status == exit_done   ? done
-            : reply.status == 410              ? gone
-            : verdict.again && !reply.is_final ? unavailable
-                                               : refused,
-            verdict.reason};
-}
-
 std::string backup_place_text(const fsm::TimedCursor& at) {
-    return fmt::format("{} (index {})", server::local_time_text(at.time_ns),
-                       server::BackupRange{.end = at.place}.last_index());
+    return fmt::format("{} (index {})", local_time_text(at.time_ns),
+                       BackupRange{.end = at.place}.last_index());
 }
 
 }  // namespace
 
-StoreFollower::StoreFollower(const FollowOptions& options, Session& session, FollowerState& state,
-                             const std::string& name, const server::StoreMark& mark)
+StoreFollower::StoreFollower(const FollowOptions& options, FollowerState& state,
+                             const std::string& name, const StoreMark& mark)
     : options_(options),
-      session_(session),
-      endpoints_(session.endpoints),
+      source_(state.source),
       state_(state),
-      path_(name.empty() ? options.directory : server::store_backup_path(options.directory, name)),
+      path_(name.empty() ? options.directory : store_backup_path(options.directory, name)),
       subject_(name.empty() ? "the backup" : "the backup of the store " + name) {
-    const std::vector<std::uint64_t> generations =
-        server::list_generations(raft::posix_file_system(), path_);
+    const std::vector<std::uint64_t> generations = list_generations(state_.files(), path_);
     if (generations.empty()) {
         return;
     }
@@ -62,20 +42,21 @@ StoreFollower::StoreFollower(const FollowOptions& options, Session& session, Fol
         set_idle_until(mark.time_ns);
     }
     if (saved_ && name.empty()) {
-        complain("the backup resumes after " + backup_place_text(seen_));
+        state_.log.write("the backup resumes after " + backup_place_text(seen_));
     }
 }
 
 StoreFollower::~StoreFollower() {
-    ::unlink(download_path().c_str());
+    state_.disk.remove(download_path());
     if (options_.all_stores) {
-        ::rmdir(path_.c_str());  // it stays unless the store ended before its first backup
+        state_.disk.remove_if_empty(
+            path_);  // it stays unless the store ended before its first backup
     }
 }
 
 void StoreFollower::open_generation(std::uint64_t number) {
     generation_ = number;
-    store_ = std::make_unique<BackupStore>(server::generation_path(path_, number), options_.keep_ns,
+    store_ = std::make_unique<BackupStore>(generation_path(path_, number), options_.keep_ns, state_,
                                            state_.remover);
     state_.fail_unless_empty(store_->open());
     resume_at_files();
@@ -84,9 +65,8 @@ void StoreFollower::open_generation(std::uint64_t number) {
 // The newest generation can be that of a restore drill, which was fetched from the remote.
 void StoreFollower::choose_generation() {
     std::uint64_t chosen = generation_;
-    for (const std::uint64_t number : server::list_generations(raft::posix_file_system(), path_)) {
-        server::BackupDirectory generation(raft::posix_file_system(),
-                                           server::generation_path(path_, number));
+    for (const std::uint64_t number : list_generations(state_.files(), path_)) {
+        BackupDirectory generation(state_.files(), generation_path(path_, number));
         chosen =
             generation.list().empty() && generation.founding_id() == founding_id_ ? number : chosen;
     }
@@ -108,7 +88,7 @@ void StoreFollower::prepare_upload() {
 }
 
 void StoreFollower::resume_at_files() {
-    const std::optional<server::BackupRange> range = store_->newest_range();
+    const std::optional<BackupRange> range = store_->newest_range();
     seen_ = range ? fsm::TimedCursor{range->end, range->last_ns} : fsm::TimedCursor();
     saved_ = range ? std::optional(seen_) : std::nullopt;
     saved_steady_ns_.reset();
@@ -120,7 +100,7 @@ void StoreFollower::set_idle_until(std::int64_t utc_ns) {
     store_->extend({saved_.value_or(seen_).place, seen_.time_ns});
 }
 
-BackupAttempt StoreFollower::step(const Position& position) {
+BackupAttempt StoreFollower::step(const ListedPosition& position) {
     if (std::exchange(founding_id_, position.founding_id) != position.founding_id) {
         choose_generation();
     }
@@ -145,16 +125,16 @@ BackupAttempt StoreFollower::step(const Position& position) {
 }
 
 void StoreFollower::tidy() {
-    if (!has_current_store() || !state_.may_delete || Clock::now() < next_tidy_at_) {
+    if (!has_current_store() || !state_.may_delete || state_.now() < next_tidy_at_) {
         return;
     }
-    // The random part keeps the stores from doing this in the same round.
+    // The founding id is random, which keeps the stores from doing this in the same round.
     const auto interval_ns = static_cast<std::int64_t>(
-        5 * server::ns_per_s + server::random_number() % (10 * server::ns_per_s));
-    next_tidy_at_ = Clock::now() + std::chrono::nanoseconds(std::min(
+        5 * ns_per_s + store_->directory().founding_id() % (10 * ns_per_s));
+    next_tidy_at_ = state_.now() + std::chrono::nanoseconds(std::min(
                                        interval_ns, options_.keep_ns.value_or(INT64_MAX) / 8));
     state_.fail_unless_empty(store_->tidy());
-    const std::optional<server::BackupRange> range = store_->newest_range();
+    const std::optional<BackupRange> range = store_->newest_range();
     if (!range || !saved_ || range->end != saved_->place) {
         state_.needs_fetch = state_.needs_fetch || (saved_ && !options_.copy_to.empty());
         resume_at_files();
@@ -186,56 +166,43 @@ template <class Ask>
 BackupAttempt StoreFollower::ask_each_node(const Ask& ask) {
     BackupAttempt all{Kind::refused, ""};
     bool is_gone = false;
-    for (std::size_t tried = 0; tried < endpoints_.size(); ++tried) {
+    for (std::size_t tried = 0; tried < source_.node_count(); ++tried) {
         const BackupAttempt one = ask();
         const bool is_decided = one.kind == Kind::done || one.kind == Kind::diverged;
-        if (is_decided || !state_.error.empty() || endpoints_.stop().stop_requested()) {
+        if (is_decided || !state_.error.empty() || source_.stop().stop_requested()) {
             gone_since_.reset();
             return {is_decided ? one.kind : Kind::unavailable, ""};
         }
         is_gone = is_gone || one.kind == Kind::gone;
         all.kind = one.kind == Kind::unavailable ? one.kind : all.kind;
-        all.reason += (tried == 0 ? "" : "; ") + endpoints_.current().text() + ": " + one.reason;
-        Asked ignored;
-        endpoints_.begin();
-        endpoints_.next(ignored);
+        all.reason += (tried == 0 ? "" : "; ") + source_.node_name() + ": " + one.reason;
+        source_.next_node();
     }
     // After an outage of all nodes, the timeout restarts for the node that has the history.
-    const Clock::time_point since = gone_since_.value_or(Clock::now());
+    const BackupTime since = gone_since_.value_or(state_.now());
     gone_since_ = is_gone ? std::optional(since) : std::nullopt;
-    if (is_gone &&
-        (all.kind == Kind::refused || Clock::now() - since >= session_.connection.timeout)) {
+    if (is_gone && (all.kind == Kind::refused || state_.now() - since >= source_.timeout())) {
         all.kind = Kind::gone;
     }
     return all;
 }
 
 BackupAttempt StoreFollower::fetch_changes() {
-    const std::int64_t began_ns = server::system_clock().steady_ns();
-    server::HttpQuestion question{.target = "/v1/cluster/history?after=" + seen_.place.format()};
-    question.headers.emplace_back("Cairn-Max-Version", std::to_string(fsm::default_backup_version));
-    add_deadline(server_deadline(endpoints_.attempt()), question);
-    const server::HttpReply reply = endpoints_.client().ask(endpoints_.current(), question,
-                                                            {.timeout = endpoints_.attempt(),
-                                                             .silence = endpoints_.attempt(),
-                                                             .answer_bytes_max = INT_MAX,
-                                                             .stop = endpoints_.stop()});
+    const std::int64_t began_ns = state_.clock.steady_ns();
+    const BackupSource::Changes reply = source_.read_changes(seen_.place);
     // A single backup also works with --history 0: it is a full one.
-    if (reply.status == 409 && !options_.follows) {
+    if (reply.is_history_off && !options_.follows) {
         is_behind_ = false;
         return {saved_steady_ns_ ? Kind::done : Kind::gone, ""};
     }
-    if (reply.status == 400) {  // the index is ahead of the store; a full backup shows why
-        return {Kind::gone, judge(reply, Repeat::harmless, false).reason};
-    }
-    BackupAttempt attempt = backup_attempt_of(reply, judge(reply, Repeat::harmless, false));
+    BackupAttempt attempt = reply.attempt;
     if (attempt.kind != Kind::done) {
         return attempt;
     }
-    state_.has_stores = reply.has_stores;
-    server::v1::HistoryPart part;
-    if (!part.ParseFromString(reply.body) || !server::is_valid_part(part) ||
-        server::BackupFile::of(part).after != seen_.place) {
+    state_.has_stores = reply.has_other_stores;
+    v1::HistoryPart part;
+    if (!part.ParseFromString(reply.part) || !is_valid_part(part) ||
+        BackupFile::of(part).after != seen_.place) {
         return {Kind::unavailable, "the response is damaged, or not from a Cairn node"};
     }
     attempt = check_cluster(part.founding_id());
@@ -252,10 +219,10 @@ BackupAttempt StoreFollower::fetch_changes() {
 
 // A store that has gone back uses its indexes again, but at other times. The part begins with the
 // time of an entry at or before its place, and not before the last record there.
-bool StoreFollower::continues_backup(const server::v1::HistoryPart& part) const {
-    constexpr std::int64_t tolerance_ns = server::ns_per_ms;
-    const server::BackupDirectory& directory = store_->directory();
-    const server::BackupFile& base = directory.bases().back();
+bool StoreFollower::continues_backup(const v1::HistoryPart& part) const {
+    constexpr std::int64_t tolerance_ns = ns_per_ms;
+    const BackupDirectory& directory = store_->directory();
+    const BackupFile& base = directory.bases().back();
     const fsm::TimedCursor& record = directory.last_record();
     const bool has_record = record.place > base.last && record.place <= seen_.place;
     const std::int64_t begin_ns = part.after().time_ns();
@@ -267,14 +234,13 @@ bool StoreFollower::continues_backup(const server::v1::HistoryPart& part) const 
     // A restarted node sets the clock, and so shows the time at which its log had ended.
     std::string_view records = part.records();
     const std::optional<history::Record> first = history::take_record(records);
-    const std::optional<server::v1::ClockStep> step =
-        first ? history::clock_step_of(*first) : std::nullopt;
+    const std::optional<v1::ClockStep> step = first ? history::clock_step_of(*first) : std::nullopt;
     return !step || step->before_ns() == 0 || record.place > base.last ||
            step->before_ns() >= base.time_ns - tolerance_ns;
 }
 
-void StoreFollower::take_changes(server::v1::HistoryPart part) {
-    constexpr std::int64_t idle_file_interval_ns = 5 * server::ns_per_s;
+void StoreFollower::take_changes(v1::HistoryPart part) {
+    constexpr std::int64_t idle_file_interval_ns = 5 * ns_per_s;
     const fsm::TimedCursor last = history::decode_place(part.last());
     const bool has_moved = last.place > seen_.place;
     const bool ends_entry = has_moved && seen_.place.position != fsm::Cursor::whole_entry;
@@ -295,33 +261,21 @@ void StoreFollower::take_changes(server::v1::HistoryPart part) {
 
 BackupAttempt StoreFollower::fetch_base() {
     unsaved_base_.reset();
-    if (const auto made = raft::posix_file_system().create_directories(path_); !made) {
+    if (const auto made = state_.files().create_directories(path_); !made) {
         state_.fail_unless_empty(path_ + ": " + made.error().message());
         return {Kind::refused, ""};
     }
     const std::string path = download_path();
-    ::unlink(path.c_str());
-    Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
-    if (!file.is_open() || !raft::give_to_owner_of_parent(path)) {
-        state_.fail_unless_empty(system_error(path));
-        return {Kind::refused, ""};
-    }
-    const Downloaded got = download_backup({}, file.get(), session_);
-    errno = got.write_error;
-    if (got.write_error != 0 || ::fsync(file.get()) != 0 || !file.close()) {
-        state_.fail_unless_empty(system_error(path));
-        return {Kind::refused, ""};
-    }
-    if (got.asked.verdict.exit_status != exit_done) {
-        return backup_attempt_of(got.asked.reply, got.asked.verdict);
-    }
     std::string error;
-    const std::optional<server::LoadedSnapshot> backup =
-        server::read_backup(raft::posix_file_system(), path, error);
-    if (!backup) {
-        return {Kind::refused, server::printable(error)};
+    if (BackupAttempt got = source_.download(path, error); got.kind != Kind::done) {
+        state_.fail_unless_empty(error);
+        return got;
     }
-    const server::BackupFile base = server::BackupFile::of(*backup);
+    const std::optional<LoadedSnapshot> backup = read_backup(state_.files(), path, error);
+    if (!backup) {
+        return {Kind::refused, printable(error)};
+    }
+    const BackupFile base = BackupFile::of(*backup);
     BackupAttempt attempt = check_cluster(base.time_ns > 0 ? base.founding_id : 0);
     if (attempt.kind == Kind::done) {
         unsaved_base_ = base;
@@ -343,7 +297,7 @@ BackupAttempt StoreFollower::check_cluster(std::uint64_t founding_id) const {
     if (known != 0 && known != founding_id) {
         return {
             Kind::refused,
-            server::in_quotes(options_.directory, 1000) +
+            in_quotes(options_.directory, 1000) +
                 " has the backup of another cluster or store; check --endpoint and --store, or use "
                 "a new directory or --accept-new-cluster after a restore or recovery"};
     }
@@ -351,19 +305,19 @@ BackupAttempt StoreFollower::check_cluster(std::uint64_t founding_id) const {
 }
 
 BackupAttempt StoreFollower::start_range(bool has_diverged) {
-    const std::int64_t began_ns = server::system_clock().steady_ns();
+    const std::int64_t began_ns = state_.clock.steady_ns();
     BackupAttempt attempt = ask_each_node([this] { return fetch_base(); });
     if (!unsaved_base_ || attempt.kind != Kind::done) {
         return attempt;
     }
-    const server::BackupFile base = *unsaved_base_;
+    const BackupFile base = *unsaved_base_;
     const bool is_replaced = store_ && base.founding_id != store_->directory().founding_id();
     has_diverged = has_diverged || is_replaced || base.last < seen_.place;
     if (saved_ && !has_diverged && base.last == seen_.place && options_.follows) {
         return {Kind::unavailable, "no node has the history after index " + seen_.place.format()};
     }
     if (saved_ && (has_diverged || options_.follows)) {
-        complain(fmt::format(
+        state_.log.write(fmt::format(
             "warning: {} {} after {}, because {}; it continues at {} with a full backup", subject_,
             has_diverged ? "begins a new generation" : "has a hole", backup_place_text(seen_),
             is_replaced    ? "the store or cluster is a different one now"
@@ -375,15 +329,14 @@ BackupAttempt StoreFollower::start_range(bool has_diverged) {
     // `cairn verify` reports a gap within a generation as a hole. Gaps between single backups are
     // expected, so each of those starts a new generation.
     if (has_diverged || (options_.all_stores && !(saved_ && options_.follows))) {
-        const std::vector<std::uint64_t> numbers =
-            server::list_generations(raft::posix_file_system(), path_);
-        generation_ = next_backup_number(std::max(
+        const std::vector<std::uint64_t> numbers = list_generations(state_.files(), path_);
+        generation_ = state_.next_number(std::max(
             {generation_, state_.checkpoint_number, numbers.empty() ? 0 : numbers.back()}));
         store_.reset();
     }
     if (!store_) {
-        store_ = std::make_unique<BackupStore>(server::generation_path(path_, generation_),
-                                               options_.keep_ns, state_.remover);
+        store_ = std::make_unique<BackupStore>(generation_path(path_, generation_),
+                                               options_.keep_ns, state_, state_.remover);
     }
     save_base();
     resume_at_files();
@@ -394,14 +347,14 @@ BackupAttempt StoreFollower::start_range(bool has_diverged) {
 // If the download fails, the backup still saves changes.
 void StoreFollower::renew_base() {
     constexpr std::chrono::minutes retry_interval{1};
-    if (!unsaved_base_ && !is_behind_ && state_.may_renew_base && Clock::now() >= next_base_at_ &&
+    if (!unsaved_base_ && !is_behind_ && state_.may_renew_base && state_.now() >= next_base_at_ &&
         store_->is_base_due()) {
         state_.may_renew_base = false;
         position_.clear();
         const BackupAttempt attempt = ask_each_node([this] { return fetch_base(); });
         if (!attempt.reason.empty()) {
-            complain("warning: can't download a new full backup: " + attempt.reason);
-            next_base_at_ = Clock::now() + retry_interval;
+            state_.log.write("warning: can't download a new full backup: " + attempt.reason);
+            next_base_at_ = state_.now() + retry_interval;
         }
         return;  // the next changes show whether the new base has the same lineage
     }
@@ -416,14 +369,14 @@ void StoreFollower::renew_base() {
 
 void StoreFollower::flush() {
     if (saved_ && (seen_.place > saved_->place || seen_.time_ns > saved_->time_ns)) {
-        server::v1::HistoryPart part;
+        v1::HistoryPart part;
         part.set_founding_id(store_->directory().founding_id());
         history::encode_place(seen_, *part.mutable_last());
         save_changes(std::move(part));
     }
 }
 
-void StoreFollower::save_changes(server::v1::HistoryPart part) {
+void StoreFollower::save_changes(v1::HistoryPart part) {
     if (saved_ && state_.error.empty()) {
         history::encode_place(*saved_, *part.mutable_after());
         state_.fail_unless_empty(store_->add_changes(part));
@@ -433,41 +386,34 @@ void StoreFollower::save_changes(server::v1::HistoryPart part) {
 }
 
 void StoreFollower::save_base() {
-    const std::optional<server::BackupFile> base = std::exchange(unsaved_base_, std::nullopt);
+    const std::optional<BackupFile> base = std::exchange(unsaved_base_, std::nullopt);
     if (!base) {
         return;
     }
     state_.fail_unless_empty(store_->add_base(*base, download_path()));
     ++state_.written_files;
     if (state_.error.empty()) {
-        const std::string path = store_->directory().path_of(*base);
-        const Json summary{{"file", path}, {"index", base->last.index}};
-        print(session_.json
-                  ? json_line(summary.dump(-1, ' ', false, Json::error_handler_t::replace))
-                  : fmt::format("wrote a full backup of index {} to {}\n", base->last.index,
-                                server::printable(path)));
+        state_.log.report_base(store_->directory().path_of(*base), base->last.index);
     }
 }
 
 void StoreFollower::report(const BackupAttempt& attempt) {
     if (attempt.kind == Kind::done) {
         if (std::exchange(is_failing_, false)) {
-            complain(subject_ + " continues");
+            state_.log.write(subject_ + " continues");
         }
     } else if (!attempt.reason.empty() && !std::exchange(is_failing_, true)) {
-        complain("warning: " + subject_ + " is waiting for a node: " + attempt.reason);
+        state_.log.write("warning: " + subject_ + " is waiting for a node: " + attempt.reason);
     }
 }
 
-server::StoreMark StoreFollower::mark() const {
-    return saved_ ? server::StoreMark{generation_,
-                                      server::BackupRange{.end = saved_->place}.last_index(),
-                                      // The time of an incomplete entry says nothing about the
-                                      // index before it.
-                                      saved_->place.position == fsm::Cursor::whole_entry
-                                          ? seen_.time_ns
-                                          : 0}
-                  : server::StoreMark();
+StoreMark StoreFollower::mark() const {
+    return saved_
+               ? StoreMark{generation_, BackupRange{.end = saved_->place}.last_index(),
+                           // The time of an incomplete entry says nothing about the
+                           // index before it.
+                           saved_->place.position == fsm::Cursor::whole_entry ? seen_.time_ns : 0}
+               : StoreMark();
 }
 
 void StoreFollower::add_saved_time(SavedTimes& times) const {
@@ -480,4 +426,4 @@ std::int64_t StoreFollower::covered_ns(std::int64_t since_ns) const {
     return saved_ ? store_->covered_ns(since_ns) : 0;
 }
 
-}  // namespace cairn::client
+}  // namespace cairn::server

@@ -1,60 +1,47 @@
-#include "server/client/backup/follower.h"
+#include "server/backup/follower.h"
 
 #include <algorithm>
 #include <chrono>
-#include <csignal>
 #include <map>
 #include <ranges>
-#include <sstream>
-#include <thread>
 #include <utility>
 
-#include <fcntl.h>
 #include <spdlog/fmt/fmt.h>
 #include <spdlog/fmt/ranges.h>
-#include <sys/file.h>
 
+#include "server/backup/cluster_check.h"
+#include "server/backup/copy_scheduler.h"
+#include "server/backup/retention.h"
+#include "server/backup/store_follower.h"
+#include "server/backup/stores.h"
 #include "server/base/clock.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
-#include "server/base/progress_line.h"
-#include "server/base/rfc3339.h"
-#include "server/client/api/call.h"
-#include "server/client/backup/backup.h"
-#include "server/client/backup/backup_files.h"
-#include "server/client/backup/cluster_check.h"
-#include "server/client/backup/copy_scheduler.h"
-#include "server/client/backup/retention.h"
-#include "server/client/backup/store_follower.h"
-#include "server/client/files/descriptor.h"
-#include "server/client/terminal/output.h"
 
-namespace cairn::client {
+namespace cairn::server {
 namespace {
 
 // Works in rounds: it lists the stores, gives each a step, writes a checkpoint, and reports what
 // is safe. The backup of one store has neither list nor checkpoints.
 class BackupFollower {
  public:
-    BackupFollower(const FollowOptions& options, Session& session)
-        : options_(options), session_(session), endpoints_(session.endpoints) {}
+    BackupFollower(const FollowOptions& options, const BackupDependencies& dependencies)
+        : options_(options),
+          source_(dependencies.source),
+          state_{dependencies, FileRemover(options, dependencies.disk),
+                 options.accepts_new_cluster} {}
 
-    // Returns the exit status.
-    int run();
+    FollowResult run();
 
  private:
-    using Clock = Endpoints::Clock;
-    using Positions = std::map<std::string, StoreFollower::Position>;
-
-    std::string open();
+    std::string check_layout() const;
     void fetch();
     void load_stores();
     void save_last_changes();
     void copy_last_changes();
-    bool admits(const Positions& positions);
+    bool admits(const ListedPositions& positions);
     bool goes_on() const {
-        return state_.error.empty() && !endpoints_.stop().stop_requested() &&
-               Clock::now() < end_at_;
+        return state_.error.empty() && !source_.stop().stop_requested() && state_.now() < end_at_;
     }
     bool has_files() const {
         return std::ranges::any_of(stores_,
@@ -63,8 +50,8 @@ class BackupFollower {
     void follow();
     void save_once();
     bool run_round();
-    std::optional<Positions> list_stores();
-    bool step(const std::string& name, const StoreFollower::Position& position);
+    std::optional<ListedPositions> list_stores();
+    bool step(const std::string& name, const ListedPosition& position);
     void write_checkpoint(bool is_last);
     void remove_expired();
     SavedTimes saved_times() const;
@@ -73,11 +60,9 @@ class BackupFollower {
     void warn_of_stores();
 
     const FollowOptions& options_;
-    Session& session_;
-    Endpoints& endpoints_;
-    Descriptor lock_;
-    FollowerState state_{FileRemover(options_), options_.accepts_new_cluster};
-    ClusterCheck cluster_{options_, session_, state_};
+    BackupSource& source_;
+    FollowerState state_;
+    ClusterCheck cluster_{options_, state_};
     CopyScheduler copies_{options_, state_};
     std::map<std::string, StoreFollower> stores_;
     Retention retention_{options_, state_, cluster_, stores_};
@@ -87,57 +72,37 @@ class BackupFollower {
     std::size_t refusals_ = 0;  // nodes in a row that belong to another cluster
     bool has_warned_ = false;   // about stores that the backup leaves out
     bool shows_progress_ = true;
-    Clock::time_point end_at_ = Clock::time_point::max();
+    BackupTime end_at_ = BackupTime::max();
 
-    server::Checkpoint checkpoint_;
+    Checkpoint checkpoint_;
     std::uint64_t checkpoint_number_ = 0;
     bool has_own_checkpoint_ = false;  // since the stores were loaded
-    Clock::time_point checkpoint_at_;
-    Clock::time_point changed_at_ = Clock::now();
+    BackupTime checkpoint_at_;
+    BackupTime changed_at_ = state_.now();
 
     SavedTimes confirmed_;
-    Clock::time_point next_confirmation_at_;
+    BackupTime next_confirmation_at_;
     bool is_confirmation_failing_ = false;
 };
 
-int BackupFollower::run() {
-    state_.fail_unless_empty(open());
+FollowResult BackupFollower::run() {
+    state_.fail_unless_empty(check_layout());
     fetch();
     options_.follows ? follow() : save_once();
     write_checkpoint(true);
     copy_last_changes();
     confirm(true);
-    if (!state_.error.empty()) {
-        complain(server::printable(state_.error));
-        return exit_refused;
-    }
-    if (!options_.follows && !failures_.empty()) {
-        complain(fmt::format("the backup is incomplete: {}", fmt::join(failures_, "; ")));
-        return exit_unavailable;
-    }
-    return options_.follows || session_.json
-               ? exit_done
-               : printed(fmt::format("saved {} store{} in {}\n", stores_.size(),
-                                     stores_.size() == 1 ? "" : "s",
-                                     server::printable(options_.directory)));
+    return {state_.error, failures_, stores_.size()};
 }
 
-std::string BackupFollower::open() {
+std::string BackupFollower::check_layout() const {
     const std::string& path = options_.directory;
-    if (const auto created = raft::posix_file_system().create_directories(path); !created) {
-        return path + ": " + created.error().message();
-    }
-    lock_ = Descriptor(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    if (!lock_.is_open() || ::flock(lock_.get(), LOCK_EX | LOCK_NB) != 0) {
-        return errno == EWOULDBLOCK ? path + ": another cairn backup --follow uses this directory"
-                                    : system_error(path);
-    }
     if (!options_.all_stores) {
-        return server::is_cluster_backup(raft::posix_file_system(), path)
+        return is_cluster_backup(state_.files(), path)
                    ? path + ": has a backup of all stores; add --all-stores"
                    : "";
     }
-    if (!server::list_generations(raft::posix_file_system(), path).empty()) {
+    if (!list_generations(state_.files(), path).empty()) {
         return path + ": has the backup of one store; use a new directory for --all-stores";
     }
     return {};
@@ -147,16 +112,16 @@ std::string BackupFollower::open() {
 // files, an empty or damaged directory would start a new backup and accept any cluster.
 void BackupFollower::fetch() {
     const auto is_complete = [this] {
-        server::BackupReader reader(raft::posix_file_system());
+        BackupReader reader(state_.files());
         return reader.open(options_.directory).empty() && reader.complete_checkpoint() != 0;
     };
     stores_.clear();
     for (std::chrono::seconds pause{1};
-         state_.error.empty() && !copies_.fetch(endpoints_.stop()) && !is_complete();
+         state_.error.empty() && !copies_.fetch(source_.stop()) && !is_complete();
          pause = std::min(2 * pause, std::chrono::seconds(30))) {
         if (options_.follows && state_.error.empty()) {
-            complain("warning: --copy-to: nothing is saved until the remote can be read");
-            endpoints_.pause(pause);
+            state_.log.write("warning: --copy-to: nothing is saved until the remote can be read");
+            source_.pause(pause);
         }
         if (!options_.follows || !goes_on()) {
             state_.fail_unless_empty(
@@ -170,12 +135,11 @@ void BackupFollower::fetch() {
 }
 
 void BackupFollower::load_stores() {
-    server::BackupReader reader(raft::posix_file_system());
-    if (server::is_cluster_backup(raft::posix_file_system(), options_.directory)) {
+    BackupReader reader(state_.files());
+    if (is_cluster_backup(state_.files(), options_.directory)) {
         state_.fail_unless_empty(reader.open(options_.directory));
     }
-    for (const std::uint64_t number :
-         server::list_checkpoints(raft::posix_file_system(), options_.directory)) {
+    for (const std::uint64_t number : list_checkpoints(state_.files(), options_.directory)) {
         state_.checkpoint_number = std::max(state_.checkpoint_number, number);
     }
     checkpoint_ = reader.checkpoint();
@@ -183,15 +147,15 @@ void BackupFollower::load_stores() {
     has_own_checkpoint_ = false;
     cluster_.reset();
     for (const auto& [name, mark] : checkpoint_) {
-        const server::ProgressLine progress("checking store", stores_.size() + 1,
-                                            checkpoint_.size());
-        stores_.try_emplace(name, options_, session_, state_, name, mark);
+        const auto progress =
+            state_.show_progress("checking store", stores_.size() + 1, checkpoint_.size());
+        stores_.try_emplace(name, options_, state_, name, mark);
     }
 }
 
 void BackupFollower::follow() {
     while (goes_on()) {
-        const Clock::time_point next_at = Clock::now() + std::chrono::seconds(1);
+        const BackupTime next_at = state_.now() + std::chrono::seconds(1);
         const bool has_copied = copies_.poll();
         if (state_.needs_fetch) {
             fetch();
@@ -208,7 +172,7 @@ void BackupFollower::follow() {
         confirm(has_copied);
         warn_of_stores();
         if (!is_behind && goes_on()) {
-            endpoints_.pause(next_at - Clock::now());
+            source_.pause(next_at - state_.now());
         }
     }
     save_last_changes();
@@ -217,8 +181,8 @@ void BackupFollower::follow() {
 // A planned stop must lose no change.
 void BackupFollower::save_last_changes() {
     constexpr std::chrono::seconds time_max{3};
-    end_at_ = Clock::now() + time_max;
-    endpoints_ = endpoints_.copy(time_max, {});
+    end_at_ = state_.now() + time_max;
+    source_.allow_last_requests(time_max);
     state_.may_delete = state_.may_renew_base = false;
     while (goes_on() && run_round()) {
     }
@@ -229,12 +193,12 @@ void BackupFollower::save_last_changes() {
 
 void BackupFollower::copy_last_changes() {
     // systemd waits 90 seconds for a service that it stops.
-    const Clock::time_point deadline =
-        Clock::now() + (options_.follows ? std::chrono::minutes(1) : std::chrono::days(7));
+    const BackupTime deadline =
+        state_.now() + (options_.follows ? std::chrono::minutes(1) : std::chrono::days(7));
     if (!copies_.is_enabled() || (!has_files() && !state_.needs_fetch)) {
         return;
     }
-    copies_.finish(Clock::now() + std::chrono::seconds(10));
+    copies_.finish(state_.now() + std::chrono::seconds(10));
     if (!state_.error.empty()) {
         // If the nodes have lost their data, the directory has the only copy of their last changes.
         if (!options_.copy_to.empty() && !copies_.is_current() && !cluster_.has_refused_fork()) {
@@ -245,10 +209,10 @@ void BackupFollower::copy_last_changes() {
     }
     if (!copies_.is_current() && !state_.needs_fetch) {
         copy_directory();
-        copies_.finish(deadline, endpoints_.stop());
+        copies_.finish(deadline, source_.stop());
     }
-    if (!copies_.is_current() && state_.needs_fetch && Clock::now() < deadline) {
-        end_at_ = Clock::now();  // so that fetch() tries only once
+    if (!copies_.is_current() && state_.needs_fetch && state_.now() < deadline) {
+        end_at_ = state_.now();  // so that fetch() tries only once
         fetch();
         save_last_changes();
         write_checkpoint(true);
@@ -263,22 +227,22 @@ void BackupFollower::copy_last_changes() {
 
 // The second complete round gives all stores a time in common.
 void BackupFollower::save_once() {
-    std::optional<Clock::time_point> give_up_at;
+    std::optional<BackupTime> give_up_at;
     for (int complete = 0; complete < 2 && goes_on();) {
-        const Clock::time_point began_at = Clock::now();
+        const BackupTime began_at = state_.now();
         const bool is_behind = run_round();
         if (failures_.empty() || is_behind) {
             complete += is_behind ? 0 : 1;
             continue;
         }
-        give_up_at = give_up_at.value_or((is_list_failing_ ? began_at : Clock::now()) +
-                                         session_.connection.timeout);
-        if (Clock::now() >= *give_up_at) {
+        give_up_at =
+            give_up_at.value_or((is_list_failing_ ? began_at : state_.now()) + source_.timeout());
+        if (state_.now() >= *give_up_at) {
             return;
         }
-        endpoints_.pause(std::chrono::milliseconds(250));
+        source_.pause(std::chrono::milliseconds(250));
     }
-    if (endpoints_.stop().stop_requested()) {
+    if (source_.stop().stop_requested()) {
         failures_ = {"it was interrupted"};
     }
     write_checkpoint(true);  // it replaces those that expire
@@ -288,8 +252,8 @@ void BackupFollower::save_once() {
 // Returns whether there is more to do at once.
 bool BackupFollower::run_round() {
     failures_.clear();
-    const std::optional<Positions> positions =
-        options_.all_stores ? list_stores() : Positions{{"", {}}};
+    const std::optional<ListedPositions> positions =
+        options_.all_stores ? list_stores() : ListedPositions{{"", {}}};
     if (!positions || !state_.error.empty() || (options_.all_stores && !admits(*positions))) {
         return false;
     }
@@ -304,26 +268,24 @@ bool BackupFollower::run_round() {
     bool is_behind = false;
     std::size_t number = 0;
     for (const auto& [name, position] : *positions) {
-        std::optional<server::ProgressLine> progress;
-        if (shows_progress_ && options_.all_stores) {
-            progress.emplace("saving store", ++number, positions->size());
-        }
-        stores_.try_emplace(name, options_, session_, state_, name);
+        const auto progress =
+            shows_progress_ && options_.all_stores
+                ? state_.show_progress("saving store", ++number, positions->size())
+                : nullptr;
+        stores_.try_emplace(name, options_, state_, name);
         is_behind = (goes_on() && step(name, position)) || is_behind;
     }
     if (options_.all_stores) {
-        endpoints_.client().choose_store("");
+        source_.choose_store("");
     }
     if (options_.all_stores && !failures_.empty()) {  // another node may have those stores
-        Asked ignored;
-        endpoints_.begin();
-        endpoints_.next(ignored);
+        source_.next_node();
     }
     return is_behind;
 }
 
 // One node of another cluster among the endpoints doesn't end the backup.
-bool BackupFollower::admits(const Positions& positions) {
+bool BackupFollower::admits(const ListedPositions& positions) {
     const BackupAttempt attempt =
         cluster_.admit(positions.at(std::string(fsm::default_store_name)));
     if (attempt.kind == BackupAttempt::Kind::done) {
@@ -331,63 +293,43 @@ bool BackupFollower::admits(const Positions& positions) {
         is_check_failing_ = false;
         return true;
     }
-    failures_.push_back(endpoints_.current().text() + ": " + attempt.reason);
-    if (attempt.kind == BackupAttempt::Kind::refused && ++refusals_ >= endpoints_.size()) {
+    failures_.push_back(source_.node_name() + ": " + attempt.reason);
+    if (attempt.kind == BackupAttempt::Kind::refused && ++refusals_ >= source_.node_count()) {
         state_.fail_unless_empty(attempt.reason);
     } else if (options_.follows && !std::exchange(is_check_failing_, true)) {
-        complain("warning: the backup is waiting for a node: " + failures_.back());
+        state_.log.write("warning: the backup is waiting for a node: " + failures_.back());
     }
-    Asked ignored;
-    endpoints_.begin();
-    endpoints_.next(ignored);
+    source_.next_node();
     return false;
 }
 
-std::optional<BackupFollower::Positions> BackupFollower::list_stores() {
-    const std::int64_t began_ns = server::system_clock().steady_ns();
-    endpoints_.client().choose_store("");
-    auto list = call(endpoints_, ListPositions());
-    // Another node may have been upgraded already.
-    for (std::size_t tried = 1;
-         list.asked.reply.status == 404 && tried < endpoints_.size() && endpoints_.next(list.asked);
-         ++tried) {
-        list = call(endpoints_, ListPositions());
-    }
-    Positions positions;
-    for (const Json& store : list->stores) {
-        StoreFollower::Position& position = positions[string_of(store, "name")] = {
-            string_of(store, "position"),
-            server::parse_rfc3339(string_of(store, "time")).value_or(0), began_ns};
-        char separator = 0;
-        std::istringstream(position.text) >> std::hex >> position.founding_id >> separator >>
-            std::dec >> position.index;
-    }
-    if (list && (!positions.contains(std::string(fsm::default_store_name)) ||
-                 !std::ranges::all_of(positions | std::views::keys, fsm::is_store_name))) {
-        mark_malformed(list.asked);
-    }
-    const bool was_failing = std::exchange(is_list_failing_, !list);
-    if (list) {
+std::optional<ListedPositions> BackupFollower::list_stores() {
+    ListedPositions positions;
+    source_.choose_store("");
+    const BackupAttempt attempt = source_.list_stores(positions);
+    const bool was_failing =
+        std::exchange(is_list_failing_, attempt.kind != BackupAttempt::Kind::done);
+    if (!is_list_failing_) {
         if (was_failing) {
-            complain("the backup continues");
+            state_.log.write("the backup continues");
         }
         return positions;
     }
-    failures_.push_back(list.asked.endpoint.text() + ": " + list.asked.verdict.reason);
-    if (list.status() != exit_unavailable) {
+    failures_.push_back(attempt.reason);
+    if (attempt.kind == BackupAttempt::Kind::refused) {
         state_.fail_unless_empty(failures_.back());
     } else if (!was_failing && options_.follows && goes_on()) {
-        complain("warning: the backup is waiting for a node: " + failures_.back());
+        state_.log.write("warning: the backup is waiting for a node: " + failures_.back());
     }
     return std::nullopt;
 }
 
 // Returns whether the store is behind. In the backup of all stores, one that fails stops no other.
-bool BackupFollower::step(const std::string& name, const StoreFollower::Position& position) {
+bool BackupFollower::step(const std::string& name, const ListedPosition& position) {
     using Kind = BackupAttempt::Kind;
     StoreFollower& store = stores_.at(name);
     if (options_.all_stores) {
-        endpoints_.client().choose_store(name);
+        source_.choose_store(name);
     }
     state_.may_renew_base = state_.may_renew_base || !options_.follows;
     const BackupAttempt attempt =
@@ -410,7 +352,7 @@ void BackupFollower::write_checkpoint(bool is_last) {
     if (!cluster_.has_admitted() || state_.needs_fetch || !state_.error.empty()) {
         return;
     }
-    server::Checkpoint next;
+    Checkpoint next;
     for (const auto& [name, store] : stores_) {
         next[name] = store.mark();
     }
@@ -418,9 +360,9 @@ void BackupFollower::write_checkpoint(bool is_last) {
         return a.first == b.first && a.second.generation == b.second.generation &&
                a.second.index == b.second.index;
     });
-    const Clock::time_point now = Clock::now();
+    const BackupTime now = state_.now();
     const auto pause =
-        std::min<Clock::duration>(checkpoint_at_ - changed_at_, std::chrono::minutes(1));
+        std::min<BackupTime::duration>(checkpoint_at_ - changed_at_, std::chrono::minutes(1));
     if (std::exchange(has_own_checkpoint_, true) &&
         (next == checkpoint_ || (is_idle && !is_last && now < checkpoint_at_ + pause))) {
         return;
@@ -428,15 +370,13 @@ void BackupFollower::write_checkpoint(bool is_last) {
     changed_at_ = is_idle ? changed_at_ : now;
     checkpoint_at_ = now;
     checkpoint_ = std::move(next);
-    checkpoint_number_ = state_.checkpoint_number = next_backup_number(state_.checkpoint_number);
-    const std::string path = server::checkpoint_path(options_.directory, checkpoint_number_);
-    const auto made = raft::posix_file_system().create_directories(path.substr(0, path.rfind('/')));
-    state_.fail_unless_empty(made
-                                 ? publish_backup_file(path, server::encode_checkpoint(checkpoint_))
-                                 : path + ": " + made.error().message());
+    checkpoint_number_ = state_.checkpoint_number = state_.next_number(state_.checkpoint_number);
+    const std::string path = checkpoint_path(options_.directory, checkpoint_number_);
+    const auto made = state_.files().create_directories(path.substr(0, path.rfind('/')));
+    state_.fail_unless_empty(made ? state_.disk.publish(path, encode_checkpoint(checkpoint_))
+                                  : path + ": " + made.error().message());
     ++state_.written_files;
-    if (options_.follows &&
-        server::list_since_times(raft::posix_file_system(), options_.directory).empty()) {
+    if (options_.follows && list_since_times(state_.files(), options_.directory).empty()) {
         std::int64_t since_ns = 0;
         for (const auto& [name, store] : stores_) {
             since_ns = std::max(since_ns, store.oldest_ns());
@@ -480,63 +420,42 @@ void BackupFollower::confirm(bool is_urgent) {
         !is_confirmation_failing_ &&
         !std::ranges::includes(confirmed_ | std::views::keys, times | std::views::keys);
     if (!state_.error.empty() || times.empty() || times == confirmed_ ||
-        !(is_urgent || has_new_store || Clock::now() >= next_confirmation_at_)) {
+        !(is_urgent || has_new_store || state_.now() >= next_confirmation_at_)) {
         return;
     }
-    std::string warning = confirm_backups(times, endpoints_);
+    std::string warning = source_.confirm(times);
     if (warning.empty() && !options_.stamp_file.empty() && times.size() >= stores_.size()) {
-        warning = write_stamp(times, options_.stamp_file);
+        warning = state_.log.stamp(times);
     }
-    next_confirmation_at_ = Clock::now() + std::chrono::seconds(5);
+    next_confirmation_at_ = state_.now() + std::chrono::seconds(5);
     if (!std::exchange(is_confirmation_failing_, !warning.empty()) && !warning.empty()) {
-        complain(warning);
+        state_.log.write(warning);
     }
     confirmed_ = warning.empty() ? times : confirmed_;
 }
 
 void BackupFollower::warn_of_stores() {
-    if (options_.all_stores || !state_.has_stores || !session_.connection.store.empty() ||
-        !state_.error.empty() || std::exchange(has_warned_, true)) {
+    if (options_.all_stores || !state_.has_stores || !state_.error.empty() ||
+        std::exchange(has_warned_, true)) {
         return;
     }
-    const Downloaded got = download_backup({}, -1, session_);
-    const bool is_known = got.asked.verdict.exit_status == exit_done && got.stores;
-    if (!is_known || !got.stores->empty()) {
-        complain(fmt::format(
+    std::optional<fsm::Catalog> catalog;
+    const bool is_known =
+        source_.read_catalog(catalog).kind == BackupAttempt::Kind::done && catalog;
+    const std::vector<std::string> names = store_names(catalog.value_or(fsm::Catalog()));
+    if (!is_known || !names.empty()) {
+        state_.log.write(fmt::format(
             "warning: this backup has only one store and leaves out {}; use --all-stores, or "
             "choose one with --store NAME",
-            is_known
-                ? fmt::format("{} and all that are created later", fmt::join(*got.stores, ", "))
-                : "all others"));
+            is_known ? fmt::format("{} and all that are created later", fmt::join(names, ", "))
+                     : "all others"));
     }
 }
 
 }  // namespace
 
-int follow_backup(const FollowOptions& options, Session& session) {
-    if (options.directory == "-") {
-        complain(fmt::format("{}: needs a directory, not standard output",
-                             options.follows ? "--follow" : "--all-stores"));
-        return exit_usage;
-    }
-    sigset_t signals;
-    ::sigemptyset(&signals);
-    ::sigaddset(&signals, SIGTERM);
-    ::sigaddset(&signals, SIGINT);
-    ::pthread_sigmask(SIG_BLOCK, &signals, nullptr);
-    std::signal(SIGPIPE, SIG_IGN);  // the backup outlives the reader of its messages
-    std::signal(SIGXFSZ, SIG_IGN);  // a limit on the size of files then gets an error message
-    std::stop_source stop;
-    const std::jthread waiting([&](const std::stop_token& is_over) {
-        const timespec interval{.tv_sec = 0, .tv_nsec = 200 * server::ns_per_ms};
-        while (!is_over.stop_requested() && !stop.stop_requested()) {
-            if (::sigtimedwait(&signals, nullptr, &interval) > 0) {
-                stop.request_stop();
-            }
-        }
-    });
-    session.endpoints = session.endpoints.copy(session.connection.timeout, stop.get_token());
-    return BackupFollower(options, session).run();
+FollowResult run_follower(const FollowOptions& options, const BackupDependencies& dependencies) {
+    return BackupFollower(options, dependencies).run();
 }
 
-}  // namespace cairn::client
+}  // namespace cairn::server

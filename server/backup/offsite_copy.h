@@ -12,22 +12,16 @@
 #include <stop_token>
 #include <string>
 
-#include "server/client/backup/file_remover.h"
-#include "server/client/backup/follower.h"
-#include "server/client/backup/upload_plan.h"
+#include "server/backup/dependencies.h"
+#include "server/backup/file_remover.h"
+#include "server/backup/upload_plan.h"
 
-namespace cairn::client {
-
-struct CopyResult {
-    std::string error;         // empty: it has succeeded
-    bool is_final = false;     // only an operator can remove the error
-    bool needs_fetch = false;  // the directory lacks files, or has damaged ones
-};
+namespace cairn::server {
 
 class OffsiteCopy {
  public:
     // The caller has locked the directory.
-    OffsiteCopy(const FollowOptions& options, std::chrono::seconds time_limit);
+    OffsiteCopy(const FollowOptions& options, const BackupDependencies& dependencies);
 
     void add_retired(RetiredFiles files);
     // Downloads what the directory lacks, or has in a damaged form. Nothing else may use the
@@ -48,14 +42,14 @@ class OffsiteCopy {
 
     const std::string root_;  // begins with / or ./, so that rclone can't take it for a remote
     const std::string work_directory_;
-    server::Rclone rclone_;
+    const BackupDependencies& with_;
     FileSizes local_;
     FileSizes remote_;
     std::set<std::string> damaged_local_;
     std::set<std::string> damaged_remote_;
     RetiredFiles retired_;  // saved to disk, or each restart would fetch undeletable files again
     int failed_deletions_ = 0;
-    std::chrono::steady_clock::time_point next_deletion_at_;
+    BackupTime next_deletion_at_;
 };
 
-}  // namespace cairn::client
+}  // namespace cairn::server

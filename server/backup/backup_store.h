@@ -3,7 +3,7 @@
 // continued.
 //
 // For one thread; blocks. Functions that return a string return an empty one, or what failed in one
-// line. Damaged files get a warning on standard error, and then count as missing.
+// line. Damaged files get a warning in the log, and then count as missing.
 #pragma once
 
 #include <cstdint>
@@ -15,25 +15,28 @@
 #include <vector>
 
 #include "server/backup/backup_directory.h"
-#include "server/client/backup/file_remover.h"
+#include "server/backup/file_remover.h"
 
-namespace cairn::client {
+namespace cairn::server {
 
 class BackupStore {
  public:
     // Without `keep_ns`, it keeps all moments.
-    BackupStore(std::string path, std::optional<std::int64_t> keep_ns, FileRemover& remover)
-        : directory_(raft::posix_file_system(), std::move(path)),
+    BackupStore(std::string path, std::optional<std::int64_t> keep_ns,
+                const BackupDependencies& dependencies, FileRemover& remover)
+        : directory_(dependencies.files(), std::move(path)),
           keep_ns_(keep_ns),
+          disk_(dependencies.disk),
+          log_(dependencies.log),
           remover_(remover) {}
 
     // Checks the files that the newest moment needs. The caller has locked the backup.
     // With `keep_ns` it reads all changes, because their clock steps decide what has expired.
     std::string open();
 
-    const server::BackupDirectory& directory() const { return directory_; }
+    const BackupDirectory& directory() const { return directory_; }
     // Returns the range that the backup continues, or nullopt if it needs a base first.
-    std::optional<server::BackupRange> newest_range() const;
+    std::optional<BackupRange> newest_range() const;
     // Whether the newest base is old, or the changes after it take more space than it does.
     bool is_base_due() const;
 
@@ -41,8 +44,8 @@ class BackupStore {
     std::int64_t covered_ns(std::int64_t since_ns) const;
 
     // Moves the synced file at `download_path` into the directory, which it creates if needed.
-    std::string add_base(const server::BackupFile& base, const std::string& download_path);
-    std::string add_changes(const server::v1::HistoryPart& part);
+    std::string add_base(const BackupFile& base, const std::string& download_path);
+    std::string add_changes(const v1::HistoryPart& part);
     // Notices files that are gone, merges small ones, and removes those that have
     // expired or were merged an hour ago. Its cost grows with the number of files.
     std::string tidy();
@@ -57,19 +60,20 @@ class BackupStore {
     }
 
  private:
-    std::string remove(const std::vector<server::BackupFile>& files,
-                       const std::string& replacement);
-    std::vector<server::BackupFile> files_to_merge() const;
+    std::string remove(const std::vector<BackupFile>& files, const std::string& replacement);
+    std::vector<BackupFile> files_to_merge() const;
     std::string prune();
     std::string remove_merged();
-    std::int64_t age_ns(const server::BackupFile& base) const;
-    std::uint64_t bytes_of(const server::BackupFile& file) const;
+    std::int64_t age_ns(const BackupFile& base) const;
+    std::uint64_t bytes_of(const BackupFile& file) const;
     void warn_of_damage();
 
-    server::BackupDirectory directory_;
+    BackupDirectory directory_;
     const std::optional<std::int64_t> keep_ns_;
+    BackupDisk& disk_;
+    BackupLog& log_;
     FileRemover& remover_;
-    std::set<server::BackupFile> reported_;
+    std::set<BackupFile> reported_;
 };
 
-}  // namespace cairn::client
+}  // namespace cairn::server

@@ -1,36 +1,30 @@
 // Keeps the backup of one store up to date, in steps. It begins a new generation
 // (server/backup/backup_layout.h) when the store no longer continues the saved history.
 //
-// For one thread; blocks. The session's client must have chosen the store.
+// For one thread; blocks. The source must have chosen the store.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
 
 #include "server/backup/backup_layout.h"
-#include "server/client/backup/backup_store.h"
-#include "server/client/backup/confirmation.h"
-#include "server/client/backup/follower.h"
+#include "server/backup/backup_store.h"
+#include "server/backup/dependencies.h"
+#include "server/base/duration.h"
 
-namespace cairn::client {
-
-// The result of a request to one node, or to all of them.
-struct BackupAttempt {
-    enum class Kind : std::uint8_t {
-        done,
-        unavailable,  // it may work later
-        gone,         // the history no longer has the cursor
-        diverged,     // the store has another history than the backup
-        refused,      // an operator has to remove the cause
-    };
-    Kind kind = Kind::done;
-    std::string reason;
-};
+namespace cairn::server {
 
 // What the followers of all stores in one directory share.
-struct FollowerState {
+struct FollowerState : BackupDependencies {
+    // Returns a number for a generation or checkpoint. It follows the clock, so that a new
+    // directory doesn't reuse the names in an old copy.
+    std::uint64_t next_number(std::uint64_t last) const {
+        const std::int64_t now_ms = std::max<std::int64_t>(clock.utc_ns() / ns_per_ms, 0);
+        return std::max(last + 1, static_cast<std::uint64_t>(now_ms));
+    }
     void fail_unless_empty(const std::string& failure) { error = error.empty() ? failure : error; }
 
     FileRemover remover;
@@ -40,34 +34,24 @@ struct FollowerState {
     bool needs_fetch = false;             // --copy-to may have files that the directory lacks
     bool may_resume_earlier = true;       // a store may continue another generation than its mark's
     // Until then, another backup can show that it still uses the remote (cluster_check.h).
-    std::chrono::steady_clock::time_point first_upload_at = {};
+    BackupTime first_upload_at = {};
     std::uint64_t written_files = 0;
     bool may_delete = true;
     bool may_renew_base = true;  // cleared by a store that renews, so that others wait for only one
-    bool has_stores = false;     // besides the default one, according to the last changes
+    bool has_stores = false;     // see BackupSource::Changes
 };
 
 class StoreFollower {
  public:
     // `name` is empty in the backup of one store. `mark` is from the last checkpoint.
-    StoreFollower(const FollowOptions& options, Session& session, FollowerState& state,
-                  const std::string& name, const server::StoreMark& mark = {});
+    StoreFollower(const FollowOptions& options, FollowerState& state, const std::string& name,
+                  const StoreMark& mark = {});
     ~StoreFollower();
     StoreFollower(const StoreFollower&) = delete;
     StoreFollower& operator=(const StoreFollower&) = delete;
 
-    // This store's entry in the list of stores.
-    struct Position {
-        std::string text;  // empty: there is no list
-        std::int64_t utc_ns = 0;
-        std::int64_t steady_ns = 0;  // before the list was requested
-        // These two are parts of the text; 0: unknown.
-        std::uint64_t founding_id = 0;
-        fsm::Index index = 0;
-    };
-
     // Saves a full backup if that is needed, and the next changes.
-    BackupAttempt step(const Position& position);
+    BackupAttempt step(const ListedPosition& position);
     // Writes a file that shows how long the store has been idle.
     void flush();
     // Merges the newest files, because each one is a step of the next upload.
@@ -77,7 +61,7 @@ class StoreFollower {
 
     bool is_behind() const { return is_behind_; }
     std::uint64_t generation() const { return generation_; }
-    server::StoreMark mark() const;
+    StoreMark mark() const;
     // The first time of the current generation; 0: it has none.
     std::int64_t oldest_ns() const {
         return saved_ ? store_->directory().bases().front().time_ns : 0;
@@ -88,20 +72,19 @@ class StoreFollower {
 
  private:
     using Kind = BackupAttempt::Kind;
-    using Clock = Endpoints::Clock;
 
     template <class Ask>
     BackupAttempt ask_each_node(const Ask& ask);
     BackupAttempt advance();
     BackupAttempt fetch_changes();
-    bool continues_backup(const server::v1::HistoryPart& part) const;
-    void take_changes(server::v1::HistoryPart part);
+    bool continues_backup(const v1::HistoryPart& part) const;
+    void take_changes(v1::HistoryPart part);
     BackupAttempt fetch_base();
     BackupAttempt check_cluster(std::uint64_t founding_id) const;
     BackupAttempt start_range(bool has_diverged);
     void renew_base();
     void save_base();
-    void save_changes(server::v1::HistoryPart part);
+    void save_changes(v1::HistoryPart part);
     void open_generation(std::uint64_t number);
     void choose_generation();
     bool has_current_store() const;
@@ -111,24 +94,23 @@ class StoreFollower {
     std::string download_path() const { return path_ + "/download.tmp"; }
 
     const FollowOptions& options_;
-    Session& session_;
-    Endpoints& endpoints_;
+    BackupSource& source_;
     FollowerState& state_;
     const std::string path_;
     const std::string subject_;  // for messages
     std::uint64_t generation_ = 0;
-    std::uint64_t founding_id_ = 0;                // from the last Position
-    std::unique_ptr<BackupStore> store_;           // null until there is a generation
-    std::optional<fsm::TimedCursor> saved_;        // where the files end; none: a base is needed
-    fsm::TimedCursor seen_;                        // there is no record between `saved_` and this
-    std::string position_;                         // the last Position::text that is fully saved
+    std::uint64_t founding_id_ = 0;          // from the last ListedPosition
+    std::unique_ptr<BackupStore> store_;     // null until there is a generation
+    std::optional<fsm::TimedCursor> saved_;  // where the files end; none: a base is needed
+    fsm::TimedCursor seen_;                  // there is no record between `saved_` and this
+    std::string position_;                   // the last ListedPosition::text that is fully saved
     std::optional<std::int64_t> saved_steady_ns_;  // for SavedTimes
     bool is_behind_ = false;                       // the last part wasn't the newest
     bool is_failing_ = false;                      // an outage has been reported
-    std::optional<Clock::time_point> gone_since_;
-    Clock::time_point next_base_at_;
-    Clock::time_point next_tidy_at_;
-    std::optional<server::BackupFile> unsaved_base_;  // at download_path()
+    std::optional<BackupTime> gone_since_;
+    BackupTime next_base_at_;
+    BackupTime next_tidy_at_;
+    std::optional<BackupFile> unsaved_base_;  // at download_path()
 };
 
-}  // namespace cairn::client
+}  // namespace cairn::server

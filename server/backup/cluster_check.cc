@@ -1,36 +1,34 @@
-#include "server/client/backup/cluster_check.h"
+#include "server/backup/cluster_check.h"
 
 #include <algorithm>
-#include <fstream>
 #include <ranges>
+#include <sstream>
 
 #include <spdlog/fmt/fmt.h>
 #include <spdlog/fmt/ranges.h>
-#include <sys/stat.h>
 
 #include "server/base/clock.h"
 #include "server/base/duration.h"
-#include "server/client/backup/backup.h"
-#include "server/client/backup/backup_files.h"
-#include "server/client/terminal/output.h"
 #include "server/store/snapshot/new_cluster.h"
 
-namespace cairn::client {
+namespace cairn::server {
 
-BackupAttempt ClusterCheck::admit(const StoreFollower::Position& position) {
+BackupAttempt ClusterCheck::admit(const ListedPosition& position) {
     if (position.founding_id == 0) {
         return {BackupAttempt::Kind::unavailable, "the store default has no leader"};
     }
     if (position.founding_id == admitted_) {
         return {};
     }
-    server::BackupReader reader(raft::posix_file_system());
-    if (server::is_cluster_backup(raft::posix_file_system(), options_.directory)) {
+    BackupReader reader(state_.files());
+    if (is_cluster_backup(state_.files(), options_.directory)) {
         if (std::string error = reader.open(options_.directory); !error.empty()) {
             return {BackupAttempt::Kind::refused, std::move(error)};
         }
     }
-    std::ifstream record(record_path());
+    std::string text;
+    const bool has_record = read_whole_file(state_.files(), record_path(), text).has_value();
+    std::istringstream record(text);
     for (std::uint64_t cluster = 0; record >> cluster;) {
         own_.insert(cluster);
     }
@@ -56,15 +54,14 @@ BackupAttempt ClusterCheck::admit(const StoreFollower::Position& position) {
     if (reader.clusters().contains(admitted_)) {
         foreign_cluster_ids_.erase(reader.clusters().at(admitted_).cluster_id);
     }
-    if (!options_.copy_to.empty() && (own_.size() > recorded || !record.is_open())) {
+    if (!options_.copy_to.empty() && (own_.size() > recorded || !has_record)) {
         state_.fail_unless_empty(
-            publish_backup_file(record_path(), fmt::format("{}\n", fmt::join(own_, "\n"))));
+            state_.disk.publish(record_path(), fmt::format("{}\n", fmt::join(own_, "\n"))));
     }
     return {};
 }
 
-BackupAttempt ClusterCheck::check(const StoreFollower::Position& position,
-                                  const server::BackupReader& reader) {
+BackupAttempt ClusterCheck::check(const ListedPosition& position, const BackupReader& reader) {
     const std::string is_second =
         "has the backup of a cluster that was still running after this one had been restored";
     const std::uint64_t current = reader.current_cluster();
@@ -81,12 +78,13 @@ BackupAttempt ClusterCheck::check(const StoreFollower::Position& position,
         return is_own(current) ? refuse("has gone on with a successor of this cluster")
                                : BackupAttempt();
     }
-    const Downloaded got = download_backup({}, -1, session_);
-    if (got.asked.verdict.exit_status != exit_done) {
-        return {BackupAttempt::Kind::unavailable, got.asked.verdict.reason};
+    std::optional<fsm::Catalog> catalog;
+    if (const BackupAttempt got = state_.source.read_catalog(catalog);
+        got.kind != BackupAttempt::Kind::done) {
+        return {BackupAttempt::Kind::unavailable, got.reason};
     }
-    if (std::ranges::none_of(reader.clusters() | std::views::keys, [&got](std::uint64_t cluster) {
-            return got.catalog.has_ancestor(cluster);
+    if (std::ranges::none_of(reader.clusters() | std::views::keys, [&](std::uint64_t cluster) {
+            return catalog && catalog->has_ancestor(cluster);
         })) {
         return refuse(
             "has the backup of another cluster, from which this one was neither restored nor "
@@ -96,7 +94,7 @@ BackupAttempt ClusterCheck::check(const StoreFollower::Position& position,
         return {};
     }
     const std::int64_t last_seen_ns = reader.clusters().at(current).last_seen_ns;
-    if (last_seen_ns > server::latest_leap_ns(position.index)) {
+    if (last_seen_ns > latest_leap_ns(position.index)) {
         return refuse(is_second);
     }
     delay_first_upload(last_seen_ns);
@@ -105,17 +103,15 @@ BackupAttempt ClusterCheck::check(const StoreFollower::Position& position,
 
 // Gives another backup time to upload again: between two uploads, it looks as if it had ended.
 void ClusterCheck::delay_first_upload(std::int64_t last_seen_ns) {
-    const std::int64_t pause_ns =
-        std::min(options_.after_interval_ns, 120 * server::ns_per_s) / 2 * 3;
+    const std::int64_t pause_ns = std::min(options_.after_interval_ns, 120 * ns_per_s) / 2 * 3;
     const std::int64_t left_ns =
-        std::min(pause_ns, last_seen_ns - server::system_clock().utc_ns() + pause_ns);
+        std::min(pause_ns, last_seen_ns - state_.clock.utc_ns() + pause_ns);
     if (options_.follows && left_ns > 0) {
-        state_.first_upload_at =
-            std::chrono::steady_clock::now() + std::chrono::nanoseconds(left_ns);
-        complain(
+        state_.first_upload_at = state_.now() + std::chrono::nanoseconds(left_ns);
+        state_.log.write(
             fmt::format("--copy-to: the first upload waits {}s, because another backup has just "
                         "used the remote",
-                        left_ns / server::ns_per_s + 1));
+                        left_ns / ns_per_s + 1));
     }
 }
 
@@ -132,16 +128,16 @@ bool ClusterCheck::may_expire(const std::string& generation_path) const {
     if (foreign_cluster_ids_.empty()) {
         return true;
     }
-    server::BackupDirectory generation(raft::posix_file_system(), generation_path);
+    BackupDirectory generation(state_.files(), generation_path);
     const std::uint64_t id = generation.list().empty() ? generation.read_cluster_id() : 0;
     return id != 0 && !foreign_cluster_ids_.contains(id);
 }
 
 std::string ClusterCheck::record_path() const {
-    const std::string folder = server::copy_state_path(options_.directory);
-    struct stat status{};
-    ::stat(folder.c_str(), &status);  // without the folder, there is no record under any name
-    return fmt::format("{}/followed-{}", folder, status.st_ino);
+    const std::string folder = copy_state_path(options_.directory);
+    // Without the folder, there is no record under any name.
+    return fmt::format("{}/followed-{}", folder,
+                       state_.disk.status(folder).value_or(BackupDisk::Status()).inode);
 }
 
-}  // namespace cairn::client
+}  // namespace cairn::server

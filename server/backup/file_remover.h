@@ -9,20 +9,20 @@
 #include <string>
 #include <utility>
 
-#include "server/client/backup/follower.h"
+#include "server/backup/dependencies.h"
 
-namespace cairn::client {
+namespace cairn::server {
 
 // Maps each deleted file to the one that makes it unnecessary. Paths are below the backup's root.
 using RetiredFiles = std::map<std::string, std::string>;
 
 class FileRemover {
  public:
-    explicit FileRemover(const FollowOptions& options) : options_(options) {}
+    FileRemover(const FollowOptions& options, BackupDisk& disk) : options_(options), disk_(disk) {}
 
     // Both paths begin with the backup's directory.
     std::string remove(const std::string& path, const std::string& replacement);
-    // Records that the moments before this time may be missing (server::since_path()). Call it
+    // Records that the moments before this time may be missing (since_path()). Call it
     // before their files are removed.
     std::string give_up_before(std::int64_t utc_ns);
     // The file of the last give_up_before().
@@ -33,9 +33,10 @@ class FileRemover {
 
  private:
     const FollowOptions& options_;
+    BackupDisk& disk_;
     std::string since_path_;
     std::string written_path_;  // this object's last .since file; others may be another backup's
     RetiredFiles retired_;
 };
 
-}  // namespace cairn::client
+}  // namespace cairn::server

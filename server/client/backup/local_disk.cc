@@ -1,10 +1,11 @@
-#include "server/client/backup/backup_files.h"
+#include "server/client/backup/local_disk.h"
 
 #include <algorithm>
-#include <chrono>
+#include <cerrno>
 #include <filesystem>
 
 #include <fcntl.h>
+#include <sys/stat.h>
 
 #include "raft/disk/data_directory.h"
 #include "raft/disk/file_system.h"
@@ -17,8 +18,7 @@ namespace cairn::client {
 
 // rclone and rsync fail if a file that they have listed vanishes. So a temporary name is only the
 // second choice: for file systems without O_TMPFILE, and to replace a damaged file.
-std::string publish_backup_file(const std::string& path, std::string_view bytes) {
-    raft::FileSystem& files = raft::posix_file_system();
+std::string LocalDisk::publish(const std::string& path, std::string_view bytes) {
     const std::filesystem::path whole = path;
     const std::string directory = whole.parent_path();
     const Descriptor file(::open(directory.c_str(), O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600));
@@ -33,23 +33,40 @@ std::string publish_backup_file(const std::string& path, std::string_view bytes)
             return system_error(path);
         }
         written = raft::give_to_owner_of_parent(path);
-        written = written ? files.sync_directory(directory) : written;
+        written = written ? files().sync_directory(directory) : written;
     } else {
-        written = raft::write_file_atomically(files, directory, whole.filename().string(), bytes);
+        written = raft::write_file_atomically(files(), directory, whole.filename().string(), bytes);
         ::unlink((path + ".tmp").c_str());  // after a failure, it would keep the disk full
     }
     return written ? "" : path + ": " + written.error().message();
 }
 
-bool is_seen_by_all_copies(const std::string& path) {
-    std::error_code error;
-    const std::filesystem::file_time_type written = std::filesystem::last_write_time(path, error);
-    return !error && written < std::chrono::file_clock::now() - std::chrono::minutes(61);
+std::optional<LocalDisk::Status> LocalDisk::status(const std::string& path) {
+    struct stat found{};
+    if (::stat(path.c_str(), &found) != 0) {
+        return std::nullopt;
+    }
+    const std::int64_t written_s =
+        std::clamp<std::int64_t>(found.st_mtim.tv_sec, 0, INT64_MAX / server::ns_per_s - 1);
+    return Status{
+        static_cast<std::uint64_t>(found.st_size),
+        server::system_clock().utc_ns() - written_s * server::ns_per_s - found.st_mtim.tv_nsec,
+        found.st_ino};
 }
 
-std::uint64_t next_backup_number(std::uint64_t last) {
-    const std::int64_t now_ms = server::system_clock().utc_ns() / server::ns_per_ms;
-    return std::max(last + 1, static_cast<std::uint64_t>(std::max<std::int64_t>(now_ms, 0)));
+std::string LocalDisk::adopt(const std::string& from, const std::string& to) {
+    const bool is_moved = ::chmod(from.c_str(), 0600) == 0 &&
+                          ::rename(from.c_str(), to.c_str()) == 0 &&
+                          raft::give_to_owner_of_parent(to);
+    return is_moved ? "" : system_error(to);
+}
+
+std::string LocalDisk::remove(const std::string& path) {
+    return ::unlink(path.c_str()) == 0 || errno == ENOENT ? "" : system_error(path);
+}
+
+void LocalDisk::remove_if_empty(const std::string& folder) {
+    ::rmdir(folder.c_str());
 }
 
 }  // namespace cairn::client

@@ -1,20 +1,15 @@
-#include "server/client/backup/file_remover.h"
+#include "server/backup/file_remover.h"
 
 #include <algorithm>
-#include <cerrno>
 #include <vector>
 
-#include <unistd.h>
-
 #include "server/backup/backup_layout.h"
-#include "server/client/backup/backup_files.h"
-#include "server/client/terminal/output.h"
 
-namespace cairn::client {
+namespace cairn::server {
 
 std::string FileRemover::remove(const std::string& path, const std::string& replacement) {
-    if (::unlink(path.c_str()) != 0 && errno != ENOENT) {
-        return system_error(path);
+    if (std::string error = disk_.remove(path); !error.empty()) {
+        return error;
     }
     if (!options_.copy_to.empty()) {
         const std::size_t root_bytes = options_.directory.size() + 1;
@@ -27,8 +22,7 @@ std::string FileRemover::give_up_before(std::int64_t utc_ns) {
     if (!options_.all_stores) {
         return {};
     }
-    const std::vector<std::uint64_t> times =
-        server::list_since_times(raft::posix_file_system(), options_.directory);
+    const std::vector<std::uint64_t> times = list_since_times(disk_.files(), options_.directory);
     const std::uint64_t newest = times.empty() ? 0 : times.back();
     const auto since =
         std::max(newest, static_cast<std::uint64_t>(std::max<std::int64_t>(utc_ns, 1)));
@@ -37,9 +31,9 @@ std::string FileRemover::give_up_before(std::int64_t utc_ns) {
         return {};
     }
     // The file is empty, so that a full disk can still be pruned.
-    const std::string error = publish_backup_file(since_path_, "");
+    const std::string error = disk_.publish(since_path_, "");
     const std::string earlier = std::exchange(written_path_, since_path_);
     return error.empty() && !earlier.empty() ? remove(earlier, since_path_) : error;
 }
 
-}  // namespace cairn::client
+}  // namespace cairn::server

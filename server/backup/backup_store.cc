@@ -1,23 +1,17 @@
-#include "server/client/backup/backup_store.h"
+#include "server/backup/backup_store.h"
 
 #include <algorithm>
-#include <cerrno>
-#include <filesystem>
 #include <tuple>
 
-#include <unistd.h>
+#include <spdlog/fmt/fmt.h>
 
 #include "server/base/duration.h"
 #include "server/base/printable.h"
-#include "server/client/backup/backup_files.h"
-#include "server/client/terminal/output.h"
 
-namespace cairn::client {
-
-using server::BackupFile;
+namespace cairn::server {
 
 std::string BackupStore::open() {
-    raft::FileSystem& files = raft::posix_file_system();
+    raft::FileSystem& files = disk_.files();
     const std::string& path = directory_.path();
     const raft::IoResult<std::vector<std::string>> names = files.list(path);
     if (!names) {
@@ -25,8 +19,7 @@ std::string BackupStore::open() {
     }
     for (const std::string& name : *names) {
         if (name.ends_with(".tmp") && BackupFile::parse(name.substr(0, name.rfind('.')))) {
-            ::unlink(
-                (std::filesystem::path(path) / name).c_str());  // readers ignore one that stays
+            disk_.remove(fmt::format("{}/{}", path, name));  // readers ignore one that stays
         }
     }
     if (std::string error = directory_.list(); !error.empty()) {
@@ -44,15 +37,15 @@ std::string BackupStore::open() {
     return {};
 }
 
-std::optional<server::BackupRange> BackupStore::newest_range() const {
-    const std::vector<server::BackupRange> ranges = directory_.ranges();
+std::optional<BackupRange> BackupStore::newest_range() const {
+    const std::vector<BackupRange> ranges = directory_.ranges();
     return ranges.empty() ? std::nullopt : std::optional(ranges.back());
 }
 
 bool BackupStore::is_base_due() const {
-    constexpr std::int64_t day_ns = 86'400 * server::ns_per_s;
+    constexpr std::int64_t day_ns = 86'400 * ns_per_s;
     constexpr std::uint64_t changes_bytes_min = std::uint64_t{64} << 20U;
-    const std::optional<server::BackupRange> range = newest_range();
+    const std::optional<BackupRange> range = newest_range();
     if (!range) {
         return true;
     }
@@ -66,24 +59,24 @@ bool BackupStore::is_base_due() const {
 }
 
 std::string BackupStore::add_base(const BackupFile& base, const std::string& download_path) {
-    if (const auto made = raft::posix_file_system().create_directories(directory_.path()); !made) {
+    if (const auto made = disk_.files().create_directories(directory_.path()); !made) {
         return directory_.path() + ": " + made.error().message();
     }
     const std::string path = directory_.path_of(base);
-    if (::rename(download_path.c_str(), path.c_str()) != 0) {
-        return system_error(path);
+    if (const auto moved = disk_.files().rename(download_path, path); !moved) {
+        return path + ": " + moved.error().message();
     }
-    const raft::IoResult<void> synced = raft::posix_file_system().sync_directory(directory_.path());
+    const raft::IoResult<void> synced = disk_.files().sync_directory(directory_.path());
     directory_.accept(base);
     return synced ? directory_.list() : path + ": " + synced.error().message();
 }
 
-std::string BackupStore::add_changes(const server::v1::HistoryPart& part) {
+std::string BackupStore::add_changes(const v1::HistoryPart& part) {
     const BackupFile file = BackupFile::of(part);
     if (std::ranges::binary_search(directory_.changes(), file)) {
         return {};
     }
-    std::string error = publish_backup_file(directory_.path_of(file), server::encode_changes(part));
+    std::string error = disk_.publish(directory_.path_of(file), encode_changes(part));
     if (error.empty()) {
         directory_.add_clock_steps(part);
         directory_.accept(file);
@@ -104,7 +97,7 @@ std::string BackupStore::tidy() {
 std::string BackupStore::remove_merged() {
     std::vector<BackupFile> old = directory_.changes();
     std::erase_if(old, [this](const BackupFile& file) {
-        return !is_seen_by_all_copies(directory_.path_of(file));
+        return !disk_.is_seen_by_all_copies(directory_.path_of(file));
     });
     std::string error;
     for (const BackupFile& outer : outermost_files(old)) {
@@ -166,9 +159,9 @@ std::string BackupStore::merge(std::size_t files_min) {
     if (files.size() < files_min) {
         return {};
     }
-    server::v1::HistoryPart merged;
+    v1::HistoryPart merged;
     for (const BackupFile& file : files) {
-        const std::optional<server::v1::HistoryPart> part = directory_.read_changes(file);
+        const std::optional<v1::HistoryPart> part = directory_.read_changes(file);
         if (!part) {
             return {};  // the newest range now ends before it, so its records are fetched again
         }
@@ -186,7 +179,7 @@ std::string BackupStore::merge(std::size_t files_min) {
 // the cluster or the backup is down.
 std::int64_t BackupStore::age_ns(const BackupFile& base) const {
     std::int64_t sum_ns = 0;
-    for (const server::BackupRange& range : directory_.ranges()) {
+    for (const BackupRange& range : directory_.ranges()) {
         if (range.end >= base.last) {
             const fsm::TimedCursor from =
                 range.first_index > base.last.index
@@ -220,7 +213,7 @@ std::string BackupStore::remove_all_if(const std::function<bool(std::int64_t)>& 
     if (!files.empty() && has_expired(files.front().time_ns)) {
         error = remover_.give_up_before(files.front().time_ns);
         error = error.empty() ? remove(files, remover_.since_path()) : error;
-        ::rmdir(directory_.path().c_str());  // it stays if it has other files
+        disk_.remove_if_empty(directory_.path());  // it stays if it has other files
     }
     return error;
 }
@@ -259,18 +252,16 @@ std::string BackupStore::prune() {
 
 // Returns 0 for a missing file, which the next listing drops.
 std::uint64_t BackupStore::bytes_of(const BackupFile& file) const {
-    std::error_code error;
-    const std::uint64_t bytes = std::filesystem::file_size(directory_.path_of(file), error);
-    return error ? 0 : bytes;
+    return disk_.status(directory_.path_of(file)).value_or(BackupDisk::Status()).bytes;
 }
 
 void BackupStore::warn_of_damage() {
     for (const auto& [file, what] : directory_.damage()) {
         if (reported_.insert(file).second) {
-            complain(server::printable("warning: " + directory_.path_of(file) + ": " + what +
-                                       "; the backup continues without this file"));
+            log_.write(printable("warning: " + directory_.path_of(file) + ": " + what +
+                                 "; the backup continues without this file"));
         }
     }
 }
 
-}  // namespace cairn::client
+}  // namespace cairn::server

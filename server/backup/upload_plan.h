@@ -8,11 +8,12 @@
 
 #include "server/backup/backup_directory.h"
 #include "server/backup/backup_layout.h"
-#include "server/tools/rclone.h"
+#include "server/backup/dependencies.h"
 
-namespace cairn::client {
+namespace cairn::server {
 
-using server::FileSizes;
+// Returns the path up to its last slash, or an empty string.
+std::string folder_of_path(const std::string& path);
 
 struct BackupPath {
     enum class Kind : std::uint8_t { store_file, checkpoint, since };
@@ -23,18 +24,18 @@ struct BackupPath {
     Kind kind = Kind::store_file;
     std::uint64_t number = 0;  // for a store's file, its generation
     std::string store = {};
-    server::BackupFile file = {};
+    BackupFile file = {};
 };
 
-FileSizes list_backup_files(const std::string& root);
+FileSizes list_backup_files(BackupDisk& disk, const std::string& root);
 // Checks the file's checksums. BackupPath::parse() accepts `path`.
-bool is_intact_backup_file(const std::string& root, const std::string& path);
+bool is_intact_backup_file(BackupDisk& disk, const std::string& root, const std::string& path);
 
 // Returns the steps that bring `remote` up to the checkpoint with this number. The remote has no
 // new hole after any part of a step, so the files of a step can be uploaded together.
 // Returns nullopt if `local` lacks files that the checkpoint needs.
-std::optional<std::vector<FileSizes>> plan_upload(const FileSizes& local, const FileSizes& remote,
-                                                  std::uint64_t number,
-                                                  const server::Checkpoint& checkpoint);
+std::optional<std::vector<FileSizes>> plan_upload(BackupDisk& disk, const FileSizes& local,
+                                                  const FileSizes& remote, std::uint64_t number,
+                                                  const Checkpoint& checkpoint);
 
-}  // namespace cairn::client
+}  // namespace cairn::server

@@ -1,0 +1,172 @@
+// Everything that a continuous backup uses outside of its own memory. server/client/backup has the
+// real implementations, and tests/sim/backup the simulated ones.
+//
+// Calls block. A string result is empty, or says what failed in one line. The disk, the clock and
+// BackupLog::write() are also used by the job of the CopyRunner.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <string_view>
+
+#include "server/backup/backup_reader.h"
+#include "server/backup/remote.h"
+#include "server/base/clock.h"
+
+namespace cairn::server {
+
+struct FollowOptions {
+    std::string directory;
+    std::optional<std::int64_t> keep_ns;  // none: nothing is deleted
+    bool follows = false;                 // otherwise it ends once the directory is up to date
+    bool all_stores = false;
+    bool accepts_new_cluster = false;
+    std::string copy_to;  // a path of rclone; empty: none
+    std::string after;    // a shell command that copies the directory; empty: none
+    std::int64_t after_interval_ns = 60'000'000'000;  // applies to `copy_to` and `after`
+    std::string stamp_file;                           // see BackupLog::stamp(); empty: none
+};
+
+// Maps a store's founding id to the steady time before which all its writes are in the backup.
+using SavedTimes = std::map<std::uint64_t, std::int64_t>;
+
+// The result of a request to one node, or to all of them.
+struct BackupAttempt {
+    enum class Kind : std::uint8_t {
+        done,
+        unavailable,  // it may work later
+        gone,         // the history no longer has the cursor
+        diverged,     // the store has another history than the backup
+        refused,      // an operator has to remove the cause
+    };
+    Kind kind = Kind::done;
+    std::string reason;
+};
+
+// A store's entry in the list of stores.
+struct ListedPosition {
+    std::string text;  // empty: there is no list
+    std::int64_t utc_ns = 0;
+    std::int64_t steady_ns = 0;  // before the list was requested
+    // These two are parts of the text; 0: unknown.
+    std::uint64_t founding_id = 0;
+    fsm::Index index = 0;
+};
+
+using ListedPositions = std::map<std::string, ListedPosition>;
+
+struct CopyResult {
+    std::string error;         // empty: it has succeeded
+    bool is_final = false;     // only an operator can remove the error
+    bool needs_fetch = false;  // the directory lacks files, or has damaged ones
+};
+
+// Adds what a backup needs to a file system, so that other programs can copy it meanwhile.
+class BackupDisk {
+ public:
+    struct Status {
+        std::uint64_t bytes = 0;
+        std::int64_t age_ns = 0;  // since it was written
+        std::uint64_t inode = 0;
+    };
+
+    virtual ~BackupDisk() = default;
+    virtual raft::FileSystem& files() = 0;
+    // Returns nullopt if the file or folder is missing or out of reach.
+    virtual std::optional<Status> status(const std::string& path) = 0;
+    // Writes the file atomically and durably.
+    virtual std::string publish(const std::string& path, std::string_view bytes) = 0;
+    // Moves a file that another program has written, and makes it private.
+    virtual std::string adopt(const std::string& from, const std::string& to) = 0;
+    // The file may be missing.
+    virtual std::string remove(const std::string& path) = 0;
+    virtual void remove_if_empty(const std::string& folder) = 0;
+
+    // Whether the file has been there for over an hour. Every copy that is still running has then
+    // seen it, so the files that it supersedes can go.
+    bool is_seen_by_all_copies(const std::string& path) {
+        return std::chrono::nanoseconds(status(path).value_or(Status()).age_ns) >
+               std::chrono::minutes(61);
+    }
+};
+
+// The cluster. Requests go to its current node, unless they say otherwise.
+class BackupSource {
+ public:
+    struct Changes {
+        BackupAttempt attempt;
+        std::string part = {};  // a serialized HistoryPart, not yet checked
+        bool is_history_off = false;
+        bool has_other_stores = false;  // and the user has chosen none
+    };
+
+    virtual ~BackupSource() = default;
+    virtual std::size_t node_count() const = 0;
+    virtual std::string node_name() const = 0;
+    virtual void next_node() = 0;
+    // An empty name is the default store.
+    virtual void choose_store(const std::string& name) = 0;
+    // How long a node that is down is worth waiting for.
+    virtual std::chrono::milliseconds timeout() const = 0;
+
+    // Tries all nodes. After a success, the names are valid, and include the default store.
+    virtual BackupAttempt list_stores(ListedPositions& positions) = 0;
+    virtual Changes read_changes(const fsm::Cursor& after) = 0;
+    // Replaces the file with a full backup, and syncs it. Sets `disk_error` if it can't be written.
+    virtual BackupAttempt download(const std::string& path, std::string& disk_error) = 0;
+    // Leaves `catalog` empty if this release can't decode it.
+    virtual BackupAttempt read_catalog(std::optional<fsm::Catalog>& catalog) = 0;
+    // Reports what is saved. It tries all nodes, and returns a warning if that fails.
+    virtual std::string confirm(const SavedTimes& saved) = 0;
+
+    // The operator's request to stop, which also ends requests and pauses.
+    virtual std::stop_token stop() const = 0;
+    virtual void pause(std::chrono::nanoseconds time) = 0;
+    // Withdraws the request to stop, and shortens the timeout.
+    virtual void allow_last_requests(std::chrono::milliseconds timeout) = 0;
+};
+
+// Runs one job at a time beside the backup.
+class CopyRunner {
+ public:
+    using Job = std::function<CopyResult(const std::stop_token&)>;
+
+    virtual ~CopyRunner() = default;
+    virtual void start(Job job) = 0;
+    // Returns the result of the started job once it has ended. It doesn't wait.
+    virtual std::optional<CopyResult> poll() = 0;
+    // Waits until the job has ended. It aborts the job after `time`, or on a stop request.
+    virtual void finish(std::chrono::nanoseconds time, const std::stop_token& stop) = 0;
+};
+
+class BackupLog {
+ public:
+    virtual ~BackupLog() = default;
+    virtual void write(const std::string& line) = 0;
+    virtual void report_base(const std::string& path, fsm::Index index) = 0;
+    // Shows health checks that all stores are saved. Returns a warning if that fails.
+    virtual std::string stamp(const SavedTimes& saved) = 0;
+};
+
+using BackupTime = std::chrono::steady_clock::time_point;
+
+struct BackupDependencies {
+    raft::FileSystem& files() const { return disk.files(); }
+    BackupTime now() const { return BackupTime(std::chrono::nanoseconds(clock.steady_ns())); }
+
+    BackupDisk& disk;
+    Clock& clock;
+    BackupSource& source;
+    CopyRunner& runner;
+    BackupLog& log;
+    Remote& remote;                 // used only with --copy-to
+    CopyRunner::Job after_command;  // used only with --after
+    ShowProgress show_progress;
+};
+
+}  // namespace cairn::server

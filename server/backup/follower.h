@@ -1,0 +1,22 @@
+// Keeps a directory, and its copy off site, seconds behind the cluster. For one thread; blocks.
+#pragma once
+
+#include <cstddef>
+#include <string>
+#include <vector>
+
+#include "server/backup/dependencies.h"
+
+namespace cairn::server {
+
+struct FollowResult {
+    std::string error;                  // only an operator can remove it
+    std::vector<std::string> failures;  // what the last round couldn't save
+    std::size_t store_count = 0;
+};
+
+// The caller has created and locked the directory. With `follows`, it returns only after a request
+// to stop, or with an error.
+FollowResult run_follower(const FollowOptions& options, const BackupDependencies& dependencies);
+
+}  // namespace cairn::server

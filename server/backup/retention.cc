@@ -1,0 +1,77 @@
+#include "server/backup/retention.h"
+
+#include <algorithm>
+#include <ranges>
+#include <vector>
+
+#include "server/base/duration.h"
+
+namespace cairn::server {
+
+void Retention::remove_expired(std::uint64_t newest_checkpoint) {
+    const auto now = state_.now();
+    if (now < next_removal_at_) {
+        return;
+    }
+    next_removal_at_ = now + std::chrono::nanoseconds(
+                                 std::min(options_.keep_ns.value_or(INT64_MAX), 60 * ns_per_s));
+    remove_checkpoints(newest_checkpoint);
+    const auto reference =
+        stores_.find(options_.all_stores ? std::string(fsm::default_store_name) : "");
+    if (options_.keep_ns && reference != stores_.end()) {
+        remove_generations(reference->second);
+    }
+}
+
+// The last checkpoint of each generation of the default store stays, because it shows how long that
+// cluster ran.
+void Retention::remove_checkpoints(std::uint64_t newest_number) {
+    const std::string& root = options_.directory;
+    const std::string store(fsm::default_store_name);
+    const std::string newest = checkpoint_path(root, newest_number);
+    const std::vector<std::uint64_t> numbers = list_checkpoints(state_.files(), root);
+    std::map<std::string, bool> may_expire;  // by the path of the generation
+    for (const std::uint64_t number : numbers | std::views::reverse) {
+        const std::string path = checkpoint_path(root, number);
+        if (!state_.disk.is_seen_by_all_copies(path)) {
+            continue;
+        }
+        const std::optional<Checkpoint> old = read_checkpoint(state_.files(), path);
+        const std::string generation =
+            generation_path(store_backup_path(root, store), old ? old->at(store).generation : 0);
+        const auto [known, is_last] = may_expire.try_emplace(generation);
+        if (is_last) {
+            known->second = cluster_.may_expire(generation);
+        }
+        if (path != newest &&
+            ((!is_last && known->second) || !is_backup_directory(state_.files(), generation))) {
+            state_.fail_unless_empty(state_.remover.remove(path, newest));
+        }
+    }
+}
+
+// A generation that has ended expires when `reference` has covered --keep since then.
+void Retention::remove_generations(const StoreFollower& reference) {
+    const std::string& root = options_.directory;
+    for (const std::string& name : options_.all_stores ? list_saved_stores(state_.files(), root)
+                                                       : std::vector<std::string>(1)) {
+        const std::string path = name.empty() ? root : store_backup_path(root, name);
+        for (const std::uint64_t generation : list_generations(state_.files(), path)) {
+            const std::string folder = generation_path(path, generation);
+            const bool is_current =
+                stores_.contains(name) && stores_.at(name).generation() == generation;
+            if (!is_current && cluster_.may_expire(folder)) {
+                state_.fail_unless_empty(BackupStore(folder, {}, state_, state_.remover)
+                                             .remove_all_if([&](std::int64_t end_ns) {
+                                                 return reference.covered_ns(end_ns) >=
+                                                        options_.keep_ns;
+                                             }));
+            }
+        }
+        if (!stores_.contains(name)) {
+            state_.disk.remove_if_empty(path);  // it stays if it has generations
+        }
+    }
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,160 @@
+#include "server/client/backup/follow_command.h"
+
+#include <algorithm>
+#include <cerrno>
+#include <csignal>
+#include <future>
+#include <thread>
+
+#include <fcntl.h>
+#include <spdlog/fmt/fmt.h>
+#include <spdlog/fmt/ranges.h>
+#include <sys/file.h>
+
+#include "server/backup/copy_scheduler.h"
+#include "server/backup/follower.h"
+#include "server/base/printable.h"
+#include "server/base/progress_line.h"
+#include "server/client/backup/confirmation.h"
+#include "server/client/backup/http_source.h"
+#include "server/client/backup/local_disk.h"
+#include "server/client/files/descriptor.h"
+#include "server/client/terminal/output.h"
+#include "server/client/terminal/text.h"
+#include "server/tools/rclone.h"
+
+namespace cairn::client {
+
+using server::FollowOptions;
+
+namespace {
+
+class CopyThread final : public server::CopyRunner {
+ public:
+    void start(Job job) override {
+        stop_ = {};
+        running_ = std::async(std::launch::async, std::move(job), stop_.get_token());
+    }
+    std::optional<server::CopyResult> poll() override {
+        return running_.wait_for(std::chrono::seconds(0)) == std::future_status::ready
+                   ? std::optional(running_.get())
+                   : std::nullopt;
+    }
+    void finish(std::chrono::nanoseconds time, const std::stop_token& stop) override {
+        const std::stop_callback on_stop(stop, [this] { stop_.request_stop(); });
+        running_.wait_for(time);
+        stop_.request_stop();
+        running_.wait();
+    }
+
+ private:
+    std::stop_source stop_;
+    std::future<server::CopyResult> running_;
+};
+
+class PrintedBackupLog final : public server::BackupLog {
+ public:
+    PrintedBackupLog(const FollowOptions& options, bool is_json)
+        : options_(options), is_json_(is_json) {}
+
+    void write(const std::string& line) override { complain(line); }
+    void report_base(const std::string& path, fsm::Index index) override {
+        const Json summary{{"file", path}, {"index", index}};
+        print(is_json_ ? json_line(summary.dump(-1, ' ', false, Json::error_handler_t::replace))
+                       : fmt::format("wrote a full backup of index {} to {}\n", index,
+                                     server::printable(path)));
+    }
+    std::string stamp(const SavedTimes& saved) override {
+        return write_stamp(saved, options_.stamp_file);
+    }
+
+ private:
+    const FollowOptions& options_;
+    const bool is_json_;
+};
+
+// The command may take as long as the directory keeps its files for it.
+server::CopyRunner::Job after_command_job(const FollowOptions& options) {
+    const std::chrono::seconds limit(
+        std::clamp<std::int64_t>(options.keep_ns.value_or(INT64_MAX) / server::ns_per_s,
+                                 server::slow_copy_time(options).count(), 3600));
+    server::ExternalCommand command{{"/bin/sh", "-c", options.after}, limit};
+    return [command](const std::stop_token& stop) mutable {
+        const server::ExternalCommand::Result result = command.run(stop);
+        if (result.is_timed_out) {  // it may just be slow
+            command.time_limit =
+                std::min<std::chrono::seconds>(2 * command.time_limit, std::chrono::days(1));
+        }
+        return server::CopyResult{result.failure.empty() ? "" : "the command " + result.failure};
+    };
+}
+
+std::string lock_backup_directory(const std::string& path, Descriptor& lock) {
+    if (const auto created = raft::posix_file_system().create_directories(path); !created) {
+        return path + ": " + created.error().message();
+    }
+    lock = Descriptor(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    if (!lock.is_open() || ::flock(lock.get(), LOCK_EX | LOCK_NB) != 0) {
+        return errno == EWOULDBLOCK ? path + ": another cairn backup --follow uses this directory"
+                                    : system_error(path);
+    }
+    return {};
+}
+
+server::FollowResult run_real_follower(const FollowOptions& options, Session& session) {
+    Descriptor lock;
+    if (std::string error = lock_backup_directory(options.directory, lock); !error.empty()) {
+        return {.error = std::move(error)};
+    }
+    LocalDisk disk;
+    HttpSource source(session);
+    CopyThread runner;
+    PrintedBackupLog log(options, session.json);
+    server::Rclone remote(options.copy_to, server::copy_state_path(options.directory),
+                          server::slow_copy_time(options));
+    return server::run_follower(options, {disk, server::system_clock(), source, runner, log, remote,
+                                          after_command_job(options), server::show_progress_line});
+}
+
+}  // namespace
+
+int follow_backup(const FollowOptions& options, Session& session) {
+    if (options.directory == "-") {
+        complain(fmt::format("{}: needs a directory, not standard output",
+                             options.follows ? "--follow" : "--all-stores"));
+        return exit_usage;
+    }
+    sigset_t signals;
+    ::sigemptyset(&signals);
+    ::sigaddset(&signals, SIGTERM);
+    ::sigaddset(&signals, SIGINT);
+    ::pthread_sigmask(SIG_BLOCK, &signals, nullptr);
+    std::signal(SIGPIPE, SIG_IGN);  // the backup outlives the reader of its messages
+    std::signal(SIGXFSZ, SIG_IGN);  // a limit on the size of files then gets an error message
+    std::stop_source stop;
+    const std::jthread waiting([&](const std::stop_token& is_over) {
+        const timespec interval{.tv_sec = 0, .tv_nsec = 200 * server::ns_per_ms};
+        while (!is_over.stop_requested() && !stop.stop_requested()) {
+            if (::sigtimedwait(&signals, nullptr, &interval) > 0) {
+                stop.request_stop();
+            }
+        }
+    });
+    session.endpoints = session.endpoints.copy(session.connection.timeout, stop.get_token());
+    const server::FollowResult result = run_real_follower(options, session);
+    if (!result.error.empty()) {
+        complain(server::printable(result.error));
+        return exit_refused;
+    }
+    if (!options.follows && !result.failures.empty()) {
+        complain(fmt::format("the backup is incomplete: {}", fmt::join(result.failures, "; ")));
+        return exit_unavailable;
+    }
+    return options.follows || session.json
+               ? exit_done
+               : printed(fmt::format("saved {} store{} in {}\n", result.store_count,
+                                     result.store_count == 1 ? "" : "s",
+                                     server::printable(options.directory)));
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,112 @@
+#include "server/client/backup/http_source.h"
+
+#include <algorithm>
+#include <cerrno>
+#include <climits>
+#include <ranges>
+#include <sstream>
+
+#include <fcntl.h>
+
+#include "server/base/rfc3339.h"
+#include "server/client/api/call.h"
+#include "server/client/api/encoding.h"
+#include "server/client/backup/backup.h"
+#include "server/client/backup/confirmation.h"
+#include "server/client/files/descriptor.h"
+#include "server/client/terminal/output.h"
+
+namespace cairn::client {
+
+using server::BackupAttempt;
+
+namespace {
+
+BackupAttempt backup_attempt_of(const server::HttpReply& reply, const Verdict& verdict) {
+    using enum BackupAttempt::Kind;
+    return {verdict.exit_status == exit_done   ? done
+            : reply.status == 410              ? gone
+            : verdict.again && !reply.is_final ? unavailable
+                                               : refused,
+            verdict.reason};
+}
+
+}  // namespace
+
+void HttpSource::next_node() {
+    Asked ignored;
+    endpoints_.begin();
+    endpoints_.next(ignored);
+}
+
+BackupAttempt HttpSource::list_stores(server::ListedPositions& positions) {
+    using enum BackupAttempt::Kind;
+    const std::int64_t began_ns = server::system_clock().steady_ns();
+    auto list = call(endpoints_, ListPositions());
+    // Another node may have been upgraded already.
+    for (std::size_t tried = 1;
+         list.asked.reply.status == 404 && tried < endpoints_.size() && endpoints_.next(list.asked);
+         ++tried) {
+        list = call(endpoints_, ListPositions());
+    }
+    for (const Json& store : list->stores) {
+        server::ListedPosition& position = positions[string_of(store, "name")] = {
+            string_of(store, "position"),
+            server::parse_rfc3339(string_of(store, "time")).value_or(0), began_ns};
+        char separator = 0;
+        std::istringstream(position.text) >> std::hex >> position.founding_id >> separator >>
+            std::dec >> position.index;
+    }
+    if (list && (!positions.contains(std::string(fsm::default_store_name)) ||
+                 !std::ranges::all_of(positions | std::views::keys, fsm::is_store_name))) {
+        mark_malformed(list.asked);
+    }
+    if (list) {
+        return {};
+    }
+    return {list.status() == exit_unavailable ? unavailable : refused,
+            list.asked.endpoint.text() + ": " + list.asked.verdict.reason};
+}
+
+HttpSource::Changes HttpSource::read_changes(const fsm::Cursor& after) {
+    server::HttpQuestion question{.target = "/v1/cluster/history?after=" + after.format()};
+    question.headers.emplace_back("Cairn-Max-Version", std::to_string(fsm::default_backup_version));
+    add_deadline(server_deadline(endpoints_.attempt()), question);
+    server::HttpReply reply = endpoints_.client().ask(endpoints_.current(), question,
+                                                      {.timeout = endpoints_.attempt(),
+                                                       .silence = endpoints_.attempt(),
+                                                       .answer_bytes_max = INT_MAX,
+                                                       .stop = endpoints_.stop()});
+    BackupAttempt attempt = backup_attempt_of(reply, judge(reply, Repeat::harmless, false));
+    if (reply.status == 400) {  // the index is ahead of the store; a full backup shows why
+        attempt.kind = BackupAttempt::Kind::gone;
+    }
+    return {std::move(attempt), std::move(reply.body), reply.status == 409,
+            reply.has_stores && session_.connection.store.empty()};
+}
+
+BackupAttempt HttpSource::download(const std::string& path, std::string& disk_error) {
+    ::unlink(path.c_str());
+    Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+    if (file.is_open() && raft::give_to_owner_of_parent(path)) {
+        const Downloaded got = download_backup({}, file.get(), session_);
+        errno = got.write_error;
+        if (got.write_error == 0 && ::fsync(file.get()) == 0 && file.close()) {
+            return backup_attempt_of(got.asked.reply, got.asked.verdict);
+        }
+    }
+    disk_error = system_error(path);
+    return {BackupAttempt::Kind::refused, ""};
+}
+
+BackupAttempt HttpSource::read_catalog(std::optional<fsm::Catalog>& catalog) {
+    const Downloaded got = download_backup({}, -1, session_);
+    catalog = got.stores ? std::optional(got.catalog) : std::nullopt;
+    return backup_attempt_of(got.asked.reply, got.asked.verdict);
+}
+
+std::string HttpSource::confirm(const SavedTimes& saved) {
+    return confirm_backups(saved, endpoints_);
+}
+
+}  // namespace cairn::client
