@@ -7,6 +7,7 @@
 #include <spdlog/fmt/fmt.h>
 #include <spdlog/fmt/ranges.h>
 
+#include "server/backup/descent.h"
 #include "server/base/clock.h"
 #include "server/base/duration.h"
 #include "server/store/snapshot/new_cluster.h"
@@ -78,17 +79,8 @@ BackupAttempt ClusterCheck::check(const ListedPosition& position, const BackupRe
         return is_own(current) ? refuse("has gone on with a successor of this cluster")
                                : BackupAttempt();
     }
-    std::optional<fsm::Catalog> catalog;
-    if (const BackupAttempt got = state_.source.read_catalog(catalog);
-        got.kind != BackupAttempt::Kind::done) {
-        return {BackupAttempt::Kind::unavailable, got.reason};
-    }
-    if (std::ranges::none_of(reader.clusters() | std::views::keys, [&](std::uint64_t cluster) {
-            return catalog && catalog->has_ancestor(cluster);
-        })) {
-        return refuse(
-            "has the backup of another cluster, from which this one was neither restored nor "
-            "recovered");
+    if (BackupAttempt descent = check_descent(reader); descent.kind != BackupAttempt::Kind::done) {
+        return descent;
     }
     if (is_own(current)) {
         return {};
@@ -99,6 +91,51 @@ BackupAttempt ClusterCheck::check(const ListedPosition& position, const BackupRe
     }
     delay_first_upload(last_seen_ns);
     return {};
+}
+
+BackupAttempt ClusterCheck::check_descent(const BackupReader& reader) {
+    using enum BackupAttempt::Kind;
+    std::optional<fsm::Catalog> catalog;
+    if (const BackupAttempt got = state_.source.read_catalog(catalog); got.kind != done) {
+        return {unavailable, got.reason};
+    }
+    const auto is_ancestor = [&](std::uint64_t id) { return catalog && catalog->has_ancestor(id); };
+    if (std::ranges::any_of(reader.clusters() | std::views::keys, is_ancestor)) {
+        return {};
+    }
+    const std::string path = options_.directory + "/download.tmp";
+    std::string error;
+    const BackupAttempt got = state_.source.download(path, error);
+    state_.fail_unless_empty(error);
+    const std::optional<LoadedSnapshot> candidate =
+        got.kind == done ? read_backup(state_.files(), path, error) : std::nullopt;
+    state_.fail_unless_empty(state_.disk.remove(path));
+    if (!candidate) {
+        return {unavailable, got.reason + error};
+    }
+    std::vector<BackupDirectory> generations = default_generations();
+    for (BackupDirectory& generation : generations | std::views::reverse) {
+        if (descends_from(*candidate, generation)) {
+            return {};
+        }
+    }
+    return refuse(
+        "has the backup of another cluster, from which this one was neither restored nor "
+        "recovered");
+}
+
+// Leaves out those that can't be listed.
+std::vector<BackupDirectory> ClusterCheck::default_generations() const {
+    const std::string path =
+        store_backup_path(options_.directory, std::string(fsm::default_store_name));
+    std::vector<BackupDirectory> generations;
+    for (const std::uint64_t number : list_generations(state_.files(), path)) {
+        BackupDirectory generation(state_.files(), generation_path(path, number));
+        if (generation.list().empty()) {
+            generations.push_back(std::move(generation));
+        }
+    }
+    return generations;
 }
 
 // Gives another backup time to upload again: between two uploads, it looks as if it had ended.
@@ -130,7 +167,13 @@ bool ClusterCheck::may_expire(const std::string& generation_path) const {
     }
     BackupDirectory generation(state_.files(), generation_path);
     const std::uint64_t id = generation.list().empty() ? generation.read_cluster_id() : 0;
-    return id != 0 && !foreign_cluster_ids_.contains(id);
+    // If the id of a foreign cluster can't be read, every unknown id may be that one.
+    const auto is_owner = [&](const BackupDirectory& each) {
+        return is_own(each.founding_id()) && each.read_cluster_id() == id;
+    };
+    return id != 0 && !foreign_cluster_ids_.contains(id) &&
+           (!foreign_cluster_ids_.contains(0) ||
+            std::ranges::any_of(default_generations(), is_owner));
 }
 
 std::string ClusterCheck::record_path() const {

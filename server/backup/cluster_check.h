@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "server/backup/backup_reader.h"
 #include "server/backup/store_follower.h"
@@ -34,6 +35,8 @@ class ClusterCheck {
 
  private:
     BackupAttempt check(const ListedPosition& position, const BackupReader& reader);
+    BackupAttempt check_descent(const BackupReader& reader);
+    std::vector<BackupDirectory> default_generations() const;
     void delay_first_upload(std::int64_t last_seen_ns);
     BackupAttempt refuse(const std::string& reason) const;
     bool is_own(std::uint64_t cluster) const {

@@ -7,6 +7,8 @@ backup_sources = files(
   'cluster_check.cc',
   'cluster_periods.cc',
   'copy_scheduler.cc',
+  'descent.cc',
+  'expired_files.cc',
   'file_remover.cc',
   'file_sha256.cc',
   'follower.cc',

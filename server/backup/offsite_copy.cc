@@ -7,6 +7,8 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "server/backup/expired_files.h"
+
 namespace cairn::server {
 namespace {
 
@@ -30,7 +32,8 @@ CopyResult harmed_directory() {
 }  // namespace
 
 OffsiteCopy::OffsiteCopy(const FollowOptions& options, const BackupDependencies& dependencies)
-    : root_(options.directory.starts_with('/') ? options.directory : "./" + options.directory),
+    : options_(options),
+      root_(options.directory.starts_with('/') ? options.directory : "./" + options.directory),
       work_directory_(copy_state_path(root_)),
       with_(dependencies) {
     std::string lines;
@@ -44,16 +47,51 @@ OffsiteCopy::OffsiteCopy(const FollowOptions& options, const BackupDependencies&
 // A file that is forgotten here is fetched and retired again.
 void OffsiteCopy::add_retired(RetiredFiles files) {
     constexpr std::size_t unlisted_max = 200'000;
+    retire_expired(files);
     if (retired_.size() < remote_.size() + unlisted_max) {
         files.merge(retired_);
         retired_ = std::move(files);
     }
 }
 
+// Names alone are no reason to delete. The files that were left out of the fetch go only when this
+// backup prunes a later base of the default store, and if none can be another backup's.
+void OffsiteCopy::retire_expired(const RetiredFiles& files) {
+    for (auto& [name, replacement] : expired_) {
+        replacement = files.contains(replacement) ? files.at(replacement) : replacement;
+    }
+    const auto is_pruned_base = [this](const auto& each) {
+        const std::optional<BackupPath> kept = BackupPath::parse(each.second);
+        return kept && kept->store == fsm::default_store_name && kept->file.is_base &&
+               kept->file.time_ns >= expiry_ns_;
+    };
+    const auto pruned = std::ranges::find_if(files, is_pruned_base);
+    if (pruned != files.end() &&
+        (options_.accepts_new_cluster ||
+         clusters_among(remote_) == clusters_among({{pruned->second, 0}}))) {
+        retired_.merge(std::exchange(expired_, {}));
+    }
+}
+
 std::string OffsiteCopy::list_remote() {
     std::string error = with_.remote.list(remote_);
     std::erase_if(remote_, [](const auto& each) { return !BackupPath::parse(each.first); });
-    return error;
+    return error.empty() ? record_use() : error;
+}
+
+// An emptied bucket looks just like another one, so this can only warn.
+std::string OffsiteCopy::record_use() {
+    const std::string used = work_directory_ + "/used";  // the remote had files at the last listing
+    if (with_.disk.status(used).has_value() == remote_.empty()) {
+        if (remote_.empty()) {
+            with_.log.write(
+                "warning: --copy-to: the remote had this backup, but is empty now, and will be "
+                "filled again; if you have changed its bucket, path or password, keep the new "
+                "rclone configuration, because the old one can't restore later changes");
+        }
+        return remote_.empty() ? with_.disk.remove(used) : with_.disk.publish(used, "");
+    }
+    return {};
 }
 
 CopyResult OffsiteCopy::list_both() {
@@ -109,37 +147,135 @@ CopyResult OffsiteCopy::fetch(std::stop_token stop) {
             damaged_local_.insert(name);
         }
     }
+    return {fetch_unexpired()};
+}
+
+// The first pass brings the checkpoints, which show the idle stores for the second.
+std::string OffsiteCopy::fetch_unexpired() {
+    const std::int64_t expiry_ns =
+        expiry_ns_.value_or(expiry_time_ns(remote_, options_.keep_ns.value_or(INT64_MAX)));
+    expiry_ns_ = expiry_ns;
+    expired_ =
+        find_expired_files(remote_, expiry_ns, [](const BackupPath& /*path*/) { return false; });
+    const std::string error = fetch_missing();
+    std::set<std::pair<std::string, std::uint64_t>> marked;
+    for (const std::uint64_t number : list_checkpoints(with_.files(), root_)) {
+        for (const auto& [store, mark] :
+             read_checkpoint(with_.files(), checkpoint_path(root_, number))
+                 .value_or(Checkpoint())) {
+            marked.emplace(store, mark.generation);
+        }
+    }
+    expired_ = find_expired_files(remote_, expiry_ns, [&](const BackupPath& path) {
+        return !error.empty() || marked.empty() || marked.contains({path.store, path.number});
+    });
+    std::erase_if(expired_, [this](const auto& each) {
+        return local_.contains(each.first) || retired_.contains(each.first);
+    });
+    return error.empty() ? fetch_missing() : error;
+}
+
+std::string OffsiteCopy::fetch_missing() {
     FileSizes wanted;
     for (const auto& [name, bytes] : remote_) {
         if (local_.contains(name) && !damaged_local_.contains(name) && bytes < local_.at(name)) {
             damaged_remote_.insert(name);  // some remotes keep what a broken upload has written
-        } else if (!is_in_both(name) && !retired_.contains(name)) {
+        } else if (!is_in_both(name) && !retired_.contains(name) && !expired_.contains(name) &&
+                   !damaged_remote_.contains(name)) {
             wanted[name] = bytes;
         }
     }
-    if (!wanted.empty()) {
-        with_.log.write(fmt::format("--copy-to: fetching {} missing or damaged file{}",
-                                    wanted.size(), wanted.size() == 1 ? "" : "s"));
+    if (wanted.empty()) {
+        return {};
     }
-    const std::string downloads = work_directory_ + "/downloads";
-    std::string error = with_.remote.download(wanted, downloads);
+    with_.log.write(fmt::format("--copy-to: fetching {} missing or damaged file{}", wanted.size(),
+                                wanted.size() == 1 ? "" : "s"));
+    // A file is to blame only if it fails twice, while the remote works before and after the retry.
+    for (int attempts = 0; attempts < 2; ++attempts) {
+        std::string error = download(wanted);
+        if (wanted.empty() || with_.remote.was_interrupted() || !can_download()) {
+            return error;
+        }
+    }
+    const std::uint64_t free_bytes = with_.files().free_bytes(root_).value_or(0);
+    for (const auto& [name, bytes] : wanted) {
+        std::string error = free_bytes != 0 && free_bytes < bytes
+                                ? "the disk is too full for " + name
+                                : give_up_on(name);
+        if (!error.empty()) {
+            return error;
+        }
+    }
+    return {};
+}
+
+// Leaves the files in `wanted` that the remote has failed to send.
+std::string OffsiteCopy::download(FileSizes& wanted) {
+    std::string error = with_.remote.download(wanted, downloads_path());
     const bool is_whole = error.empty();
-    for (const std::string& name : wanted | std::views::keys) {
-        const std::string failure = take_downloaded(name, is_whole);
-        error = error.empty() ? failure : error;
+    for (const auto& [name, bytes] : std::exchange(wanted, {})) {
+        if (!is_whole && !is_intact_backup_file(with_.disk, downloads_path(), name)) {
+            wanted[name] = bytes;
+        } else if (std::string failure = take_downloaded(name); !failure.empty()) {
+            error = std::move(failure);
+            if (!is_whole) {
+                wanted.clear();
+                break;
+            }
+        }
     }
-    (void)with_.files().remove_tree(downloads);  // the next fetch checks and removes what stays
-    return {error};
+    (void)with_.files().remove_tree(
+        downloads_path());  // the next fetch checks and removes what stays
+    return error;
+}
+
+// Tries the newest intact checkpoint, or else the smallest intact file.
+bool OffsiteCopy::can_download() {
+    std::string control;
+    for (const auto& [name, bytes] : remote_) {
+        if (bytes > 0 && is_in_both(name) &&
+            (control.empty() || name.ends_with(".checkpoint") ||
+             (!control.ends_with(".checkpoint") && bytes < remote_.at(control)))) {
+            control = name;
+        }
+    }
+    const bool has_arrived =
+        !control.empty() &&
+        with_.remote.download({{control, remote_.at(control)}}, downloads_path()).empty() &&
+        is_intact_backup_file(with_.disk, downloads_path(), control);
+    (void)with_.files().remove_tree(downloads_path());  // as in download()
+    return has_arrived;
+}
+
+// An empty file takes the place of a store's file. Its name still shows which cluster the backup
+// belongs to, and lets it expire. The next fetch tries again.
+std::string OffsiteCopy::give_up_on(const std::string& name) {
+    with_.log.write(
+        "warning: --copy-to: the remote's file " + name +
+        " can't be read, so it may be archived or cut short; the backup continues without it");
+    damaged_remote_.insert(name);
+    if (local_.contains(name)) {
+        return {};
+    }
+    if (name.ends_with(".checkpoint")) {  // Retention would delete it, even if it is foreign
+        return {};
+    }
+    damaged_local_.insert(name);
+    local_[name] = 0;
+    const std::string path = root_ + "/" + name;
+    const auto made = with_.files().create_directories(folder_of_path(path));
+    return made ? with_.disk.publish(path, "") : path + ": " + made.error().message();
 }
 
 // A damaged download is kept only if the directory lacks the file, so that the file can expire.
-std::string OffsiteCopy::take_downloaded(const std::string& name, bool is_whole) {
-    const std::string downloads = work_directory_ + "/downloads";
-    const std::string from = downloads + "/" + name;
-    if (is_intact_backup_file(with_.disk, downloads, name)) {
+std::string OffsiteCopy::take_downloaded(const std::string& name) {
+    const std::string from = downloads_path() + "/" + name;
+    const std::optional<BackupDisk::Status> file = with_.disk.status(from);
+    if (!file) {
+        return "rclone didn't download " + name;
+    }
+    if (is_intact_backup_file(with_.disk, downloads_path(), name)) {
         damaged_local_.erase(name);
-    } else if (!is_whole || !with_.disk.status(from)) {
-        return is_whole ? "rclone didn't download " + name : "";
     } else {
         with_.log.write("warning: --copy-to: the remote's file " + name + " is damaged");
         damaged_remote_.insert(name);
@@ -148,6 +284,7 @@ std::string OffsiteCopy::take_downloaded(const std::string& name, bool is_whole)
         }
         damaged_local_.insert(name);
     }
+    local_[name] = file->bytes;
     const std::string to = root_ + "/" + name;
     const auto made = with_.files().create_directories(folder_of_path(to));
     return made ? with_.disk.adopt(from, to) : to + ": " + made.error().message();
@@ -175,7 +312,8 @@ CopyResult OffsiteCopy::upload(std::uint64_t checkpoint_number, std::stop_token 
     bool lacks_files = false;
     for (const auto& [name, bytes] : remote_) {
         if (!local_.contains(name)) {
-            lacks_files = lacks_files || !retired_.contains(name);
+            lacks_files = lacks_files || !(retired_.contains(name) || expired_.contains(name) ||
+                                           damaged_remote_.contains(name));
         } else if (is_in_both(name)) {
             present[name] = bytes;
         } else if (!damaged_remote_.contains(name)) {

@@ -3,6 +3,7 @@
 // The remote is the more valuable of the two. A file that the directory lacks is fetched, never
 // deleted there. A file is deleted only if this backup has retired it, and its replacement is in
 // the remote. A file is replaced only if it is known to be damaged, and only by an intact one.
+// A file that had expired before the first fetch is left out of it.
 //
 // For one thread at a time; blocks.
 #pragma once
@@ -34,12 +35,21 @@ class OffsiteCopy {
  private:
     CopyResult list_both();
     std::string list_remote();
+    std::string record_use();
     std::string update_retired();
-    std::string take_downloaded(const std::string& name, bool is_whole);
+    std::string fetch_unexpired();
+    std::string fetch_missing();
+    std::string download(FileSizes& wanted);
+    bool can_download();
+    std::string give_up_on(const std::string& name);
+    std::string take_downloaded(const std::string& name);
+    void retire_expired(const RetiredFiles& files);
+    std::string downloads_path() const { return work_directory_ + "/downloads"; }
     CopyResult upload_step(const FileSizes& files);
     bool is_in_both(const std::string& name) const;
     void delete_retired();
 
+    const FollowOptions& options_;
     const std::string root_;  // begins with / or ./, so that rclone can't take it for a remote
     const std::string work_directory_;
     const BackupDependencies& with_;
@@ -48,6 +58,10 @@ class OffsiteCopy {
     std::set<std::string> damaged_local_;
     std::set<std::string> damaged_remote_;
     RetiredFiles retired_;  // saved to disk, or each restart would fetch undeletable files again
+    // The first fetch sets the time, so that the new files of another backup never count as
+    // expired.
+    std::optional<std::int64_t> expiry_ns_;
+    RetiredFiles expired_;  // only in the remote, and not fetched
     int failed_deletions_ = 0;
     BackupTime next_deletion_at_;
 };

@@ -21,8 +21,10 @@ class Remote {
     virtual void set_stop_token(std::stop_token stop) = 0;
     // Whether the last call failed because a program isn't installed.
     virtual bool is_missing() const = 0;
+    // Whether the last call was ended before it had tried all files.
+    virtual bool was_interrupted() const = 0;
 
-    // A remote that doesn't exist is empty.
+    // A remote that doesn't exist is empty. One that has only files of another password fails.
     virtual std::string list(FileSizes& files) = 0;
     // These skip files that the source doesn't have, and go on after a file that fails. Such a file
     // may be left incomplete.

@@ -148,8 +148,9 @@ BackupAttempt StoreFollower::advance() {
     for (int count = 0;
          count < requests_max && is_behind_ && attempt.kind == Kind::done && state_.error.empty();
          ++count) {
-        attempt = saved_ ? ask_each_node([this] { return fetch_changes(); })
-                         : BackupAttempt{Kind::gone, ""};
+        // No node has the history of a replaced store, so none is worth waiting for.
+        attempt = saved_ && has_current_store() ? ask_each_node([this] { return fetch_changes(); })
+                                                : BackupAttempt{Kind::gone, ""};
         if (attempt.kind != Kind::done && !options_.all_stores && state_.error.empty()) {
             flush();
         }
@@ -329,14 +330,9 @@ BackupAttempt StoreFollower::start_range(bool has_diverged) {
     // `cairn verify` reports a gap within a generation as a hole. Gaps between single backups are
     // expected, so each of those starts a new generation.
     if (has_diverged || (options_.all_stores && !(saved_ && options_.follows))) {
-        const std::vector<std::uint64_t> numbers = list_generations(state_.files(), path_);
-        generation_ = state_.next_number(std::max(
-            {generation_, state_.checkpoint_number, numbers.empty() ? 0 : numbers.back()}));
-        store_.reset();
-    }
-    if (!store_) {
-        store_ = std::make_unique<BackupStore>(generation_path(path_, generation_),
-                                               options_.keep_ns, state_, state_.remover);
+        begin_generation();
+    } else if (!store_) {
+        store_ = std::make_unique<BackupStore>(path_, options_.keep_ns, state_, state_.remover);
     }
     save_base();
     resume_at_files();
@@ -344,11 +340,46 @@ BackupAttempt StoreFollower::start_range(bool has_diverged) {
     return attempt;
 }
 
+void StoreFollower::begin_generation() {
+    const std::vector<std::uint64_t> numbers = list_generations(state_.files(), path_);
+    generation_ = state_.next_number(
+        std::max({generation_, state_.checkpoint_number, numbers.empty() ? 0 : numbers.back()}));
+    store_ = std::make_unique<BackupStore>(generation_path(path_, generation_), options_.keep_ns,
+                                           state_, state_.remover);
+}
+
+// Buckets archive or delete old objects, so even a store that never changes needs new bases.
+bool StoreFollower::is_base_stale() const {
+    constexpr std::int64_t week_ns = ns_per_s * 7 * 86'400;
+    if (!saved_ || store_->directory().bases().empty() ||
+        (options_.copy_to.empty() && options_.after.empty())) {
+        return false;
+    }
+    const BackupFile& base = store_->directory().bases().back();
+    const std::int64_t age_ns_max = std::max(options_.keep_ns.value_or(week_ns), 2 * ns_per_s);
+    if (seen_.time_ns - base.time_ns <= age_ns_max) {
+        return false;
+    }
+    if (seen_.place > base.last) {
+        return true;
+    }
+    // A new generation of the default store would let a fork take over. That store needs none,
+    // because each confirmation raises its index.
+    if (path_ == store_backup_path(options_.directory, std::string(fsm::default_store_name))) {
+        return false;
+    }
+    // The base has the time of its last entry, which can be long before its download.
+    const auto file = state_.disk.status(store_->directory().path_of(base));
+    return (file && file->age_ns > age_ns_max) ||
+           (generation_ != 0 &&
+            std::cmp_less(generation_, (state_.clock.utc_ns() - age_ns_max) / ns_per_ms));
+}
+
 // If the download fails, the backup still saves changes.
 void StoreFollower::renew_base() {
     constexpr std::chrono::minutes retry_interval{1};
     if (!unsaved_base_ && !is_behind_ && state_.may_renew_base && state_.now() >= next_base_at_ &&
-        store_->is_base_due()) {
+        (store_->is_base_due() || is_base_stale())) {
         state_.may_renew_base = false;
         position_.clear();
         const BackupAttempt attempt = ask_each_node([this] { return fetch_base(); });
@@ -363,7 +394,16 @@ void StoreFollower::renew_base() {
         unsaved_base_.reset();
     } else if (unsaved_base_ && unsaved_base_->last <= seen_.place) {
         flush();
+        // The base of an unchanged store has the same name as before, so it needs another folder.
+        if (unsaved_base_->last != seen_.place ||
+            !std::ranges::binary_search(store_->directory().bases(), *unsaved_base_)) {
+            save_base();
+            return;
+        }
+        saved_ = {unsaved_base_->last, unsaved_base_->time_ns};
+        begin_generation();
         save_base();
+        set_idle_until(seen_.time_ns);
     }
 }
 

@@ -82,6 +82,8 @@ class StoreFollower {
     BackupAttempt fetch_base();
     BackupAttempt check_cluster(std::uint64_t founding_id) const;
     BackupAttempt start_range(bool has_diverged);
+    void begin_generation();
+    bool is_base_stale() const;
     void renew_base();
     void save_base();
     void save_changes(v1::HistoryPart part);

@@ -26,6 +26,7 @@ class Rclone final : public Remote {
 
     void set_stop_token(std::stop_token stop) override { stop_ = std::move(stop); }
     bool is_missing() const override { return last_status_ == 127; }
+    bool was_interrupted() const override { return last_status_ < 0 || last_status_ > 127; }
 
     std::string list(FileSizes& files) override;
     std::string download(const FileSizes& files, const std::string& directory) override;
