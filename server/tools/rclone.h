@@ -36,6 +36,8 @@ class Rclone final : public Remote {
     std::string remove_empty_folders(const std::string& parent) override;
 
  private:
+    std::string read_listing(const std::vector<std::string>& arguments, FileSizes& files);
+    std::string check_password(const FileSizes& listed);
     std::string run(std::vector<std::string> words, std::uint64_t extra_s = 0,
                     int output = STDERR_FILENO);
     std::string run_on(const FileSizes& files, std::vector<std::string> words);
@@ -47,6 +49,7 @@ class Rclone final : public Remote {
     std::stop_token stop_;
     int last_status_ = 0;
     bool exists_ = true;
+    bool is_password_checked_ = false;
 };
 
 }  // namespace cairn::server

@@ -1,18 +1,19 @@
 """`cairn backup --copy-to`: no mistake on the backup's machine harms the remote."""
+import os
 import pathlib
 import shutil
 
 import cluster as harness
 from cluster_backups import ages, cairn, following, new_store, now, restore, wait_saved
-from offsite import Service, files_in, restored_counts, verify
+from offsite import EncryptedService, Service, files_in, restored_counts, verify
 from stores import Store, eventually
 
 
-def production(make_cluster, directory, *options):
+def production(make_cluster, directory, *options, kind=Service):
     """Returns a service that has uploaded the stores `default` and `red`, and the second of them."""
     cluster = make_cluster(1)
     red = new_store(cluster, "red")
-    service = Service(cluster, f"{directory}/production", f"{directory}/remote", *options).start()
+    service = kind(cluster, f"{directory}/production", f"{directory}/remote", *options).start()
     service.wait_saved()
     return service, red
 
@@ -22,7 +23,7 @@ def test_local_harm_never_reaches_the_remote(make_cluster, directory):
         base = next(service.path.glob("stores/red/*/*.backup"))
         base.write_bytes(edit(base.read_bytes()))
 
-    service, red = production(make_cluster, directory)
+    service, red = production(make_cluster, directory, kind=EncryptedService)
     harms = (lambda: shutil.rmtree(service.path), lambda: shutil.rmtree(service.path / "stores/red"),
              lambda: change_base(lambda data: data[:-9]), lambda: change_base(lambda data: data[::-1]))
     with service:
@@ -37,9 +38,54 @@ def test_local_harm_never_reaches_the_remote(make_cluster, directory):
         red.write("last", "while it runs")
         eventually(lambda: any(service.path.glob("stores/red/*/*.backup")), "the file is fetched again")
         service.stop()
-    for path in (service.remote, service.path):
+    for path in (service.decrypted(), service.path):
         assert len(verify(service.cluster, path)["ranges"]) == 1
         assert restored_counts(service.cluster, path) == {"default": 0, "red": 6}
+
+
+def test_another_password_is_refused(make_cluster, directory):
+    service, red = production(make_cluster, directory, kind=EncryptedService)
+    with service:
+        service.stop()
+        before = files_in(service.remote)
+        red.write("a", "1")
+        for path in ("", "folder"):
+            service.set_password("second", path)
+            service.start().wait_for_log("encrypted with another password")
+            service.stop(1)
+        assert files_in(service.remote) == before
+        shutil.rmtree(service.remote)
+        service.remote.mkdir()
+        (service.remote / "notes.txt").write_text("not encrypted")
+        service.start().wait_saved()
+        assert "is empty now" in service.stop()
+        assert restored_counts(service.cluster, service.decrypted()) == {"default": 0, "red": 2}
+        (service.remote / min(before).split("/")[0]).touch()
+        service.start().wait_for_log("also has files that are encrypted with another password")
+
+
+def test_the_next_cluster_is_saved_despite_a_cut_object(make_cluster, directory):
+    service, _ = production(make_cluster, directory, kind=EncryptedService)
+    with service:
+        service.stop()
+        service.cluster = restore(make_cluster, service.cluster, service.path)
+        name = next(service.path.glob("stores/red/*/*.backup")).relative_to(service.path)
+        os.truncate(service.remote / service.rclone("backend", "encode", service.target, name), 100)
+        shutil.rmtree(service.path)
+        Store(service.cluster, "red").write("a", "1")
+        service.start().wait_saved()
+        assert f"{name} can't be read" in service.stop()
+    assert restored_counts(service.cluster, service.decrypted()) == {"default": 0, "red": 2}
+
+
+def test_idle_stores_get_new_full_backups(make_cluster, directory):
+    service, _ = production(make_cluster, directory, "--keep", "1s")
+    with service:
+        first = list(service.remote.glob("stores/*/*/*.backup"))
+        eventually(lambda: not any(file.exists() for file in first), "the first full backups have expired", 60)
+        service.stop()
+    assert verify(service.cluster, service.remote)["sound"]
+    assert restored_counts(service.cluster, service.remote) == {"default": 0, "red": 1}
 
 
 def test_a_drill_never_becomes_the_backup_that_is_restored(make_cluster, directory):
@@ -143,7 +189,7 @@ def test_a_stop_uploads_the_last_changes_or_fails(make_cluster, directory):
 
 @harness.long
 def test_an_upload_that_hangs_is_ended_and_repeated(make_cluster, directory):
-    service, red = production(make_cluster, directory, "--keep", "2s")
+    service, red = production(make_cluster, directory, "--keep", "2s", kind=EncryptedService)
     with service:
         first = next(service.path.glob("stores/red/*/*.backup"))
         service.set_fault("trap '' TERM; sleep 1000")

@@ -12,12 +12,13 @@ import time
 
 import cluster as harness
 from cluster_backups import cairn, new_store, now
-from offsite import Service, verify
+from offsite import EncryptedService, verify
 from stores import Store, eventually
 
 # It uploads one file of the list or a part of that, and fails.
 CUT = """if [ $call = upload ] && name=$(grep {pattern} "$names" | tail -n 1) && [ "$name" ]; then
-    mkdir -p "$(dirname "$3/$name")"; head -c {bytes} "$2/$name" >"$3/$name"; touch {home}/cut; exit 1
+    rclone copyto "$2/$name" "$3$name"
+    truncate -s '<{bytes}' "{remote}/$(rclone backend encode "$3" "$name")"; touch {home}/cut; exit 1
 fi"""
 
 
@@ -46,7 +47,7 @@ class Model:
     def cut_upload(self):
         home = self.service.home
         self.service.set_fault(CUT.format(pattern=self.choose.choice(("red", "default", "checkpoint")), home=home,
-                                          bytes=self.choose.choice((20, "1G"))))
+                                          remote=self.service.remote, bytes=self.choose.choice((60, "1G"))))
         self.write()
         eventually((home / "cut").exists, "an upload is cut", 60)
         self.service.kill()
@@ -74,17 +75,18 @@ class Model:
         self.service.kill()
         shutil.rmtree(self.service.path / self.choose.choice(("", "stores", "stores/red", "checkpoints")), True)
 
-    def state_at(self, moment):
+    def state_at(self, copy, moment):
         with tempfile.TemporaryDirectory(dir=harness.parent_directory) as data:
-            result = cairn(self.cluster, "restore", self.service.remote, "--to", moment, "--data-dir", data, status=None)
+            result = cairn(self.cluster, "restore", copy, "--to", moment, "--data-dir", data, status=None)
         return re.findall(r"(?m)^store (\S+): (\d+) value", result.stdout) if result.returncode == 0 else None
 
     def check(self):
-        report = verify(self.cluster, self.service.remote, None)
+        copy = self.service.decrypted()
+        report = verify(self.cluster, copy, None)
         periods = [[seconds_of(each[end]["time"]) for end in ("first", "last")] for each in report["ranges"]]
         for moment, earlier in self.states.items():
             if seconds_of(moment) > time.time() - self.keep_s:
-                state = self.states[moment] = self.state_at(moment)
+                state = self.states[moment] = self.state_at(copy, moment)
                 assert earlier in (None, state) and state != [], (moment, earlier, state, report)
                 distance_s = min((max(first - seconds_of(moment), seconds_of(moment) - last) for first, last in periods),
                                  default=1)
@@ -114,7 +116,8 @@ def check_seeds(make_cluster, directory, seeds, steps):
     for seed in [int(os.environ["OFFSITE_SEED"])] if "OFFSITE_SEED" in os.environ else seeds:
         print(f"    seed {seed}")
         keep_s = 3600 if seed % 2 else 6
-        service = Service(make_cluster(1), f"{directory}/{seed}", f"{directory}/remote-{seed}", "--keep", f"{keep_s}s")
+        service = EncryptedService(make_cluster(1), f"{directory}/{seed}", f"{directory}/remote-{seed}",
+                                   "--keep", f"{keep_s}s")
         model = Model(service, seed, keep_s)
         with service.start():
             model.play(steps)

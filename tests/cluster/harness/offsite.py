@@ -27,6 +27,7 @@ class Service:
         needs("rclone")
         self.cluster, self.options = cluster, options
         self.home, self.remote = pathlib.Path(home), pathlib.Path(remote)
+        self.target = str(remote)
         self.path, self.log = self.home / "backup", self.home / "log"
         self.home.mkdir(exist_ok=True)
         (self.home / "rclone").write_text(RCLONE.format(home=self.home, rclone=shutil.which("rclone")))
@@ -39,7 +40,7 @@ class Service:
         (self.home / "next").replace(self.home / "fault")
 
     def start(self, *options, interval="1ms"):
-        command = [harness.binary, "backup", "--follow", "--all-stores", str(self.path), "--copy-to", str(self.remote),
+        command = [harness.binary, "backup", "--follow", "--all-stores", str(self.path), "--copy-to", self.target,
                    "--after-interval", interval, *self.options, *options]
         environment = {**environment_of(self.cluster), "PATH": f"{self.home}:{os.environ['PATH']}"}
         with self.log.open("wb") as log:
@@ -81,6 +82,41 @@ class Service:
             return marks and all(len(words) > 3 and int(words[3]) > goal_ns for words in map(str.split, marks))
 
         eventually(lambda: is_saved() or time.sleep(0.05), "all writes are saved", 60)
+
+
+class EncryptedService(Service):
+    """Uses rclone's `crypt`, as the manual does. `remote` has the encrypted files."""
+
+    def __init__(self, cluster, home, remote, *options):
+        self.stamp = pathlib.Path(home, "stamp")
+        super().__init__(cluster, home, remote, "--stamp-file", str(self.stamp), *options)
+        self.set_password("first")
+
+    def rclone(self, *arguments, check=True):
+        return subprocess.run(["rclone", "--config", "/dev/null", *arguments], capture_output=True, text=True,
+                              check=check).stdout.strip()
+
+    def set_password(self, password, path=""):
+        self.target = f":crypt,remote='{self.remote}',password={self.rclone('obscure', password)}:{path}"
+
+    def decrypted(self):
+        """Returns a directory with the files that can be downloaded."""
+        copy = self.home / "decrypted"
+        shutil.rmtree(copy, ignore_errors=True)
+        self.rclone("copy", self.target, copy, "--retries=1", check=False)
+        return copy
+
+    def wait_saved(self, where=None):
+        goal_ns = time.time_ns()
+
+        def is_reported():
+            assert self.process.poll() is None, self.log.read_text()
+            return self.stamp.exists() and self.stamp.stat().st_mtime_ns > goal_ns
+
+        if where:
+            super().wait_saved(where)
+        else:
+            eventually(lambda: is_reported() or time.sleep(0.05), "all writes are reported as saved", 60)
 
 
 def files_in(path):

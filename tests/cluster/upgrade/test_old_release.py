@@ -158,6 +158,23 @@ test_an_old_continuous_backup_goes_on.deadline_seconds = 300
 
 
 @harness.with_old_release
+def test_the_backup_follows_a_restore_by_the_old_release(make_cluster, directory):
+    old, cluster, path = old_program(18), make_cluster(1), pathlib.Path(directory, "all")
+    Store(cluster, "default").write("a", "1")
+    cairn(cluster, "backup", "--all-stores", path)
+    copy = make_cluster(1, start=False)
+    node = copy.nodes[0]
+    node.program = old
+    cairn(cluster, "restore", path, "--data-dir", node.data_dir, "--id", node.id, "--initial-cluster", copy.initial_cluster,
+          program=old)
+    copy.start()
+    for program in (harness.binary, old, harness.binary):
+        Store(copy, "default").write("a", "2")
+        cairn(copy, "backup", "--all-stores", path, program=program)
+        cairn(copy, "verify", path, program=program)
+
+
+@harness.with_old_release
 def test_an_old_client_backs_up_suspended_stores(make_cluster, directory):
     old, cluster, path = old_program(18), make_cluster(1), pathlib.Path(directory, "backup")
     cluster.wait_for_transactions()
