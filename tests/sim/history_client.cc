@@ -14,7 +14,7 @@ namespace {
 
 constexpr const char* own_folder = "undo/";
 constexpr std::uint64_t own_names = 4;
-constexpr std::int64_t actions_per_run = 120;
+constexpr std::int64_t actions_per_run = 84;
 
 std::string own_name(std::uint64_t number) {
     return own_folder + std::to_string(number);
@@ -49,7 +49,7 @@ void HistoryClient::act() {
     if (finishing_) {
         return;
     }
-    const std::uint64_t drawn = random_.below(100);
+    const std::uint64_t drawn = random_.below(70);
     // A node that is away should miss a forget.
     const auto has_missed_none = [this](const auto& each) {
         const SimNode& node = *each.second;
@@ -64,9 +64,7 @@ void HistoryClient::act() {
         revert();
     } else if (drawn < 55) {
         list_changes();
-    } else if (drawn < 85) {
-        back_up();
-    } else if (drawn < 92) {
+    } else if (drawn < 62) {
         list_past("", any_moment(), [](const auto&) {});
     } else {  // for ForgetCheck
         const std::string name = any_name();

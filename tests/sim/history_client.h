@@ -1,5 +1,5 @@
-// Uses the history as the command line does, on any node: lists changes, reverts a folder, keeps a
-// continuous backup and restores from it, and forgets. Each result is held against the reference.
+// Uses the history as the command line does, on any node: lists changes, reverts a folder, and
+// forgets. Each result is held against the reference.
 //
 // In some runs only. It doesn't wait for one action before the next, and gives up those that get no
 // answer. It writes and reverts a folder of its own, because the checker of linearizability needs
@@ -15,7 +15,6 @@
 #include <utility>
 #include <vector>
 
-#include "server/backup/backup_directory.h"
 #include "tests/sim/clients.h"
 
 namespace cairn::sim {
@@ -23,7 +22,6 @@ namespace cairn::sim {
 class HistoryClient {
  public:
     HistoryClient(Surroundings surroundings, Nodes& nodes);
-    ~HistoryClient();
 
     void start();
     void finish() { finishing_ = true; }
@@ -72,26 +70,12 @@ class HistoryClient {
                           raft::Index listed);
     void check_revert(raft::Index moment, raft::Index listed, raft::Index committed) const;
 
-    // In history_client_backup.cc.
-    void back_up();
-    void fetch_base();
-    void download(raft::NodeId node, const server::ReadPiece& piece,
-                  const std::shared_ptr<std::string>& bytes);
-    void add_base(const std::string& bytes);
-    void add_changes(const server::Asked<server::ReadHistory>& read);
-    void save(const server::BackupFile& file, const std::string& bytes);
-    void restore();
-
     Surroundings world_;
     Nodes& nodes_;
     Random random_;
     raft::Index told_index_ = 0;  // the newest of any answer
     std::uint64_t values_ = 0;
     bool finishing_ = false;
-    // The restore reads only real files, so this is a temporary directory. Null without a base.
-    std::unique_ptr<server::BackupDirectory> backup_;
-    int bases_left_ = 4;  // they take most of the time
-    bool needs_base_ = true;
 };
 
 }  // namespace cairn::sim

@@ -8,6 +8,9 @@ sim_library = static_library(
     '../support/memory_file_system.cc',
     '../support/value_model.cc',
     'administrator.cc',
+    'backup/machine.cc',
+    'backup/model_cluster.cc',
+    'backup/run.cc',
     'client_transaction.cc',
     'clients.cc',
     'clients_etcd.cc',
@@ -18,7 +21,6 @@ sim_library = static_library(
     'faults_status.cc',
     'forget_check.cc',
     'history_client.cc',
-    'history_client_backup.cc',
     'judge.cc',
     'lives.cc',
     'mistakes.cc',
@@ -51,3 +53,11 @@ executable('cairn_sim', 'sim_main.cc', dependencies: sim, override_options: ['op
 
 sim_tests = executable('sim_tests', 'simulation_test.cc', dependencies: [sim, doctest])
 test('sim_tests', sim_tests, suite: 'long', timeout: 300)
+
+backup_sim_tests = executable(
+  'backup_sim_tests',
+  files('../unit/node_main.cc', 'backup/backup_test.cc'),
+  dependencies: [sim, doctest],
+  override_options: ['optimization=0'],
+)
+test('backup_sim_tests', backup_sim_tests, suite: 'quick', timeout: 300)

@@ -118,7 +118,6 @@ const char* const wanted[] = {
     "changes gone",
     "folder reverted",
     "revert left a value out",
-    "restored across a failover",
     "forgotten past refused",
     "log purged",
     "read at the forgotten moment",

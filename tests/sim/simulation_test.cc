@@ -163,11 +163,10 @@ TEST_CASE("sim: fixed seeds pass, and use the history and stores in every way") 
     }
     for (const std::string what :
          {"changes listed from the disk", "changes listed over several pages", "changes gone",
-          "folder reverted", "revert left a value out", "restored across a failover",
-          "forgotten past refused", "read at the forgotten moment",
-          "forget checked on a node that was down", "store created", "store deleted",
-          "store abandoned", "store's name used again", "store replaced from a backup",
-          "entries sent from the disk"}) {
+          "folder reverted", "revert left a value out", "forgotten past refused",
+          "read at the forgotten moment", "forget checked on a node that was down", "store created",
+          "store deleted", "store abandoned", "store's name used again",
+          "store replaced from a backup", "entries sent from the disk"}) {
         CAPTURE(what);
         CHECK(seen.contains(what));
     }

@@ -359,9 +359,11 @@ IoResult<std::vector<std::string>> MemoryFileSystem::list(const std::string& dir
         return error_of(errc::no_such_file_or_directory);
     }
     std::vector<std::string> found;
-    for (const auto& [path, node] : impl_->names) {
-        if (directory_of(path) == directory) {
-            found.push_back(path.substr(directory.size() + 1));
+    const std::string prefix = directory + "/";
+    for (auto file = impl_->names.lower_bound(prefix);
+         file != impl_->names.end() && file->first.starts_with(prefix); ++file) {
+        if (file->first.find('/', prefix.size()) == std::string::npos) {
+            found.push_back(file->first.substr(prefix.size()));
         }
     }
     for (const std::string& path : impl_->directories) {

@@ -1,0 +1,149 @@
+// The continuous backup in the simulation. BACKUP_SEED=N runs only that seed, and prints its log.
+#include <algorithm>
+#include <cstdio>
+#include <cstdlib>
+
+#include <doctest/doctest.h>
+
+#include "tests/sim/backup/run.h"
+
+namespace cairn::sim {
+namespace {
+
+void check_seeds(std::uint64_t first, std::uint64_t last) {
+    const char* const only = std::getenv("BACKUP_SEED");
+    if (only != nullptr) {
+        first = last = std::stoull(only);
+    }
+    for (std::uint64_t seed = first; seed <= last; ++seed) {
+        INFO("BACKUP_SEED=", seed);
+        BackupRun run(seed);
+        run.step_ns = seed % 5 == 0 ? hour_ns : 2 * hour_ns;
+        run.content.archive_after_ns = seed % 2 == 0 ? 6 * day_ns : INT64_MAX;
+        CHECK_NOTHROW(run.follow_with_faults(21 * day_ns));
+        CHECK(run.checked_moments > 0);
+        std::fputs(only != nullptr ? run.log.c_str() : "", stdout);
+    }
+}
+
+void follow_writes(BackupRun& run, std::int64_t duration_ns) {
+    const std::string error = run.follow(duration_ns, [&run] { run.cluster.write("red"); });
+    INFO(run.log);
+    REQUIRE(error == "");
+    REQUIRE(run.is_all_reported());
+    run.check();
+}
+
+TEST_CASE("backup: whatever was reported as saved can be restored from the remote") {
+    check_seeds(1, 2);
+}
+
+TEST_CASE("backup: the same holds for more seeds" * doctest::test_suite("long")) {
+    check_seeds(3, 60);
+}
+
+TEST_CASE("backup: no restore needs an object older than about twice --keep") {
+    BackupRun run(1);
+    run.options.keep_ns = 7 * day_ns;
+    run.content.archive_after_ns = 15 * day_ns;
+    run.step_ns = 4 * hour_ns;
+    CHECK(run.follow(40 * day_ns, [&run] { run.check(); }) == "");
+    CHECK(run.is_all_reported());
+    CHECK(run.content.objects.size() < 30);
+}
+
+TEST_CASE("backup: an unreadable object doesn't keep the next cluster from being saved") {
+    for (const char* const suffix : {".backup", ".changes", ".checkpoint"}) {
+        BackupRun run(1);
+        run.bucket.may_delete = false;
+        follow_writes(run, 30 * hour_ns);
+        run.cluster.restore(run.restore(), true);
+        std::ranges::find_if(run.content.objects, [&](const auto& each) {
+            return each.first.ends_with(suffix);
+        })->second.cut();
+        run.lose_disk();
+        CHECK(run.follow(4 * hour_ns) == "");
+        CHECK(run.is_all_reported());
+        CHECK(run.has_logged("archived or cut short"));
+        CHECK(run.restore().error == "");
+    }
+}
+
+TEST_CASE("backup: unreadable objects let no other cluster take over") {
+    BackupRun run(1);
+    follow_writes(run, 4 * hour_ns);
+    for (auto& [name, object] : run.content.objects) {
+        object.is_cut = name.starts_with("stores/default");
+    }
+    run.lose_disk();
+    run.cluster.bootstrap();
+    run.bucket.may_read = false;
+    CHECK(run.follow(day_ns).ends_with("the remote can't be read"));
+    run.bucket.may_read = true;
+    CHECK(run.follow(day_ns).find("neither restored nor recovered") != std::string::npos);
+}
+
+TEST_CASE("backup: the files of another backup's cluster stay, even if its id can't be read") {
+    BackupRun run(1);
+    run.bucket.may_delete = false;
+    run.step_ns = 4 * hour_ns;
+    follow_writes(run, 6 * day_ns);
+    run.cluster.restore(run.restore(), true);
+    for (auto& [name, object] : run.content.objects) {
+        object.is_cut = name.starts_with("stores/default");
+    }
+    const auto before = run.content.objects;
+    run.lose_disk();
+    run.bucket.may_delete = true;
+    follow_writes(run, 6 * day_ns);
+    for (const auto& [name, object] : before) {
+        CHECK_MESSAGE(run.content.objects.contains(name), name);
+    }
+}
+
+TEST_CASE("backup: a new disk gets about what --keep covers, and the rest is deleted later") {
+    BackupRun run(1);
+    run.bucket.may_delete = false;
+    run.step_ns = 4 * hour_ns;
+    follow_writes(run, 30 * day_ns);
+    const std::size_t uploaded = run.content.objects.size();
+    run.lose_disk();
+    follow_writes(run, day_ns);
+    CHECK(run.bucket.downloads < uploaded / 6);
+    run.bucket.may_delete = true;
+    follow_writes(run, 5 * day_ns);
+    CHECK(run.content.objects.size() < uploaded / 6);
+}
+
+TEST_CASE("backup: a replaced store doesn't wait for a node that is down") {
+    BackupRun run(1);
+    run.step_ns = second;
+    run.is_node_down = true;
+    follow_writes(run, 3 * second);
+    run.cluster.create("red");
+    follow_writes(run, second);
+}
+
+TEST_CASE(
+    "backup: a restore that records no ancestor is followed, but not that of another cluster") {
+    BackupRun run(1);
+    BackupRun other(2);
+    follow_writes(run, 4 * hour_ns);
+    follow_writes(other, 4 * hour_ns);
+    run.cluster.restore(run.restore(), false);
+    follow_writes(run, 4 * hour_ns);
+    run.cluster.restore(other.restore(), false);
+    CHECK(run.follow(day_ns).find("neither restored nor recovered") != std::string::npos);
+}
+
+TEST_CASE("backup: an emptied remote is filled again, with a warning") {
+    BackupRun run(1);
+    follow_writes(run, 4 * hour_ns);
+    CHECK(!run.has_logged("is empty now"));
+    run.content.objects.clear();
+    follow_writes(run, 4 * hour_ns);
+    CHECK(run.has_logged("is empty now"));
+}
+
+}  // namespace
+}  // namespace cairn::sim

@@ -1,0 +1,91 @@
+// The clock, the disk and the bucket of a simulated backup service.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <string>
+
+#include "server/backup/dependencies.h"
+#include "tests/sim/random.h"
+#include "tests/support/memory_file_system.h"
+
+namespace cairn::sim {
+
+inline constexpr std::int64_t hour_ns = 3600 * second;
+inline constexpr std::int64_t day_ns = 24 * hour_ns;
+
+struct BackupClock final : server::Clock {
+    std::int64_t steady_ns() override { return now_ns; }
+    std::int64_t utc_ns() override { return now_ns; }
+
+    std::int64_t now_ns = 1'800'000'000 * second;
+};
+
+class SimBackupDisk final : public server::BackupDisk {
+ public:
+    explicit SimBackupDisk(const BackupClock& clock) : clock_(clock) {}
+
+    raft::test::MemoryFileSystem& files() override { return files_; }
+    std::optional<Status> status(const std::string& path) override;
+    std::string publish(const std::string& path, std::string_view bytes) override;
+    std::string adopt(const std::string& from, const std::string& to) override;
+    std::string remove(const std::string& path) override;
+    void remove_if_empty(const std::string& folder) override;
+
+    // It may throw, to kill the service before a change.
+    std::function<void()> before_change = [] {};
+
+ private:
+    const BackupClock& clock_;
+    raft::test::MemoryFileSystem files_;
+    std::map<std::string, std::int64_t> written_ns_;
+};
+
+// Behaves like rclone with `crypt`: an object that is cut short can't be downloaded.
+class SimBucket final : public server::Remote {
+ public:
+    struct Object {
+        void cut() {
+            is_cut = !bytes.empty() || is_cut;
+            bytes.resize(bytes.size() / 2);
+        }
+
+        std::string bytes;
+        std::int64_t uploaded_ns = 0;
+        bool is_cut = false;
+    };
+    struct Content {
+        std::map<std::string, Object> objects;
+        std::int64_t archive_after_ns = INT64_MAX;
+    };
+
+    // This is one client of the bucket; `disk` is that of its machine.
+    SimBucket(Content& content, SimBackupDisk& disk, const BackupClock& clock, Random random)
+        : content_(content), disk_(disk), clock_(clock), random_(random) {}
+
+    void set_stop_token(std::stop_token /*stop*/) override {}
+    bool is_missing() const override { return false; }
+    bool was_interrupted() const override { return false; }
+    std::string list(server::FileSizes& files) override;
+    std::string download(const server::FileSizes& files, const std::string& directory) override;
+    std::string upload(const server::FileSizes& files, const std::string& directory,
+                       bool replaces) override;
+    std::string remove(const server::FileSizes& files) override;
+    std::string remove_empty_folders(const std::string& /*parent*/) override { return {}; }
+
+    bool may_read = true;
+    bool may_delete = true;
+    std::int64_t down_until_ns = 0;
+    std::uint64_t failures_of_10000 = 0;  // for each file
+    std::size_t downloads = 0;
+
+ private:
+    bool fails();
+
+    Content& content_;
+    SimBackupDisk& disk_;
+    const BackupClock& clock_;
+    Random random_;
+};
+
+}  // namespace cairn::sim
