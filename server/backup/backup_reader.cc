@@ -55,6 +55,12 @@ std::string BackupReader::open(const std::string& path) {
     read_idle_times(remote_ != nullptr && is_newest_checkpoint_enough() ? 1 : read_checkpoints_max);
     leave_out_forks();
     choose_checkpoint(checkpoints);
+    if (const auto newer = unreadable_checkpoints_.lower_bound(complete_checkpoint_);
+        newer != unreadable_checkpoints_.begin()) {
+        warnings_.push_back("older checkpoints such as " +
+                            checkpoint_path(path_, *std::prev(newer)) +
+                            " can't be read; the newest moment doesn't need them");
+    }
     for (const auto& [name, generations] : stores_) {
         const std::vector<BackupRange> ranges = generations.rbegin()->second.ranges();
         end_ns_ = std::max(end_ns_, ranges.empty() ? 0 : ranges.back().last_ns);
@@ -95,8 +101,12 @@ void BackupReader::read_idle_times(std::size_t count) {
         remote_->fetch(paths);
     }
     for (const std::uint64_t number : numbers) {
-        for (const auto& [name, mark] :
-             read_checkpoint(*files_, checkpoint_path(path_, number)).value_or(Checkpoint())) {
+        const std::string path = checkpoint_path(path_, number);
+        const std::optional<Checkpoint> read = read_checkpoint(*files_, path);
+        if (!read && files_->exists(path) == raft::IoResult<bool>(true)) {
+            unreadable_checkpoints_.insert(number);
+        }
+        for (const auto& [name, mark] : read.value_or(Checkpoint())) {
             if (!stores_.contains(name) || !stores_.at(name).contains(mark.generation)) {
                 continue;
             }
@@ -259,6 +269,14 @@ ReadBackup BackupReader::read_store(const std::string& store, const std::optiona
         ReadBackup read = read_generation(directory, to);
         if (remote_ != nullptr && number != mark.generation && (read.backup || !to) &&
             is_of_ignored_cluster(number, directory)) {
+            continue;
+        }
+        // A fork's files never expire, so a bucket can archive the headers that would identify
+        // them.
+        if (!to && !fork_generations_.empty() && mark.generation != 0 && mark.generation < number &&
+            number < complete_checkpoint_ && directory.read_cluster_id() == 0) {
+            warnings_.push_back(directory.path() +
+                                ": can't be read, but a later checkpoint doesn't use it");
             continue;
         }
         if (read.backup && id && read.backup->meta.group != *id) {

@@ -110,6 +110,7 @@ class BackupReader {
     std::map<std::uint64_t, bool> is_cluster_kept_;  // by cluster id
     std::set<std::uint64_t> fork_generations_;       // of the default store
     std::vector<std::uint64_t> unread_checkpoints_;
+    std::set<std::uint64_t> unreadable_checkpoints_;
     Checkpoint checkpoint_;
     std::uint64_t complete_checkpoint_ = 0;
     std::int64_t end_ns_ = 0;  // UTC

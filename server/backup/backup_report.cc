@@ -55,9 +55,11 @@ nlohmann::ordered_json verify_generations(BackupReader& reader, const std::strin
     return all;
 }
 
-std::vector<std::string> checkpoint_problems(const BackupReader& reader) {
+std::vector<std::string> checkpoint_problems(const BackupReader& reader,
+                                             const std::vector<std::string>& damaged) {
     std::vector<std::string> problems;
-    for (const std::string& path : reader.damaged_checkpoints()) {
+    problems.reserve(damaged.size());
+    for (const std::string& path : damaged) {
         problems.push_back(path + ": corrupt or unreadable");
     }
     if (reader.checkpoint().empty()) {
@@ -83,8 +85,10 @@ struct ClusterReport {
 };
 
 ClusterReport report_cluster(BackupReader& reader, std::int64_t since_ns,
-                             const StoreLifetimes& lifetimes) {
-    ClusterReport report{.problems = checkpoint_problems(reader), .warnings = reader.warnings()};
+                             const StoreLifetimes& lifetimes,
+                             const std::vector<std::string>& damaged_checkpoints) {
+    ClusterReport report{.problems = checkpoint_problems(reader, damaged_checkpoints),
+                         .warnings = reader.warnings()};
     const ClusterPeriods periods = find_cluster_periods(reader, lifetimes);
     for (const auto& [first_ns, last_ns] : periods.restorable) {
         // --to reads a time as the end of its last unit, where another store may have begun.
@@ -139,7 +143,10 @@ nlohmann::ordered_json verify_backups(BackupReader& reader, std::string& text,
     StoreLifetimes lifetimes;
     bool is_sound = true;
     bool is_newer = false;
-    bool is_damaged = !reader.damaged_checkpoints().empty();
+    const bool excuses_checkpoints = warnings != nullptr && reader.complete_checkpoint() != 0;
+    const auto damaged_checkpoints =
+        excuses_checkpoints ? std::vector<std::string>() : reader.damaged_checkpoints();
+    bool is_damaged = !damaged_checkpoints.empty();
     for (auto& [name, generations] : reader.stores()) {
         const auto progress =
             reader.show_progress("checking store", stores.size() + 1, reader.stores().size());
@@ -165,7 +172,7 @@ nlohmann::ordered_json verify_backups(BackupReader& reader, std::string& text,
                             backup_report_text(report, "  "));
         stores.push_back(std::move(report));
     }
-    const ClusterReport cluster = report_cluster(reader, since_ns, lifetimes);
+    const ClusterReport cluster = report_cluster(reader, since_ns, lifetimes, damaged_checkpoints);
     is_sound = is_sound && cluster.problems.empty();
     text += cluster.text;
     text += backup_verdict(reader.path(), is_sound, is_damaged, is_newer);

@@ -99,7 +99,8 @@ void RemoteFiles::retry(FileSizes wanted) {
         unavailable_.insert(name);
     }
     if (failure_.empty() &&
-        (wanted.contains(control) || (fetched_.empty() && unavailable_.size() > 1))) {
+        (wanted.contains(control) || (!wanted.empty() && remote_.was_interrupted()) ||
+         (fetched_.empty() && unavailable_.size() > 1))) {
         failure_ = "downloads fail" + (error.empty() ? "" : " (" + error + ")") +
                    "; check the network, the key's rights, and whether the files are archived";
     }

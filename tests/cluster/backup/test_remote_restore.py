@@ -6,6 +6,7 @@ import re
 import shutil
 import subprocess
 import tempfile
+import time
 
 import cluster as harness
 from cluster_backups import cairn, following, new_store, now, restore, wait_saved
@@ -117,9 +118,8 @@ def test_a_restore_fetches_only_what_it_needs(make_cluster, directory):
 def test_only_a_needed_object_fails_a_restore(make_cluster, directory):
     bucket, then = filled_bucket(make_cluster, directory)
     new_base = bucket.names("stores/red/*/*.backup")[-1]
-    bucket.cut_short(new_base)
-    assert new_base in json.loads(bucket.run("verify", "offsite:", "--json").stdout)["warnings"][0]
-    bucket.cut_short(*bucket.names("checkpoints/*")[1:])
+    bucket.cut_short(new_base, *bucket.names("checkpoints/*")[1:])
+    assert new_base in json.loads(bucket.run("verify", "offsite:", "--json").stdout)["warnings"][-1]
     result = bucket.restore()
     assert counts(result)["red"] == 4 and f"warning: offsite:/{new_base}" in result.stderr
     bucket.upload()
@@ -137,7 +137,7 @@ def test_a_remote_that_fails_is_no_damaged_backup(make_cluster, directory):
     assert "downloads fail" in bucket.run("verify", "offsite:", status=2, FAULT="[ $1 = copy ] && exit 1").stderr
     bucket.restore(status=2, FAULT="grep -q red fetched && exit 1")
     assert counts(bucket.restore(FAULT="[[ $names == *red* ]] && mkdir once && exit 1"))["red"] == 4
-    for source, text in (("offsite:nothing", "empty or doesn't exist"), ("typo:", "can't be read"), ("other:", "password"),
+    for source, text in (("offsite:nothing", "empty or doesn't exist"), ("typo:", "can't be read"),
                          ("offsite:stores", "no backup directory")):
         assert text in bucket.restore(source=source, status=2).stderr
     assert "rclone is not on PATH" in bucket.restore(status=2, PATH="/nowhere").stderr
@@ -157,7 +157,26 @@ def test_a_remote_has_deleted_stores_and_ignores_a_drill(make_cluster, directory
         bucket.upload()
         assert "4 values" in bucket.run("store", "restore", "red", "offsite:", "--replace").stdout
         assert counts(bucket.restore("--to", then)) == {"default": 0, "red": 2, "blue": 1}
+    bucket.cut_short(*files_in(bucket.home / "drill"))
     assert counts(bucket.restore()) == {"default": 1, "red": 4}
+    result = bucket.run("store", "restore", "red", "offsite:", "--replace")
+    assert "4 values" in result.stdout and "older checkpoints" in result.stderr
+
+
+def test_expired_objects_and_those_of_another_password_are_warnings(make_cluster, directory):
+    bucket, _ = filled_bucket(make_cluster, directory)
+    cairn(bucket.cluster, "store", "delete", "blue", "--force")
+    with following(bucket.cluster, bucket.local, "--all-stores"):
+        Store(bucket.cluster, "red").write("d", "later")
+    (bucket.local / f"{time.time_ns()}.since").touch()  # as with --keep and a key that can't delete
+    bucket.upload()
+    bucket.cut_short(bucket.names("stores/red/*/*.backup")[0], *bucket.names("stores/blue/*/*"))
+    assert "another password" in bucket.restore(source="other:", status=2).stderr
+    bucket.rclone("copy", bucket.home / "single", "other:")
+    report = bucket.run("verify", "offsite:").stdout
+    assert "have expired" in report and "doesn't need the file" in report
+    result = bucket.restore()
+    assert counts(result) == {"default": 0, "red": 5} and "another password" in result.stderr
 
 
 def test_a_killed_download_leaves_no_files(make_cluster, directory):

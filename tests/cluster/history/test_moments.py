@@ -14,6 +14,7 @@ import cluster as harness
 import etcd
 from client import wait_until
 from etcd_grpc import Grpc
+from program import needs
 
 DAY = 86400
 
@@ -279,6 +280,11 @@ def test_a_wrong_clock_changes_and_deletes_nothing_in_a_backup(make_cluster, dir
         assert f"index {index} of" in restored, (index, restored)
     tomorrow = time_text(time.time() + DAY)
     assert cairn(None, "restore", path, "--to", tomorrow, "--data-dir", f"{directory}/no").returncode == 2
+    needs("rclone")
+    for seconds, index in indexes.items():
+        restored = done(cairn(None, "restore", f":local:{path}", "--to", time_text(seconds),
+                              "--data-dir", tempfile.mkdtemp(dir=directory), RCLONE_CONFIG="/dev/null"))
+        assert f"index {index} of" in restored, (index, restored)
 
 
 def test_unreadable_files_are_kept_until_they_are_erased(make_cluster, directory):
