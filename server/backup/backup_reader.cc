@@ -79,8 +79,13 @@ bool BackupReader::reaches(const std::string& store, const StoreMark& mark) cons
 // Older checkpoints replace an incomplete one, and show which of several clusters is a fork.
 bool BackupReader::is_newest_checkpoint_enough() {
     const auto defaults = stores_.find(std::string(fsm::default_store_name));
-    if (unread_checkpoints_.empty() || defaults == stores_.end() || defaults->second.size() > 1) {
+    if (unread_checkpoints_.empty() || defaults == stores_.end()) {
         return false;
+    }
+    for (const auto& [number, generation] : defaults->second) {
+        if (generation.founding_id() != defaults->second.begin()->second.founding_id()) {
+            return false;
+        }
     }
     const auto newest =
         read_checkpoint(*files_, checkpoint_path(path_, unread_checkpoints_.back()));
@@ -312,8 +317,11 @@ void BackupReader::fetch_stores(const fsm::Catalog& catalog, const std::optional
         }
         Generations& generations = stores_.at(name);
         if (to) {
-            for (auto& [number, generation] : generations) {
+            for (auto& [number, generation] : generations | std::views::reverse) {
                 moments.emplace_back(&generation, to);
+                if (has_moment(generation, *to)) {
+                    break;
+                }
             }
         } else if (reads_past_checkpoint()) {
             moments.emplace_back(&generations.rbegin()->second, std::nullopt);

@@ -360,6 +360,10 @@ void verify_from_base(BackupDirectory& directory, const BackupFile& base,
 
 }  // namespace
 
+bool has_moment(const BackupDirectory& directory, const Moment& moment) {
+    return backup_range_with(directory, moment).has_value();
+}
+
 void fetch_moments(RemoteFiles& remote,
                    const std::vector<std::pair<BackupDirectory*, std::optional<Moment>>>& moments) {
     std::set<std::string> seen;

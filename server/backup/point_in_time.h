@@ -31,6 +31,8 @@ struct ReadBackup {
 // A clock error goes unnoticed if neither these files nor the names of the others show it.
 ReadBackup read_moment(BackupDirectory& directory, const std::optional<Moment>& moment,
                        RemoteFiles* remote = nullptr);
+// Judges by the names of the files, and by what has been read so far.
+bool has_moment(const BackupDirectory& directory, const Moment& moment);
 // Downloads what read_moment() will need from these directories, in few calls.
 void fetch_moments(RemoteFiles& remote,
                    const std::vector<std::pair<BackupDirectory*, std::optional<Moment>>>& moments);

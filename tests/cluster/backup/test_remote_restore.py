@@ -8,7 +8,6 @@ import subprocess
 import tempfile
 import time
 
-import cluster as harness
 from cluster_backups import cairn, following, new_store, now, restore, wait_saved
 from offsite import files_in
 from program import needs
