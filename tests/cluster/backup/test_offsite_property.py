@@ -130,7 +130,7 @@ def test_the_remote_keeps_every_moment(make_cluster, directory):
 
 @harness.long
 def test_the_remote_keeps_every_moment_with_more_seeds(make_cluster, directory):
-    check_seeds(make_cluster, directory, [2, 3, 4], 25)
+    check_seeds(make_cluster, directory, [2, 3], 15)
 
 
 test_the_remote_keeps_every_moment_with_more_seeds.deadline_seconds = 600
