@@ -44,7 +44,7 @@ service:
   type: ""  # the default is ClusterIP
   labels: {}
   annotations: {}
-# More names by which clients reach the Service. They are added to the certificate.
+# More names or IP addresses by which clients reach the Service. They are added to the certificate.
 extraHosts: []
 
 # `required`: one node on each machine. `preferred` also runs on fewer machines, whose failure can then stop the cluster.

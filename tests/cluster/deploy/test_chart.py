@@ -1,4 +1,5 @@
 """Lints and renders the Helm chart. test_manual_kubernetes.py runs it."""
+import base64
 import json
 import os
 import pathlib
@@ -9,6 +10,7 @@ import conda_forge
 import manual
 import yaml
 from kube_cluster import CHART, HELM
+from program import needs
 
 EXISTING = "tls.existingSecret=own-tls,adminToken.existingSecret=own-admin"
 EVERYTHING = ("backup.enabled=true,backup.tokenSecret=backup,bucket.existingSecret=bucket,tls.issuerRef.name=issuer,"
@@ -86,6 +88,17 @@ def test_packaged_chart_has_the_optional_objects(directory):
     assert names <= set(objects["Certificate", "db-cairn"]["spec"]["dnsNames"])
     (node,) = objects["StatefulSet", "db-cairn"]["spec"]["template"]["spec"]["containers"]
     assert {"name": "CAIRN_SNAPSHOT_ENTRIES", "value": "2000000"} in node["env"]
+
+
+def test_extra_hosts_can_be_ip_addresses(directory):
+    hosts = "extraHosts={10.0.0.7,2001:db8::7,10.0.0.7.example.com}"
+    request = render(directory, f"{hosts},tls.issuerRef.name=issuer")["Certificate", "db-cairn"]["spec"]
+    assert request["ipAddresses"] == ["10.0.0.7", "2001:db8::7"] and "10.0.0.7" not in request["dnsNames"]
+    needs("openssl")
+    certificate = base64.b64decode(render(directory, hosts)["Secret", "db-cairn-tls"]["data"]["tls.crt"])
+    names = subprocess.check_output(["openssl", "x509", "-noout", "-ext", "subjectAltName"], input=certificate).decode()
+    assert "IP Address:127.0.0.1, IP Address:10.0.0.7, IP Address:2001:DB8:0:0:0:0:0:7" in names
+    assert "DNS:10.0.0.7.example.com," in names and "DNS:10.0.0.7," not in names
 
 
 USUAL = """

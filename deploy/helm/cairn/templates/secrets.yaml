@@ -1,6 +1,14 @@
 {{- /* Like the volumes, the secrets outlast `helm uninstall`. */}}
 {{- $name := include "cairn.name" . }}
-{{- $hosts := include "cairn.certificateHosts" . | splitList "," | uniq }}
+{{- $hosts := list }}
+{{- $addresses := list }}
+{{- range include "cairn.certificateHosts" . | splitList "," | uniq }}
+  {{- if regexMatch `:|^([0-9]+\.){3}[0-9]+$` . }}
+    {{- $addresses = append $addresses . }}
+  {{- else }}
+    {{- $hosts = append $hosts . }}
+  {{- end }}
+{{- end }}
 {{- $inManifest := eq (include "cairn.secretsPlace" .) "manifest" }}
 {{- $annotations := dict "helm.sh/resource-policy" "keep" }}
 {{- if not $inManifest }}
@@ -30,6 +38,9 @@ spec:
   issuerRef: {{ toJson .Values.tls.issuerRef }}
   commonName: {{ $name }}
   dnsNames: {{ toJson $hosts }}
+  {{- with $addresses }}
+  ipAddresses: {{ toJson . }}
+  {{- end }}
   usages: [digital signature, server auth, client auth]
   privateKey: {algorithm: ECDSA, rotationPolicy: Always}
 {{- else if not .Values.tls.existingSecret }}
@@ -44,7 +55,7 @@ spec:
   {{- end }}
   {{- $ca = genCAWithKey (print $name " CA") 3650 (genPrivateKey "ecdsa") }}
 {{- end }}
-{{- $checksum := list (int .Values.tls.generation) $hosts $ca.Cert | toJson | sha256sum }}
+{{- $checksum := concat (list (int .Values.tls.generation) $hosts $ca.Cert) $addresses | toJson | sha256sum }}
 {{- $isCurrent := eq $checksum (dig "metadata" "annotations" "cairn/request-checksum" "" $live) }}
 {{- if or $inManifest (not $liveCa) }}
 ---
@@ -66,7 +77,7 @@ data:
   {{- if $isCurrent }}
   {{- toYaml $live.data | nindent 2 }}
   {{- else }}
-  {{- $certificate := genSignedCertWithKey $name (list "127.0.0.1") $hosts 825 $ca (genPrivateKey "ecdsa") }}
+  {{- $certificate := genSignedCertWithKey $name (prepend $addresses "127.0.0.1" | uniq) $hosts 825 $ca (genPrivateKey "ecdsa") }}
   ca.crt: {{ b64enc $ca.Cert }}
   tls.crt: {{ b64enc $certificate.Cert }}
   tls.key: {{ b64enc $certificate.Key }}
