@@ -69,6 +69,8 @@ client_sources = files(
   'processes/stop_signals.cc',
   'processes/transaction_feed.cc',
   'processes/variables.cc',
+  'session/bootstrap.cc',
+  'session/cluster_creation.cc',
   'session/connection.cc',
   'session/contexts.cc',
   'session/curl.cc',

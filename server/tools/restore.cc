@@ -59,8 +59,10 @@ raft::SnapshotContent content_with_stores(raft::SnapshotContent content,
 std::string restore_backup(raft::FileSystem& files, const std::string& directory,
                            LoadedSnapshot backup, raft::NodeId id, const InitialCluster& founders,
                            const RestoreNumbers& numbers, const raft::WalOptions& log_sizes,
-                           std::map<fsm::StoreId, LoadedSnapshot> stores) {
+                           std::map<fsm::StoreId, LoadedSnapshot> stores,
+                           const std::vector<raft::NodeId>& rejoining) {
     raft::Configuration configuration;
+    configuration.removed = rejoining;
     std::vector<std::pair<raft::NodeId, std::string>> members;
     for (const InitialMember& founder : founders) {
         configuration.voters.push_back(founder.id);

@@ -10,6 +10,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "raft/disk/file_system.h"
 #include "raft/disk/wal.h"
@@ -37,10 +38,11 @@ struct RestoreNumbers {
 
 // Writes the data directory of node `id`, one of the founders. The backup becomes the default
 // store. Of the others in its catalog, only `stores` remain. Returns an empty string, or one line
-// that says what failed.
+// that says what failed. The sorted ids in `rejoining` become former members, as in a recovery.
 std::string restore_backup(raft::FileSystem& files, const std::string& directory,
                            LoadedSnapshot backup, raft::NodeId id, const InitialCluster& founders,
                            const RestoreNumbers& numbers, const raft::WalOptions& log_sizes = {},
-                           std::map<fsm::StoreId, LoadedSnapshot> stores = {});
+                           std::map<fsm::StoreId, LoadedSnapshot> stores = {},
+                           const std::vector<raft::NodeId>& rejoining = {});
 
 }  // namespace cairn::server

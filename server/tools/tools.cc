@@ -507,7 +507,7 @@ int run_restore(const RestoreOptions& options) {
     error = fill_restore_target(*directory, [&](const std::string& path) {
         return restore_backup(files, path, *std::move(backup), options.id, options.founders,
                               {random_number(), random_number(), random_number()}, {},
-                              std::move(source.stores));
+                              std::move(source.stores), options.rejoining);
     });
     if (!error.empty()) {
         return print_refusal(error + "; the restore is incomplete, so run it again");

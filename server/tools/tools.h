@@ -10,6 +10,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "server/backup/backup_reader.h"
 #include "server/base/moment.h"
@@ -36,6 +37,8 @@ struct RestoreOptions {
     bool keep_tokens = false;
     std::optional<Moment> to = {};  // of a continuous backup; none: the newest
     std::string prefix = {};        // selects keys of an etcd snapshot
+    // The other ids of the --initial-cluster with which the node will start. They need --rejoin.
+    std::vector<raft::NodeId> rejoining = {};
 };
 
 struct ConvertOptions {

@@ -3,8 +3,6 @@
 # Required, and from the same release as the chart. It can also have a `digest`, or be one string such as
 # registry.example.com/cairn:1.2.3. To switch from a string, set both fields.
 image: {repository: "", tag: ""}
-# Cairn's image has no shell. A restore copies a statically linked /bin/busybox from this image.
-shellImage: docker.io/library/busybox:1.37.0-musl
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []  # [{name: registry}]
 
@@ -17,7 +15,12 @@ clusterDomain: cluster.local
 fullnameOverride: ""
 
 init:
-  # A Job creates the cluster. Helm runs it once. With `helm template` or Argo CD, turn it off after the installation.
+  # A Job creates the cluster, unless the bucket has a backup or can't be read.
+  # Helm runs it once. With `helm template` or Argo CD, turn it off after the installation.
+  enabled: true
+
+upgradeHooks:
+  # They refuse an upgrade that would stop the majority or that they can't check, and remove members when `replicas` shrinks.
   enabled: true
 
 # The memory limit decides how much data fits. If you lower it, lower the request too.
@@ -32,7 +35,7 @@ storage:
 # More options of the nodes, such as {CAIRN_HISTORY: 1h, CAIRN_CLIENT_CA: /etc/cairn/ca.crt}.
 # It can also be a container's list of variables. The backup gets those that don't begin with CAIRN_.
 env: {}
-# These three are for the nodes, the backup and a restore.
+# These three are for the nodes, and for all pods that use the bucket.
 envFrom: []
 extraVolumes: []
 extraVolumeMounts: []
@@ -114,7 +117,8 @@ backup:
   # Durations have the units d, h, m and s.
   keep: 7d
   uploadInterval: 1m
-  # Continues the backup with a cluster that wasn't restored from it. Turn it off again afterwards.
+  # Creates an empty cluster whatever the bucket has, and continues the backup with a cluster that wasn't restored from it.
+  # Turn it off again afterwards.
   acceptNewCluster: false
   # A secret whose key `token` has the output of `cairn token create NAME --backup --all-stores`.
   # By default, the backup uses the administrator's token.
@@ -128,7 +132,7 @@ backup:
     className: ""
 
 restore:
-  # Creates the cluster from the backup in the bucket. Turn it off as soon as the pods are ready.
+  # Creates the cluster from the backup in the bucket, if all volumes are empty. Turn it off as soon as the pods are ready.
   enabled: false
   # A time such as 2026-12-26T14:05:00Z. The default is the newest.
   to: ""

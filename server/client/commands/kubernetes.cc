@@ -7,6 +7,8 @@
 #include "server/base/token_text.h"
 #include "server/client/api/cluster_requests.h"
 #include "server/client/commands/command.h"
+#include "server/client/commands/kubernetes_bootstrap.h"
+#include "server/client/session/bootstrap.h"
 #include "server/client/session/members.h"
 #include "server/client/session/rollout.h"
 #include "server/client/terminal/cluster_text.h"
@@ -84,6 +86,13 @@ class PreUpgradeHook final : public UpgradeHook {
                    "Number of pods and that checksum before the upgrade, if they are known");
         add_option(app, "--token-sha256", "HEX", token_sha256_, any_text,
                    "Digest of the token that Helm will write to the secret of --token-file");
+        server::add_list(app, "--pods", "URL", pod_endpoints_, server::parse_endpoint,
+                         "Addresses of the pods, which also respond while they aren't ready");
+        app.add_flag("--installed", is_installed_, "The release is known to exist");
+        add_option(app, "--restore", "TEXT", restore_, any_text,
+                   "Checksum of the restore that the upgrade asks for");
+        server::add_list(app, "--applied-restore", "TEXT", applied_restores_, any_text,
+                         "That checksum before the upgrade, and after the last one that finished");
     }
 
     std::optional<int> run_locally() const override {
@@ -112,6 +121,13 @@ class PreUpgradeHook final : public UpgradeHook {
 
     bool restarts_pods() const { return !applied_.ends_with(":" + checksum_); }
 
+    // An older chart hasn't recorded its restore. The last pod then checks its own volume.
+    bool starts_restore() const {
+        return !restore_.empty() && !applied_restores_.empty() &&
+               !applied_restores_.front().starts_with("$(") &&
+               std::ranges::count(applied_restores_, restore_) == 0;
+    }
+
     bool overwrites_token() const {
         const auto token = server::read_token_file(connection().token_file);
         std::string digest;
@@ -123,6 +139,10 @@ class PreUpgradeHook final : public UpgradeHook {
 
     // One response that names a leader outweighs any number of requests that found none.
     int run(Session& session) override {
+        if (starts_restore() && survey_pods(session).has_cluster) {
+            complain(restore_refusal("the pods already have a cluster"));
+            return exit_refused;
+        }
         const Clock::time_point end_at = Clock::now() + session.connection.timeout;
         std::string objection;
         std::string table;
@@ -148,14 +168,41 @@ class PreUpgradeHook final : public UpgradeHook {
             }
         }
         if (objection.empty()) {
-            return printed(
-                "No node is ready; allowing the upgrade, which may repair that. Afterwards, delete "
-                "the pods that are still broken.\n");
+            return judge_without_leader(session);
         }
         complain(objection);
         return printed(table, exit_refused);
     }
 
+    NodeSurvey survey_pods(Session& session) const {
+        return survey_nodes(session,
+                            pod_endpoints_.empty() ? connection().endpoints : pod_endpoints_);
+    }
+
+    // A Service without ready pods looks like a blocked network, so a pod must confirm the outage.
+    int judge_without_leader(Session& session) const {
+        const NodeSurvey survey = survey_pods(session);
+        if (survey.has_response && !survey.has_leader) {
+            return printed(
+                "No node is ready; allowing the upgrade, which may repair that. Afterwards, delete "
+                "the pods that are still broken.\n");
+        }
+        if (!survey.has_response && !is_installed_ && applied_.starts_with("$(")) {
+            return printed("The release isn't installed yet; nothing was checked.\n");
+        }
+        complain(fmt::format(
+            "can't check the cluster: {}. If a NetworkPolicy blocks this Job, allow it to reach "
+            "port 8080 of the nodes. To go on without the check, pass --no-hooks to Helm, or set "
+            "upgradeHooks.enabled=false",
+            survey.has_response ? "it has a leader, but its Service doesn't respond"
+                                : "no node responds (" + survey.obstacle + ")"));
+        return exit_refused;
+    }
+
+    std::vector<server::Endpoint> pod_endpoints_;
+    bool is_installed_ = false;
+    std::string restore_;
+    std::vector<std::string> applied_restores_;
     std::string checksum_;
     std::string applied_;
     std::string token_sha256_;
@@ -197,6 +244,7 @@ class BackupProbe final : public Command {
 void add_kubernetes_commands(CommandSet& commands) {
     CLI::App& parent =
         commands.add_parent("Cluster", "kubernetes", "Steps that the Helm chart runs");
+    add_bootstrap_commands(commands, parent);
     commands.add<PreUpgradeHook>(parent, "pre-upgrade",
                                  "Refuse to stop a needed node, and remove members that leave");
     commands.add<PostUpgradeHook>(parent, "post-upgrade", "Remove the members whose pods are gone");

@@ -32,7 +32,7 @@ command_files = [
   'completion',
 ]
 
-client_sources += files('command.cc', 'commands.cc', 'connection_flags.cc', 'flags.cc')
+client_sources += files('command.cc', 'commands.cc', 'connection_flags.cc', 'flags.cc', 'kubernetes_bootstrap.cc')
 command_macro = ''
 foreach name : command_files
   client_sources += files(name + '.cc')

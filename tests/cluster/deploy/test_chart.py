@@ -74,6 +74,25 @@ def test_output_is_stable_with_existing_secrets(directory):
     assert three["StatefulSet", "db-cairn"]["spec"] | {"replicas": 5} == five["StatefulSet", "db-cairn"]["spec"]
 
 
+def test_scaling_during_a_restore_restarts_no_pod(directory):
+    values = f"{EXISTING},restore.enabled=true,bucket.existingSecret=bucket"
+    three, again, five = (render(directory, f"{values},replicas={replicas}") for replicas in (3, 3, 5))
+    assert three == again and pods_among(three)["db-cairn"] == pods_among(five)["db-cairn"]
+    assert five["ConfigMap", "db-cairn-applied"]["data"]["pods"].split(",")[-1].startswith("https://db-cairn-5.")
+
+
+def test_values_choose_the_jobs(directory):
+    def jobs(values):
+        commands = [item["spec"]["template"]["spec"]["containers"][0]["args"]
+                    for (kind, _), item in render(directory, f"bucket.existingSecret=b,{values}").items() if kind == "Job"]
+        return {words[1]: words for words in commands}
+
+    assert "--remote=offsite:" in jobs("backup.enabled=true")["create"]
+    assert "--remote=offsite:" not in jobs("backup.acceptNewCluster=true")["create"]
+    assert jobs("restore.enabled=true").keys() == {"pre-upgrade", "post-upgrade"}
+    assert jobs("upgradeHooks.enabled=false").keys() == {"create"}
+
+
 def test_packaged_chart_has_the_optional_objects(directory):
     helm(directory, "package", CHART, "--version", "1.2.3")
     objects, monitoring = render(directory, EVERYTHING, "cairn-1.2.3.tgz"), f"{manual.ROOT}/deploy/monitoring"
@@ -104,6 +123,7 @@ def test_extra_hosts_can_be_ip_addresses(directory):
 USUAL = """
 image: {repository: example.com/cairn, tag: 20270101, pullPolicy: Always}
 fullnameOverride: kv
+shellImage: example.com/busybox:1
 imagePullSecrets: [plain, {name: named}]
 commonLabels: {team: 7}
 podLabels: {app: shop, tier: data}
@@ -141,7 +161,7 @@ def test_usual_values_reach_every_pod(directory):
             for container in spec["containers"] + spec.get("initContainers", []):
                 assert "cpu" in container["resources"]["limits"] and container["imagePullPolicy"] == "Always"
                 assert container["name"].startswith("copy-") or container["image"] == "example.com/cairn:20270101"
-                if container["name"] in ("cairn", "backup", "restore"):
+                if container["name"] in ("cairn", "backup", "restore", "init"):
                     assert container["envFrom"] and container["env"][-1]["name"] == "https_proxy"
                     assert container["volumeMounts"][-1]["name"] == spec["volumes"][-1]["name"] == "audit"
     assert {("ConfigMap", "db-map"), ("ConfigMap", "text"), ("ServiceAccount", "kv")} <= objects.keys()

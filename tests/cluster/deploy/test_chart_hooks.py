@@ -34,8 +34,28 @@ def test_only_a_restart_that_keeps_the_majority_is_allowed(make_cluster):
     wait_for_voters(cluster.nodes)
     stop(cluster, 3)
     assert "unreachable" in hook(node, "pre")
-    node.kill()
-    assert "No node is ready" in hook(node, "pre", "--timeout", "100ms")
+    cluster.node(1).kill()
+    eventually(lambda: not node.status()["leader"], "the leader is gone")
+    assert "No node is ready" in hook(cluster.node(1), "pre", "--timeout", "2s", "--pods", f"{node.host}:{node.http_port}")
+
+
+def test_no_response_allows_only_an_installation(make_cluster):
+    silent, unknown = make_cluster(1, start=False).node(1), "$(REPLICAS):$(CHECKSUM)"
+    for options in (["--applied", "3:old"], ["--applied", unknown, "--installed"]):
+        error = hook(silent, "pre", "--timeout", "100ms", *options, status=1)
+        assert "no node responds" in error and "--no-hooks" in error and "upgradeHooks.enabled=false" in error
+    assert "isn't installed yet" in hook(silent, "pre", "--timeout", "100ms", "--applied", unknown)
+    pod = make_cluster(1).node(1)
+    error = hook(silent, "pre", "--timeout", "2s", "--pods", f"{pod.host}:{pod.http_port}", status=1)
+    assert "Service doesn't respond" in error
+
+
+def test_a_running_cluster_refuses_a_new_restore(make_cluster):
+    node, options = make_cluster(1).node(1), ("--restore", "noon", "--applied-restore")
+    for applied in ("none,none", "morning,$(FINISHED)"):
+        assert "restore.enabled=false" in hook(node, "pre", *options, applied, replicas=1, status=1)
+    for applied in ("noon,none", "none,noon", "$(APPLIED),$(FINISHED)"):
+        assert "leader" in hook(node, "pre", *options, applied, replicas=1)
 
 
 def test_members_leave_only_if_a_majority_stays(make_cluster):

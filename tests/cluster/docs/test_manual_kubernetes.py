@@ -1,5 +1,6 @@
 """The pages for Kubernetes, with a real kubelet and under checked writes. See kube_cluster.py."""
 import contextlib
+import copy
 import os
 import re
 import time
@@ -153,6 +154,27 @@ def wait_for_upload(kubernetes, release):
     kubernetes.wait_for(is_uploaded, "the bucket has all writes so far")
 
 
+def reinstall_beside_backup(kubernetes, release):
+    """The usual values create nothing, and upgrades alone lead to the restored cluster."""
+    kubernetes.run("kubectl create secret generic cairn-bucket --from-file rclone.conf\n"
+                   f"{INSTALL},backup.enabled=true,bucket.existingSecret=cairn-bucket")
+    kubernetes.wait_for_log("-l app=cairn-job", "has a backup")
+    assert not release.ready()
+    check_refused(kubernetes, f"{UPGRADE} --timeout 50s "
+                  "--set restore.enabled=true,backup.enabled=false,restore.to=2001-01-01T00:00:00Z", "UPGRADE FAILED")
+    kubernetes.wait_for_log("cairn-3 -c restore", "nothing was restored")
+    kubernetes.run(f"{UPGRADE} --set restore.enabled=true,backup.enabled=false,restore.to=")
+    drill = Release(kubernetes)  # its writes don't reach the bucket
+    drill.acknowledged = copy.deepcopy(release.acknowledged)
+    drill.connect()
+    drill.check()
+    check_refused(kubernetes, f"{UPGRADE} --set restore.to=2001-01-01T00:00:00Z", "already have a cluster")
+    kubernetes.run("helm uninstall cairn --cascade foreground --wait\n"
+                   f"{INSTALL},restore.enabled=true,bucket.existingSecret=cairn-bucket")
+    kubernetes.wait_for_log("cairn-3 -c restore", "already has other data")
+    kubernetes.run("helm uninstall cairn --cascade foreground --wait")
+
+
 def restore(kubernetes, release):
     """Only the bucket and rclone.conf reach the new namespace."""
     def upload_often(script):
@@ -165,6 +187,8 @@ def restore(kubernetes, release):
         kubernetes.run("helm rollback cairn --wait")
     wait_for_upload(kubernetes, release)
     kubernetes.run("helm uninstall cairn --cascade foreground --wait")
+    kubernetes.use_new_namespace("drill")
+    reinstall_beside_backup(kubernetes, release)
     kubernetes.use_new_namespace("restored")
     kubernetes.follow("kubernetes.md#Restore from the bucket", slice(1))
     release.connect()
@@ -246,7 +270,8 @@ def test_single_pod_is_repaired_and_grows(directory):
         release.service = kubernetes.list("services")["cairn"]["spec"]["clusterIP"]
         kubernetes.run(f"{UPGRADE}=hookOnly --no-hooks --set env.CAIRN_HISTORY=invalid")
         kubernetes.wait_for_log("cairn-1", "CAIRN_HISTORY")
-        kubernetes.run(f"{UPGRADE} --set env.CAIRN_HISTORY=1h")  # the hooks must allow the repair
+        check_refused(kubernetes, f"{UPGRADE} --set env.CAIRN_HISTORY=1h", "no node responds")
+        kubernetes.run(f"{UPGRADE} --set env.CAIRN_HISTORY=1h --no-hooks")
         with release.writing():
             kubernetes.run(f"{UPGRADE} --set replicas=3")
             release.check()

@@ -32,6 +32,7 @@ PACKAGES = {"kubectl": "kubernetes-client=1.34", "coredns": "coredns",
             **dict.fromkeys(("kubelet", "kube-proxy"), "kubernetes-node=1.34"),
             **dict.fromkeys(("kube-apiserver", "kube-scheduler", "kube-controller-manager"), "kubernetes-server=1.34")}
 OLD_IMAGE, IMAGE, NEXT_IMAGE = "localhost/cairn:0", "localhost/cairn:1", "localhost/cairn:2"
+OLD_SHELL_IMAGE = "docker.io/library/busybox:1.37.0-musl"  # for the charts of earlier releases
 ADDRESS, IPV6_ADDRESS = "10.9.0.1", "fd00::1"
 SCRIPTS = pathlib.Path(__file__).with_name("kube_machine")
 
@@ -51,7 +52,7 @@ def write_images(folder, old_binary):
         tools.add(f"usr/bin/{name}", f"#!/bin/busybox sh\nexec /bin/busybox {command}\n".encode(), 0o755)
     tools.add("etc/ssl/certs/ca-certificates.crt", b"")
     values = yaml.safe_load(manual.read(f"{CHART}/values.yaml"))
-    layers = {f"localhost/pause:1 {values['shellImage']} {values['bucket']['image']}": tools.finish(),
+    layers = {f"localhost/pause:1 {OLD_SHELL_IMAGE} {values['bucket']['image']}": tools.finish(),
               f"{IMAGE} {NEXT_IMAGE} docker.io/library/cairn:latest": image["root_file_system"](harness.binary, None)}
     if old_binary:
         layers[OLD_IMAGE] = image["root_file_system"](old_binary, None)

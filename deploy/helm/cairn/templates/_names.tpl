@@ -86,6 +86,12 @@ metadata:
 {{- end }}
 {{- end }}
 
+{{- define "cairn.podEndpoints" -}}
+{{- range $offset := until (int .Values.replicas) }}
+{{- if $offset }},{{ end }}https://{{ include "cairn.name" $ }}-{{ add $.Values.firstId $offset }}.{{ include "cairn.domain" $ }}:8080
+{{- end }}
+{{- end }}
+
 {{/* Where the generated secrets are. A rollback replays a revision's manifest, but not its hooks, so they are in `hooks`.
 They stay in the `manifest` for `helm template`, and if an older chart has put them there: Helm 3 could otherwise not roll back
 to that chart. */}}

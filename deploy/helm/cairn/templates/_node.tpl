@@ -45,11 +45,29 @@ topologySpreadConstraints:
 {{- define "cairn.restoreContainer" -}}
 - name: restore
   {{- include "cairn.container" (list . .Values.resources) | nindent 2 }}
-  command: [/bin/sh, -c, {{ .Files.Get "files/restore.sh" | quote }}]
+  args:
+    - kubernetes
+    - restore
+    - {{ quote .Values.bucket.remote }}
+    {{- with .Values.restore.to }}
+    - --to={{ . }}
+    {{- end }}
+    - --data-dir=$(CAIRN_DATA_DIR)
+    - --id=$(CAIRN_ID)
+    - --raft=$(CAIRN_ADVERTISE_RAFT)
+    - --initial-cluster=$(CAIRN_INITIAL_CLUSTER)
+    - --token-file=/etc/cairn/admin.token
+    - --endpoint=$(PODS)
+    - --installation
+    - $(INSTALLATION)
   env:
     {{- include "cairn.nodeEnv" . | nindent 4 }}
     {{- include "cairn.bucketEnv" . | nindent 4 }}
-    - {name: MOMENT, value: {{ quote .Values.restore.to }}}
+    - {name: TMPDIR, value: /download}
+    {{- range list "pods" "installation" }}
+    - name: {{ upper . }}
+      valueFrom: {configMapKeyRef: {name: {{ include "cairn.name" $ }}-applied, key: {{ . }}}}
+    {{- end }}
     {{- include "cairn.env" . | fromJsonArray | include "cairn.items" | indent 4 }}
   volumeMounts:
     - {name: data, mountPath: /var/lib/cairn}
@@ -101,7 +119,6 @@ spec:
   {{- include "cairn.spread" . | nindent 2 }}
   {{- if .Values.restore.enabled }}
   initContainers:
-    {{- include "cairn.copyShell" . | nindent 4 }}
     {{- include "cairn.copyRclone" (list . .Values.resources) | nindent 4 }}
     {{- include "cairn.restoreContainer" . | nindent 4 }}
   {{- end }}

@@ -58,15 +58,8 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end }}
 
-{{/* Init containers that fill the volume `tools`, which a container of Cairn's image then mounts at /bin. */}}
-{{- define "cairn.copyShell" -}}
-- name: copy-shell
-  {{- include "cairn.container" (list . .Values.resources .Values.shellImage) | nindent 2 }}
-  command: [sh, -ec, 'cp -f /bin/busybox /tools; for name in sh grep rm; do ln -sf busybox /tools/$name; done']
-  volumeMounts: [{name: tools, mountPath: /tools}]
-{{- end }}
-
-{{/* Takes the root context, and the resources of the pod's main container. */}}
+{{/* An init container that fills the volume `tools`, which a container of Cairn's image then mounts at /bin.
+Takes the root context, and the resources of the pod's main container. */}}
 {{- define "cairn.copyRclone" -}}
 - name: copy-rclone
   {{- include "cairn.container" (append . (first .).Values.bucket.image) | nindent 2 }}
@@ -78,7 +71,15 @@ securityContext:
 - {name: PATH, value: "/usr/bin:/bin"}
 - {name: SSL_CERT_FILE, value: /bin/ca-certificates.crt}
 - {name: RCLONE_CONFIG, value: /etc/rclone/rclone.conf}
-- {name: REMOTE, value: {{ quote .Values.bucket.remote }}}
+{{- end }}
+
+{{/* Continues `env` with the user's variables that aren't options of the nodes. */}}
+{{- define "cairn.rcloneEnv" -}}
+{{- range include "cairn.env" . | fromJsonArray }}
+{{- if not (hasPrefix "CAIRN_" .name) }}
+- {{ toJson . }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{- define "cairn.bucketVolumes" -}}
@@ -114,7 +115,7 @@ env:
   {{- include "cairn.clientEnv" . | nindent 2 }}
 {{- end }}
 
-{{/* Jobs get no key of a node. They may run before the secrets exist. */}}
+{{/* Jobs get no key of a node. They may run before the secrets exist. It ends within `volumes`. */}}
 {{- define "cairn.jobSettings" -}}
 {{ include "cairn.podSettings" . }}
 {{ include "cairn.machineAffinity" . }}

@@ -45,11 +45,7 @@ spec:
             {{- if $uploads }}
             {{- include "cairn.bucketEnv" . | nindent 12 }}
             {{- end }}
-            {{- range include "cairn.env" . | fromJsonArray }}
-            {{- if not (hasPrefix "CAIRN_" .name) }}
-            - {{ toJson . }}
-            {{- end }}
-            {{- end }}
+            {{- include "cairn.rcloneEnv" . | indent 12 }}
           readinessProbe:
             exec:
               command: [cairn, kubernetes, check-backup, /run/cairn/saved, --interval={{ .Values.backup.uploadInterval }}]

@@ -1,8 +1,21 @@
 {{- /* The hooks run in every upgrade: only the cluster knows its members, and an earlier upgrade may have been interrupted. */}}
 {{- $name := include "cairn.name" . }}
 {{- $checksum := include "cairn.nodePod" . | fromYaml | toJson | sha256sum }}
-{{- $secretsPlace := include "cairn.secretsPlace" . -}}
+{{- $secretsPlace := include "cairn.secretsPlace" . }}
+{{- $restore := "none" }}
+{{- /* With this, the last pod tells what it has restored from what an earlier installation has left on its volume. */}}
+{{- $installation := "" }}
+{{- if .Values.restore.enabled }}
+  {{- $restore = list .Values.bucket.remote (.Values.restore.to | default "") | toJson | sha256sum }}
+  {{- $applied := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-applied") }}
+  {{- if eq (dig "data" "pods" "" $applied) (include "cairn.podEndpoints" .) }}
+    {{- $installation = $applied.data.installation }}
+  {{- else if and .Release.IsInstall (eq $secretsPlace "hooks") }}{{/* not in `helm template` */}}
+    {{- $installation = randAlphaNum 16 }}
+  {{- end }}
+{{- end -}}
 # The hook of the next upgrade or rollback reads this to tell whether pods will stop.
+# A restore reads `pods` and `installation` here, because they must not restart a pod when they change.
 apiVersion: v1
 kind: ConfigMap
 {{ include "cairn.metadata" (list . "-applied") }}
@@ -10,6 +23,9 @@ data:
   checksum: {{ quote $checksum }}
   replicas: {{ quote .Values.replicas }}
   secrets: {{ $secretsPlace }}
+  restore: {{ quote $restore }}
+  pods: {{ include "cairn.podEndpoints" . | quote }}
+  installation: {{ quote $installation }}
 ---
 # A failed upgrade can change that ConfigMap without the StatefulSet, so its checksum counts only if this one agrees.
 apiVersion: v1
@@ -17,7 +33,8 @@ kind: ConfigMap
 {{ include "cairn.metadata" (list . "-finished" (dict "annotations" (dict "helm.sh/hook" "post-install,post-upgrade,post-rollback"))) }}
 data:
   checksum: {{ quote $checksum }}
-{{- range $step := list "pre" "post" }}
+  restore: {{ quote $restore }}
+{{- range $step := dig "enabled" true (.Values.upgradeHooks | default dict) | ternary (list "pre" "post") list }}
 {{- $annotations := dict "helm.sh/hook" (printf "%s-upgrade,%s-rollback" $step $step)
       "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" "helm.sh/hook-output-log-policy" "hook-failed" }}
 ---
@@ -50,6 +67,14 @@ spec:
             {{- if eq $step "pre" }}
             - --checksum={{ $checksum }}-{{ $checksum }}
             - --applied=$(APPLIED_REPLICAS):$(APPLIED_CHECKSUM)-$(FINISHED_CHECKSUM)
+            - --pods={{ include "cairn.podEndpoints" $ }}
+            {{- if or $.Release.IsUpgrade (eq $secretsPlace "hooks") }}
+            - --installed
+            {{- end }}
+            {{- if $.Values.restore.enabled }}
+            - --restore={{ $restore }}
+            - --applied-restore=$(APPLIED_RESTORE),$(FINISHED_RESTORE)
+            {{- end }}
             {{- if and (eq $secretsPlace "manifest") (not $.Values.adminToken.existingSecret) }}
             {{- with lookup "v1" "Secret" $.Release.Namespace (print $name "-admin") | dig "data" "admin.token" "" }}
             - --token-sha256={{ b64dec . | trim | sha256sum }}
@@ -57,7 +82,8 @@ spec:
             {{- end }}
             {{- end }}
           {{- include "cairn.jobContainer" $ | nindent 10 }}
-            {{- range eq $step "pre" | ternary (list "APPLIED_REPLICAS" "APPLIED_CHECKSUM" "FINISHED_CHECKSUM") list }}
+            {{- $recorded := list "APPLIED_REPLICAS" "APPLIED_CHECKSUM" "FINISHED_CHECKSUM" "APPLIED_RESTORE" "FINISHED_RESTORE" }}
+            {{- range eq $step "pre" | ternary $recorded list }}
             {{- $source := lower . | splitList "_" }}
             - name: {{ . }}
               valueFrom: {configMapKeyRef: {name: {{ $name }}-{{ first $source }}, key: {{ last $source }}, optional: true}}
