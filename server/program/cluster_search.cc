@@ -80,8 +80,13 @@ class ClusterSearch {
         const std::chrono::milliseconds timeout(
             options_.rejoin ? std::min(2000 + 4 * options_.election_timeout_ms, 60'000) : 5000);
         const ParseResult<Endpoint> member = parse_endpoint(address);
-        const AdmissionReply reply = member ? request_admission(client_, *member, life_, timeout)
-                                            : AdmissionReply{.reason = member.error().text + "."};
+        AdmissionReply reply = member ? request_admission(client_, *member, life_, timeout)
+                                      : AdmissionReply{.reason = member.error().text + "."};
+        // A restored node registers its --admin-token-file only shortly after it starts to serve.
+        if (reply.kind == AdmissionReply::Kind::unauthorized && options_.rejoin &&
+            !token_.empty() && token_retries_left_-- > 0) {
+            reply.kind = AdmissionReply::Kind::rejected;
+        }
         return life_.on_admission(reply, system_clock().steady_ns());
     }
 
@@ -89,6 +94,7 @@ class ClusterSearch {
     Lifecycle& life_;
     Standby standby_;
     std::string token_;
+    int token_retries_left_ = 8;  // a few seconds
     std::optional<std::filesystem::file_time_type> ca_time_;
     HttpClient client_;
 };

@@ -243,3 +243,15 @@ def test_a_wiped_node_that_waits_is_not_shown_as_a_voter(make_cluster):
     third.start()
     eventually(lambda: [each["role"] for each in first.status()["members"]] == ["voter", "voter", "learner"],
                "it has no vote")
+
+
+def test_an_unknown_token_is_retried_before_the_node_exits(make_cluster):
+    cluster = make_cluster(3).require_tokens()
+    node = cluster.node(3)
+    wipe(node)
+    with open(cluster.token_path, "w", encoding="ascii") as file:
+        file.write("cairn_" + "0" * 64)
+    node.start("--rejoin", "--admin-token-file", cluster.token_path)
+    node.wait_end(2)
+    *earlier, last = node.log_tail().splitlines()
+    assert "--admin-token-file" in last and any("token is not valid" in line for line in earlier), earlier
