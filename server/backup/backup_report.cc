@@ -167,9 +167,11 @@ nlohmann::ordered_json verify_backups(BackupReader& reader, std::string& text,
         }
         report["store"] = name;
         report["current"] = reader.checkpoint().contains(name);
-        text += fmt::format("store {} of cluster {:016x}{}\n{}", name, origin.cluster_id,
-                            report["current"] == true ? "" : " (not in the newest moment)",
-                            backup_report_text(report, "  "));
+        text += fmt::format(
+            "store {}{}{}\n{}", name,
+            origin.cluster_id == 0 ? "" : " of cluster " + hexadecimal(origin.cluster_id),
+            report["current"] == true ? "" : " (not in the newest moment)",
+            backup_report_text(report, "  "));
         stores.push_back(std::move(report));
     }
     const ClusterReport cluster = report_cluster(reader, since_ns, lifetimes, damaged_checkpoints);

@@ -124,7 +124,7 @@ void add_restore(CLI::App& app, CommandLineResult& result) {
     CLI::App& restore =
         add_tool(app, "restore", "Create a node of a new cluster from a backup", options.data_dir);
     restore.footer(
-        "The data directory must be new. If the command is interrupted, run it again.\n"
+        "The data directory must have no node's data. If interrupted, run it again.\n"
         "Restore one node, and let the others --join it. Or restore the same file with the\n"
         "same --initial-cluster and --keep-tokens on each node before you start any.\n"
         "Exit status: 0 done, 1 the backup is corrupt or has a hole, 2 not done.");

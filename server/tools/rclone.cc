@@ -126,7 +126,7 @@ std::string Rclone::check_password(const FileSizes& listed) {
     }
     if (has_other_password && !has_readable_name(names) && !has_readable_name(listed)) {
         return "the remote's files are encrypted with another password; use the password of the "
-               "original rclone configuration, or an empty bucket";
+               "original rclone configuration (a new backup needs another bucket)";
     }
     if (!std::exchange(is_password_checked_, true) && has_other_password) {
         std::fputs(

@@ -87,7 +87,7 @@ RemoteBackup::RemoteBackup(const std::string& path, std::chrono::seconds time_li
     FileSizes listing;
     error_ = rclone_.emplace(path, directory_->path(), time_limit).list(listing);
     if (!error_.empty()) {
-        error_ = "it is no local file, and can't be read as a remote: " + error_;
+        error_ = "the remote can't be read: " + error_ + "; check its name and RCLONE_CONFIG";
         return;
     }
     // rclone lists a file as if it were alone in its folder.

@@ -240,6 +240,9 @@ void read_continuous_backup(const std::string& path, const std::optional<Moment>
     const bool reads_all = source.has_all_stores && store.empty();
     static_cast<RestoredCluster&>(source) =
         reads_all ? reader.read_cluster(to) : RestoredCluster{reader.read_store(store, to), {}};
+    if (reads_all && source.is_damaged) {
+        source.error += "; cairn store restore can still restore each intact store";
+    }
     if (remote != nullptr && !remote->error().empty()) {
         static_cast<RestoredCluster&>(source) = {{.error = remote->error()}, {}};
     }

@@ -124,6 +124,12 @@ int follow_backup(const FollowOptions& options, Session& session) {
                              options.follows ? "--follow" : "--all-stores"));
         return exit_usage;
     }
+    if (!options.copy_to.empty() && options.copy_to.find_first_of(":/") == std::string::npos) {
+        complain(
+            fmt::format("warning: --copy-to: {0} is a local folder, and isn't encrypted; for a "
+                        "remote, write {0}:",
+                        server::printable(options.copy_to)));
+    }
     sigset_t signals;
     ::sigemptyset(&signals);
     ::sigaddset(&signals, SIGTERM);

@@ -203,7 +203,11 @@ def test_a_backup_names_its_store(make_cluster, directory):
     with open(keyboard, "r+b", buffering=0) as screen, open(terminal, "rb"):
         screen.write(b"n\n")
         assert subprocess.call([harness.binary, *replace], stdin=terminal, stderr=terminal, env=environment_of(cluster)) == 1
-        assert b"[y/N]" in screen.read(4096) and target.contents() == {"name": "tenant-2"}
+        os.write(terminal, b"END")
+        shown = b""
+        while b"END" not in shown:  # a terminal delivers its output in parts
+            shown += screen.read(4096)
+        assert b"[y/N]" in shown and target.contents() == {"name": "tenant-2"}
     assert "warning: the backup has the store tenant-20" in cairn(cluster, *replace).stderr
     assert cairn(cluster, *replace, "--from", "tenant-20").stderr == ""
     cairn(cluster, *replace, "--from", "other", status=1)

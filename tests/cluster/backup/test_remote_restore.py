@@ -124,7 +124,8 @@ def test_only_a_needed_object_fails_a_restore(make_cluster, directory):
     bucket.upload()
     bucket.cut_short(*(name for name in bucket.names("stores/red/*/*.changes")
                        if b"the last value" in (bucket.local / name).read_bytes()))
-    assert "archived or cut short" in bucket.restore(status=1).stderr
+    assert re.search("archived or cut short.*each intact store", bucket.restore(status=1).stderr)
+    bucket.run("store", "restore", "blue", "offsite:", "--replace")
     assert "--to" in bucket.run("store", "restore", "red", "offsite:", "--replace", status=1).stderr
     bucket.run("verify", "offsite:", status=1)
     assert counts(bucket.restore("--to", then))["red"] == 2
@@ -176,6 +177,11 @@ def test_expired_objects_and_those_of_another_password_are_warnings(make_cluster
     assert "have expired" in report and "doesn't need the file" in report
     result = bucket.restore()
     assert counts(result) == {"default": 0, "red": 5} and "another password" in result.stderr
+
+
+def test_a_remote_without_its_colon_gets_a_warning(make_cluster, directory):
+    bucket = Bucket(make_cluster(1), directory)
+    assert "write offsite:" in bucket.run("backup", "--all-stores", "backup", "--copy-to", "offsite").stderr
 
 
 def test_a_killed_download_leaves_no_files(make_cluster, directory):
