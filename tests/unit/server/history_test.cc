@@ -511,7 +511,7 @@ std::string downgraded(const std::string& snapshot) {
         downgrade.feed(snapshot.substr(downgrade.offset(), fsm::SnapshotDowngrade::piece_bytes))) {
     }
     REQUIRE(downgrade.error().empty());
-    const auto& [head, body_offset, body_bytes, tail] = downgrade.result();
+    const auto& [head, body_offset, body_bytes, tail, store_name] = downgrade.result();
     return head + snapshot.substr(body_offset, body_bytes) + tail;
 }
 

@@ -73,7 +73,7 @@ void check_reader(Reader read, const Examples& examples) {
 std::string format_of(const std::string& bytes, const std::string& path = {}) {
     const std::vector<std::string> names{"cairn", "consul", "etcd", "env", "properties"};
     try {
-        const auto [format, note] = detect_format("", decoded(bytes), Report(path));
+        const auto [format, note, is_suspect] = detect_format("", decoded(bytes), Report(path));
         return names.at(static_cast<std::size_t>(format)) + (note.empty() ? "|" : ", noted|");
     } catch (const Failure& failure) {
         return failure.what();
