@@ -71,6 +71,7 @@ scenario("orientation: all views and stores work after the page's own node has d
   const cluster = await startCluster();
   await connect(cluster.base).createStore("acme");
   await connect(cluster.base, { store: "acme" }).set("of-acme", "1");
+  await connect(cluster.base).set("k", "1");
   const { page, close } = await open(browser, cluster, "#/values");
   await until("the page has loaded its parts", async () => {
     const loaded = await page.evaluate(() => performance.getEntriesByType("resource").map(({ name }) => name).join());
@@ -80,6 +81,12 @@ scenario("orientation: all views and stores work after the page's own node has d
   });
   await ask({ do: "kill", node: 1 });
   await page.getByText(/Connected to node [23] · ready/).waitFor();
+  // CodeMirror is only loaded on demand, so a text area takes its place.
+  await row(page, "k").click();
+  await page.getByText("search could not be loaded").waitFor();
+  await page.locator("textarea").fill("2");
+  await page.keyboard.press("Control+s");
+  await page.getByText("Saved. The index is now").waitFor();
   await go(page, "#/cluster");
   await page.getByRole("article", { name: /^Node [23]$/ }).getByText("you are connected here").waitFor();
   for (const name of ["Locks", "Events", "Clients", "Tokens", "Stores"]) {
@@ -87,11 +94,7 @@ scenario("orientation: all views and stores work after the page's own node has d
     await page.getByRole("region", { name, exact: true }).waitFor();
   }
   await openStore(page, "acme");
-  // CodeMirror is only loaded on demand, so a text area takes its place.
-  await row(page, "of-acme").click();
-  await page.locator("textarea").fill("2");
-  await page.keyboard.press("Control+s");
-  await page.getByText("Saved. The index is now").waitFor();
+  await row(page, "of-acme").waitFor();
   await close();
 });
 

@@ -85,7 +85,7 @@ class YamlDocumentReader {
         Measured measured;
         std::string anchor;
         bool needs_key = false;
-        std::set<std::size_t> merge_keys = {};  // their positions among the members
+        std::set<std::size_t> merge_keys;  // their positions among the members
     };
 
     static Error refuse(std::uint64_t line, std::string text) {
@@ -109,7 +109,8 @@ class YamlDocumentReader {
             open_.push_back(
                 {{.node = &document_.add(is_table ? Kind::table : Kind::list), .depth = 1},
                  anchor,
-                 is_table});
+                 is_table,
+                 {}});
             return std::nullopt;
         }
         const Kind kind = yaml_scalar_kind(event, type);

@@ -65,6 +65,20 @@ def test_300_stores_and_800_watches_fit_into_1024_files(make_cluster):
     check_descriptors(make_cluster, store_count=300, files_max=1024, watch_count=800)
 
 
+def is_restored(cluster, backup):
+    """Right after a burst of writes, the node may not have trimmed its log and histories yet."""
+    upload_id = os.urandom(8).hex()
+    for offset in range(0, len(backup), stores.PIECE_BYTES):
+        answer = admin(cluster).request("PUT", f"/v1/uploads/{upload_id}?offset={offset}",
+                                        backup[offset:offset + stores.PIECE_BYTES],
+                                        {"Content-Type": "application/octet-stream"})
+        if answer.status == 507:
+            return False
+        expect(answer, 204)
+    answer = stores.add_store(admin(cluster), "restored", upload=upload_id)
+    return answer.status != 507 and expect(answer, 201) is not None
+
+
 def check_largest_give_way(make_cluster, mebibytes, busy_count):
     cluster = make_cluster(size=1, options=["--history-bytes", "1GiB"], start=False)
     node = cluster.nodes[0]
@@ -85,7 +99,7 @@ def check_largest_give_way(make_cluster, mebibytes, busy_count):
         status = command(node, "status")
         assert "history of the store s0 reaches back only" in status and f"--history for {busy_count} stores" in status
         assert "short_histories" not in quiet.on(node).status()
-        expect(stores.restore(admin(cluster), "restored", quiet.backup()), 201)
+        eventually(lambda: is_restored(cluster, quiet.backup()), "the histories have made space for a restore")
 
         quiet.take_snapshot(node)  # so that only the disk has its past after the restart
         node.terminate()

@@ -1,5 +1,6 @@
 // The parts of `cairn import` that need no cluster.
 #include <cstdio>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
