@@ -85,9 +85,11 @@ def test_the_steps_of_the_manual(make_cluster, directory):
     cairn(cluster, "backup", file, program=old)
     for saved in (file, f"{file}.stores/shop.backup"):
         cairn(cluster, "verify", saved, program=old)
+    early = cairn(cluster, "upgrade", "finish", status=None)  # releases before version 21 don't know the request
+    assert "too old" in early.stderr if early.returncode else "is already" in early.stdout, early
     for node in cluster.nodes:
-        refusal = cairn(cluster, "upgrade", "finish", status=1).stderr
-        assert (f"older release runs on node {node.id}" if node.id > 1 else "too old") in refusal, refusal
+        if node.id > 1:
+            assert f"older release runs on node {node.id}" in cairn(cluster, "upgrade", "finish", status=1).stderr
         node.terminate()
         node.program = harness.binary
         node.start()
