@@ -14,11 +14,9 @@
 #include "fsm/catalog.h"
 #include "server/base/endpoint.h"
 #include "server/base/printable.h"
+#include "server/base/toml.h"
 #include "server/client/files/descriptor.h"
 #include "server/client/terminal/output.h"
-
-#define TOML_EXCEPTIONS 0
-#include <toml++/toml.h>
 
 namespace cairn::client {
 namespace {

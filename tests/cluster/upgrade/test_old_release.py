@@ -200,12 +200,16 @@ def test_chart_goes_up_and_back(directory):
         kube_cluster.copy_for_one_machine(pathlib.Path(program).parents[2] / "deploy", kubernetes.home / "old")
         kubernetes.run(f"helm install cairn old/helm/cairn --set image={kube_cluster.OLD_IMAGE},bootstrapReplicas=3 --wait")
         release = kube_release.with_data(kubernetes)
+        init_jobs = "kubectl get jobs -l cairn/init -o jsonpath={.items[*].metadata.uid}"
+        first_init = kubernetes.run(init_jobs).strip()
         upgrade = "helm upgrade cairn deploy/helm/cairn --reuse-values --set image=$IMAGE --wait"
         with release.writing():
             for command in (upgrade, "helm rollback cairn --wait", upgrade):
                 kubernetes.run(command)
                 release.check()
-        assert "init" not in kubernetes.run("kubectl get jobs")
+        assert kubernetes.run(init_jobs).strip() == first_init
+        if first_init:  # the rest is about charts before that Job, whose revisions contain the secrets
+            return
         kubernetes.follow("kubernetes.md#Replace the administrator's token")
         kubernetes.run(upgrade)
         kube_release.check_refused(kubernetes, "helm rollback cairn", "older one")
