@@ -1,4 +1,4 @@
-// What is wrong with a TOML text. The page loads this part when it first needs it. Pure.
+// Finds the first syntax error in a TOML text. The page loads this part when it first needs it. Pure.
 import { parse, TomlError } from "smol-toml";
 import type { Fault } from "../base/json_text";
 
