@@ -41,6 +41,9 @@ void Freeze::encode(Version version, server::v1::SnapshotFields& fields) const {
     fields.clear_suspension();
     if (version >= suspension_version && suspension != Suspension()) {
         suspension.encode(*fields.mutable_suspension());
+        if (version < suspended_move_version) {
+            fields.mutable_suspension()->clear_stays_suspended();
+        }
     } else if (version >= freeze_version && suspension.is_suspended) {
         fields.set_fenced_index(legacy::fence_of(suspension));
     }

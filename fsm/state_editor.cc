@@ -44,10 +44,18 @@ void StateEditor::set_store_name(std::string name) {
     }
 }
 
+void StateEditor::make_move_uncertain() {
+    if (StoreMove& move = machine_.freeze_.suspension.move;
+        move.stage == StoreMove::Stage::leaving) {
+        move.stage = StoreMove::Stage::unknown;
+    }
+}
+
 void StateEditor::remove_stores(const std::function<bool(const StoreEntry&)>& is_lost) {
     auto remaining = std::make_shared<Catalog>(*machine_.catalog_);
     remaining->end_changes();
     machine_.freeze_ = {.suspension = machine_.freeze_.suspension};
+    make_move_uncertain();
     for (const auto& [id, store] : machine_.catalog_->stores()) {
         if (store.is_published() && is_lost(store)) {
             remaining->remove(id);

@@ -24,8 +24,10 @@ class StateEditor {
     void set_suspension(Suspension suspension);
     // Does nothing before cluster version 18.
     void set_store_name(std::string name);
+    // Marks a store that is leaving as "may have moved", since later entries can be missing.
+    void make_move_uncertain();
     // Ends the changes of the catalog that were under way, and a freeze, but no suspension. Removes
-    // the stores for which `is_lost` returns true.
+    // the stores for which `is_lost` returns true. Includes make_move_uncertain().
     void remove_stores(const std::function<bool(const StoreEntry&)>& is_lost);
     void forget_history();
     // Call it right before applying an entry that skips indexes, which other clusters may have

@@ -10,6 +10,9 @@
 //
 // Both record the move's id. So whoever continues an interrupted move can tell its copy from any
 // other store, and step 3 fails if the source has served since step 1.
+//
+// Before step 3, the step `cancelled` takes step 1 back. The source keeps the id of a cancelled
+// move, as evidence that its copy can be deleted.
 #pragma once
 
 #include <array>
@@ -26,17 +29,19 @@ class Suspension;
 namespace cairn::fsm {
 
 struct StoreMove {
-    // A store is at `unknown` if it was restored from a backup that doesn't have its stage.
+    // A store is at `unknown` if it was restored from a backup that doesn't show how its move
+    // ended.
     enum class Stage : std::uint8_t {
         none = 0,
         leaving = 1,
         arriving = 2,
         left = 3,
         arrived = 4,
-        unknown = 5
+        unknown = 5,
+        cancelled = 6  // only a step; the store is then at `none`
     };
-    static constexpr auto stage_names =
-        std::to_array<std::string_view>({"", "leaving", "arriving", "left", "arrived", "unknown"});
+    static constexpr auto stage_names = std::to_array<std::string_view>(
+        {"", "leaving", "arriving", "left", "arrived", "unknown", "cancelled"});
     static constexpr std::size_t endpoint_bytes_max = 300;
 
     // Returns Stage::none for an unknown name.
@@ -47,6 +52,7 @@ struct StoreMove {
     std::uint64_t id = 0;             // random; 0 after a restore, which ends the move
     std::uint64_t other_cluster = 0;  // its founding id; 0: not known
     std::string other_endpoint = {};  // only for messages
+    bool stays_suspended = false;     // an operator has suspended the store, too
 
     friend bool operator==(const StoreMove&, const StoreMove&) = default;
 };
@@ -62,6 +68,11 @@ struct Suspension {
     // Whether the store may be serving in another cluster.
     bool may_serve_elsewhere() const {
         return is_for_move() && move.stage != StoreMove::Stage::leaving;
+    }
+
+    // Returns 0 unless the store's last move was cancelled.
+    std::uint64_t cancelled_move_id() const {
+        return move.stage == StoreMove::Stage::none ? move.id : 0;
     }
 
     // Returns the state after an operator's command. Resuming the source ends its move.

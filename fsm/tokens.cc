@@ -83,7 +83,8 @@ TokenTable TokenTable::for_store(Index index, std::int64_t time_ns, std::int64_t
     table.remove_all();
     table.is_of_store_ = true;
     for (const Token* const each : tokens()) {
-        if (each->kind == Token::Kind::token) {
+        const bool has_expired = each->deadline_ns != 0 && each->deadline_ns <= from_ns;
+        if (each->kind == Token::Kind::token && !has_expired) {
             Token token = *each;
             token.index = std::min(token.index, index);
             token.is_from_file = false;

@@ -130,6 +130,10 @@ class Node {
     // The batch that is being written; 0: none.
     Sequence persisting() const { return persisting_; }
     std::int64_t log_time_ns(std::int64_t steady_ns) { return clock_.now_ns(steady_ns); }
+    // For a new group, before its first election: log time was `log_ns` at `steady_ns`.
+    void set_log_time(std::int64_t log_ns, std::int64_t steady_ns) {
+        clock_.observe(log_ns, steady_ns);
+    }
     // Steady time of the last message from a member; 0: none yet.
     std::int64_t last_heard_ns(NodeId peer) const;
 

@@ -24,6 +24,8 @@ struct ApiOptions {
     AllowedOrigins origins;  // in addition to the node's own
     std::span<const DashboardFile> dashboard = dashboard_files();
     std::string cluster_name = {};  // empty: none
+    bool has_client_ca = false;
+    bool has_etcd = false;
 };
 
 // Of one WebSocket of GET /v1/stream.

@@ -66,7 +66,8 @@ void FirstState::prepare(const Plan& plan) {
     const std::int64_t now_ns = state_.time_ns();
     fsm::StateEditor(state_).set_tokens(
         plan.tokens ? plan.tokens->for_store(state_.applied_index(), now_ns, plan.tokens_time_ns)
-                    : state_.tokens()->for_store(state_.applied_index(), now_ns, now_ns));
+                    : state_.tokens()->for_store(state_.applied_index(), now_ns,
+                                                 std::max(now_ns, plan.tokens_time_ns)));
 
     meta_ = plan.meta;
     meta_.last_included_index = state_.applied_index();

@@ -21,7 +21,7 @@ class FirstState {
         fsm::Limits limits;
         fsm::Version version = 0;         // the cluster's
         fsm::SharedTokens tokens;         // null: those of the backup
-        std::int64_t tokens_time_ns = 0;  // the log time of the state that has them
+        std::int64_t tokens_time_ns = 0;  // the log time now, in the store that they come from
         bool is_name_used = false;        // clients may hold indexes of an earlier store
         std::string name = {};
         std::optional<fsm::Suspension> suspension = fsm::Suspension();  // nullopt: the backup's

@@ -65,7 +65,8 @@ NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions o
       access_(parts_, heartbeat_, node_.clock),
       admin_(parts_),
       uploads_(options_, node_.runner, history_space_, node_.request_turn),
-      creator_(parts_, uploads_, history_space_, links_, node_.runner, options_, state_) {
+      creator_(parts_, uploads_, history_space_, links_, node_.runner, options_, state_,
+               node_.clock) {
     procedures_.turn(steady_ns_);
     state_.answer_status = std::bind_front(&NodeHost::answer_status, this);
 }

@@ -14,6 +14,8 @@ namespace cairn::server {
 
 namespace {
 
+using MoveStage = fsm::StoreMove::Stage;
+
 // The node that began a change has this long to finish it. Stepping in earlier would be safe, too.
 constexpr std::int64_t change_patience_ns = 5 * ns_per_s;
 
@@ -159,12 +161,31 @@ Procedure<bool> StoreAdmin::change_suspension(StoreChange& change, fsm::StoreId 
         co_return false;
     }
     const fsm::Suspension current = change.outcome.store.suspension;
-    const std::optional<fsm::Suspension> next =
+    if (query.move && query.move->stage == MoveStage::cancelled &&
+        query.move->id == current.move.id && current.move.stage == MoveStage::arriving) {
+        co_return co_await remove_copy(change, store, current);
+    }
+    if (query.suspends == false && current.may_serve_elsewhere() && !query.force) {
+        co_return change.refuse(
+            {StoreOutcome::Refusal::changed,
+             "The store may serve in another cluster, so it stays suspended. Run cairn store move "
+             "again to finish its move. If the other side is gone for good, add ?force=true."});
+    }
+    std::optional<fsm::Suspension> next =
         query.move ? current.after(*query.move) : current.with_suspended(query.suspends == true);
     if (!next) {
         co_return change.refuse({StoreOutcome::Refusal::changed,
                                  "The store has been resumed, restored or moved meanwhile, so this "
                                  "move can't continue."});
+    }
+    // Older members would ignore the mark, and so disagree about later conditions.
+    if (const Replica* const replica = node_.stores.replica_of(store);
+        replica == nullptr || replica->summary().version() < fsm::suspended_move_version) {
+        if (std::exchange(next->move.stays_suspended, false) && !query.move) {
+            co_return change.check(Failure::unsupported,
+                                   "The store is suspended only until its move ends. Suspend it "
+                                   "again then, or run cairn upgrade finish first.");
+        }
     }
     if (next == current) {
         co_return true;
@@ -190,6 +211,17 @@ Procedure<bool> StoreAdmin::change_suspension(StoreChange& change, fsm::StoreId 
     co_return true;
 }
 
+Procedure<bool> StoreAdmin::remove_copy(StoreChange& change, fsm::StoreId store,
+                                        fsm::Suspension expected) {
+    v1::FreezeCommand freeze;
+    freeze.set_freeze(fsm::Freeze::deletion);
+    expected.encode(*freeze.mutable_expected_suspension());
+    v1::StoreCommand command;
+    command.set_finish_deletion(store);
+    co_return co_await node_.catalog.freeze(change, store, freeze, change.request.deadline_ns) &&
+        co_await node_.catalog.commit(change, command);
+}
+
 // The freeze decides. A forced deletion goes on if it gets no result, as the store may be broken.
 Procedure<bool> StoreAdmin::remove(StoreChange& change, fsm::StoreId store, bool is_forced) {
     Request& request = change.request;
@@ -198,17 +230,20 @@ Procedure<bool> StoreAdmin::remove(StoreChange& change, fsm::StoreId store, bool
                   : request.deadline_ns;
     v1::FreezeCommand freeze;
     fsm::Suspension suspension;
+    bool is_stage_known = true;
     if (node_.metadata.version() >= fsm::suspension_version) {
         // The barrier may fail: the freeze takes effect only if the suspension is still this one.
-        co_await node_.catalog.read_barrier(store,
-                                            std::midpoint(node_.procedures.now_ns(), deadline_ns));
+        is_stage_known =
+            Failure::none == co_await node_.catalog.read_barrier(
+                                 store, std::midpoint(node_.procedures.now_ns(), deadline_ns));
         if (const Replica* const replica = node_.stores.replica_of(store)) {
             suspension = replica->summary().freeze().suspension;
         }
         suspension.encode(*freeze.mutable_expected_suspension());
     }
-    // The command that cleans up after a move must not delete the only copy.
-    if (suspension.move.stage == fsm::StoreMove::Stage::leaving && !node_.health.is_lost(store)) {
+    const MoveStage stage = suspension.move.stage;
+    if ((stage == MoveStage::leaving || stage == MoveStage::unknown) &&
+        !node_.health.is_lost(store)) {
         co_return change.refuse(
             {StoreOutcome::Refusal::changed,
              "The store's move isn't finished, so this may be its only copy. Run cairn store move "
@@ -216,9 +251,11 @@ Procedure<bool> StoreAdmin::remove(StoreChange& change, fsm::StoreId store, bool
     }
     const bool can_freeze = node_.metadata.version() >= fsm::freeze_version;
     freeze.set_freeze(fsm::Freeze::deletion);
-    freeze.set_only_if_empty(!is_forced);
+    freeze.set_only_if_empty(!is_forced && stage != MoveStage::left);
     const bool is_frozen = co_await node_.catalog.freeze(change, store, freeze, deadline_ns);
-    if (!is_frozen && (!is_forced || request.failure == Failure::none)) {
+    const bool may_skip_freeze = is_forced && request.failure != Failure::none &&
+                                 (is_stage_known || node_.health.is_lost(store));
+    if (!is_frozen && !may_skip_freeze) {
         co_return false;
     }
     v1::StoreCommand command;

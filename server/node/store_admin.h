@@ -28,6 +28,7 @@ class StoreAdmin {
     Procedure<bool> change_suspension(StoreChange& change, fsm::StoreId store,
                                       const ChangeStore& query);
     Procedure<bool> remove(StoreChange& change, fsm::StoreId store, bool is_forced);
+    Procedure<bool> remove_copy(StoreChange& change, fsm::StoreId store, fsm::Suspension expected);
     // For a store that was created before cluster version 18.
     Procedure<> record_name(fsm::StoreId store, std::string name);
     Procedure<> end_freeze(fsm::StoreId store, fsm::StoreId successor);

@@ -9,6 +9,7 @@
 #include "server/base/byte_size.h"
 #include "server/base/duration.h"
 #include "server/node/store_members.h"
+#include "server/store/write/clock_keeper.h"
 
 namespace cairn::server {
 
@@ -186,6 +187,13 @@ Procedure<bool> StoreCreator::choose_access(Creation& creation) {
         creation.query.keeps_tokens ? nullptr : std::make_shared<const fsm::TokenTable>();
     if (creation.query.move) {
         creation.plan.suspension = {true, *creation.query.move};
+        creation.plan.suspension->move.stays_suspended &=
+            node_.metadata.version() >= fsm::suspended_move_version;
+        // The source's log time has gone on since its last entry, and tokens must not gain from
+        // that.
+        creation.plan.tokens_time_ns = clock_.utc_ns() + ClockKeeper::utc_tolerance_ns -
+                                       creation.first->state().utc_offset_ns();
+        creation.tokens_steady_ns = clock_.steady_ns();
     }
     if (replaced == 0) {
         co_return true;
@@ -249,6 +257,9 @@ Procedure<bool> StoreCreator::reach_majority(Creation& creation) {
         std::move(creation.first->state()));
     raft::Node& node = store.replica()->node();
     const raft::Core& core = node.core();
+    if (creation.query.move) {
+        node.set_log_time(meta.last_included_stamp_ns, creation.tokens_steady_ns);
+    }
     node.campaign_now();
     const auto has_committed = [&] {
         return core.log().position_at(core.handed_out_commit()).term > meta.last_included_term;
@@ -380,8 +391,10 @@ Procedure<bool> StoreCreator::run_steps(Creation& creation, std::function<bool(F
 
 std::uint64_t StoreCreator::data_bytes_max(const Creation& creation) const {
     const std::uint64_t limit = node_.metadata.limits().data_bytes_max;
-    return std::min(limit - std::min(limit, state_.used.data_bytes),
-                    node_.metadata.limits_of(creation.entry).data_bytes_max);
+    // A store that is above its quota can move, too.
+    return std::min(
+        limit - std::min(limit, state_.used.data_bytes),
+        creation.query.move ? limit : node_.metadata.limits_of(creation.entry).data_bytes_max);
 }
 
 // Each member needs space for the first snapshot, and keeps a reserve for the next one.

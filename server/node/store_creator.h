@@ -23,7 +23,7 @@ class StoreCreator {
 
     StoreCreator(const NodeParts& node, Uploads& uploads, const HistorySpace& space,
                  const LinkProbe& links, JobRunner& runner, const NodeOptions& options,
-                 const NodeState& state)
+                 const NodeState& state, Clock& clock)
         : node_(node),
           uploads_(uploads),
           space_(space),
@@ -31,6 +31,7 @@ class StoreCreator {
           runner_(runner),
           options_(options),
           state_(state),
+          clock_(clock),
           random_(options.random_seed + 2) {}
 
     // Sets the response; see CatalogClient::serve().
@@ -50,6 +51,7 @@ class StoreCreator {
         bool replaces_lost = false;   // StoreHealth::is_lost(), so the old tokens are unknown
         Semaphore::Permit turn = {};  // of a restore
         fsm::Suspension replaced_suspension = {};
+        std::int64_t tokens_steady_ns = 0;  // when a move read plan.tokens_time_ns
     };
 
     // The steps, in their order.
@@ -85,6 +87,7 @@ class StoreCreator {
     JobRunner& runner_;
     const NodeOptions& options_;
     const NodeState& state_;
+    Clock& clock_;
     raft::Random random_;
     Semaphore restores_{1};
     std::list<Creation> creations_;

@@ -127,6 +127,8 @@ StoreStatus StoreHealth::status_of(const fsm::StoreEntry& store) const {
         const auto watched = watched_.find(store.id);
         status.leader = replica->core().leader_id();
         status.usage = replica->sizes().usage;
+        status.backup_bytes =
+            status.usage.bytes + replica->sizes().versions_bytes + replica->sizes().outcome_bytes;
         status.suspension = replica->summary().freeze().suspension;
         status.short_history_ns = replica->disk_history().status().short_ns;
         status.is_full = watched != watched_.end() && now_ns_ < watched->second.full_until_ns &&

@@ -248,6 +248,8 @@ GatewayOptions App::gateway_options() const {
     gateway.access_log = access_log_;
     gateway.tls = security_.clients();
     gateway.api.cluster_name = options_.cluster_name;
+    gateway.api.has_client_ca = !options_.client_ca.empty();
+    gateway.api.has_etcd = options_.etcd.has_value();
     gateway.api.allowed_hosts = allowed_hosts(node_data_.advertised_address(options_));
     gateway.api.origins = {options_.allowed_origins, &view_.http_addresses};
     set_client_limits(options_, limits_, gateway);

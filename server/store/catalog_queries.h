@@ -32,6 +32,7 @@ struct StoreStatus {
     std::optional<StorePosition> position = {};  // only if a linearizable list has confirmed it
     fsm::Suspension suspension = {};
     bool has_quota = false;
+    std::uint64_t backup_bytes = 0;  // an estimate, with old versions and idempotency results
     std::optional<std::uint64_t> digest = {};  // see GetStore
 };
 
@@ -95,10 +96,10 @@ struct ChangeStore {
     std::string name;
     std::uint64_t max_bytes = 0;  // 0: no quota
     bool remove = false;
-    bool force = false;  // removes it also if it has values
+    bool force = false;  // removes it although it has values, or resumes it although it has moved
     fsm::TokenId sender = 0;
     std::optional<bool> suspends = {};        // false: resumes
-    std::optional<fsm::StoreMove> move = {};  // the next step
+    std::optional<fsm::StoreMove> move = {};  // the next step; `cancelled` deletes the move's copy
 
     using Answer = StoreOutcome;
 };

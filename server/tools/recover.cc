@@ -312,6 +312,7 @@ std::vector<ClusterBeginning> Recovery::prepare_stores() {
         VerifiedStore& store = old_.stores.at(id);
         beginnings.push_back(beginning_of(id, store));
         fsm::StateEditor(store.state).forget_history();
+        fsm::StateEditor(store.state).make_move_uncertain();
         check(write_first_snapshot(files_,
                                    raft::snapshot_directory_of(fmt::format("{}/{}", directory, id)),
                                    beginnings.back(), store.state));

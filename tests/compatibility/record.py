@@ -157,6 +157,7 @@ def write_to_stores(cluster, directory):
     restored = stores.create(cluster, "restored").with_token()
     assert stores.restore(stores.admin(cluster), "restored", backup, replace=True).status == 200
     moved = stores.create(cluster, "moved")
+    assert stores.admin(cluster).request("PATCH", "/v1/stores/moved", {"suspended": True}).status == 200
     for stage in ("leaving", "left"):  # the first ends up in the snapshot, and the second in the log
         for node in cluster.nodes:
             moved.take_snapshot(node)

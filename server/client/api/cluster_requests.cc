@@ -1,5 +1,6 @@
 #include "server/client/api/cluster_requests.h"
 
+#include <algorithm>
 #include <cstdlib>
 #include <utility>
 
@@ -21,10 +22,14 @@ void explain_store_failure(Asked& asked) {
 }
 
 Json move_json(const fsm::StoreMove& move) {
-    return {{"stage", move.stage_name()},
-            {"id", server::hexadecimal(move.id)},
-            {"cluster", server::hexadecimal(move.other_cluster)},
-            {"endpoint", move.other_endpoint}};
+    Json json{{"stage", move.stage_name()},
+              {"id", server::hexadecimal(move.id)},
+              {"cluster", server::hexadecimal(move.other_cluster)},
+              {"endpoint", move.other_endpoint}};
+    if (move.stays_suspended) {
+        json["stays_suspended"] = true;
+    }
+    return json;
 }
 
 std::uint64_t hexadecimal_of(const Json& object, const char* key) {
@@ -164,14 +169,16 @@ bool StoreInfo::read(const Json& json) {
     values = number_of(json, "values");
     has_lost_tokens = json.contains("tokens_lost");
     bytes = number_of(json, "bytes");
+    backup_bytes = std::max(bytes, number_of(json, "backup_bytes"));
+    cancelled_move_id = hexadecimal_of(json, "cancelled_move");
     digest = string_of(json, "digest");
     quota_bytes = member_of(json, "has_quota") == true ? number_of(json, "max_bytes") : 0;
     may_serve_elsewhere = json.contains("may_serve_elsewhere");
     const Json& move = member_of(json, "move");
-    suspension = {
-        json.contains("suspended"),
-        {fsm::StoreMove::stage_named(string_of(move, "stage")), hexadecimal_of(move, "id"),
-         hexadecimal_of(move, "cluster"), string_of(move, "endpoint")}};
+    suspension = {json.contains("suspended"),
+                  {fsm::StoreMove::stage_named(string_of(move, "stage")),
+                   hexadecimal_of(move, "id"), hexadecimal_of(move, "cluster"),
+                   string_of(move, "endpoint"), move.contains("stays_suspended")}};
     return !name.empty();
 }
 
@@ -219,7 +226,7 @@ HttpQuestion UpdateStore::http() const {
     } else {
         body["max_bytes"] = max_bytes == 0 ? Json() : Json(max_bytes);
     }
-    return json_request("PATCH", "/v1/stores/" + name, body);
+    return json_request("PATCH", "/v1/stores/" + name + (force ? "?force=true" : ""), body);
 }
 
 void UpdateStore::explain(Asked& asked) const {

@@ -155,7 +155,9 @@ struct StoreInfo {
     std::string name;
     std::uint64_t values = 0;
     std::uint64_t bytes = 0;
-    std::uint64_t quota_bytes = 0;  // only from GetStore; 0: it has none
+    std::uint64_t quota_bytes = 0;        // only from GetStore; 0: it has none
+    std::uint64_t backup_bytes = 0;       // only from GetStore; an estimate
+    std::uint64_t cancelled_move_id = 0;  // only from GetStore
     fsm::Suspension suspension;
     std::string digest;  // empty unless it was requested, and the store is suspended
     bool has_lost_tokens = false;
@@ -198,6 +200,7 @@ struct UpdateStore {
     // With one of these, the quota stays as it is.
     std::optional<bool> suspends = {};
     std::optional<fsm::StoreMove> move = {};
+    bool force = false;  // resumes a store that may serve in another cluster
 
     server::HttpQuestion http() const;
     void explain(Asked& asked) const;

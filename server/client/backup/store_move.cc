@@ -27,19 +27,25 @@ namespace {
 // A function that returns false has reported why, and has set the exit status.
 class StoreMover {
  public:
-    StoreMover(std::string name, Session& source, Session& target)
-        : name_(std::move(name)), source_{source, "the source"}, target_{target, "the target"} {}
+    StoreMover(std::string name, Session& source, Session& target, bool is_forced)
+        : name_(std::move(name)),
+          source_{source, "the source"},
+          target_{target, "the target"},
+          is_forced_(is_forced) {}
 
     int run() {
         const bool is_moved =
             read_side(source_) && read_side(target_) && check_sides() &&
             (source_.store.suspension.is_for_move() ||
-             (check_target() && check_tokens() && take_step(source_, Stage::leaving))) &&
+             (check_target() && check_settings() && check_tokens() &&
+              take_step(source_, Stage::leaving))) &&
             (source_.stage() == Stage::left || (copy() && take_step(source_, Stage::left))) &&
-            (target_.stage() == Stage::arrived || take_step(target_, Stage::arrived));
+            (target_.stage() == Stage::arrived ||
+             (copy_quota() && take_step(target_, Stage::arrived)));
         if (is_moved) {
             return printed(summary());
         }
+        cancel();
         complain(whereabouts());
         // The status exit_unavailable promises that nothing was changed.
         return exit_status_ == exit_unavailable && source_.move().id == move_id_ ? exit_unknown
@@ -59,6 +65,7 @@ class StoreMover {
         bool has_store() const { return !store.name.empty(); }
         const fsm::StoreMove& move() const { return store.suspension.move; }
         Stage stage() const { return move().stage; }
+        std::uint64_t version() const { return number_of(cluster.all, "cluster_version"); }
     };
 
     bool refuse(const std::string& reason) {
@@ -84,8 +91,8 @@ class StoreMover {
     }
 
     std::string command_text(const Side& side, const char* verb, const char* flags = "") const {
-        return fmt::format("cairn store {} {}{}{}", verb, name_, flags,
-                           side.session.connection.words);
+        return fmt::format("cairn store {} {}{}{}", verb, name_, side.session.connection.words,
+                           flags);
     }
 
     // Only the cluster's administrators may read a store's status, so this checks the rights too.
@@ -112,12 +119,16 @@ class StoreMover {
         if (source_.cluster.founding_id == target_.cluster.founding_id) {
             return refuse("--to-context names the cluster that has the store; choose another");
         }
+        if (source_.stage() == Stage::unknown && target_.stage() == Stage::arrived) {
+            return adopt_copy();
+        }
         if (source_.store.suspension.is_for_move()) {
-            if (source_.stage() == Stage::arriving || source_.move().id == 0 ||
+            if (source_.stage() == Stage::unknown || source_.stage() == Stage::arriving ||
+                source_.move().id == 0 ||
                 source_.move().other_cluster != target_.cluster.founding_id) {
                 can_continue_ = false;
                 return refuse(fmt::format(
-                    "the store belongs to another move, with {}. Unless it serves there, run this "
+                    "the store belongs to another move, with {}. Finish that move, or end it "
                     "first: {}",
                     other_cluster_text(source_.move()), command_text(source_, "resume")));
             }
@@ -132,39 +143,85 @@ class StoreMover {
         return check_name();
     }
 
+    // The source was restored from a backup that doesn't show how its move ended.
+    bool adopt_copy() {
+        move_id_ = target_.move().id != 0 ? target_.move().id : move_id_;
+        can_continue_ = source_.move().id == move_id_ || is_forced_;
+        return can_continue_ ||
+               refuse(
+                   "the store may have moved, and the target has a store of its name. If that is "
+                   "the same store, add --force to record the move as finished");
+    }
+
     bool check_name() {
         if (!target_.has_store() || has_copy()) {
             return true;
         }
-        return refuse(target_.store.suspension.may_serve_elsewhere()
-                          ? fmt::format("the target still has a suspended store {} from an earlier "
-                                        "move. If you no longer need it, delete it: {}",
-                                        name_, command_text(target_, "delete", " --force"))
-                          : fmt::format("the target already has another store named {}; choose "
-                                        "another cluster, or delete that store",
-                                        name_));
+        if (const std::uint64_t id = source_.store.cancelled_move_id;
+            id != 0 && id == target_.move().id && target_.stage() == Stage::arriving) {
+            show_progress("deleting the copy of a cancelled move");
+            return check(target_, send_cancellation(target_, id).asked) && read_side(target_);
+        }
+        if (target_.stage() == Stage::left) {
+            return refuse(
+                fmt::format("the target still has a suspended store {} from an earlier move. If "
+                            "you no longer need it, delete it: {}",
+                            name_, command_text(target_, "delete", " --if-moved")));
+        }
+        return refuse(fmt::format(
+            "the target already has another store named {}{}; choose another cluster, or delete "
+            "that store",
+            name_,
+            target_.store.suspension.is_for_move() ? ", from an earlier move that isn't finished"
+                                                   : ""));
     }
 
     bool check_target() {
         show_progress("checking the target");
-        const auto version_of = [](const Side& side) {
-            return number_of(side.cluster.all, "cluster_version");
-        };
-        const auto needed = std::max<std::uint64_t>(version_of(source_), fsm::suspension_version);
+        const auto needed = std::max<std::uint64_t>(
+            source_.version(), source_.store.suspension.is_suspended ? fsm::suspended_move_version
+                                                                     : fsm::suspension_version);
         for (const Side* const side : {&source_, &target_}) {
-            if (version_of(*side) < needed) {
-                return refuse(
-                    fmt::format("{} needs cluster version {}; upgrade its members, and run cairn "
-                                "upgrade finish",
-                                side->label, needed));
+            if (side->version() < needed) {
+                return refuse(fmt::format(
+                    "{} needs cluster version {}{}; upgrade its members, and run cairn "
+                    "upgrade finish",
+                    side->label, needed,
+                    source_.store.suspension.is_suspended ? " to move a suspended store" : ""));
             }
         }
-        if (const std::string error = check_temporary_space(source_.store.bytes); !error.empty()) {
+        if (const std::string error = check_temporary_space(source_.store.backup_bytes);
+            !error.empty()) {
             return refuse(error);
         }
         const CreateStore dry_run{.name = name_, .dry_run_bytes = source_.store.bytes};
         return check(target_,
                      call(target_.session.endpoints, dry_run, {.is_harmless = true}).asked);
+    }
+
+    // Older nodes don't report their settings.
+    bool check_settings() {
+        const Json& has = source_.cluster.all;
+        const Json& gets = target_.cluster.all;
+        if (!has.contains("has_etcd") || !gets.contains("has_etcd")) {
+            complain(
+                "warning: one side runs an older release, so check yourself that the target has "
+                "the source's --etcd, --client-ca, --max-value-bytes and --max-txn-ops");
+            return true;
+        }
+        std::vector<std::string> missing;
+        for (const auto& [key, flag] : {std::pair("has_etcd", "--etcd"),
+                                        {"has_client_ca", "--client-ca"},
+                                        {"max_value_bytes", "--max-value-bytes"},
+                                        {"max_txn_ops", "--max-txn-ops"}}) {
+            if (const Json& needed = member_of(has, key); member_of(gets, key) < needed) {
+                missing.push_back(flag + (needed.is_number() ? " " + needed.dump() : ""));
+            }
+        }
+        return missing.empty() || is_forced_ ||
+               refuse(fmt::format("the target lacks the source's {}; set that on its nodes, or add "
+                                  "--force if the store's clients don't need it",
+                                  fmt::join(missing, ", ")));
     }
 
     // Adds a description of each token and certificate of the store to `credentials`.
@@ -221,12 +278,14 @@ class StoreMover {
     fsm::StoreMove step_of(const Side& side, Stage stage) const {
         const Side& other = &side == &source_ ? target_ : source_;
         return {stage, move_id_, other.cluster.founding_id,
-                other.session.connection.endpoints.front().text()};
+                other.session.connection.endpoints.front().text(), source_.move().stays_suspended};
     }
 
     bool take_step(Side& side, Stage stage) {
         if (stage != Stage::left) {
-            show_progress(stage == Stage::leaving ? "suspending the source" : "resuming the copy");
+            show_progress(stage == Stage::leaving          ? "suspending the source"
+                          : source_.move().stays_suspended ? "finishing the move"
+                                                           : "resuming the copy");
         }
         const auto store =
             call(side.session.endpoints, UpdateStore{.name = name_, .move = step_of(side, stage)});
@@ -246,12 +305,14 @@ class StoreMover {
         if (target_.stage() == Stage::arrived) {
             return true;
         }
-        if ((!has_copy() && !restore()) || !compare()) {
-            return false;
-        }
-        // The quota comes last, because a restore refuses a store that is above it.
+        return (has_copy() || restore()) && compare() && copy_quota();
+    }
+
+    // An operator can change the quota during a move.
+    bool copy_quota() {
         const UpdateStore quota{.name = name_, .max_bytes = source_.store.quota_bytes};
-        return quota.max_bytes == 0 || check(target_, call(target_.session.endpoints, quota).asked);
+        return std::exchange(target_.store.quota_bytes, quota.max_bytes) == quota.max_bytes ||
+               check(target_, call(target_.session.endpoints, quota).asked);
     }
 
     bool compare() {
@@ -271,19 +332,23 @@ class StoreMover {
             }
         }
         return source_.store.digest == target_.store.digest ||
-               refuse("the copy differs from the source; delete it: " +
-                      command_text(target_, "delete", " --force"));
+               refuse("the copy differs from the source");
     }
 
     bool restore() {
-        show_progress("downloading about " + server::byte_size_text(source_.store.bytes));
+        show_progress("downloading about " + server::byte_size_text(source_.store.backup_bytes));
         const Response<TemporaryBackup> backup = download_temporary_backup(name_, source_.session);
         if (!check(source_, backup.asked)) {
             return false;
         }
         show_progress("restoring it on the target");
-        const CreateStore request{
-            .name = name_, .keep_tokens = true, .move = step_of(target_, Stage::arriving)};
+        // An older node refuses a store that is above its quota, so copy_quota() sets that later.
+        const bool takes_quota = source_.store.bytes <= source_.store.quota_bytes ||
+                                 target_.version() >= fsm::suspended_move_version;
+        const CreateStore request{.name = name_,
+                                  .max_bytes = takes_quota ? source_.store.quota_bytes : 0,
+                                  .keep_tokens = true,
+                                  .move = step_of(target_, Stage::arriving)};
         const auto store = restore_from_file(request, *backup->file, backup->file_bytes,
                                              target_.session.endpoints);
         // A lost response, or the request of a killed run, may have created the copy all the same.
@@ -293,12 +358,48 @@ class StoreMover {
         return has_copy() || (check(target_, store.asked) && refuse("the copy has been deleted"));
     }
 
+    // Takes the suspension back, and deletes the copy. The source refuses if the move is decided.
+    void cancel() {
+        const bool may_be_leaving = source_.move().id == move_id_
+                                        ? source_.stage() == Stage::leaving
+                                        : source_.has_store() && !source_.is_known;
+        if (!may_be_leaving || (has_copy() && target_.stage() == Stage::arrived)) {
+            return;
+        }
+        show_progress("cancelling the move");
+        const auto store = send_cancellation(source_, move_id_);
+        if (!store) {
+            complain("the move isn't cancelled: " + (store.asked.reply.status == 400
+                                                         ? "the source runs an older release"
+                                                         : store.asked.verdict.reason));
+            source_.is_known = source_.is_known && !store.asked.verdict.unknown;
+            if (store.asked.reply.status == 409) {
+                const int exit_status = exit_status_;
+                read_side(source_);
+                exit_status_ = exit_status;
+            }
+            return;
+        }
+        source_.store.suspension = store->suspension;
+        source_.is_known = true;
+        if (has_copy() && !send_cancellation(target_, move_id_)) {
+            complain("the target may still have a suspended copy; the next move there deletes it");
+        }
+    }
+
+    Response<StoreInfo> send_cancellation(const Side& side, std::uint64_t move_id) const {
+        fsm::StoreMove step = step_of(side, Stage::cancelled);
+        step.id = move_id;
+        return call(side.session.endpoints, UpdateStore{.name = name_, .move = step});
+    }
+
     // Says which side has the store after a failure.
     std::string whereabouts() const {
         const std::string again =
             can_continue_ ? "; run this command again to finish the move" : "";
         if (!source_.is_known && move_id_ == source_.move().id) {
-            return "the source still has the store, suspended, and the target doesn't serve it "
+            return "the source still has the store, which may be suspended, and the target doesn't "
+                   "serve it "
                    "yet" +
                    again;
         }
@@ -327,8 +428,10 @@ class StoreMover {
                    again;
         }
         if (source_.stage() == Stage::leaving) {
+            const bool may_resume =
+                target_.stage() != Stage::arrived && !source_.move().stays_suspended;
             return "the source still has the store, suspended" + again +
-                   ", or cancel it: " + command_text(source_, "resume");
+                   (may_resume ? ", or cancel it: " + command_text(source_, "resume") : "");
         }
         return source_.store.suspension.is_suspended
                    ? "the source still has the store, suspended"
@@ -347,19 +450,21 @@ class StoreMover {
                 Json{{"name", name_}, {"values", values}, {"endpoints", endpoints}}.dump());
         }
         return fmt::format(
-            "moved store {} with {} value{} to the context {}\n"
+            "moved store {} with {} value{} to the context {}{}\n"
             "Point its clients and backups to {}, and restart them.\n"
             "Clients of the etcd API need the --etcd addresses of these nodes.\n"
             "The store's own tokens stay valid. With TLS, the clients and the target must trust "
             "each other's CA.\n"
             "The source stays suspended. When all clients work, delete it:\n    {}\n",
             name_, values, values == 1 ? "" : "s", target_.session.connection.context,
-            fmt::join(endpoints, ","), command_text(source_, "delete", " --force"));
+            target_.store.suspension.is_suspended ? ", where it stays suspended" : "",
+            fmt::join(endpoints, ","), command_text(source_, "delete", " --if-moved"));
     }
 
     const std::string name_;
     Side source_;
     Side target_;
+    const bool is_forced_;
     std::uint64_t move_id_ = server::random_number() | 1U;
     bool can_continue_ = true;  // false: running the command again doesn't help
     int exit_status_ = exit_refused;
@@ -367,13 +472,13 @@ class StoreMover {
 
 }  // namespace
 
-int move_store(const std::string& name, Session& source, Session& target) {
+int move_store(const std::string& name, Session& source, Session& target, bool is_forced) {
     // Switching to the target's context must not turn a printed deletion against the target.
     if (source.connection.context.empty() &&
         source.connection.words.find(" --endpoint ") == std::string::npos) {
         source.connection.words += " --endpoint " + source.connection.endpoints.front().text();
     }
-    return StoreMover(name, source, target).run();
+    return StoreMover(name, source, target, is_forced).run();
 }
 
 std::string other_cluster_text(const fsm::StoreMove& move) {

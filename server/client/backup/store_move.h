@@ -9,8 +9,9 @@
 
 namespace cairn::client {
 
-// Returns the exit status. Neither session chooses a store.
-int move_store(const std::string& name, Session& source, Session& target);
+// Returns the exit status. Neither session chooses a store. `is_forced` accepts a target that
+// lacks a setting of the source.
+int move_store(const std::string& name, Session& source, Session& target, bool is_forced);
 
 // Names the other side of a move, for messages.
 std::string other_cluster_text(const fsm::StoreMove& move);

@@ -114,9 +114,28 @@ std::optional<PlainBackup> read_plain_backup(const StoreRestoreOptions& options,
     return backup;
 }
 
+// A load balancer chooses a node for each request, but only one node has the upload. The others
+// refuse without effect, so a request is repeated until it reaches that one.
+class UploadNode {
+ public:
+    bool is_missed_by(const server::HttpReply& reply) {
+        constexpr int misses_max = 100;
+        if (reply.status == 204) {
+            id_ = reply.node;
+            misses_ = 0;
+        }
+        return (reply.status == 400 || reply.status == 409) && !id_.empty() && reply.node != id_ &&
+               ++misses_ <= misses_max;
+    }
+
+ private:
+    std::string id_;
+    int misses_ = 0;  // in a row
+};
+
 // Returns the request that failed, if any.
 std::optional<Asked> upload_backup(raft::File& file, std::uint64_t file_bytes,
-                                   const std::string& id, Endpoints& node) {
+                                   const std::string& id, Endpoints& node, UploadNode& holder) {
     constexpr std::uint64_t piece_bytes_min = 256;
     const bool shows_progress = ::isatty(STDERR_FILENO) != 0;
     std::uint64_t piece_bytes = std::uint64_t{512} << 10U;
@@ -130,6 +149,9 @@ std::optional<Asked> upload_backup(raft::File& file, std::uint64_t file_bytes,
         }
         question.target = fmt::format("/v1/uploads/{}?offset={}", id, offset);
         Asked asked = node.ask(question, Repeat::harmless);
+        if (holder.is_missed_by(asked.reply)) {
+            continue;
+        }
         if (asked.reply.status == 204) {
             offset += bytes;
         } else if (asked.reply.status == 413 && bytes > piece_bytes_min) {
@@ -149,7 +171,8 @@ std::optional<Asked> upload_backup(raft::File& file, std::uint64_t file_bytes,
 Response<StoreInfo> restore_on_node(CreateStore request, raft::File& file, std::uint64_t bytes,
                                     Endpoints node) {
     request.upload = server::hexadecimal(server::random_number());
-    if (std::optional<Asked> failed = upload_backup(file, bytes, request.upload, node)) {
+    UploadNode holder;
+    if (std::optional<Asked> failed = upload_backup(file, bytes, request.upload, node, holder)) {
         if (problem_reason(failed->reply) == Reason::wrong_state) {
             failed->verdict.reason +=
                 " All parts of a backup must reach the same node; name one with --endpoint.";
@@ -157,10 +180,15 @@ Response<StoreInfo> restore_on_node(CreateStore request, raft::File& file, std::
         request.explain(*failed);
         return {*std::move(failed)};
     }
-    // The request uses up the upload, so it is sent only once.
+    // The request uses up the upload, so that node gets it only once.
     constexpr std::chrono::minutes restore_time_max{10};
-    return call(node, request,
-                {.wait = restore_time_max, .is_last = [](const Asked& /*asked*/) { return true; }});
+    Response<StoreInfo> store;
+    do {
+        store = call(
+            node, request,
+            {.wait = restore_time_max, .is_last = [](const Asked& /*asked*/) { return true; }});
+    } while (holder.is_missed_by(store.asked.reply));
+    return store;
 }
 
 // Warns before a store is replaced with the backup of another. Returns exit_done to go on.

@@ -115,7 +115,11 @@ class SuspendStoreCommand final : public StoreCommand {
 };
 
 class ResumeStoreCommand final : public StoreCommand {
-    void add_flags(CLI::App& app) override { add_store_name(app, request_.name); }
+    void add_flags(CLI::App& app) override {
+        add_store_name(app, request_.name);
+        app.add_flag("--force", request_.force,
+                     "Resume it even if it may serve in another cluster");
+    }
 
     std::optional<CurlRequest> curl_request() const override {
         return CurlRequest{request_.http()};
@@ -129,16 +133,23 @@ class ResumeStoreCommand final : public StoreCommand {
         const fsm::Suspension& suspension = before->suspension;
         if (suspension.may_serve_elsewhere()) {
             warn_of_move(suspension.move);
-            if (!confirm_at_terminal("Resume it here?")) {
+            if (!request_.force) {
+                complain(
+                    "it stays suspended; run cairn store move again to finish the move. Add "
+                    "--force only if the other side is gone for good");
                 return exit_refused;
             }
         }
-        const auto store = call(session.endpoints, request_);
+        // Older nodes neither need `force` nor accept it.
+        auto store = call(session.endpoints, UpdateStore{.name = request_.name, .suspends = false});
+        if (request_.force && store.asked.reply.status == 409) {
+            store = call(session.endpoints, request_);
+        }
         if (store && suspension.move.stage == fsm::StoreMove::Stage::leaving) {
             store->may_serve_elsewhere
                 ? warn_of_move(suspension.move)
                 : complain("its move is cancelled; if " + other_cluster_text(suspension.move) +
-                           " has a copy, delete that");
+                           " has a copy, that stays suspended");
         }
         return report_response(session, store.asked, "resumed store " + request_.name + "\n");
     }
@@ -170,6 +181,8 @@ class MoveStoreCommand final : public StoreCommand {
                    "Context of the cluster that gets the store, with the token of "
                    "an\nadministrator; see cairn context")
             .required();
+        app.add_flag("--force", is_forced_,
+                     "Move it even if the target lacks a setting that the source has");
     }
 
     void read_environment(const server::Environment& environment) override {
@@ -186,34 +199,61 @@ class MoveStoreCommand final : public StoreCommand {
         target_.has_timeout = connection().has_timeout;
         Session target{
             target_, {target_.endpoints, target_.timeout, *std::move(access)}, session.json};
-        return move_store(name_, session, target);
+        return move_store(name_, session, target, is_forced_);
     }
 
     std::string name_;
     std::string context_;
     Connection target_;
+    bool is_forced_ = false;
 };
 
 class DeleteStoreCommand final : public StoreCommand {
     void add_flags(CLI::App& app) override {
         add_store_name(app, request_.name);
-        app.add_flag("--force", request_.force, "Delete it even if it has values");
+        CLI::Option* const force = app.add_flag(
+            "--force", request_.force, "Delete it even if it has values, and hasn't moved away");
+        app.add_flag("--if-moved", is_only_if_moved_,
+                     "Delete it only if it has moved to another cluster")
+            ->excludes(force);
     }
 
     std::optional<CurlRequest> curl_request() const override {
-        return CurlRequest{request_.http()};
+        return is_only_if_moved_ ? std::nullopt : std::optional(CurlRequest{request_.http()});
     }
 
     int run(Session& session) override {
+        if (is_only_if_moved_) {
+            const auto store = call(session.endpoints, GetStore{request_.name});
+            if (!store) {
+                return fail(session, store.asked);
+            }
+            if (!has_left(store.result)) {
+                complain("the store " + request_.name +
+                         " hasn't moved away from this cluster; nothing was deleted");
+                return exit_refused;
+            }
+        }
         Asked asked = call(session.endpoints, request_).asked;
         if (problem_reason(asked.reply) == Reason::store_not_empty) {
-            asked.verdict.reason =
-                "the store " + request_.name + " has values; to delete it with them, add --force";
+            const StoreInfo store = call(session.endpoints, GetStore{request_.name}).result;
+            const bool has_arrived = store.suspension.move.stage == fsm::StoreMove::Stage::arrived;
+            asked.verdict.reason = "the store " + request_.name +
+                                   (has_arrived ? " has moved to this cluster, and" : "") +
+                                   " has values; to delete it with them, add --force";
+            if (has_left(store)) {  // only an older node refuses that
+                asked = call(session.endpoints, DeleteStore{request_.name, true}).asked;
+            }
         }
         return report_response(session, asked, "deleted store " + request_.name + "\n");
     }
 
+    static bool has_left(const StoreInfo& store) {
+        return store.suspension.move.stage == fsm::StoreMove::Stage::left;
+    }
+
     DeleteStore request_;
+    bool is_only_if_moved_ = false;
 };
 
 class RestoreStoreCommand final : public StoreCommand {

@@ -57,6 +57,12 @@ Awaitable<HttpResponse> get_cluster(ApiRequest& request) {
     }
     nlohmann::ordered_json json = with_launcher(cluster_json(*status));
     json["max_value_bytes"] = request.service.options().max_value_bytes;
+    json["max_txn_ops"] = request.service.options().max_txn_ops;
+    json["has_client_ca"] = request.options.has_client_ca;
+    json["has_etcd"] = request.options.has_etcd ||
+                       std::ranges::any_of(status->members, [&](const MemberStatus& member) {
+                           return member.id != status->node && !member.etcd_url.empty();
+                       });
     if (!request.options.cluster_name.empty()) {
         json["cluster_name"] = request.options.cluster_name;
     }

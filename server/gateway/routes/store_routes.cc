@@ -37,6 +37,9 @@ nlohmann::ordered_json store_json(const StoreStatus& store) {
                         {"id", hexadecimal(move.id)},
                         {"cluster", hexadecimal(move.other_cluster)},
                         {"endpoint", move.other_endpoint}};
+        if (move.stays_suspended) {
+            json["move"]["stays_suspended"] = true;
+        }
     }
     if (store.is_full) {
         json["full"] = true;
@@ -63,12 +66,15 @@ std::string text_member_of(const nlohmann::json& object, const char* key) {
 // Returns nullopt if the body has no valid `move` member.
 std::optional<fsm::StoreMove> move_in(const nlohmann::json& body) {
     const nlohmann::json json = body.value("move", nlohmann::json());
+    const bool has_mark = json.contains("stays_suspended") && json["stays_suspended"].is_boolean();
     const fsm::StoreMove move{fsm::StoreMove::stage_named(text_member_of(json, "stage")),
                               hexadecimal_id_of(text_member_of(json, "id")),
                               hexadecimal_id_of(text_member_of(json, "cluster")),
-                              text_member_of(json, "endpoint")};
-    const bool is_valid = json.size() == 4 && move.stage != fsm::StoreMove::Stage::none &&
-                          move.id != 0 && move.other_cluster != 0 && !move.other_endpoint.empty() &&
+                              text_member_of(json, "endpoint"),
+                              has_mark && json["stays_suspended"] == true};
+    const bool is_valid = json.size() == (has_mark ? 5 : 4) &&
+                          move.stage != fsm::StoreMove::Stage::none && move.id != 0 &&
+                          move.other_cluster != 0 && !move.other_endpoint.empty() &&
                           move.other_endpoint.size() <= fsm::StoreMove::endpoint_bytes_max;
     return is_valid ? std::optional(move) : std::nullopt;
 }
@@ -140,6 +146,10 @@ Result<GetStore> parse_store_get(const ApiRequest& request) {
 HttpResponse render_store(const ApiRequest& /*request*/, const StoreStatus& store) {
     nlohmann::ordered_json json = store_json(store);
     json["has_quota"] = store.has_quota;
+    json["backup_bytes"] = store.backup_bytes;
+    if (const std::uint64_t id = store.suspension.cancelled_move_id(); id != 0) {
+        json["cancelled_move"] = hexadecimal(id);
+    }
     if (store.digest) {
         json["digest"] = hexadecimal(*store.digest);
     }
@@ -249,7 +259,9 @@ Result<ChangeStore> parse_store_change(const ApiRequest& request) {
                     : json.error();
     }
     if (json->contains("suspended")) {
-        return ChangeStore{.name = request.name, .suspends = json->at("suspended").get<bool>()};
+        return ChangeStore{.name = request.name,
+                           .force = request.parameters.force,
+                           .suspends = json->at("suspended").get<bool>()};
     }
     return json->contains("move")
                ? ChangeStore{.name = request.name, .move = move_in(*json)}
@@ -294,7 +306,7 @@ std::span<const Route> store_routes() {
          .watches_client = true},
         {"/v1/stores/{name}", "GET, HEAD", Input::timeout | Input::details,
          serve_call<parse_store_get, render_store>},
-        {"/v1/stores/{name}", "PATCH", Input::timeout | Input::body, change},
+        {"/v1/stores/{name}", "PATCH", Input::timeout | Input::body | Input::force, change},
         {"/v1/stores/{name}", "DELETE", Input::timeout | Input::force, change},
         {"/v1/cluster/backup/stores", "GET, HEAD", Input::timeout,
          serve_call<parse_positions, render_positions>},

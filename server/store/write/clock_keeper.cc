@@ -4,12 +4,10 @@
 #include <utility>
 
 #include "fsm/command.h"
-#include "server/base/duration.h"
 
 namespace cairn::server {
 
 void ClockKeeper::turn(bool may_propose, bool must_set_clock, std::int64_t steady_ns) {
-    constexpr std::int64_t utc_tolerance_ns = 500 * ns_per_ms;
     const raft::Core& core = node_.core();
     // A new leader checks at once: after an outage, the first writes would keep a wrong time.
     if (core.is_leader() && std::exchange(checked_term_, core.term()) != core.term()) {

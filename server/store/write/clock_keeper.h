@@ -8,6 +8,7 @@
 
 #include "raft/core/node.h"
 #include "server/base/clock.h"
+#include "server/base/duration.h"
 #include "server/store/store_state.h"
 #include "server/store/write/write_queue.h"
 
@@ -15,6 +16,9 @@ namespace cairn::server {
 
 class ClockKeeper {
  public:
+    // The replicated time of day may differ this much from the leader's.
+    static constexpr std::int64_t utc_tolerance_ns = 500 * ns_per_ms;
+
     ClockKeeper(raft::Node& node, const StoreState& state, WriteQueue& writes, Clock& clock)
         : node_(node), state_(state), writes_(writes), clock_(clock) {}
 

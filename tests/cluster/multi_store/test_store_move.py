@@ -1,13 +1,16 @@
 """cairn store move."""
 import contextlib
+import datetime
 import http.client
 import itertools
 import os
+import pathlib
 import subprocess
+import time
 
 import cluster as harness
 import stores
-from cluster_backups import new_store
+from cluster_backups import cairn, new_store, restore
 from stand_in import StandIn
 from stores import Store, eventually, expect
 
@@ -25,7 +28,7 @@ class Clusters:
             cluster.wait_for_etcd()
             if name in with_tokens:
                 cluster.require_tokens()
-            proxies = [self.proxies.enter_context(StandIn(lambda request, n=node: self._pass_on(n, request)))
+            proxies = [self.proxies.enter_context(StandIn(lambda request, n=node: self.pass_on(n, request)))
                        for node in cluster.nodes]
             self.run("context", "add", name, "--endpoint", ",".join(f"127.0.0.1:{proxy.port}" for proxy in proxies),
                      *(["--token-file", cluster.token_path] if cluster.token else []))
@@ -36,7 +39,7 @@ class Clusters:
     def __exit__(self, *_):
         self.proxies.close()
 
-    def _pass_on(self, node, request):
+    def pass_on(self, node, request):
         connection = http.client.HTTPConnection(node.host, node.http_port, timeout=60)
         # The command or the node may have been killed.
         with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):
@@ -44,7 +47,7 @@ class Clusters:
             response = connection.getresponse()
             body = self.stand_in_for(node.cluster, request) or response.read()
             if not self.intervene(node.cluster, request):
-                request.answer(response.status, body)
+                request.answer(response.status, body, headers=[("Cairn-Node", str(node.id))])
 
     def run(self, *words, status=0):
         """Returns all that the command prints."""
@@ -56,6 +59,12 @@ class Clusters:
 
     def move(self, name, *more, source="a", target="b", status=0):
         return self.run("store", "move", name, "--context", source, "--to-context", target, *more, status=status)
+
+    def kill_move(self, name, is_last):
+        """Kills the command when a node has executed the request that `is_last`."""
+        self.intervene = lambda side, request: is_last(request) and not self.process.kill()
+        self.move(name, status=-9)
+        self.intervene = lambda side, request: None
 
     def serving(self, name):
         def serves(cluster):
@@ -82,7 +91,7 @@ def test_a_store_moves_under_writes_and_back(make_cluster, directory):
         output = both.move("shop")
         target, recorder = Store(both.b, "shop", source.token), writers.stop()
         recorder.check(target)
-        assert both.serving("shop") == [both.b] and "cairn store delete shop --force --context a" in output, output
+        assert both.serving("shop") == [both.b] and "cairn store delete shop --context a --if-moved" in output, output
         assert stores.listed(stores.admin(both.b))["shop"]["max_bytes"] == 50_000_000
         with target.nodes[0].etcd_client() as client:
             assert client.get("held") == held and client.keep_alive(lease)["TTL"] == 600
@@ -90,12 +99,13 @@ def test_a_store_moves_under_writes_and_back(make_cluster, directory):
         assert "moved store shop" in both.move("shop")
         assert "moved to 127.0.0.1" in both.run("store", "list", "--context", "a")
 
-        assert "delete shop --force --context a" in both.move("shop", source="b", target="a", status=1)
-        source.delete()
+        assert "delete shop --context a --if-moved" in both.move("shop", source="b", target="a", status=1)
+        both.run("store", "delete", "shop", "--context", "a")
         both.move("shop", source="b", target="a")
         recorder.check(source)
         assert both.serving("shop") == [both.a] and source.client().get("later").status == 200
-        assert "warning: the store shop was moved" in both.run("store", "resume", "shop", "--context", "b")
+        assert "warning: the store shop was moved" in both.run("store", "resume", "shop", "--force", "--context", "b")
+        assert both.serving("shop") == [both.a, both.b]
 
 
 def test_the_target_is_checked_first(make_cluster, directory):
@@ -142,8 +152,8 @@ def test_a_wrong_copy_never_serves(make_cluster, directory):
         stale = store.backup()
         store.write("name", "changed")
         both.stand_in_for = lambda side, request: "/backup" in request.path and stale
-        assert "the copy differs" in both.move("shop", status=1) and both.serving("shop") == []
-        assert "only copy" in both.run("store", "delete", "shop", "--force", "--context", "a", status=1)
+        assert "the copy differs" in both.move("shop", status=1) and both.serving("shop") == [both.a]
+        assert "shop" not in stores.listed(stores.admin(both.b))
 
         def resume(_side, request):
             if is_restore(request):
@@ -152,7 +162,8 @@ def test_a_wrong_copy_never_serves(make_cluster, directory):
         new_store(both.a, "blog")
         both.stand_in_for, both.intervene = lambda side, request: None, resume
         assert "and serves it" in both.move("blog", status=1) and both.serving("blog") == [both.a]
-        assert "earlier move" in both.move("blog", status=1)
+        both.intervene = lambda side, request: None
+        assert "deleting the copy of a cancelled move" in both.move("blog") and both.serving("blog") == [both.b]
 
 
 def test_the_loser_of_two_moves_names_the_winner(make_cluster, directory):
@@ -170,12 +181,136 @@ def test_the_loser_of_two_moves_names_the_winner(make_cluster, directory):
 
 def test_errors_say_which_side_has_the_store(make_cluster, directory):
     with Clusters(make_cluster, directory) as both:
-        for stage, text, serving in (("leaving", "the source still has", []), ("left", "the source still has", []),
+        for stage, text, serving in (("leaving", "and serves it", [both.a]), ("left", "the target has the store", []),
                                      ("arrived", "the target has the store", [both.b])):
             new_store(both.a, stage + "-1")
             both.intervene = lambda _side, request, s=stage: f'"{s}"'.encode() in request.body
             assert text in both.move(stage + "-1", f"--timeout={int(1000 * harness.slowness)}ms", status=6)
             assert both.serving(stage + "-1") == serving
+
+
+def is_step(stage):
+    return lambda request: f'"{stage}"'.encode() in request.body
+
+
+def test_a_target_behind_a_load_balancer(make_cluster, directory):
+    with Clusters(make_cluster, directory, 3) as both:
+        source, nodes = new_store(both.a, "shop"), itertools.cycle(both.b.nodes)
+        for name in "abc":
+            source.write(name, "x" * 600_000)
+        contents = source.contents()
+        with StandIn(lambda request: both.pass_on(next(nodes), request)) as balancer:
+            both.run("context", "add", "c", "--endpoint", f"127.0.0.1:{balancer.port}", "--token-file", both.b.token_path)
+            both.move("shop", target="c")
+        assert Store(both.b, "shop").contents() == contents
+
+
+def test_a_failed_move_takes_back_only_its_own_suspension(make_cluster, directory):
+    def fill_target(_side, request):
+        if is_step("leaving")(request):
+            other.write("large", "x" * 200_000)
+
+    with Clusters(make_cluster, directory, target_options=["--max-data-bytes", "300KB"]) as both:
+        other, source = new_store(both.b, "other"), new_store(both.a, "shop")
+        for letter in "abcdef":
+            source.write("large", letter * 200_000)
+        both.intervene = fill_target
+        output = both.move("shop", status=1)
+        assert "about 1.1 MiB" in output and "and serves it" in output and both.serving("shop") == [both.a], output
+        other.write("large", "")
+        both.run("store", "suspend", "shop", "--context", "a")
+        assert "cancelling" in both.move("shop", status=1) and both.serving("shop") == []
+        assert "move" not in stores.listed(stores.admin(both.a))["shop"]
+
+
+def test_commands_on_the_wrong_side_or_late_change_nothing(make_cluster, directory):
+    with Clusters(make_cluster, directory) as both:
+        new_store(both.a, "shop")
+        both.kill_move("shop", is_restore)
+        assert "only copy" in both.run("store", "delete", "shop", "--force", "--context", "a", status=1)
+        both.kill_move("shop", is_step("left"))
+        for context, side in (("a", both.a), ("b", both.b)):
+            assert "stays suspended" in both.run("store", "resume", "shop", "--context", context, status=1)
+            expect(stores.admin(side).request("PATCH", "/v1/stores/shop", {"suspended": False}), 409)
+        step = {**stores.listed(stores.admin(both.a))["shop"]["move"], "stage": "cancelled"}
+        clean_up = both.move("shop").splitlines()[-1].split()[1:]
+        for side in (both.a, both.b):
+            expect(stores.admin(side).request("PATCH", "/v1/stores/shop", {"move": step}), 409)
+        both.run("store", "delete", "shop", "--context", "b", status=1)
+        assert both.serving("shop") == [both.b]
+        expect(Store(both.b, "shop").client().delete("name"), 200)
+        assert "nothing was deleted" in both.run(*("b" if word == "a" else word for word in clean_up), status=1)
+        both.run(*clean_up)
+        both.move("shop", source="b", target="a")
+        assert "nothing was deleted" in both.run(*clean_up, status=1)
+
+
+def test_a_target_that_lacks_a_setting_is_refused(make_cluster, directory):
+    source, target = stores.Certified(make_cluster, directory, 1, []), make_cluster(1).require_tokens()
+    with Clusters(make_cluster, directory) as both:
+        both.run("context", "add", "tls", "--endpoint", f"https://127.0.0.1:{source.cluster.nodes[0].http_port}",
+                 "--ca", source.ca, "--token-file", f"{source.certs}/admin.token")
+        both.run("context", "add", "plain", "--endpoint", f"127.0.0.1:{target.nodes[0].http_port}",
+                 "--token-file", target.token_path)
+        both.run("store", "create", "shop", "--context", "tls")
+        output = both.move("shop", source="tls", target="plain", status=1)
+        assert "--etcd, --client-ca, --max-value-bytes" in output and "suspending" not in output, output
+        both.move("shop", "--force", source="tls", target="plain")
+
+
+def test_what_an_operator_has_set_arrives(make_cluster, directory):
+    def expiry(side):
+        (token,) = Store(side, "shop").client().request("GET", "/v1/tokens").json["tokens"]
+        return datetime.datetime.fromisoformat(token["expire"])
+
+    with Clusters(make_cluster, directory) as both:
+        for stage in ("before", "leaving", "arriving", "left"):
+            new_store(both.a, stage).write("large", "x" * 2000)
+            if stage != "before":
+                both.kill_move(stage, is_step(stage))
+            both.run("store", "suspend", stage, "--context", "a")
+            both.run("store", "update", stage, "--max-bytes", "1KB", "--context", "a")
+            assert "where it stays suspended" in both.move(stage) and both.serving(stage) == []
+            both.run("store", "resume", stage, "--context", "b")
+            assert both.serving(stage) == [both.b] and stores.listed(stores.admin(both.b))[stage]["max_bytes"] == 1000
+
+        new_store(both.a, "shop", "--max-bytes", "1MB")
+        both.run("token", "create", "brief", "--write", "", "--ttl", "1h", "--store", "shop", "--context", "a")
+        before = expiry(both.a)
+        both.kill_move("shop", is_step("leaving"))
+        time.sleep(1)
+        both.kill_move("shop", is_restore)
+        both.run("store", "resume", "shop", "--force", "--context", "b")
+        assert stores.listed(stores.admin(both.b))["shop"]["max_bytes"] == 1_000_000
+        assert 0 <= (before - expiry(both.b)).total_seconds() < 60
+
+
+def test_a_store_that_may_have_moved_is_guarded(make_cluster, directory):
+    with Clusters(make_cluster, directory) as both:
+        new_store(both.a, "shop")
+        both.kill_move("shop", is_step("leaving"))
+        cairn(both.a, "backup", f"{directory}/all", "--all-stores")
+        both.move("shop")
+        copy = restore(make_cluster, both.a, f"{directory}/all")
+        both.run("context", "add", "c", "--endpoint", f"127.0.0.1:{copy.nodes[0].http_port}",
+                 "--token-file", both.a.token_path)
+        for words in (["resume"], ["delete"], ["delete", "--force"], ["delete", "--if-moved"]):
+            both.run("store", *words, "shop", "--context", "c", status=1)
+        both.move("shop", "--force", source="c")
+        both.run("store", "delete", "shop", "--context", "c")
+        assert both.serving("shop") == [both.b]
+
+
+def test_a_node_without_the_store_does_not_delete_it_during_a_move(make_cluster):
+    cluster = make_cluster(3)
+    cluster.wait_for_transactions()
+    leader, blocked = cluster.leader(), cluster.followers()[0]
+    pathlib.Path(blocked.data_dir, "stores").touch()  # so it can't create the store's directory
+    expect(leader.client().request("POST", "/v1/stores", {"name": "shop"}), 201)
+    step = {"stage": "leaving", "id": "1" * 16, "cluster": "2" * 16, "endpoint": "other:8080"}
+    expect(leader.client().request("PATCH", "/v1/stores/shop", {"move": step}), 200)
+    assert blocked.client().request("DELETE", "/v1/stores/shop?force=true&timeout=2s").status in (503, 504)
+    expect(leader.client().request("GET", "/v1/stores/shop"), 200)
 
 
 def interrupt_each_step(both, interrupt, counts):
@@ -209,7 +344,7 @@ def changes_or_copies(request):
 
 def test_a_killed_command_continues(make_cluster, directory):
     with Clusters(make_cluster, directory) as both:
-        assert interrupt_each_step(both, lambda side, name: both.process.kill(), changes_or_copies) >= 9
+        assert interrupt_each_step(both, lambda side, name: both.process.kill(), changes_or_copies) >= 8
 
 
 @harness.long
@@ -220,7 +355,7 @@ def test_a_leader_is_killed_at_each_step(make_cluster, directory):
             cluster.node(found.get(name, found["default"])["leader"] or 1).kill()
 
     with Clusters(make_cluster, directory, 3) as both:
-        assert interrupt_each_step(both, kill_leaders, changes_or_copies) >= 9
+        assert interrupt_each_step(both, kill_leaders, changes_or_copies) >= 8
 
 
 test_a_leader_is_killed_at_each_step.deadline_seconds = 300

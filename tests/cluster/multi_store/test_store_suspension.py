@@ -133,7 +133,7 @@ def test_it_survives_restarts_and_restores(make_cluster, directory):
         assert {name for name, state in listed(copy.nodes[0], "suspended").items() if state is True} == expected
         cairn(copy, "store", "resume", "early")
         assert Store(copy, "early").contents() == {"name": "early"}
-    assert "may have been moved" in cairn(copy, "store", "resume", "resumed").stderr
+    assert "may have been moved" in cairn(copy, "store", "resume", "resumed", status=1).stderr
 
     cairn(cluster, "backup", file, "--store", "early")
     assert "stays suspended" in cairn(cluster, "store", "restore", "early", file, "--replace").stdout

@@ -86,6 +86,7 @@ def check_stores(cluster, version):
     client = stores.admin(cluster)
     found = stores.listed(client)
     if int(version) >= 21:
+        assert ("stays_suspended" in found["moved"]["move"]) == (int(version) >= 22), found
         assert found["moved"]["suspended"] and found.pop("moved")["move"]["stage"] == "left", found
     assert set(found) == {"default", "empty", *known} and found["tenant"]["max_bytes"] == 2000, found
     for name, store in known.items():

@@ -23,7 +23,7 @@ export function SuspendedNotice() {
       </span>
       <p>
         It keeps its data, but serves no reads or writes.{" "}
-        {is_for_move ? "Resume it here only if the other cluster doesn't serve it:" : "Unless it has moved, a cluster administrator can resume it:"}
+        {is_for_move ? "This command cancels a move, but refuses if the store may serve elsewhere:" : "Unless it has moved, a cluster administrator can resume it:"}
       </p>
       <Command text={`cairn store resume ${shellWord(name ?? "NAME")}${endpointOption(base)}`} />
     </div>
