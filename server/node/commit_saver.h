@@ -13,7 +13,7 @@ namespace cairn::server {
 class CommitSaver {
  public:
     CommitSaver(const StoreSet& stores, const ClusterMetadata& metadata, const NodeOptions& options,
-                JobRunner& runner)
+                const JobRunner& runner)
         : stores_(stores),
           metadata_(metadata),
           options_(options),
@@ -43,7 +43,7 @@ class CommitSaver {
     const StoreSet& stores_;
     const ClusterMetadata& metadata_;
     const NodeOptions& options_;
-    JobRunner& runner_;
+    const JobRunner& runner_;
     StoreSet::Tombstones saved_tombstones_;
     Positions saved_;
     fsm::ClientAddresses saved_addresses_;  // as they are at these positions

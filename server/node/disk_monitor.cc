@@ -11,7 +11,7 @@
 
 namespace cairn::server {
 
-DiskMonitor::DiskMonitor(StoreSet& stores, raft::Storage& storage, JobRunner& runner,
+DiskMonitor::DiskMonitor(StoreSet& stores, raft::Storage& storage, const JobRunner& runner,
                          DiskOptions options, std::int64_t now_ns)
     : stores_(stores),
       storage_(storage),

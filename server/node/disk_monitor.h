@@ -14,9 +14,9 @@
 #include "raft/core/node.h"
 #include "raft/core/storage.h"
 #include "raft/disk/data_directory.h"
-#include "server/node/job_runner.h"
 #include "server/node/member_disks.h"
 #include "server/node/stall_detector.h"
+#include "server/store/job_runner.h"
 
 namespace cairn::server {
 
@@ -38,8 +38,8 @@ class StoreSet;
 
 class DiskMonitor {
  public:
-    DiskMonitor(StoreSet& stores, raft::Storage& storage, JobRunner& runner, DiskOptions options,
-                std::int64_t now_ns);
+    DiskMonitor(StoreSet& stores, raft::Storage& storage, const JobRunner& runner,
+                DiskOptions options, std::int64_t now_ns);
 
     void tick(std::int64_t now_ns);
     // A write of the log has ended.
@@ -67,7 +67,7 @@ class DiskMonitor {
 
     StoreSet& stores_;
     raft::Storage& storage_;
-    JobRunner& runner_;
+    const JobRunner& runner_;
     const DiskOptions options_;
     StallDetector log_writes_;
     StallDetector checks_;

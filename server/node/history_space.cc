@@ -39,7 +39,7 @@ std::uint64_t snapshot_reserve_bytes(const StoreSet& stores) {
 void HistorySpace::tick(std::int64_t steady_ns, std::uint64_t upload_bytes) {
     const DiskHistoryOptions& history = options_.disk_history;
     const raft::DataDirectory* const directory = options_.disk.directory;
-    if (!history.run || history.archive.keep_ns == 0 || directory == nullptr) {
+    if (!history.runner.run || history.archive.keep_ns == 0 || directory == nullptr) {
         return;
     }
     now_ns_ = steady_ns;
@@ -58,11 +58,11 @@ void HistorySpace::tick(std::int64_t steady_ns, std::uint64_t upload_bytes) {
     next_measurement_ns_ = steady_ns + space_interval_ns;
     // Jobs end in order, so share() sees the sizes that the histories had at the measurement.
     const auto free_bytes = std::make_shared<std::optional<std::uint64_t>>();
-    history.run([=] { *free_bytes = directory->files().free_bytes(directory->path()); },
-                [this, free_bytes] {
-                    is_measuring_ = false;
-                    share(std::min(free_bytes->value_or(UINT64_MAX), unlimited_disk_bytes));
-                });
+    history.runner.run([=] { *free_bytes = directory->files().free_bytes(directory->path()); },
+                       [this, free_bytes] {
+                           is_measuring_ = false;
+                           share(std::min(free_bytes->value_or(UINT64_MAX), unlimited_disk_bytes));
+                       });
 }
 
 // The log must be able to grow, and each store to take a snapshot.

@@ -35,7 +35,7 @@ void HostedStore::open_snapshots(raft::FileSystem& files, const std::string& dir
             spdlog::error("can't create the directory of a store: {}; retrying", open_error_);
         }
     };
-    jobs_ += node_.runner.run(open, counted(on_opened)) ? 1 : 0;
+    runner_.run(open, on_opened);
 }
 
 void HostedStore::start(raft::CoreStart log, fsm::StateMachine state, NodeState& node,
@@ -47,15 +47,8 @@ void HostedStore::start(raft::CoreStart log, fsm::StateMachine state, NodeState&
             request(delay_ns);
         };
     }
-    for (auto* const runner : {&options.disk_history.run, &options.long_jobs.run}) {
-        if (*runner) {
-            *runner = [this, run = *runner](std::function<void()> work,
-                                            std::function<void()> done) {
-                ++jobs_;
-                run(std::move(work), counted(std::move(done)));
-            };
-        }
-    }
+    options.disk_history.runner = counted(options.disk_history.runner);
+    options.long_jobs.runner = counted(options.long_jobs.runner);
     replica_ = std::make_unique<Replica>(
         raft::Core(setup_.core, std::move(log)), std::move(state), options,
         ReplicaSurroundings{node_.storage, *this, *this, node, *setup_.view, node_.clock,
@@ -86,18 +79,22 @@ void HostedStore::flush() {
 }
 
 bool HostedStore::run(std::function<void(raft::SnapshotStore&)> work, std::function<void()> done) {
-    const bool is_queued =
-        node_.runner.run([snapshots = snapshots_, work = std::move(work)] { work(*snapshots); },
-                         counted(std::move(done)));
-    jobs_ += is_queued ? 1 : 0;
-    return is_queued;
+    return runner_.run([snapshots = snapshots_, work = std::move(work)] { work(*snapshots); },
+                       std::move(done));
 }
 
-std::function<void()> HostedStore::counted(std::function<void()> done) {
-    return [this, done = std::move(done)] {
-        --jobs_;
-        done();
-    };
+JobRunner HostedStore::counted(const JobRunner& runner) {
+    if (!runner.run) {
+        return {};
+    }
+    return {[this, runner](JobRunner::Job work, JobRunner::Job done) {
+        const bool is_queued = runner.run(std::move(work), [this, done = std::move(done)] {
+            --jobs_;
+            done();
+        });
+        jobs_ += is_queued ? 1 : 0;
+        return is_queued;
+    }};
 }
 
 }  // namespace cairn::server

@@ -71,14 +71,15 @@ class HostedStore final : private raft::Transport, private SnapshotRunner {
 
     // SnapshotRunner
     bool run(std::function<void(raft::SnapshotStore&)> work, std::function<void()> done) override;
-    void release_free_memory() override { node_.runner.release_free_memory(); }
+    void release_free_memory() override { setup_.replica.release_free_memory(); }
 
-    // Counts a job until the result is called.
-    std::function<void()> counted(std::function<void()> done);
+    // Returns a runner whose jobs count for has_jobs().
+    JobRunner counted(const JobRunner& runner);
 
     StoreSetup setup_;
     const NodeSurroundings& node_;
     StoreScheduler& scheduler_;
+    const JobRunner runner_ = counted(node_.runner);
     std::string note_suffix_;  // makes a PeerNote this store's
     std::shared_ptr<raft::SnapshotStore> snapshots_;
     std::string open_error_;  // the last one that was logged

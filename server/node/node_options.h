@@ -44,7 +44,7 @@ struct NodeOptions : ReplicaOptions {
 struct NodeSurroundings {
     raft::Storage& storage;
     raft::Transport& transport;
-    JobRunner& runner;
+    JobRunner runner;  // the snapshot thread
     NodeView& view;
     Clock& clock;
     // Asks for a call of NodeHost::turn() soon; several requests may share one.

@@ -22,7 +22,7 @@ class StoreCreator {
     static constexpr std::int64_t restore_ns_max = 600 * ns_per_s;
 
     StoreCreator(const NodeParts& node, Uploads& uploads, const HistorySpace& space,
-                 const LinkProbe& links, JobRunner& runner, const NodeOptions& options,
+                 const LinkProbe& links, const JobRunner& runner, const NodeOptions& options,
                  const NodeState& state, Clock& clock)
         : node_(node),
           uploads_(uploads),
@@ -84,7 +84,7 @@ class StoreCreator {
     Uploads& uploads_;
     const HistorySpace& space_;
     const LinkProbe& links_;
-    JobRunner& runner_;
+    const JobRunner& runner_;
     const NodeOptions& options_;
     const NodeState& state_;
     Clock& clock_;

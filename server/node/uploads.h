@@ -22,7 +22,7 @@ class Uploads {
     // An upload that has been idle this long gives way to one that would be refused.
     static constexpr std::int64_t abandoned_ns = 10 * ns_per_s;
 
-    Uploads(const NodeOptions& options, JobRunner& runner, const HistorySpace& space,
+    Uploads(const NodeOptions& options, const JobRunner& runner, const HistorySpace& space,
             std::function<void()> request_turn)
         : options_(options),
           runner_(runner),
@@ -57,7 +57,7 @@ class Uploads {
     bool remove_idle_since(std::int64_t steady_ns);
 
     const NodeOptions& options_;
-    JobRunner& runner_;
+    const JobRunner& runner_;
     const HistorySpace& space_;
     std::function<void()> request_turn_;
     std::map<std::uint64_t, Upload> uploads_;

@@ -62,28 +62,15 @@ class RaftThread::Relay final : public raft::TransportReceiver {
     void on_delivered() override { node->on_delivered(); }
 };
 
-// Runs jobs on the snapshot thread and reports their end on this one.
-class RaftThread::Runner final : public JobRunner {
- public:
-    explicit Runner(boost::asio::io_context& context) : context_(context), thread_(jobs_max) {
-        // The snapshot thread loads the values that the Raft thread later replaces.
-        thread_.submit([] { share_main_arena(); });
-    }
-
-    bool run(std::function<void()> work, std::function<void()> done) override {
-        return thread_.submit([this, work = std::move(work), done = std::move(done)] {
+// `submit` passes a job to the other thread, and returns whether that has taken it.
+JobRunner RaftThread::runner_of(std::function<bool(JobRunner::Job)> submit) {
+    return {[this, submit = std::move(submit)](JobRunner::Job work, JobRunner::Job done) {
+        return submit([this, work = std::move(work), done = std::move(done)] {
             work();
             boost::asio::post(context_, done);
         });
-    }
-    void release_free_memory() override { purge_heap(); }
-    void stop() { thread_.stop(); }
-
- private:
-    static constexpr std::size_t jobs_max = 1024;
-    boost::asio::io_context& context_;
-    raft::SnapshotThread thread_;
-};
+    }};
+}
 
 RaftThread::RaftThread(const RaftThreadOptions& options, StoredData data,
                        raft::DataDirectory& directory, NodeView& view)
@@ -98,11 +85,13 @@ RaftThread::RaftThread(const RaftThreadOptions& options, StoredData data,
                 }
             });
         });
-    runner_ = std::make_unique<Runner>(context_);
+    // The snapshot thread loads the values that the Raft thread later replaces.
+    snapshot_thread_.submit([] { share_main_arena(); });
+    options_.replica.release_free_memory = purge_heap;
     // The saved list is only a hint for a start without a log, so saving it can fail or be late.
     options_.replica.records.on_members = [this, &directory](
                                               const MemberRecordOptions::Members& members) {
-        runner_->run(
+        runner_.run(
             [&directory, members] {
                 if (const std::string error = directory.note_members(members); !error.empty()) {
                     spdlog::warn("can't save the list of members in the data directory: {}", error);
@@ -111,7 +100,8 @@ RaftThread::RaftThread(const RaftThreadOptions& options, StoredData data,
             [] {});
     };
     start_history(options_.replica.disk_history);
-    options_.replica.long_jobs.run = std::bind_front(&RaftThread::run_long_job, this);
+    options_.replica.long_jobs.runner =
+        runner_of(std::bind_front(&RaftThread::submit_long_job, this));
     options_.replica.disk.directory = &directory;
     options_.replica.disk.was_damaged_at_start = data.was_damaged;
     options_.replica.disk.on_lost = raft::DiskThread::end_process;
@@ -129,7 +119,7 @@ RaftThread::RaftThread(const RaftThreadOptions& options, StoredData data,
     }
     node_ =
         std::make_unique<NodeHost>(options_.core, std::move(data), options_.replica,
-                                   NodeSurroundings{*disk_, *transport_, *runner_, view,
+                                   NodeSurroundings{*disk_, *transport_, runner_, view,
                                                     system_clock(), [this] { request_turn(); }});
     relay_->node = node_.get();
 }
@@ -141,7 +131,7 @@ RaftThread::~RaftThread() {
     history_thread_.join();
     long_job_threads_.stop();
     long_job_threads_.join();
-    runner_->stop();
+    snapshot_thread_.stop();
     disk_->stop();
     node_->commits().save_now();
 }
@@ -150,21 +140,19 @@ void RaftThread::start_history(DiskHistoryOptions& history) {
     history.archive.file.files = &directory_.files();
     history.archive.file.disk_id = options_.core.disk_id;
     boost::asio::post(history_thread_, [] { pthread_setname_np(pthread_self(), "cairn-history"); });
-    history.run = [this](std::function<void()> work, std::function<void()> done) {
-        boost::asio::post(history_thread_, [this, work = std::move(work), done = std::move(done)] {
-            work();
-            boost::asio::post(context_, done);
-        });
-    };
+    history.runner = runner_of([this](JobRunner::Job job) {
+        boost::asio::post(history_thread_, std::move(job));
+        return true;
+    });
 }
 
-void RaftThread::run_long_job(std::function<void()> work, std::function<void()> done) {
-    boost::asio::post(long_job_threads_, [this, work = std::move(work), done = std::move(done)] {
+bool RaftThread::submit_long_job(JobRunner::Job job) {
+    boost::asio::post(long_job_threads_, [job = std::move(job)] {
         pthread_setname_np(pthread_self(), "cairn-long");
         share_main_arena();  // the Raft thread later replaces the values that it allocates
-        work();
-        boost::asio::post(context_, done);
+        job();
     });
+    return true;
 }
 
 std::string RaftThread::start(const std::string& http_address, const std::string& etcd_url) {

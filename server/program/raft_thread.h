@@ -56,10 +56,12 @@ class RaftThread {
 
  private:
     class Relay;
-    class Runner;
+
+    static constexpr std::size_t snapshot_jobs_max = 1024;
 
     void start_history(DiskHistoryOptions& history);
-    void run_long_job(std::function<void()> work, std::function<void()> done);
+    JobRunner runner_of(std::function<bool(JobRunner::Job)> submit);
+    bool submit_long_job(JobRunner::Job job);
     void make_metrics(AskedPointer<GetMetrics> asked);
     void request_turn();
     void request_turn_in(std::chrono::nanoseconds delay);
@@ -76,7 +78,9 @@ class RaftThread {
     std::unique_ptr<Relay> relay_;
     std::unique_ptr<raft::TcpTransport> transport_;
     std::unique_ptr<raft::DiskThread> disk_;
-    std::unique_ptr<Runner> runner_;
+    raft::SnapshotThread snapshot_thread_{snapshot_jobs_max};
+    const JobRunner runner_ =
+        runner_of(std::bind_front(&raft::SnapshotThread::submit, &snapshot_thread_));
     boost::asio::thread_pool history_thread_{1};
     // With several, a store's long job rarely waits for that of another.
     boost::asio::thread_pool long_job_threads_{4};

@@ -11,7 +11,7 @@ namespace cairn::server {
 
 Leadership::Leadership(raft::Node& node, raft::Transport& transport, const NodeState& host,
                        Clock& clock, const std::string& log_prefix, const Options& options,
-                       const std::function<void()>& request_turn)
+                       const std::function<void()>& request_turn, Procedures& procedures)
     : node_(node),
       transport_(transport),
       host_(host),
@@ -21,7 +21,7 @@ Leadership::Leadership(raft::Node& node, raft::Transport& transport, const NodeS
       leaderless_ns_max_(options.leaderless_ns_max),
       hand_overs_(options.hand_over_pause_ns),
       leaderless_since_ns_(clock.steady_ns()),
-      transfers_(request_turn) {}
+      procedures_(procedures) {}
 
 void Leadership::on_change(std::int64_t now_ns) {
     const raft::Core& core = node_.core();
@@ -88,13 +88,13 @@ void Leadership::submit(AskedPointer<TransferLeadership> asked) {
         answer(asked, Failure::conflict);
         return;
     }
-    transfers_.spawn(transfer(asked), [asked]() mutable { answer(asked, Failure::draining); });
+    procedures_.spawn(transfer(asked), [asked]() mutable { answer(asked, Failure::draining); });
 }
 
 // If another node is elected because the target didn't get its votes in time, that node is asked.
 Procedure<> Leadership::transfer(AskedPointer<TransferLeadership> asked) {
     const auto is_leaderless = [this] {
-        return leaderless_ns(transfers_.now_ns()) > leaderless_ns_max_;
+        return leaderless_ns(procedures_.now_ns()) > leaderless_ns_max_;
     };
     if (node_.core().leader_id() == asked->query.member) {
         request_transfer(asked->query);  // records the choice, so the balancer keeps this leader
@@ -105,7 +105,7 @@ Procedure<> Leadership::transfer(AskedPointer<TransferLeadership> asked) {
         const auto has_changed = [&, seen = changes_] {
             return changes_ != seen || is_leaderless();
         };
-        if (!co_await transfers_.until(has_changed, asked->deadline_ns)) {
+        if (!co_await procedures_.until(has_changed, asked->deadline_ns)) {
             co_return answer(asked, has_begun ? Failure::unknown : Failure::timeout);
         }
         if (is_leaderless()) {

@@ -27,7 +27,7 @@ class Leadership {
     // The arguments by reference outlive it.
     Leadership(raft::Node& node, raft::Transport& transport, const NodeState& host, Clock& clock,
                const std::string& log_prefix, const Options& options,
-               const std::function<void()>& request_turn);
+               const std::function<void()>& request_turn, Procedures& procedures);
 
     void submit(AskedPointer<TransferLeadership> asked);
     // If this node leads, makes `target` the leader for an operator.
@@ -44,11 +44,7 @@ class Leadership {
     void watch_disk(std::int64_t now_ns);
     // The role, the term or the leader has changed.
     void on_change(std::int64_t now_ns);
-    void turn(std::int64_t now_ns) { transfers_.turn(now_ns); }
-    // Responds to all requests that wait.
-    void stop() { transfers_.stop(); }
 
-    bool is_idle() const { return transfers_.size() == 0 && leader_ != 0; }
     // As of the last on_change(); 0: none.
     raft::NodeId leader() const { return leader_; }
     // When this node learned of the leader; 0: there is none.
@@ -79,7 +75,7 @@ class Leadership {
     std::int64_t leaderless_since_ns_;
     std::uint64_t changes_ = 0;
     v1::LeaderChoice choice_;
-    Procedures transfers_;
+    Procedures& procedures_;
 };
 
 std::string_view role_text(raft::RoleName role);

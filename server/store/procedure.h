@@ -83,6 +83,8 @@ class Procedures {
     void spawn(Procedure<> procedure, std::function<void()> on_stop = [] {});
     // Resumes each procedure whose wait is over.
     void turn(std::int64_t now_ns);
+    // For procedures that are spawned before the next turn().
+    void set_time(std::int64_t now_ns) { now_ns_ = now_ns; }
     // Ends all of them where they wait. Jobs may still be running.
     void stop();
 

@@ -38,8 +38,8 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
                  options.snapshots.log_memory_bytes_max),
       writes_(node_, transport_, state_, admission_, options.writes, options.random_seed >> 2U),
       history_keeper_(state_, options.disk_history, clock_, request_turn_),
-      history_reads_(state_, history_keeper_, host_.permits),
-      history_copier_(node_, transport_, history_keeper_, history_reads_),
+      history_reads_(state_, history_keeper_, procedures_, host_.permits),
+      history_copier_(node_, transport_, history_keeper_, history_reads_, procedures_),
       reads_(node_, state_, lender_, history_reads_, view_, clock_, options.reads,
              {.status =
                   [this](AskedPointer<GetStatus> asked, Failure failure) {
@@ -60,10 +60,12 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
       clock_keeper_(node_, state_, writes_, clock_),
       applier_(node_.core(), history_keeper_, lender_, clock_, options.applied_per_turn_max),
       leadership_(node_, transport_, host_, clock_, snapshots_.log_prefix,
-                  {surroundings.hand_over_pause_ns, options.reads.hold_ns}, request_turn_),
+                  {surroundings.hand_over_pause_ns, options.reads.hold_ns}, request_turn_,
+                  procedures_),
       tokens_(node_.core(), state_, options.operator_token, options.needs_tokens,
               std::bind_front(&Replica::submit, this)),
       steady_ns_(clock_.steady_ns()) {
+    procedures_.set_time(steady_ns_);
     adopt_state(*state_.data());
     view_.founding_id = lineage_.founding_id();
     view_.loaded = loaded_values();
@@ -176,6 +178,7 @@ void Replica::open_backup(AskedPointer<CreateBackup> asked, Failure failure) {
 
 void Replica::turn() {
     steady_ns_ = clock_.steady_ns();
+    procedures_.set_time(steady_ns_);
     lender_.turn();
     clock_keeper_.turn(may_propose(), history_keeper_.awaits_clock(), steady_ns_);
     history_keeper_.set_share(host_.used.backlog_bytes - reported_.backlog_bytes);
@@ -197,7 +200,7 @@ void Replica::turn() {
     view_.founding_id.store(lineage_.founding_id(), std::memory_order_relaxed);
     serve_reads();
     backups_.turn(steady_ns_);
-    leadership_.turn(steady_ns_);
+    procedures_.turn(steady_ns_);
     if (steady_ns_ - last_sweep_ns_ >= sweep_interval_ns) {
         last_sweep_ns_ = steady_ns_;
         writes_.sweep(steady_ns_, leadership_.leaderless_ns(steady_ns_));
@@ -279,9 +282,10 @@ bool Replica::has_caught_up() const {
 
 // The steady time at which it needs a turn although nothing has happened.
 std::int64_t Replica::next_turn_ns() {
-    const bool is_idle = lender_.is_idle() && writes_.idle() && writes_.reply_bytes() == 0 &&
-                         snapshots_.is_idle() && log_sender_.is_idle() && backups_.is_idle() &&
-                         history_reads_.is_idle() && leadership_.is_idle() && tokens_.are_known();
+    const bool is_idle = procedures_.size() == 0 && lender_.is_idle() && writes_.idle() &&
+                         writes_.reply_bytes() == 0 && snapshots_.is_idle() &&
+                         log_sender_.is_idle() && backups_.is_idle() && history_reads_.is_idle() &&
+                         leadership_.leader() != 0 && tokens_.are_known();
     const std::int64_t deadline_ns = leads() ? state_.next_deadline_ns() : 0;
     const std::int64_t left_ns =
         deadline_ns == 0
@@ -510,7 +514,7 @@ void Replica::stop() {
     history_reads_.stop();
     reads_.stop();
     backups_.stop();
-    leadership_.stop();
+    procedures_.stop();
 }
 
 void Replica::close() {

@@ -27,6 +27,7 @@
 #include "server/store/leadership.h"
 #include "server/store/lineage.h"
 #include "server/store/node_state.h"
+#include "server/store/procedure.h"
 #include "server/store/read/read_service.h"
 #include "server/store/snapshot/backup_service.h"
 #include "server/store/snapshot/log_sender.h"
@@ -52,6 +53,8 @@ struct ReplicaOptions {
     DiskHistoryOptions disk_history;
     LongJobOptions long_jobs;
     SnapshotLimits snapshots;
+    // For a job that has freed much memory and is about to allocate as much.
+    std::function<void()> release_free_memory = [] {};
     LogFiles log_files;
     BackupLimits backups;
     std::size_t token_bytes_max = std::size_t{64} << 20U;  // for the tokens of all stores
@@ -251,6 +254,9 @@ class Replica final : public raft::NodeHandler {
     Applier applier_;
     Leadership leadership_;
     TokenKeeper tokens_;
+    // It comes last, so that procedures end before the parts that they use. Constructors only keep
+    // a reference.
+    Procedures procedures_{request_turn_};
 
     std::int64_t steady_ns_;  // when the current event or turn began
     std::int64_t last_sweep_ns_ = 0;

@@ -21,11 +21,11 @@ void StateLender::turn() {
 
 void StateLender::begin() {
     loan_->state = state_.lend();
-    options_.run([loan = loan_] { loan->work(*loan->state); },
-                 [this] {
-                     loan_->has_ended = true;
-                     request_turn_();
-                 });
+    options_.runner.run([loan = loan_] { loan->work(*loan->state); },
+                        [this] {
+                            loan_->has_ended = true;
+                            request_turn_();
+                        });
 }
 
 void StateLender::end() {
@@ -44,7 +44,7 @@ void StateLender::collect_garbage() {
         if (object.use_count() == 1) {
             // Copies of the job must not own the object.
             const auto owner = std::make_shared<std::shared_ptr<const void>>(std::move(object));
-            options_.run([owner] { owner->reset(); }, [] {});
+            options_.runner.run([owner] { owner->reset(); }, [] {});
         }
     }
     std::erase(garbage_, nullptr);

@@ -12,14 +12,13 @@
 #include <utility>
 #include <vector>
 
+#include "server/store/job_runner.h"
 #include "server/store/store_state.h"
 
 namespace cairn::server {
 
 struct LongJobOptions {
-    // Runs `work` on another thread, then `done` on the Raft thread, never before it returns. Jobs
-    // may overlap. Without it, no work counts as long.
-    std::function<void(std::function<void()> work, std::function<void()> done)> run;
+    JobRunner runner;  // its jobs may overlap; without it, no work counts as long
     // Work on more values is long. Deleting so many takes about 8 ms.
     std::size_t short_values_max = 4'000;
 };
@@ -34,7 +33,9 @@ class StateLender {
         : state_(state), options_(std::move(options)), request_turn_(std::move(request_turn)) {}
 
     std::size_t short_values_max() const { return options_.short_values_max; }
-    bool is_long(std::size_t values) const { return values > short_values_max() && options_.run; }
+    bool is_long(std::size_t values) const {
+        return values > short_values_max() && options_.runner.run;
+    }
 
     // Whether a job is waiting or running. No entry may be applied then.
     bool is_busy() const { return loan_ != nullptr; }

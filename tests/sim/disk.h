@@ -18,7 +18,6 @@
 #include "raft/core/storage.h"
 #include "raft/disk/snapshot_store.h"
 #include "raft/disk/wal.h"
-#include "server/node/job_runner.h"
 #include "server/store/snapshot/snapshot_service.h"
 #include "tests/sim/random.h"
 #include "tests/sim/swarm.h"
@@ -142,7 +141,7 @@ class SimStorage final : public raft::Storage {
     std::int64_t stall_ns_ = 0;
 };
 
-class SimRunner final : public server::JobRunner {
+class SimRunner {
  public:
     SimRunner(std::shared_ptr<raft::SnapshotStore> store, Durable& durable, const Swarm& swarm,
               Random random, Schedule schedule)
@@ -152,7 +151,7 @@ class SimRunner final : public server::JobRunner {
           random_(random),
           schedule_(std::move(schedule)) {}
 
-    bool run(std::function<void()> work, std::function<void()> done) override;
+    bool run(std::function<void()> work, std::function<void()> done);
     void run_what_is_under_way();
     raft::SnapshotStore& store() { return *store_; }
 

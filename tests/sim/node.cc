@@ -255,13 +255,14 @@ void SimNode::add_handlers(server::NodeOptions& options) {
         save([members](raft::DataDirectory& directory) { return directory.note_members(members); });
     };
     options.long_jobs.short_values_max = world_.swarm.short_values_max;
-    options.long_jobs.run = [this](std::function<void()> work, std::function<void()> done) {
+    options.long_jobs.runner.run = [this](std::function<void()> work, std::function<void()> done) {
         const bool is_slow = mischief_ && random_.chance(300);
         schedule(random_.around(is_slow ? 1 * second : 500 * us),
                  [work = std::move(work), done = std::move(done)] {
                      work();
                      done();
                  });
+        return true;
     };
     options.on_applied = std::bind_front(&SimNode::on_applied, this);
     // A new cluster doesn't wait for founders that never started. It is upgraded then.
@@ -404,7 +405,11 @@ void SimNode::build(server::StoredData data) {
     turn_requested_ = false;
     host_ = std::make_unique<server::NodeHost>(
         core_options(), std::move(data), replica_options(),
-        server::NodeSurroundings{*storage_, *transport_, *runner_, view_, *this,
+        server::NodeSurroundings{*storage_,
+                                 *transport_,
+                                 {std::bind_front(&SimRunner::run, runner_.get())},
+                                 view_,
+                                 *this,
                                  [this] { request_turn(); }});
     replica_ = host_->stores().replica_of(fsm::default_store_id);
     host_->add_channel(*this);

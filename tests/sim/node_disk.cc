@@ -30,11 +30,12 @@ server::DiskHistoryOptions SimNode::history_options() {
     options.archive.bytes_max = swarm.history_disk_bytes;
     options.backlog_bytes_max = swarm.history_backlog_bytes;
     options.log_bytes = 2 * swarm.segment_bytes;
-    options.run = [this](std::function<void()> work, std::function<void()> done) {
+    options.runner.run = [this](std::function<void()> work, std::function<void()> done) {
         history_jobs_.push_back({std::move(work), std::move(done)});
         if (history_jobs_.size() == 1) {
             begin_history_job();
         }
+        return true;
     };
     return options;
 }

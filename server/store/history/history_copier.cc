@@ -63,7 +63,6 @@ class PartForMember final : public HistoryRead {
 }  // namespace
 
 void HistoryCopier::turn(fsm::Version cluster_version, std::int64_t now_ns) {
-    procedures_.turn(now_ns);
     const history::ArchiveStatus& status = keeper_.status();
     if (peer_ != 0 || !keeper_.is_on() || !status.missing_after || !keeper_.is_status_current() ||
         cluster_version < fsm::history_version) {

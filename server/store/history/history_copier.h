@@ -19,8 +19,12 @@ namespace cairn::server {
 class HistoryCopier {
  public:
     HistoryCopier(const raft::Node& node, raft::Transport& transport, HistoryKeeper& keeper,
-                  HistoryReads& reads)
-        : node_(node), transport_(transport), keeper_(keeper), reads_(reads) {}
+                  HistoryReads& reads, Procedures& procedures)
+        : node_(node),
+          transport_(transport),
+          keeper_(keeper),
+          reads_(reads),
+          procedures_(procedures) {}
 
     void turn(fsm::Version cluster_version, std::int64_t now_ns);
     // Otherwise no member that can be reached has more for this node.
@@ -41,11 +45,11 @@ class HistoryCopier {
     raft::Transport& transport_;
     HistoryKeeper& keeper_;
     HistoryReads& reads_;
+    Procedures& procedures_;
     fsm::Cursor until_;      // where the hole ends
     raft::NodeId peer_ = 0;  // that it copies from
     std::uint64_t request_id_ = 0;
     std::optional<v1::HistoryPart> part_;  // the response; an empty one: the member has nothing
-    Procedures procedures_{[] {}};         // messages and jobs ask for the turns
     // Steady times.
     std::int64_t asked_ns_ = 0;
     std::int64_t next_round_ns_ = 0;

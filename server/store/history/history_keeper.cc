@@ -42,7 +42,7 @@ HistoryKeeper::HistoryKeeper(const StoreState& state, DiskHistoryOptions options
         beginning_at(state.summary().applied_index(), state.summary().utc_ns());
     status_.oldest = pending_.after = pending_.last = start;
     retention_.erased_index = state.summary().forgotten_index();
-    if (options_.run) {
+    if (options_.runner.run) {
         ++unreported_holes_;
         submit([start](history::Archive& archive) { archive.open(start); },
                [this] { --unreported_holes_; });
@@ -194,7 +194,7 @@ void HistoryKeeper::submit(std::function<void(history::Archive&)> work,
                            std::function<void()> done) {
     progress_ns_ = jobs_++ == 0 ? now_ns_ : progress_ns_;
     const auto status = std::make_shared<history::ArchiveStatus>();
-    options_.run(
+    options_.runner.run(
         [archive = archive_, work = std::move(work), status] {
             work(*archive);
             *status = archive->status();

@@ -16,15 +16,14 @@
 #include "server/base/clock.h"
 #include "server/budget/fair_share.h"
 #include "server/history/archive.h"
+#include "server/store/job_runner.h"
 #include "server/store/store_state.h"
 
 namespace cairn::server {
 
 struct DiskHistoryOptions {
     history::ArchiveOptions archive;
-    // Runs `work` on the history thread, then `done` on the Raft thread, in the order of the calls
-    // and never before it returns. Without it, the disk isn't touched.
-    std::function<void(std::function<void()> work, std::function<void()> done)> run;
+    JobRunner runner;  // the history thread; without it, the disk isn't touched
     std::size_t backlog_bytes_max = std::size_t{16} << 20;  // of events that wait for that thread
     std::size_t index_bytes_max = std::size_t{16} << 20;    // in memory, for all stores together
     std::uint64_t log_bytes = 0;  // what stays free on the disk, besides room for a snapshot
@@ -37,7 +36,7 @@ class HistoryKeeper {
     HistoryKeeper(const StoreState& state, DiskHistoryOptions options, Clock& clock,
                   std::function<void()> request_turn);
 
-    bool is_on() const { return options_.run && options_.archive.keep_ns > 0; }
+    bool is_on() const { return options_.runner.run && options_.archive.keep_ns > 0; }
 
     // Call this after applying each entry.
     void on_applied(const fsm::StateMachine& data, std::string_view command) {

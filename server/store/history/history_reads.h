@@ -17,6 +17,7 @@
 #include "server/history/archive_reads.h"
 #include "server/store/backend.h"
 #include "server/store/history/history_keeper.h"
+#include "server/store/procedure.h"
 #include "server/store/semaphore.h"
 #include "server/store/store_state.h"
 #include "server/store/write/shared_limit.h"
@@ -47,7 +48,8 @@ class HistoryRead {
 
 class HistoryReads {
  public:
-    HistoryReads(const StoreState& state, HistoryKeeper& keeper, const NodePermits& permits = {})
+    HistoryReads(const StoreState& state, HistoryKeeper& keeper, Procedures& /*procedures*/,
+                 const NodePermits& permits = {})
         : state_(state), keeper_(keeper), permits_(permits.history_reads) {}
 
     // Its first step is in the next turn(). The pool for clients limits the number of reads.

@@ -83,9 +83,10 @@ class HistoryNode final : public Clock {
         DiskHistoryOptions options;
         options.archive.file = {&files, "/data/history", 7, true, file_bytes_};
         options.archive.keep_ns = 86'400 * fsm::test::second_ns;
-        options.run = [this](std::function<void()> work, std::function<void()> done) {
+        options.runner.run = [this](std::function<void()> work, std::function<void()> done) {
             jobs_.push_back(std::move(work));
             jobs_.push_back(std::move(done));
+            return true;
         };
         keeper_ = std::make_unique<HistoryKeeper>(state, std::move(options), *this, [] {});
         run_jobs();

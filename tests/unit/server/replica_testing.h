@@ -136,10 +136,12 @@ class FakePort final : public ReplyChannel {
 };
 
 // Keeps jobs until it is told to run them.
-class HeldRunner final : public SnapshotRunner, public JobRunner {
+class HeldRunner final : public SnapshotRunner {
  public:
-    bool run(std::function<void()> work, std::function<void()> done) override {
-        return run([work = std::move(work)](raft::SnapshotStore&) { work(); }, std::move(done));
+    operator JobRunner() {
+        return {[this](JobRunner::Job work, JobRunner::Job done) {
+            return run([work = std::move(work)](raft::SnapshotStore&) { work(); }, std::move(done));
+        }};
     }
     bool run(std::function<void(raft::SnapshotStore&)> work, std::function<void()> done) override {
         if (jobs.size() >= jobs_max) {

@@ -22,9 +22,11 @@ struct LendingNode {
     NodeOptions options() {
         NodeOptions options = Rig::options({});
         options.long_jobs.short_values_max = 10;
-        options.long_jobs.run = [this](std::function<void()> work, std::function<void()> done) {
+        options.long_jobs.runner.run = [this](std::function<void()> work,
+                                              std::function<void()> done) {
             jobs.push_back(std::move(work));
             jobs.push_back(std::move(done));
+            return true;
         };
         return options;
     }
