@@ -163,6 +163,10 @@ bool Endpoints::next(Asked& asked, milliseconds least_left) {
     if (failed_for_good_ >= endpoints_.size()) {
         return false;
     }
+    if (report_ != nullptr && problem_reason(asked.reply) == Reason::store_suspended &&
+        !is_suspended_->exchange(true)) {
+        report_("waiting for the store: " + asked.verdict.reason);
+    }
     if (!most_telling_ || most_telling_->reply.status == 200 ||
         says_more(asked.reply, most_telling_->reply)) {
         most_telling_ = asked;

@@ -5,8 +5,10 @@
 // said if no attempt can have changed anything.
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <stop_token>
 #include <string>
@@ -75,6 +77,12 @@ class Endpoints {
     // Sleeps. False: the stop token has ended that.
     bool pause(std::chrono::nanoseconds time) const;
 
+    // Calls `report` with a message when retries begin because the store is suspended. This object
+    // and its later copies together do that once for each suspension, on any of their threads.
+    void report_suspensions(void (*report)(const std::string&)) { report_ = report; }
+    // Records that the store has served a request, so that the next suspension is reported too.
+    void mark_served() { *is_suspended_ = false; }
+
     // The timeout starts now.
     void begin();
     // Goes to the next node, after a pause when all were tried. `asked` is the attempt at the
@@ -99,6 +107,8 @@ class Endpoints {
     std::optional<Asked> most_telling_;  // since begin()
     Clock::time_point give_up_at_;
     std::stop_token stop_;
+    void (*report_)(const std::string&) = nullptr;
+    std::shared_ptr<std::atomic<bool>> is_suspended_ = std::make_shared<std::atomic<bool>>(false);
 };
 
 }  // namespace cairn::client

@@ -113,6 +113,9 @@ bool StreamReader::take_line(std::string_view line) {
         return false;
     }
     const bool is_first = !std::exchange(has_message_, true);
+    if (is_first) {
+        endpoints_.mark_served();
+    }
     const std::string type = string_of(message, "type");
     // `cluster` makes a node begin with one of these two. The sink gets the stream as it is
     // without.

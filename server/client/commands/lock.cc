@@ -7,6 +7,7 @@
 #include "server/base/parse_result.h"
 #include "server/base/printable.h"
 #include "server/client/commands/command.h"
+#include "server/client/terminal/output.h"
 
 namespace cairn::client {
 namespace {
@@ -50,7 +51,10 @@ class LockCommand final : public ClusterCommand {
 
     bool writes() const override { return true; }
 
-    int run(Session& session) override { return run_with_lock(options_, session); }
+    int run(Session& session) override {
+        session.endpoints.report_suspensions(complain);
+        return run_with_lock(options_, session);
+    }
 
     LockOptions options_;
 };

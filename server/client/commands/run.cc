@@ -206,6 +206,7 @@ class RunCommand final : public ClusterCommand {
     }
 
     int run(Session& session) override {
+        session.endpoints.report_suspensions(complain);
         if (!options_.restart) {
             return become_command(options_, session);
         }

@@ -72,6 +72,7 @@ class WatchCommand final : public ClusterCommand {
     }
 
     int run(Session& session) override {
+        session.endpoints.report_suspensions(complain);
         if (const Subscribe& stream = options_.stream;
             !stream.is_prefix && stream.name.ends_with('/')) {
             complain(fmt::format(

@@ -8,6 +8,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "server/client/api/reason.h"
 #include "server/client/api/stream.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/terminal/output.h"
@@ -199,7 +200,9 @@ void TransactionFeed::follow(const std::string& prefix, Endpoints endpoints, Pat
             wake_();
             return;
         }
-        if (!std::exchange(is_lost, true)) {
+        // `endpoints` has already reported a suspension.
+        if (problem_reason(asked.reply) != Reason::store_suspended &&
+            !std::exchange(is_lost, true)) {
             complain("can't follow changes, and will keep trying: " + asked.verdict.reason);
         }
         // A node that refuses the token responds at once.

@@ -2,13 +2,14 @@
 import contextlib
 import os
 import pathlib
+import subprocess
 import time
 
 import cluster as harness
 import etcd
 import stores
 import transports
-from cluster_backups import cairn, following, listed, new_store, now, restore, wait_saved
+from cluster_backups import cairn, environment_of, following, listed, new_store, now, restore, wait_saved
 from etcd import UNAVAILABLE
 from etcd_grpc import Grpc
 from stores import Store, eventually, expect
@@ -69,6 +70,46 @@ def test_streams_end(token_cluster):
             answer = reader.answer()
             assert answer.status == transports.ENDED or answer.reason == "store_suspended", (reader, answer)
         assert [etcd.error_of(watch.receive).code for watch in watches] + [waited().code] == [UNAVAILABLE] * 3
+
+
+@contextlib.contextmanager
+def running(store, path, *arguments):
+    """Yields two functions, which return the command's stdout and the lines of its stderr."""
+    out, err = path.with_suffix(".out"), path.with_suffix(".err")
+    with out.open("w") as stdout, err.open("w") as stderr, subprocess.Popen(
+            harness.dying_with_parent([harness.binary, *arguments]), env=environment_of(store, store.token),
+            stdin=subprocess.DEVNULL, stdout=stdout, stderr=stderr) as process:
+        try:
+            yield out.read_text, lambda: err.read_text().splitlines()
+        finally:
+            process.terminate()
+
+
+def test_commands_say_once_why_they_wait(token_cluster, directory):
+    store = new_tenant(token_cluster)
+    store.write("app/a", "first")
+    commands = (("watch", "app/a"), ("watch", "app/a", "--exec", "cat"),
+                ("run", "app/", "--restart", "--timeout", "2m", "--", "sh", "-c", "echo $A; exec sleep 600"),
+                ("lock", "lock", "--wait", "2m", "--", "echo", "first"), ("elect", "leader", "me", "--", "echo", "first"))
+    cairn(token_cluster, "store", "suspend", store.name)
+    check_suspended(store)
+
+    def resume(outputs, times, value):
+        def reports():
+            return {sum("waiting for the store: The store is suspended" in line for line in err()) for _, err in outputs}
+
+        eventually(lambda: reports() == {times}, "each command says why it waits")
+        cairn(token_cluster, "store", "resume", store.name)
+        store.write("app/a", value)
+        eventually(lambda: all(value in out() for out, _ in outputs), "each command continues")
+        assert reports() == {times} and not any("suspended" in out() for out, _ in outputs)
+
+    with contextlib.ExitStack() as stack:
+        started = [stack.enter_context(running(store, pathlib.Path(directory, str(number)), *command))
+                   for number, command in enumerate(commands)]
+        resume(started, 1, "first")
+        cairn(token_cluster, "store", "suspend", store.name)
+        resume(started[:3], 2, "second")
 
 
 def test_status_shows_it_without_a_problem(token_cluster):
