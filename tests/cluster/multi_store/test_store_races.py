@@ -167,7 +167,13 @@ def test_a_store_is_not_deleted_once_its_move_has_begun(cluster):
             check_status(deleted, 409, 503)
             expect(settled(request(one, "PATCH", path, {"move": {**step, "stage": "left"}})), 200)
             expect(settled(delete), 200)
+        else:
+            check_status(begun, 404, 503, 504)
+            expect(deleted, 200)
+        assert store.name not in listed(one.client())
+        return begun.status
 
+    assert attempt(1000, lambda begin, delete: (settled(begin), delete())) == 200  # a race may never have this order
     sweep(attempt, 24)
 
 
@@ -178,7 +184,9 @@ def test_a_creation_waits_a_moment_for_a_member_that_is_still_opening_the_store(
     slow = next(node for node in cluster.nodes if node is not leader)
     obstacle = pathlib.Path(slow.data_dir, "stores")
     obstacle.touch()
+    began = time.monotonic()
     expect(stores.add_store(leader.client(15 * harness.slowness), "shop"), 201)
+    assert time.monotonic() - began >= 1  # a lower bound holds on a slow machine, too
     leader.wait_for_log(f"store shop: no longer waiting for node {slow.id}")
     obstacle.unlink()
     check_status(settled(request(Store(cluster, "shop").on(slow), "PUT", "/v1/raw/k", "x")), 200, 201)
