@@ -187,3 +187,20 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "The newest backup of the store {{ $labels.store }} of {{ $labels.job }} is more than 5 minutes old"}
+
+      # The nodes record nothing about an unfinished upgrade, so this series carries its start forward; 0: there is none.
+      # Unlike "for", it survives gaps in scraping. The last line is for a rollback to a release without these metrics.
+      - record: job:cairn_upgrade_started_timestamp_seconds
+        expr: |
+          max by (job) (last_over_time(cairn_upgrade_pending[1d]))
+            * (max by (job) (last_over_time(job:cairn_upgrade_started_timestamp_seconds[7d])) > 0
+              or max by (job) (timestamp(cairn_upgrade_pending)))
+          or 0 * max by (job) (cairn_node_id unless cairn_upgrade_delay_seconds)
+      - alert: CairnUpgradeUnfinished
+        # After a week, or a day after a longer delay. The delay "never" is infinite.
+        expr: |
+          time() - (job:cairn_upgrade_started_timestamp_seconds > 0)
+            > on (job) clamp_min(max by (job) (last_over_time(cairn_upgrade_delay_seconds[1d])) + 86400, 7 * 86400)
+          and on (job) last_over_time(cairn_upgrade_pending[15m]) == 1
+        labels: {severity: warning}
+        annotations: {summary: "The upgrade of {{ $labels.job }} is unfinished after {{ $value | humanizeDuration }}"}

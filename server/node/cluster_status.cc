@@ -65,6 +65,7 @@ ClusterStatus NodeHost::cluster_status(const Replica& store) const {
         status.cluster_version = metadata_.version();
         status.upgrade = std::move(upgrade);
     }
+    status.upgrade_delay_ns = options_.upgrade_delay_ns;
     status.rejoins = cluster.committed_configuration().rejoins;
     status.removed = cluster.configuration().removed;
     raft::Index last_index = status.last_index;

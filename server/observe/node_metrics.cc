@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <array>
+#include <limits>
 #include <map>
 #include <optional>
 #include <string>
@@ -62,6 +63,17 @@ struct StoreGauges {
     std::int64_t snapshot_ns = 0;            // the longest
     std::map<raft::NodeId, StoreGauge> lag;  // in the stores that this node leads
 };
+
+void add_upgrade_metrics(const ClusterStatus& status, MetricsBuilder& out) {
+    if (status.cluster_version != 0) {
+        out.gauge("cairn_upgrade_pending",
+                  "1 if the cluster version is below that of this node's release, otherwise 0.",
+                  status.upgrade.has_value());
+    }
+    out.gauge("cairn_upgrade_delay_seconds", "The --upgrade-delay of this node; +Inf for never.",
+              status.upgrade_delay_ns ? seconds(*status.upgrade_delay_ns)
+                                      : std::numeric_limits<double>::infinity());
+}
 
 void add_raft_metrics(const Replica& replica, const ClusterStatus& status,
                       const StoreGauges& gauges, const StoreCounts& counts, MetricsBuilder& out) {
@@ -300,6 +312,7 @@ void add_node_metrics(const NodeHost& node, StoreTotals& totals, const raft::Dis
     const StoreCounts counts = totals.update(node.stores(), std::chrono::steady_clock::now());
     StoreGauges gauges;
     node.stores().for_each([&gauges](const Replica& store) { gauges.add(store); });
+    add_upgrade_metrics(status, out);
     add_raft_metrics(replica, status, gauges, counts, out);
     out.gauge("cairn_recent_leader_changes",
               "Most leader changes in one store, between the scrapes of the last 15 minutes.",

@@ -208,7 +208,8 @@ struct ClusterStatus {
     BackupAge backup_age;
     fsm::Version cluster_version = 0;  // 0: this node doesn't know it yet
     std::optional<UpgradeStatus> upgrade;
-    std::int64_t now_utc_ns = 0;  // this node's clock
+    std::optional<std::int64_t> upgrade_delay_ns;  // of this node; nullopt: never
+    std::int64_t now_utc_ns = 0;                   // this node's clock
     std::vector<MemberStatus> members;
     std::vector<std::uint64_t> removed;  // ids of former members, which return only by rejoining
     std::uint64_t rejoins = 0;           // raft::Configuration::rejoins

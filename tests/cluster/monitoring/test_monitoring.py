@@ -19,7 +19,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 FILES = os.path.join(harness.ROOT, "deploy", "monitoring")
 MANUAL = os.path.dirname(documented_metrics.PAGE)
 PAGES = ("metrics.md", "troubleshooting.md", "logs.md")
-RULES_TEST = os.path.join(HERE, "test_monitoring.yml")
+RULES_TESTS = [os.path.join(HERE, name) for name in ("test_monitoring.yml", "test_upgrade_alert.yml")]
 
 
 def read(*path):
@@ -39,12 +39,12 @@ def test_metrics_and_alerts_are_documented():
         assert used and used <= known.keys(), used - known.keys()
     alerts = re.findall(r"- alert: (\w+)", read(FILES, "rules.yml"))
     assert alerts == re.findall(r"^\| `(Cairn\w+)` \|", read(MANUAL, "alerts.md"), re.MULTILINE)
-    assert alerts == list(dict.fromkeys(re.findall(r'alertname="(\w+)"', read(RULES_TEST))))
+    assert alerts == list(dict.fromkeys(re.findall(r'alertname="(\w+)"', "".join(map(read, RULES_TESTS)))))
 
 
 def test_alerts():
     needs("promtool")
-    ended = subprocess.run(["promtool", "test", "rules", RULES_TEST], capture_output=True, text=True, check=False)
+    ended = subprocess.run(["promtool", "test", "rules", *RULES_TESTS], capture_output=True, text=True, check=False)
     assert ended.returncode == 0, ended.stdout + ended.stderr
 
 

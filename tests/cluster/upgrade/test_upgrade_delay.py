@@ -33,6 +33,10 @@ def versions(cluster):
     return {node.status().get("cluster_version") for node in cluster.nodes if node.running}
 
 
+def metric(cluster, name):
+    return [float(node.client().request("GET", f"/metrics?names={name}").body.split()[-1]) for node in cluster.nodes]
+
+
 def restart(cluster, node, *options):
     node.terminate()
     node.start(*options)
@@ -77,10 +81,14 @@ def test_the_longest_delay_counts(make_cluster):
         restart(cluster, node, "--upgrade-delay", delay)
     waiting = {"next_version": NEW, "older_members": [], "silent_members": []}
     eventually(lambda: all(node.status()["upgrade"] == waiting for node in cluster.nodes), "only an operator can finish")
+    assert metric(cluster, "cairn_upgrade_pending") == [1, 1, 1]
+    assert metric(cluster, "cairn_upgrade_delay_seconds") == [float("inf"), 0, 0]
     began = time.monotonic()
     restart(cluster, cluster.nodes[0], "--upgrade-delay", "3s")
     eventually(lambda: versions(cluster) == {NEW}, "the version rises")
     assert time.monotonic() - began >= 3
+    assert metric(cluster, "cairn_upgrade_pending") == [0, 0, 0]
+    assert metric(cluster, "cairn_upgrade_delay_seconds") == [3, 0, 0]
 
 
 def test_new_and_restored_clusters_have_the_newest_version(make_cluster):
