@@ -337,6 +337,9 @@ void Clients::on_answer(Client& client, const server::Asked<server::Write>& writ
         case Failure::overloaded:
             world_.trace.sometimes("write refused, overloaded");
             break;
+        case Failure::suspended:
+            world_.trace.sometimes("write refused, suspended");
+            break;
         case Failure::dropped:
             world_.trace.sometimes("write dropped");
             break;
@@ -350,7 +353,6 @@ void Clients::on_answer(Client& client, const server::Asked<server::Write>& writ
         case Failure::disk_error:
         case Failure::invalid:
         case Failure::too_old:
-        case Failure::suspended:
             require(false, "a write failed with ", static_cast<int>(write.failure));
     }
     if (client.keyed) {
@@ -387,6 +389,7 @@ void Clients::check_write(Client& client, const server::Asked<server::Write>& wr
     const Reference::Committed& entry = reference.at(index);
     require(entry.payload_hash == hash_of(client.command), "a write was acknowledged at ", index,
             ", but another one is there");
+    require(!entry.is_suspended, "a suspended store acknowledged the write at ", index);
     require(digest_of(answer.output, {}) == digest_of(entry.output, {}), "a write at ", index,
             " was answered with another result");
     require(index > client.floor_index, "a write at ", index, " began after something at ",
@@ -531,7 +534,7 @@ void Clients::end(Client& client, Outcome outcome) {
     HistoryOperation& operation = history_[client.operation];
     operation.outcome = outcome;
     if (outcome == Outcome::unknown) {
-        become_another(client);
+        client.id = ++next_id_;  // the operation stays open, so it continues as another client
     } else {
         operation.return_ns = world_.queue.now_ns();
     }
@@ -540,10 +543,6 @@ void Clients::end(Client& client, Outcome outcome) {
         operation.outcome = Outcome::not_applied;  // no part of the linear history
     }
     think(client);
-}
-
-void Clients::become_another(Client& client) {
-    client.id = ++next_id_;
 }
 
 void Clients::check_at_end() const {

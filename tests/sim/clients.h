@@ -110,7 +110,6 @@ class Clients {
     void check(Client& client, const server::Asked<server::List>& list) const;
     void on_past_list(Client& client, const server::Asked<server::List>& list);
     void end(Client& client, HistoryOperation::Outcome outcome);
-    void become_another(Client& client);
 
     // In clients_etcd.cc.
     fsm::test::EtcdDraw etcd_draw(Client& client);

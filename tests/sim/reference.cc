@@ -115,6 +115,8 @@ void Reference::apply(const raft::Entry& entry, std::int64_t now_ns, raft::Term 
     committed.outcome = digest_of(committed.output, events);
     check_against_model(entry, committed.output, events);
     check_limits(limits_before, data_bytes_before);
+    require(!is_suspended() || events.empty(), "entry ", entry.index, " changes a suspended store");
+    committed.is_suspended = is_suspended();
     committed.entry = entry;
     committed.catalog = machine_.catalog();
     committed.version = machine_.version();
@@ -128,7 +130,7 @@ void Reference::apply(const raft::Entry& entry, std::int64_t now_ns, raft::Term 
         require(raft::decode_configuration(entry.payload.view(), configuration_),
                 "a configuration that can't be read was committed at ", entry.index);
     }
-    if (command && committed.output.status != fsm::Status::frozen) {
+    if (command && !is_barred(committed.output)) {
         ++times_committed_[committed.payload_hash];
         const bool refused = committed.output.status == fsm::Status::idempotency_mismatch ||
                              is_refused(committed.output) || is_full(committed.output);
@@ -154,6 +156,13 @@ void Reference::apply(const raft::Entry& entry, std::int64_t now_ns, raft::Term 
     }
 }
 
+void Reference::restart_leases(std::int64_t stamp_ns) {
+    for (const auto& [lease, deadline_ns] : model_.restart_leases(stamp_ns)) {
+        etcd_.set_deadline(lease, deadline_ns);
+        trace_.sometimes("etcd lease restarted");
+    }
+}
+
 void Reference::check_against_model(const raft::Entry& entry, const fsm::Output& output,
                                     const std::vector<fsm::Event>& events) {
     using fsm::test::text;
@@ -162,11 +171,19 @@ void Reference::check_against_model(const raft::Entry& entry, const fsm::Output&
         entry.kind == raft::EntryKind::command ? entry.payload.view() : std::string_view();
     const std::size_t forgotten_results = model_.results.forgotten();
     fsm::test::Circumstances circumstances = circumstances_of(command, output);
-    if (entry.kind == raft::EntryKind::no_op) {
-        for (const auto& [lease, deadline_ns] : model_.restart_leases(entry.stamp_ns)) {
-            etcd_.set_deadline(lease, deadline_ns);
-            trace_.sometimes("etcd lease restarted by a new leader");
+    if (std::ranges::any_of(model_.values, [this](const auto& each) {
+            return each.second.deadline_ns != 0 && each.second.deadline_ns <= model_.time_ns;
+        })) {
+        trace_.sometimes("values overdue after a resume");
+        std::vector<std::string>& expired = circumstances.backlog.emplace();
+        for (const fsm::Event& event : events) {
+            if (event.expired) {
+                expired.push_back(event.name);
+            }
         }
+    }
+    if (entry.kind == raft::EntryKind::no_op) {
+        restart_leases(entry.stamp_ns);
     }
     std::optional<fsm::test::EtcdOutcome> etcd;
     server::v1::Command parsed;
@@ -231,8 +248,8 @@ void Reference::check_against_etcd_model(const std::optional<fsm::test::EtcdOutc
 
 fsm::test::Circumstances Reference::circumstances_of(std::string_view command,
                                                      const fsm::Output& output) const {
-    fsm::test::Circumstances circumstances{.is_refused = is_refused(output) ||
-                                                         output.status == fsm::Status::frozen};
+    fsm::test::Circumstances circumstances{.is_refused = is_refused(output) || is_barred(output),
+                                           .is_suspended = is_suspended()};
     for (const std::optional<fsm::Value>& value : {output.value, output.prev_value}) {
         circumstances.result_bytes +=
             value ? value->bytes.size() + value->lease.or_empty().size() : 0;
@@ -312,7 +329,8 @@ void Reference::take_command(const raft::Entry& entry, const fsm::Output& output
     require(command.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())),
             "a command that can't be read was committed at ", entry.index);
     check_freeze(command, output);
-    if (output.status == fsm::Status::frozen) {
+    check_suspension(command, output);
+    if (is_barred(output)) {
         return;
     }
     if (command.has_tokens() && output.status == fsm::Status::ok) {
@@ -355,11 +373,11 @@ void Reference::check_freeze(const server::v1::Command& command, const fsm::Outp
         const bool is_internal = command.has_clock() || command.has_version() ||
                                  command.has_evict() ||
                                  command.command_case() == server::v1::Command::COMMAND_NOT_SET;
-        const bool is_barred =
+        const bool must_refuse =
             (successor_ != 0 && !is_internal) || (reservation != 0 && reservation <= fenced_index_);
-        require(is_barred == (output.status == fsm::Status::frozen), "entry ", last_index(),
-                is_barred ? " passes a freeze or a fence" : " is refused without a freeze");
-        if (is_barred) {
+        require(must_refuse == (output.status == fsm::Status::frozen), "entry ", last_index(),
+                must_refuse ? " passes a freeze or a fence" : " is refused without a freeze");
+        if (must_refuse) {
             trace_.sometimes("write refused, frozen");
         }
         return;
@@ -377,6 +395,25 @@ void Reference::check_freeze(const server::v1::Command& command, const fsm::Outp
                 "entry ", last_index(), " freezes a store that is frozen or has values");
         successor_ = change.freeze();
     }
+}
+
+void Reference::check_suspension(const server::v1::Command& command, const fsm::Output& output) {
+    const bool is_write = command.has_value() || command.has_transaction() || command.has_etcd() ||
+                          command.has_forget() || command.tokens().create_size() > 0;
+    const bool must_refuse = is_suspended() && is_write && output.status != fsm::Status::frozen;
+    require(must_refuse == (output.status == fsm::Status::suspended), "entry ", last_index(),
+            must_refuse ? " passes a suspension" : " is refused without a suspension");
+    if (!command.freeze().has_set_suspension() || output.status != fsm::Status::ok) {
+        return;
+    }
+    Committed& last = log_.back();
+    const bool suspends = command.freeze().set_suspension().is_suspended();
+    if (last.is_suspended && !suspends) {
+        restart_leases(last.stamp_ns);
+        last.time_ns = model_.time_ns = std::max(model_.time_ns, last.stamp_ns);
+        trace_.sometimes("store resumed");
+    }
+    last.is_suspended = suspends;
 }
 
 // A new deadline for the same value.
@@ -475,6 +512,19 @@ std::uint64_t Reference::digest_at(raft::Index index) const {
 }
 
 const fsm::Value* Reference::value_at(const std::string& name, raft::Index index) const {
+    // versions_ lacks the renewals of etcd's leases, which are never overdue.
+    const auto is_overdue = [&](const std::string& each) {
+        const fsm::Value* const found = fsm::is_reserved(each) ? nullptr : stored_at(each, index);
+        return found != nullptr && found->deadline_ns != 0 &&
+               found->deadline_ns <= at(index).time_ns;
+    };
+    const fsm::Value* const value = stored_at(name, index);
+    return value == nullptr || is_overdue(name) || is_overdue(std::string(value->lease.or_empty()))
+               ? nullptr
+               : value;
+}
+
+const fsm::Value* Reference::stored_at(const std::string& name, raft::Index index) const {
     const auto found = versions_.find(name);
     if (found == versions_.end()) {
         return nullptr;
@@ -498,10 +548,12 @@ std::vector<std::string> Reference::names_at(const std::string& prefix, raft::In
 
 fsm::Usage Reference::usage_at(const std::string& prefix, raft::Index index) const {
     fsm::Usage sum;
-    for (const std::string& name : names_at(prefix, index)) {
-        const fsm::Value& value = *value_at(name, index);
-        ++sum.values;
-        sum.bytes += fsm::test::data_bytes(name, *value.bytes, value.lease.or_empty());
+    for (const auto& [name, versions] : versions_) {
+        if (const fsm::Value* const value =
+                name.starts_with(prefix) ? stored_at(name, index) : nullptr) {
+            ++sum.values;
+            sum.bytes += fsm::test::data_bytes(name, *value->bytes, value->lease.or_empty());
+        }
     }
     return sum;
 }

@@ -33,6 +33,11 @@ inline bool is_refused(const fsm::Output& output) {
     return output.status == fsm::Status::unauthorized || output.status == fsm::Status::forbidden;
 }
 
+// The store takes no writes now.
+inline bool is_barred(const fsm::Output& output) {
+    return output.status == fsm::Status::frozen || output.status == fsm::Status::suspended;
+}
+
 // For lack of room.
 inline bool is_full(const fsm::Output& output) {
     return output.status == fsm::Status::store_full || output.status == fsm::Status::grant_full;
@@ -63,12 +68,13 @@ class Reference {
         // Null unless the entry ends the first state of a store. Such an entry is in no log.
         fsm::SharedTokens first_tokens = {};
         bool is_inherited = false;  // then the next entry leaps
+        bool is_suspended = false;  // after it
     };
 
     explicit Reference(Trace& trace) : trace_(trace) {}
 
     // The first state of a store besides the default one is empty, or a backup of `source`. Only
-    // the index, version, limits and tokens are taken from `first`; the rest must match.
+    // the index, version, limits, tokens and suspension come from `first`; the rest must match.
     void begin_store(const Reference* source, const fsm::StateMachine& first,
                      const raft::Configuration& configuration);
     // The index of that state; 0: there is none.
@@ -81,6 +87,7 @@ class Reference {
     bool has_had_token(fsm::TokenId id) const { return rights_.contains(id); }
     // While it isn't 0, every write of a client must be refused; see fsm::Freeze.
     fsm::StoreId successor() const { return successor_; }
+    bool is_suspended() const { return !log_.empty() && log_.back().is_suspended; }
     // The entry after last_index() is committed.
     void append(const raft::Entry& entry, std::int64_t now_ns, raft::Term seen_term);
 
@@ -90,7 +97,7 @@ class Reference {
     // The digest of the state after `index`, for which one is due, or which is the last.
     std::uint64_t digest_at(raft::Index index) const;
 
-    // As of `index`; null: there was none.
+    // As of `index`; null: there was none, or it was overdue, which happens after a suspension.
     const fsm::Value* value_at(const std::string& name, raft::Index index) const;
     std::vector<std::string> names_at(const std::string& prefix, raft::Index index) const;
     fsm::Usage usage_at(const std::string& prefix, raft::Index index) const;
@@ -142,8 +149,8 @@ class Reference {
         raft::Index revoked_at = UINT64_MAX;
     };
     // In reference_origin.cc.
-    void append_origin(const raft::Entry& entry, const fsm::SharedTokens& tokens,
-                       bool is_inherited);
+    void append_origin(const raft::Entry& entry, const fsm::SharedTokens& tokens, bool is_inherited,
+                       bool starts_suspended);
     void advance_to(raft::Index index);
 
     void apply(const raft::Entry& entry, std::int64_t now_ns, raft::Term seen_term);
@@ -160,6 +167,10 @@ class Reference {
     void check_limits(const fsm::Limits& limits, std::uint64_t data_bytes);
     void take_command(const raft::Entry& entry, const fsm::Output& output);
     void check_freeze(const server::v1::Command& command, const fsm::Output& output);
+    void check_suspension(const server::v1::Command& command, const fsm::Output& output);
+    void restart_leases(std::int64_t stamp_ns);
+    // Like value_at(), but includes overdue values.
+    const fsm::Value* stored_at(const std::string& name, raft::Index index) const;
     void take_tokens(const server::v1::TokenCommand& command, const raft::Entry& entry);
     void check_access(const server::v1::Command& command, const raft::Entry& entry,
                       const fsm::Output& output) const;

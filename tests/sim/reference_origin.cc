@@ -15,7 +15,7 @@ void Reference::begin_store(const Reference* source, const fsm::StateMachine& fi
                 break;
             }
             if (each.first_tokens) {
-                append_origin(each.entry, each.first_tokens, each.is_inherited);
+                append_origin(each.entry, each.first_tokens, each.is_inherited, each.is_suspended);
             } else {
                 append(each.entry, each.seen_ns, each.seen_term);
             }
@@ -29,17 +29,19 @@ void Reference::begin_store(const Reference* source, const fsm::StateMachine& fi
     entry.stamp_ns = machine_.time_ns();
     entry.kind = raft::EntryKind::command;
     entry.payload = raft::Payload::copy_of(command);
-    append_origin(entry, first.tokens(), configuration.inherited_index != 0);
+    append_origin(entry, first.tokens(), configuration.inherited_index != 0, first.is_suspended());
     configuration_ = configuration;
     require(first.digest() == machine_.digest(), "the first state is not ",
             source != nullptr ? "that of the backup" : "empty");
 }
 
 void Reference::append_origin(const raft::Entry& entry, const fsm::SharedTokens& tokens,
-                              bool is_inherited) {
+                              bool is_inherited, bool starts_suspended) {
     apply(entry, INT64_MAX, 0);  // the backup's overdue values may expire with it
     log_.back().first_tokens = tokens;
     log_.back().is_inherited = is_inherited;
+    log_.back().is_suspended = starts_suspended;
+    fsm::StateEditor(machine_).set_suspension({starts_suspended});
     origin_index_ = entry.index;
     first_index_ = entry.index + 1;
     fsm::StateEditor(machine_).remove_stores([](const fsm::StoreEntry& /*store*/) { return true; });

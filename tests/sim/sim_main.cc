@@ -130,6 +130,8 @@ const char* const wanted[] = {
     "store created",
     "store deleted",
     "write refused, frozen",
+    "write refused, suspended",
+    "store resumed",
     "damaged store found at start",
     "stores damaged on several nodes",
     "voter taken down on the status",

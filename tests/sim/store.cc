@@ -96,6 +96,9 @@ std::string SimStore::what_is_not_at_rest() const {
     if (reference().successor() != 0) {
         return "it stays frozen; ";
     }
+    if (reference().is_suspended()) {
+        return "it stays suspended; ";
+    }
     if (!clients_.is_done()) {
         return "clients wait:" + clients_.describe_waiting();
     }

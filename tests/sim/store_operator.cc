@@ -15,14 +15,20 @@ StoreOperator::StoreOperator(Surroundings surroundings, Nodes& nodes)
     : world_(surroundings), nodes_(nodes), random_(world_.random.stream("store operator")) {}
 
 void StoreOperator::start() {
+    if (world_.swarm.store_names != 0) {
+        act_later();
+        suspend_and_resume();
+    }
+}
+
+void StoreOperator::act_later() {
     const bool has_stores = !world_.observers.catalog().stores().empty();
     const std::int64_t delay_ns =
         random_.around(has_stores ? world_.swarm.stores_every_ns : 200 * ms);
-    if (world_.swarm.store_names != 0 &&
-        world_.queue.now_ns() + delay_ns < world_.swarm.faults_until_ns) {
+    if (world_.queue.now_ns() + delay_ns < world_.swarm.faults_until_ns) {
         world_.queue.after(delay_ns, [this] {
             act();
-            start();
+            act_later();
         });
     }
 }
@@ -138,6 +144,37 @@ void StoreOperator::check_was_frozen(raft::Index index) const {
     require(command.store().has_finish_deletion(), "entry ", index,
             " deletes a store without force, and without a freeze");
     world_.trace.sometimes("empty store deleted");
+}
+
+void StoreOperator::suspend_and_resume() {
+    const bool has_faults = world_.queue.now_ns() < world_.swarm.faults_until_ns;
+    const fsm::StoreEntry* const store = world_.observers.catalog().find(any_name());
+    if (store != nullptr && store->is_published()) {
+        const bool is_suspended = world_.observers.of(store->id).reference().is_suspended();
+        if (is_suspended || (has_faults && random_.chance(2000))) {
+            set_suspended(*store, !is_suspended);
+        }
+    }
+    world_.queue.after(random_.around(200 * ms), [this] { suspend_and_resume(); });
+}
+
+void StoreOperator::set_suspended(const fsm::StoreEntry& store, bool suspends) {
+    const Reference& log = world_.observers.of(store.id).reference();
+    const auto check = [this, &log, suspends, id = store.id,
+                        since = log.last_index()](const server::Asked<server::ChangeStore>& done) {
+        if (done.answer.refusal != StoreRefusal::none ||
+            world_.observers.catalog().find(id) == nullptr) {
+            return;  // the request may have reached a later store with this name
+        }
+        for (raft::Index index = since; log.at(index).is_suspended != suspends; ++index) {
+            require(index < log.last_index(), done.query.name, " wasn't ",
+                    suspends ? "suspended" : "resumed", " as acknowledged");
+        }
+    };
+    ask(any_node(),
+        server::ChangeStore{
+            .name = store.name, .sender = operator_token().id, .suspends = suspends},
+        check);
 }
 
 void StoreOperator::list() {

@@ -1,6 +1,6 @@
-// Creates, lists and deletes stores, changes their quotas, and restores them from a backup of any
-// store. It uses few names, so that they come back. Each answer is held against the committed
-// catalog.
+// Creates, lists, suspends, resumes and deletes stores, changes their quotas, and restores them
+// from a backup of any store. It uses few names, so that they come back. Each answer is held
+// against the committed catalog.
 //
 // In some runs only, and only while there are faults. It doesn't wait for one action before the
 // next, and gives up those that get no answer.
@@ -30,12 +30,16 @@ class StoreOperator {
     // Whether the catalog was like that after the entry `since` or a later one.
     bool was_catalog(raft::Index since, const std::function<bool(const fsm::Catalog&)>& fits) const;
 
+    void act_later();
     void act();
     // `backup_index` is that of the query's upload, or 0.
     void create(raft::NodeId node, server::CreateStore query, raft::Index backup_index);
     void change(server::ChangeStore query);
     // `index` is the entry of a deletion without force.
     void check_was_frozen(raft::Index index) const;
+    void set_suspended(const fsm::StoreEntry& store, bool suspends);
+    // Repeats until the run ends. After the faults, it only resumes stores.
+    void suspend_and_resume();
     void list();
     void back_up();
     void download(raft::NodeId node, fsm::StoreId source, const server::ReadPiece& piece,

@@ -145,13 +145,16 @@ std::string ValueModel::apply(Index index, std::int64_t stamp_ns, std::string_vi
     events.clear();
     index_ = index;
     circumstances_ = circumstances;
-    for (const auto& [name, value] : values) {  // a command of the etcd API expires nothing
-        if (circumstances.etcd != nullptr && value.deadline_ns != 0) {
-            stamp_ns = std::min(stamp_ns, value.deadline_ns - 1);
-        }
+    const bool expires = circumstances.etcd == nullptr && !circumstances.is_suspended;
+    for (const auto& [name, value] : values) {
+        const bool stops_time = !expires && value.deadline_ns != 0;
+        stamp_ns = stops_time ? std::min(stamp_ns, value.deadline_ns - 1) : stamp_ns;
     }
     time_ns = std::max(time_ns, stamp_ns);
-    expire();
+    if (expires) {
+        circumstances.backlog ? expire_backlog(*circumstances.backlog) : expire();
+    }
+    results.expire(time_ns);
     std::string output = run(command);
     forgotten_versions = version_ >= limits_version ? past.make_room() : 0;
     return output;
@@ -493,7 +496,6 @@ void ValueModel::expire() {
             remove(name, "expired");
         }
     }
-    results.expire(time_ns);
 }
 
 void ValueModel::write(const std::string& name, ModelValue value) {

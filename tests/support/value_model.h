@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -47,6 +48,10 @@ struct Circumstances {
     std::uint64_t grant_bytes_max = Limits::none;
     std::uint64_t result_bytes = 0;     // of the values and leases in the encoded output
     const EtcdOutcome* etcd = nullptr;  // for an EtcdCommand
+    bool is_suspended = false;          // the store, before the entry
+    // A resume can leave overdue values, of which each entry expires only some. These are its
+    // choice.
+    std::optional<std::vector<std::string>> backlog = {};
 };
 
 class ValueModel {
@@ -89,6 +94,18 @@ class ValueModel {
     ModelValue kept_of(ModelValue value) const;
     Index index_of(const std::string& name) const;
     void expire();
+    void expire_backlog(const std::vector<std::string>& names) {
+        const auto is_due = [this](const std::string& name) {
+            const std::int64_t deadline_ns =
+                values.contains(name) ? values.at(name).deadline_ns : 0;
+            return deadline_ns != 0 && deadline_ns <= time_ns;
+        };
+        for (const std::string& name : names) {
+            if (values.contains(name) && (is_due(name) || is_due(values.at(name).lease))) {
+                remove(name, "expired");
+            }
+        }
+    }
     void write(const std::string& name, ModelValue value);
     // With what ends together with it.
     void remove(const std::string& name, const std::string& how);
