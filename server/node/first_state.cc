@@ -32,9 +32,9 @@ bool FirstState::load(raft::FileSystem& files, const std::string& path,
     if (loader_->data_bytes() > data_bytes_max) {
         refusal_ = {StoreOutcome::Refusal::no_room,
                     "The backup needs more than " + byte_size_text(data_bytes_max) +
-                        ", which is the store's quota or the room left in the cluster. Raise the "
-                        "quota (--max-bytes), or free some room; a store that is being replaced "
-                        "still takes its own."};
+                        ", which is the store's quota or the cluster's free capacity. Raise the "
+                        "quota (--max-bytes) if it has one, or delete values. A store keeps its "
+                        "share until it has been replaced."};
     } else if (has_more) {
         return true;
     } else {

@@ -5,6 +5,8 @@
 #include <cstdint>
 #include <optional>
 #include <set>
+#include <stop_token>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -18,6 +20,7 @@
 #include "server/client/api/reason.h"
 #include "server/client/backup/store_restore.h"
 #include "server/client/backup/temporary_backup.h"
+#include "server/client/processes/stop_signals.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 
@@ -34,14 +37,14 @@ class StoreMover {
           is_forced_(is_forced) {}
 
     int run() {
-        const bool is_moved =
-            read_side(source_) && read_side(target_) && check_sides() &&
-            (source_.store.suspension.is_for_move() ||
-             (check_target() && check_settings() && check_tokens() &&
-              take_step(source_, Stage::leaving))) &&
-            (source_.stage() == Stage::left || (copy() && take_step(source_, Stage::left))) &&
-            (target_.stage() == Stage::arrived ||
-             (copy_quota() && take_step(target_, Stage::arrived)));
+        const bool is_moved = read_side(source_) && read_side(target_) && check_sides() &&
+                              (source_.store.suspension.is_for_move() ||
+                               (check_target() && check_settings() && check_tokens() &&
+                                take_step(source_, Stage::leaving))) &&
+                              (source_.stage() == Stage::left ||
+                               (copy_unless_stopped() && take_step(source_, Stage::left))) &&
+                              (target_.stage() == Stage::arrived ||
+                               (copy_quota() && take_step(target_, Stage::arrived)));
         if (is_moved) {
             return printed(summary());
         }
@@ -75,7 +78,7 @@ class StoreMover {
     }
 
     bool check(const Side& side, const Asked& asked) {
-        if (asked.verdict.exit_status != exit_done) {
+        if (asked.verdict.exit_status != exit_done && !is_stop_requested()) {
             const std::string node =
                 asked.reply.failure.empty() ? "" : asked.endpoint.text() + ": ";
             exit_status_ = fail(side.session, asked,
@@ -127,10 +130,12 @@ class StoreMover {
                 source_.move().id == 0 ||
                 source_.move().other_cluster != target_.cluster.founding_id) {
                 can_continue_ = false;
-                return refuse(fmt::format(
-                    "the store belongs to another move, with {}. Finish that move, or end it "
-                    "first: {}",
-                    other_cluster_text(source_.move()), command_text(source_, "resume")));
+                return refuse(
+                    "the store belongs to another move, with " +
+                    other_cluster_text(source_.move()) +
+                    (source_.stage() == Stage::leaving
+                         ? ". Finish that move, or cancel it: " + command_text(source_, "resume")
+                         : ", and may serve there; see cairn store list on both sides"));
             }
             move_id_ = source_.move().id;
             show_progress("continuing the move of store " + name_);
@@ -138,7 +143,8 @@ class StoreMover {
         if (source_.stage() == Stage::left && !has_copy()) {
             can_continue_ = false;
             return refuse(
-                "the store was moved, but its copy has since been deleted, restored or moved on");
+                "the store was moved, but its copy has since been deleted, restored or moved on. "
+                "If it is lost, keep the source, and resume that with --force");
         }
         return check_name();
     }
@@ -206,7 +212,8 @@ class StoreMover {
         if (!has.contains("has_etcd") || !gets.contains("has_etcd")) {
             complain(
                 "warning: one side runs an older release, so check yourself that the target has "
-                "the source's --etcd, --client-ca, --max-value-bytes and --max-txn-ops");
+                "the source's --etcd, --client-ca, --max-value-bytes and --max-txn-ops. An older "
+                "source also stays suspended if the move fails");
             return true;
         }
         std::vector<std::string> missing;
@@ -215,7 +222,10 @@ class StoreMover {
                                         {"max_value_bytes", "--max-value-bytes"},
                                         {"max_txn_ops", "--max-txn-ops"}}) {
             if (const Json& needed = member_of(has, key); member_of(gets, key) < needed) {
-                missing.push_back(flag + (needed.is_number() ? " " + needed.dump() : ""));
+                missing.push_back(flag + (needed.is_number()
+                                              ? fmt::format(" {} (it has {})", needed.dump(),
+                                                            number_of(gets, key))
+                                              : ""));
             }
         }
         return missing.empty() || is_forced_ ||
@@ -282,6 +292,7 @@ class StoreMover {
     }
 
     bool take_step(Side& side, Stage stage) {
+        defer_stop_signals();
         if (stage != Stage::left) {
             show_progress(stage == Stage::leaving          ? "suspending the source"
                           : source_.move().stays_suspended ? "finishing the move"
@@ -298,6 +309,27 @@ class StoreMover {
         }
         side.store.suspension = store->suspension;
         return true;
+    }
+
+    // Ctrl-C ends the request that is under way, so that the move can be cancelled at once.
+    bool copy_unless_stopped() {
+        defer_stop_signals();
+        std::stop_source stop;
+        const std::jthread watcher([&stop](const std::stop_token& done) {
+            while (!done.stop_requested() && !is_stop_requested()) {
+                std::this_thread::sleep_for(std::chrono::milliseconds(10));
+            }
+            stop.request_stop();
+        });
+        const auto use_token = [this](const std::stop_token& token) {
+            for (Endpoints* const each : {&source_.session.endpoints, &target_.session.endpoints}) {
+                *each = each->copy(each->timeout(), token);
+            }
+        };
+        use_token(stop.get_token());
+        const bool is_copied = copy();
+        use_token({});
+        return is_copied && !is_stop_requested();
     }
 
     bool copy() {
@@ -338,6 +370,9 @@ class StoreMover {
     bool restore() {
         show_progress("downloading about " + server::byte_size_text(source_.store.backup_bytes));
         const Response<TemporaryBackup> backup = download_temporary_backup(name_, source_.session);
+        if (!backup && backup.asked.reply.status == 0 && backup.asked.reply.failure.empty()) {
+            return refuse(backup.asked.verdict.reason);  // this machine has failed, not the source
+        }
         if (!check(source_, backup.asked)) {
             return false;
         }
@@ -351,6 +386,9 @@ class StoreMover {
                                   .move = step_of(target_, Stage::arriving)};
         const auto store = restore_from_file(request, *backup->file, backup->file_bytes,
                                              target_.session.endpoints);
+        if (store.asked.verdict.again) {  // the source must not wait for a second timeout
+            return check(target_, store.asked);
+        }
         // A lost response, or the request of a killed run, may have created the copy all the same.
         if (!read_side(target_) || !check_name()) {
             return false;
@@ -419,7 +457,7 @@ class StoreMover {
         }
         if (source_.store.suspension.is_for_move() && source_.move().id != move_id_ &&
             target_.is_known) {
-            return "the store is suspended on the source, because another run moves it to " +
+            return "the store is suspended on the source, because of a move to " +
                    other_cluster_text(source_.move());
         }
         if (source_.stage() == Stage::left) {
@@ -457,7 +495,8 @@ class StoreMover {
             "each other's CA.\n"
             "The source stays suspended. When all clients work, delete it:\n    {}\n",
             name_, values, values == 1 ? "" : "s", target_.session.connection.context,
-            target_.store.suspension.is_suspended ? ", where it stays suspended" : "",
+            target_.store.suspension.is_suspended ? ", where it stays suspended until you resume it"
+                                                  : "",
             fmt::join(endpoints, ","), command_text(source_, "delete", " --if-moved"));
     }
 

@@ -55,7 +55,9 @@ std::string check_temporary_space(std::uint64_t bytes) {
     return space.f_blocks == 0 || space.f_bavail * space.f_frsize >= bytes
                ? ""
                : "this machine needs " + server::byte_size_text(bytes) +
-                     " for a temporary file; set TMPDIR to a larger disk";
+                     " for a temporary file, but has " +
+                     server::byte_size_text(space.f_bavail * space.f_frsize) +
+                     "; set TMPDIR to a larger disk";
 }
 
 Response<TemporaryBackup> download_temporary_backup(const std::string& store, Session session) {

@@ -135,8 +135,8 @@ class ResumeStoreCommand final : public StoreCommand {
             warn_of_move(suspension.move);
             if (!request_.force) {
                 complain(
-                    "it stays suspended; run cairn store move again to finish the move. Add "
-                    "--force only if the other side is gone for good");
+                    "it stays suspended. If neither side serves it, run cairn store move again. "
+                    "Add --force only if the other side is gone for good");
                 return exit_refused;
             }
         }

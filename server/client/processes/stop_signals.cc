@@ -1,12 +1,13 @@
 #include "server/client/processes/stop_signals.h"
 
+#include <atomic>
 #include <csignal>
 #include <initializer_list>
 
 namespace cairn::client {
 namespace {
 
-volatile std::sig_atomic_t deferred_signal = 0;
+std::atomic<int> deferred_signal = 0;
 
 }  // namespace
 

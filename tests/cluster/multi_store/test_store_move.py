@@ -223,6 +223,18 @@ def test_a_failed_move_takes_back_only_its_own_suspension(make_cluster, director
         assert "move" not in stores.listed(stores.admin(both.a))["shop"]
 
 
+def test_an_interrupted_move_is_cancelled(make_cluster, directory):
+    def interrupt(_side, request):
+        if "/uploads/" in request.path:
+            both.process.terminate()
+            return both.process.wait()
+
+    with Clusters(make_cluster, directory) as both:
+        new_store(both.a, "shop")
+        both.intervene = interrupt
+        assert "and serves it" in both.move("shop", status=-15) and both.serving("shop") == [both.a]
+
+
 def test_commands_on_the_wrong_side_or_late_change_nothing(make_cluster, directory):
     with Clusters(make_cluster, directory) as both:
         new_store(both.a, "shop")
