@@ -33,8 +33,11 @@ std::size_t fitting_records(std::span<const WalPendingRecord> records, std::uint
 IoResult<void> WalBatch::collect(std::span<const WalAppend> parts, const Indexes& next_index,
                                  const Indexes& released) {
     records_.clear();
-    next_index_ = next_index;
+    next_index_.clear();
     for (const WalAppend& part : parts) {
+        if (const auto known = next_index.find(part.group); known != next_index.end()) {
+            next_index_.insert(*known);  // unless an earlier part has the same group
+        }
         if (part.hard_state) {
             records_.push_back({hard_state_record(part.group, *part.hard_state), {}});
         }
