@@ -102,6 +102,8 @@ node_sources = history_sources + store_sources + files(
   'node/member_removal.cc',
   'node/membership.cc',
   'node/node_host.cc',
+  'node/position_exchange.cc',
+  'node/quiescence.cc',
   'node/shared_heartbeat.cc',
   'node/stall_detector.cc',
   'node/store_admin.cc',

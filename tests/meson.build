@@ -146,6 +146,7 @@ test_files = {
     'unit/server/node_data_test.cc',
     'unit/server/options_test.cc',
     'unit/server/percent_test.cc',
+    'unit/server/position_exchange_test.cc',
     'unit/server/precondition_test.cc',
     'unit/server/problem_test.cc',
     'unit/server/procedure_test.cc',

@@ -193,6 +193,17 @@ class Core {
     // or a promise, so they only keep elections from starting.
     bool on_shared_heartbeat(NodeId from, Term term, Index commit_index);
     void on_shared_heartbeat_reply(NodeId from, Term term);
+    // Whether it has a leader, and its log ends with a committed entry of that leader.
+    bool is_fully_committed() const {
+        return leader_id_ != 0 && commit_index_ == log_.last_index() && log_.last_term() == term();
+    }
+    // Whether ticks would do more than count silence, for this node's work with `peer`. The driver
+    // may leave them out while this is false for the node itself and for all peers that it hears.
+    bool needs_ticks_for(NodeId peer) const;
+    // Leaves out the next heartbeat to a silent peer, whose return the driver will notice.
+    void skip_heartbeat(NodeId peer);
+    // Before ticks begin again: the driver last heard `peer` so many ticks ago.
+    void set_silence(NodeId peer, int ticks);
     // Starts an election at the next tick, unless a leader is known. For the founder of a group.
     void campaign_now();
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <utility>
 
 #include "raft/core/core.h"
 #include "raft/core/invariant.h"
@@ -156,7 +157,7 @@ void Core::tick_leader() {
             leading.lease_rounds.began(leading.round, steady_ns_);
         }
         for (Progress& progress : leading.progress) {
-            if (needs_heartbeat(progress)) {
+            if (!std::exchange(progress.skips_heartbeat, false) && needs_heartbeat(progress)) {
                 send_append(leading, progress, true);
             }
         }
@@ -186,6 +187,36 @@ bool Core::on_shared_heartbeat(NodeId from, Term term, Index commit_index) {
 void Core::on_shared_heartbeat_reply(NodeId from, Term term) {
     if (Progress* progress = member(from); progress != nullptr && hard_state_.term == term) {
         progress->silent_ticks = 0;
+    }
+}
+
+bool Core::needs_ticks_for(NodeId peer) const {
+    if (peer == options_.id) {
+        return !is_fully_committed() || log_.stable_index() != commit_index_ ||
+               has_more_committed() || has_output() || !persisting_.empty() ||
+               pending_reads() != 0 || is_transferring() || must_not_vote();
+    }
+    const Progress* const progress = member(peer);
+    if (progress == nullptr) {
+        return false;
+    }
+    const Member* const detail = configuration().detail(peer);
+    return progress->state != Progress::State::replicate ||
+           progress->match_index != commit_index_ ||
+           (configuration().is_learner(peer) && detail != nullptr && !detail->stays_learner);
+}
+
+void Core::skip_heartbeat(NodeId peer) {
+    if (Progress* const progress = member(peer)) {
+        progress->skips_heartbeat = true;
+    }
+}
+
+void Core::set_silence(NodeId peer, int ticks) {
+    if (Progress* const progress = member(peer)) {
+        progress->silent_ticks = std::min(ticks, options_.election_timeout_ticks);
+    } else if (peer == leader_id_) {
+        election_elapsed_ = ticks;
     }
 }
 

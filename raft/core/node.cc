@@ -57,6 +57,13 @@ void Node::on_shared_heartbeat_reply(NodeId from, Term term, std::int64_t steady
     core_.on_shared_heartbeat_reply(from, term);
 }
 
+void Node::set_silence(NodeId peer, int ticks, std::int64_t steady_ns) {
+    core_.set_silence(peer, ticks);
+    if (ticks < core_.options().election_timeout_ticks) {
+        note_heard(peer, steady_ns);
+    }
+}
+
 void Node::on_tick(std::int64_t steady_ns) {
     core_.set_clock(clock_.now_ns(steady_ns));
     core_.set_steady_time(steady_ns);

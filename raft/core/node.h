@@ -88,6 +88,8 @@ class Node {
     bool on_shared_heartbeat(NodeId from, Term term, Index commit_index, std::int64_t clock_ns,
                              std::int64_t steady_ns);
     void on_shared_heartbeat_reply(NodeId from, Term term, std::int64_t steady_ns);
+    void skip_heartbeat(NodeId peer) { core_.skip_heartbeat(peer); }
+    void set_silence(NodeId peer, int ticks, std::int64_t steady_ns);
     void on_tick(std::int64_t steady_ns);
     void on_persisted(Sequence sequence);
     void on_peer_connected(NodeId peer);

@@ -34,7 +34,8 @@ struct Progress {
     Index snapshot_index = 0;             // snapshot: last index of the one being sent; 0: none yet
     // The last entry that it was sent, also in a snapshot. The log in memory may no longer have it.
     LogPosition sent_position;
-    bool is_unreachable = false;  // its connection broke, and it hasn't replied since
+    bool is_unreachable = false;   // its connection broke, and it hasn't replied since
+    bool skips_heartbeat = false;  // the next one; see Core::skip_heartbeat()
     // Learners: the end of the log when the current round began, and the age of that round. 0: no
     // round.
     Index catch_up_target = 0;

@@ -4,6 +4,21 @@
 
 namespace cairn::server {
 
+namespace {
+
+void update_visible(HostedStore& store, const std::string& name) {
+    const Replica* const replica = store.replica();
+    fsm::SharedTokens tokens = replica != nullptr ? replica->tokens().visible() : nullptr;
+    const bool is_suspended = replica != nullptr && replica->summary().is_suspended();
+    if (!store.visible || store.visible->tokens != tokens ||
+        store.visible->is_suspended != is_suspended) {
+        store.visible = std::make_shared<const VisibleStore>(name, store.view(), std::move(tokens),
+                                                             is_suspended);
+    }
+}
+
+}  // namespace
+
 CatalogFollower::CatalogFollower(StoreSet& stores, ClusterMetadata& metadata,
                                  const NodeOptions& options, const NodeSurroundings& node,
                                  NodeState& state)
@@ -28,7 +43,7 @@ void CatalogFollower::turn() {
     index_ = metadata_.index();
     if (!stores_.take_change() && !passes_loaded && metadata_.catalog() == catalog_ &&
         metadata_.limits() == limits_ && metadata_.version() == version_) {
-        return;
+        return show_access_changes();
     }
     catalog_ = metadata_.catalog();
     limits_ = metadata_.limits();
@@ -111,21 +126,28 @@ void CatalogFollower::show() {
         if (entry == nullptr || !entry->is_published()) {
             continue;
         }
-        fsm::SharedTokens tokens =
-            store->replica() != nullptr ? store->replica()->tokens().visible() : nullptr;
-        const bool is_suspended =
-            store->replica() != nullptr && store->replica()->summary().is_suspended();
-        if (!store->visible || store->visible->tokens != tokens ||
-            store->visible->is_suspended != is_suspended) {
-            store->visible = std::make_shared<const VisibleStore>(entry->name, store->view(),
-                                                                  std::move(tokens), is_suspended);
-        }
+        update_visible(*store, entry->name);
         shown.push_back(store->visible);
     }
     std::ranges::sort(shown, {}, &VisibleStore::name);
     if (shown != node_.view.tokens.state()->stores) {
         node_.view.tokens.set(metadata_.tokens().visible(), std::move(shown));
     }
+}
+
+void CatalogFollower::show_access_changes() {
+    if (stores_.access_changes().empty()) {
+        return;
+    }
+    std::vector<std::shared_ptr<const VisibleStore>> shown = node_.view.tokens.state()->stores;
+    for (HostedStore* const store : stores_.access_changes()) {
+        const auto found =
+            std::ranges::lower_bound(shown, store->visible->name, {}, &VisibleStore::name);
+        RAFT_ASSERT(found != shown.end() && *found == store->visible);
+        update_visible(*store, (*found)->name);
+        *found = store->visible;
+    }
+    node_.view.tokens.set(metadata_.tokens().visible(), std::move(shown));
 }
 
 }  // namespace cairn::server

@@ -24,6 +24,7 @@ class CatalogFollower {
     void open_missing();
     void configure();
     void show();
+    void show_access_changes();
 
     StoreSet& stores_;
     ClusterMetadata& metadata_;

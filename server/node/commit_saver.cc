@@ -5,26 +5,25 @@
 namespace cairn::server {
 
 void CommitSaver::tick(std::int64_t steady_ns) {
-    bool has_news = has_failed_;
     const fsm::ClientAddresses& addresses = metadata_.catalog()->client_addresses();
     // A restart would miss a member's address or a leader, or couldn't authenticate anybody. The
     // files of a deleted store wait for its tombstone.
-    bool is_urgent = addresses != saved_addresses_ || tombstones() != saved_.tombstones;
-    std::uint64_t index_sum = 0;
-    stores_.for_each([&](const Replica& replica) {
+    const bool is_urgent = addresses != saved_addresses_ || tombstones() != saved_.tombstones;
+    bool is_quiet = true;
+    stores_.for_each_awake([&](const Replica& replica) {
         const raft::CommittedEntry now = committed_of(replica);
         const raft::CommittedEntry saved = saved_.committed[replica.id()];
         if (now.index > saved.index) {
-            has_news = true;
-            is_urgent = is_urgent || now.term != saved.term ||
-                        replica.tokens().changed_index() > saved.index;
+            is_quiet = std::exchange(unsaved_[replica.id()], now.index) == now.index && is_quiet;
+            is_urgent_ = is_urgent_ || now.term != saved.term ||
+                         replica.tokens().changed_index() > saved.index;
         }
-        index_sum += now.index;
     });
-    const bool is_quiet = std::exchange(index_sum_, index_sum) == index_sum;
+    const bool has_news = has_failed_ || !unsaved_.empty();
     const std::int64_t interval_ns =
         options_.save_interval_ns / (is_quiet && !has_failed_ ? 10 : 1);
-    const bool is_due = is_urgent || (has_news && steady_ns - saved_ns_ >= interval_ns);
+    const bool is_due =
+        is_urgent || is_urgent_ || (has_news && steady_ns - saved_ns_ >= interval_ns);
     if (!is_due || is_saving_ || options_.disk.directory == nullptr) {
         return;
     }
@@ -43,6 +42,8 @@ void CommitSaver::tick(std::int64_t steady_ns) {
         saved_ = std::move(positions);
         saved_addresses_ = addresses;
         saved_ns_ = steady_ns;
+        unsaved_.clear();
+        is_urgent_ = false;
     }
 }
 

@@ -48,7 +48,8 @@ class CommitSaver {
     Positions saved_;
     fsm::ClientAddresses saved_addresses_;  // as they are at these positions
     std::int64_t saved_ns_ = 0;
-    std::uint64_t index_sum_ = 0;  // at the last tick
+    std::map<fsm::StoreId, raft::Index> unsaved_;  // commit indexes, at the last tick
+    bool is_urgent_ = false;                       // one of those
     bool is_saving_ = false;
     bool has_failed_ = false;
 };

@@ -41,7 +41,7 @@ void DiskMonitor::tick(std::int64_t now_ns) {
 void DiskMonitor::watch_stalls(std::int64_t now_ns) {
     bool is_writing = false;
     has_failing_store_ = false;
-    for (const HostedStore* const store : stores_.running()) {
+    for (const auto& [id, store] : stores_.awake()) {
         is_writing = is_writing || store->replica()->node().persisting() != 0;
         has_failing_store_ = has_failing_store_ || store->replica()->snapshots().is_failing();
     }
@@ -62,26 +62,29 @@ void DiskMonitor::watch_stalls(std::int64_t now_ns) {
     }
 }
 
-// Looks for the snapshot of every store, and reads a part of a few.
+// The stores take turns: it looks for the snapshots of some, and reads a part of a few.
 void DiskMonitor::begin_check() {
     struct Checked {
-        fsm::StoreId store;
         std::shared_ptr<raft::SnapshotStore> snapshots;
         std::uint64_t bytes = 0;
     };
-    std::vector<Checked> all;
-    for (const HostedStore* const store : stores_.running()) {
-        all.push_back({store->id(), store->snapshots()});
-    }
+    constexpr std::size_t listed_stores = 32;
     constexpr std::size_t read_stores = 2;
-    for (std::size_t i = 0; i < read_stores; ++i) {
-        all[(check_count_ * read_stores + i) % all.size()].bytes = options_.checked_snapshot_bytes;
+    const std::vector<HostedStore*>& running = stores_.running();
+    std::map<fsm::StoreId, Checked> all;
+    for (const std::size_t count : {listed_stores, read_stores}) {
+        for (std::size_t i = 0; i < std::min(count, running.size()); ++i) {
+            const HostedStore& store = *running[(check_count_ * count + i) % running.size()];
+            all[store.id()] = {store.snapshots(),
+                               count == read_stores ? options_.checked_snapshot_bytes : 0};
+        }
     }
     storage_.check_log();
     const auto findings = std::make_shared<Findings>();
     const auto check = [findings, directory = options_.directory, all = std::move(all)] {
         findings->directory = directory->check_and_repair();
-        for (const auto& [store, snapshots, bytes] : all) {
+        for (const auto& [store, checked] : all) {
+            const auto& [snapshots, bytes] = checked;
             std::string damage = snapshots->check_latest(bytes);
             // The directory has just proved to be this node's, so a missing folder may be created.
             // If that fails, the next snapshot reports it.

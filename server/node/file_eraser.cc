@@ -71,9 +71,16 @@ FileEraser::Indexes FileEraser::forgotten() const {
 }
 
 void FileEraser::tick() {
-    if (Indexes current = forgotten();
-        std::exchange(state_.may_have_missed_forget, false) || current != seen_) {
-        seen_ = std::move(current);
+    // A closed store counts until its files are gone.
+    bool may_differ = std::exchange(had_closed_, stores_.has_closed()) || had_closed_;
+    stores_.for_each_awake([&](const Replica& replica) {
+        const auto seen = seen_.find(replica.id());
+        may_differ = may_differ || replica.summary().forgotten_index() !=
+                                       (seen == seen_.end() ? 0 : seen->second);
+    });
+    if (std::exchange(state_.may_have_missed_forget, false) ||
+        (may_differ && forgotten() != seen_)) {
+        seen_ = forgotten();
         is_due_ = true;
         uploads_.expire_early();
     }

@@ -52,6 +52,7 @@ class FileEraser {
     Indexes seen_;    // forgotten() at the last tick
     Indexes erased_;  // forgotten() when the last successful round began
     bool is_due_ = false;
+    bool had_closed_ = false;  // StoreSet::has_closed() at the last tick
     bool is_running_ = false;
     bool has_warned_ = false;  // in this round
     std::int64_t began_ns_ = 0;

@@ -44,8 +44,7 @@ void HistorySpace::tick(std::int64_t steady_ns, std::uint64_t upload_bytes) {
     }
     now_ns_ = steady_ns;
     upload_bytes_ = upload_bytes;
-    bytes_ = 0;
-    stores_.for_each([this](const Replica& each) { bytes_ += each.disk_history().status().bytes; });
+    bytes_ = state_.used.history_disk_bytes;
     // Fast writers could use up the reserve within one interval.
     const std::uint64_t bytes = bytes_ + upload_bytes;
     measured_bytes_ = std::min(measured_bytes_, bytes);
@@ -74,16 +73,16 @@ std::optional<std::uint64_t> HistorySpace::spare_bytes() const {
     if (bytes_ == 0 || budget_bytes_ == 0) {
         return std::nullopt;
     }
-    const DiskCapacity disk = capacity();
+    const DiskCapacity disk{reserve_bytes_, bytes_};
     return free_bytes_ - std::min(free_bytes_, disk.reserve_bytes) + disk.borrowed_bytes_max();
 }
 
 void HistorySpace::set_budget(std::uint64_t used_bytes, std::uint64_t free_bytes,
                               bool is_disk_full) {
     const DiskHistoryOptions& history = options_.disk_history;
+    reserve_bytes_ = capacity().reserve_bytes;
     // Uploads must be able to continue.
-    const std::uint64_t reserve_bytes =
-        capacity().reserve_bytes + std::min(upload_bytes_, history.log_bytes);
+    const std::uint64_t reserve_bytes = reserve_bytes_ + std::min(upload_bytes_, history.log_bytes);
     std::uint64_t budget = std::max(used_bytes + free_bytes, reserve_bytes) - reserve_bytes;
     // The space of large files becomes free gradually. The same shortage must not count twice.
     if (std::exchange(free_bytes_, free_bytes) <= free_bytes && now_ns_ < freed_ns_) {
@@ -102,7 +101,27 @@ void HistorySpace::set_budget(std::uint64_t used_bytes, std::uint64_t free_bytes
     budget_bytes_ = budget;
 }
 
+// While the disk has plenty of space, small changes are no reason to visit every store.
+bool HistorySpace::are_shares_valid(std::uint64_t free_bytes) const {
+    const auto distance = [](std::uint64_t a, std::uint64_t b) { return a > b ? a - b : b - a; };
+    const MemoryUse& used = state_.used;
+    const std::uint64_t changed_bytes =
+        distance(used.history_disk_bytes, shared_use_.history_disk_bytes) +
+        distance(used.changed_bytes, shared_use_.changed_bytes);
+    const std::uint64_t spare_bytes = budget_bytes_ - std::min(budget_bytes_, bytes_);
+    return spare_bytes > options_.disk_history.log_bytes &&
+           distance(free_bytes, free_bytes_) < spare_bytes / 16 &&
+           changed_bytes < options_.disk_history.index_bytes_max / 64 &&
+           used.refused_history_writes == refused_writes_ && !storage_.is_full() &&
+           upload_bytes_ == 0 && shared_stores_ == stores_.running().size();
+}
+
 void HistorySpace::share(std::uint64_t free_bytes) {
+    if (are_shares_valid(free_bytes)) {
+        return;
+    }
+    shared_use_ = state_.used;
+    shared_stores_ = stores_.running().size();
     std::vector<std::uint64_t> sizes;
     std::vector<std::uint64_t> index_sizes;
     std::uint64_t refused_writes = 0;

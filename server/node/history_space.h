@@ -22,8 +22,9 @@ struct DiskCapacity {
 
 class HistorySpace {
  public:
-    HistorySpace(const StoreSet& stores, const NodeOptions& options, const raft::Storage& storage)
-        : stores_(stores), options_(options), storage_(storage) {}
+    HistorySpace(const StoreSet& stores, const NodeOptions& options, const raft::Storage& storage,
+                 const NodeState& state)
+        : stores_(stores), options_(options), storage_(storage), state_(state) {}
 
     // `upload_bytes`: the size of the backups that clients are sending to this node.
     void tick(std::int64_t steady_ns, std::uint64_t upload_bytes);
@@ -33,16 +34,22 @@ class HistorySpace {
 
  private:
     void set_budget(std::uint64_t used_bytes, std::uint64_t free_bytes, bool is_disk_full);
+    bool are_shares_valid(std::uint64_t free_bytes) const;
     void share(std::uint64_t free_bytes);
 
     const StoreSet& stores_;
     const NodeOptions& options_;
     const raft::Storage& storage_;
+    const NodeState& state_;
     std::uint64_t bytes_ = 0;
     std::uint64_t upload_bytes_ = 0;
     bool is_measuring_ = false;
     // At the last measurement.
     std::uint64_t measured_bytes_ = 0;  // of histories and uploads
+    // At the last share().
+    MemoryUse shared_use_;
+    std::size_t shared_stores_ = 0;
+    std::uint64_t reserve_bytes_ = 0;
     std::uint64_t free_bytes_ = 0;
     std::uint64_t budget_bytes_ = 0;
     std::uint64_t refused_writes_ = 0;

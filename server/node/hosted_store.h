@@ -5,6 +5,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "server/node/cluster_metadata.h"
@@ -51,6 +52,13 @@ class HostedStore final : private raft::Transport, private SnapshotRunner {
     // The StoreSet, the CatalogFollower and the shared heartbeat keep these.
     bool is_due = false;
     bool joins_next_turn = false;
+    bool was_active = true;  // since the last heartbeat
+    struct Quiescent {
+        std::int64_t until_ns = 0;  // steady
+        raft::NodeId balanced_leader = 0;
+        bool leads = false;
+    };
+    std::optional<Quiescent> quiescent;
     fsm::Index deleted_at = 0;                    // ClusterMetadata::index() then; 0: it exists
     std::shared_ptr<const VisibleStore> visible;  // null: clients can't use it
     std::string damage;                           // StoreData::damage

@@ -92,15 +92,15 @@ bool LeaderBalancer::is_well(raft::NodeId member, std::int64_t now_ns) const {
     return heartbeat_.wants_leaderships(member) &&
            (link == nullptr || link->number == 0 ||
             now_ns - link->pinged_ns <= well_delay_ns_max) &&
-           std::ranges::none_of(stores_.running(), [member](const HostedStore* store) {
-               return lags_behind(store->replica()->core(), member);
+           std::ranges::none_of(stores_.awake(), [member](const auto& each) {
+               return lags_behind(each.second->replica()->core(), member);
            });
 }
 
 // Returns 0 if nothing is to be moved now.
 raft::NodeId LeaderBalancer::choose_target() const {
-    std::map<raft::NodeId, int> counts;
-    for (const HostedStore* const store : stores_.running()) {
+    std::map<raft::NodeId, int> counts = stores_.quiescent_leaders();
+    for (const auto& [id, store] : stores_.awake()) {
         if (store->replica()->core().is_transferring()) {
             return 0;
         }

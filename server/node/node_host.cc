@@ -56,7 +56,7 @@ NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions o
       disk_(stores_, node_.storage, node_.runner, options_.disk, steady_ns_),
       disks_(metadata_.node(), node_.transport),
       links_(node_.transport, metadata_.core().id(), steady_ns_),
-      heartbeat_(stores_, metadata_, node_.transport),
+      heartbeat_(stores_, metadata_, quiescence_, node_.transport),
       health_(stores_, metadata_, heartbeat_, state_, node_.clock, 4 * options_.disk.stall_ns),
       procedures_(node_.request_turn),
       membership_(metadata_.node(), node_.transport, options_.membership, removal_, procedures_,
@@ -194,19 +194,20 @@ void NodeHost::tick() {
         uploads_.tick(steady_ns_);
     }
     metadata_.set_limits(memory_.set_limits(limits_));
-    stores_.for_each(
+    quiescence_.tick(steady_ns_);
+    stores_.for_each_awake(
         [&, utc_ns = node_.clock.utc_ns()](Replica& replica) { replica.tick(steady_ns_, utc_ns); });
     const bool wants_leaderships =
         !is_stopping_ && disks_.is_healthy(metadata_.core().id()) && have_stores_caught_up_;
     if (heartbeat_.tick(wants_leaderships, !have_stores_caught_up_, steady_ns_) && !stopped_) {
         tend_stores();
+        quiescence_.quiesce_idle(steady_ns_);
     }
 }
 
 void NodeHost::tend_stores() {
     have_stores_caught_up_ = have_stores_caught_up_ || health_.have_all_caught_up();
-    leads_any_ = std::ranges::any_of(
-        stores_.running(), [](const HostedStore* store) { return store->replica()->leads(); });
+    leads_any_ = stores_.leads_any();
     neighbors_.tick(steady_ns_);
     eraser_.tick();  // it must see a deleted store before the next line removes it
     stores_.remove_closed(metadata_.snapshot_index(), commits_.saved_tombstones(), steady_ns_);
@@ -233,13 +234,14 @@ void NodeHost::on_persisted(raft::GroupId group, raft::Sequence sequence) {
 // What keeps one store from serving mostly keeps all, so only the first says it.
 void NodeHost::report_lineages() {
     bool has_reported = false;
-    stores_.for_each([&](Replica& replica) {
+    stores_.for_each_awake([&](Replica& replica) {
         has_reported = has_reported || replica.lineage().report(replica.log_prefix());
     });
 }
 
 void NodeHost::hand_over_leadership() {
     is_stopping_ = true;
+    stores_.wake_all();
     raft::NodeId last = 0;  // the successors take turns
     stores_.for_each([&last](Replica& replica) {
         if (replica.leads()) {
@@ -276,8 +278,8 @@ void NodeHost::on_message(raft::Message message) {
         if (serves_client(message, metadata_)) {
             neighbors_.record(store->id());
         }
-        store->replica()->on_message(std::move(message));
         stores_.note_due(*store);
+        store->replica()->on_message(std::move(message));
     }
 }
 
@@ -295,8 +297,8 @@ void NodeHost::on_application(raft::NodeId from, std::string_view bytes) {
         if (!note_.forward_requests().empty()) {
             neighbors_.record(store->id());
         }
-        store->replica()->on_note(from, note_);
         stores_.note_due(*store);
+        store->replica()->on_note(from, note_);
     }
 }
 
@@ -336,7 +338,8 @@ void NodeHost::on_receiving(raft::NodeId peer, bool entries) {
 
 void NodeHost::count_receiving() {
     for (const auto& [peer, entries] : std::exchange(receiving_, {})) {
-        for (const HostedStore* const store : stores_.running()) {
+        quiescence_.on_receiving(peer);
+        for (const auto& [id, store] : stores_.awake()) {
             // A leader that has stepped down must not be kept because it leads another store.
             store->replica()->on_receiving(peer, entries && store->disowned_by != peer, steady_ns_);
         }
@@ -353,6 +356,7 @@ void NodeHost::on_peer_connected(raft::NodeId peer) {
 }
 
 void NodeHost::on_peer_disconnected(raft::NodeId peer) {
+    quiescence_.on_interrupted(peer);
     stores_.for_each([peer](Replica& replica) { replica.on_peer_disconnected(peer); });
     upgrade_.on_connection_change(peer);
 }
@@ -373,6 +377,7 @@ void NodeHost::on_disk_replaced(raft::NodeId peer, std::uint64_t disk_id) {
 }
 
 void NodeHost::on_claimed(raft::NodeId by) {
+    stores_.wake_all();
     stores_.for_each([by](Replica& replica) { replica.on_claimed(by); });
 }
 

@@ -142,13 +142,14 @@ class NodeHost final : public raft::TransportReceiver {
     CatalogFollower follower_;
     CommitSaver commits_;
     StoreMemory memory_{stores_, metadata_, options_, node_.storage, state_};
-    HistorySpace history_space_{stores_, options_, node_.storage};
+    HistorySpace history_space_{stores_, options_, node_.storage, state_};
     MemberRecords records_{metadata_.node(), node_.transport, options_.records};
     AddressBook addresses_{metadata_, node_.transport, options_};
     MemberLimits limits_;
     DiskMonitor disk_;
     MemberDisks disks_;
     LinkProbe links_;
+    Quiescence quiescence_{stores_, metadata_, state_, node_.view, options_.random_seed + 3};
     SharedHeartbeat heartbeat_;
     LeaderBalancer balancer_{stores_, metadata_, heartbeat_, links_};
     StoreHealth health_;

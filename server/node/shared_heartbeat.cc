@@ -42,7 +42,7 @@ void SharedHeartbeat::send(std::int64_t now_ns) {
     heartbeat.set_wants_leaderships(wants_leaderships_);
     heartbeat.set_leads_default(metadata_.core().is_leader());
     heartbeat.set_is_catching_up(is_catching_up_);
-    for (HostedStore* const store : stores_.running()) {
+    for (const auto& [id, store] : stores_.awake()) {
         if (store->replica()->is_damaged()) {
             heartbeat.add_damaged_stores(store->id());
         }
@@ -54,11 +54,14 @@ void SharedHeartbeat::send(std::int64_t now_ns) {
             heartbeat.add_clocks_ns(node.log_time_ns(now_ns));
         }
     }
-    const std::string bytes = heartbeat_.SerializeAsString();
+    quiescence_.update_positions();
     const raft::Core& core = metadata_.core();
     for (const raft::NodeId member : core.configuration().members()) {
         if (member != core.id()) {
-            transport_.send_application(member, bytes);  // otherwise the stores send their own
+            quiescence_.write(member, now_ns, *heartbeat.mutable_positions());
+            if (!transport_.send_application(member, heartbeat_.SerializeAsString())) {
+                quiescence_.on_interrupted(member);  // so that the stores send their own
+            }
         }
     }
 }
@@ -71,32 +74,42 @@ void SharedHeartbeat::on_heartbeat(raft::NodeId from, const v1::SharedHeartbeat&
         heartbeat.clocks_ns_size() != count || !core.configuration().contains(from)) {
         return;
     }
+    quiescence_.read(from, heartbeat.positions());
     reports_[from] = {heartbeat.catalog_index(),
                       heartbeat.wants_leaderships() ? core.options().election_timeout_ticks : 0,
                       heartbeat.is_catching_up(),
                       {heartbeat.damaged_stores().begin(), heartbeat.damaged_stores().end()}};
     v1::SharedHeartbeatReply& reply = *reply_.mutable_heartbeat_reply();
     reply.Clear();
-    int next = 0;  // both lists are sorted
-    for (HostedStore* const store : stores_.running()) {
-        while (next < count && heartbeat.stores(next) < store->id()) {
-            ++next;
-        }
-        raft::Node& node = store->replica()->node();
-        const bool is_listed = next < count && heartbeat.stores(next) == store->id();
-        if (node.core().leader_id() == from) {
-            const bool leads = store->shares_heartbeat() ? is_listed : heartbeat.leads_default();
-            store->disowned_by = leads ? 0 : from;
-        }
-        if (is_listed &&
-            node.on_shared_heartbeat(from, heartbeat.terms(next), heartbeat.commit_indexes(next),
-                                     heartbeat.clocks_ns(next), now_ns)) {
-            reply.add_stores(store->id());
-            reply.add_terms(heartbeat.terms(next));
+    for (int i = 0; i < count; ++i) {
+        Replica* const replica = stores_.replica_of(heartbeat.stores(i));
+        if (replica != nullptr && replica->node().on_shared_heartbeat(
+                                      from, heartbeat.terms(i), heartbeat.commit_indexes(i),
+                                      heartbeat.clocks_ns(i), now_ns)) {
+            reply.add_stores(replica->id());
+            reply.add_terms(heartbeat.terms(i));
         }
     }
+    follow_unlisted(from, heartbeat, now_ns);
     if (reply.stores_size() > 0) {
         transport_.send_application(from, reply_.SerializeAsString());
+    }
+}
+
+// A store that is awake here may be quiescent on its leader.
+void SharedHeartbeat::follow_unlisted(raft::NodeId from, const v1::SharedHeartbeat& heartbeat,
+                                      std::int64_t now_ns) {
+    for (const auto& [id, store] : stores_.awake()) {
+        raft::Node& node = store->replica()->node();
+        if (node.core().leader_id() != from) {
+            continue;
+        }
+        const auto [term, index] = quiescence_.positions().position_of(from, id);
+        const bool leads = store->shares_heartbeat()
+                               ? std::ranges::binary_search(heartbeat.stores(), id) ||
+                                     node.on_shared_heartbeat(from, term, index, 0, now_ns)
+                               : heartbeat.leads_default();
+        store->disowned_by = leads ? 0 : from;
     }
 }
 

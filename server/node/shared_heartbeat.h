@@ -3,13 +3,14 @@
 // Each node lists the stores that it leads, and the other replies with those that it follows. A
 // store sends no heartbeat of its own to a member that has everything and replies, so an idle store
 // needs no turns. If the two disagree about a store, its own heartbeats begin again and settle
-// that.
+// that. Quiescent stores aren't listed; their positions stand for them (quiescence.h).
 //
 // Owned by the node, on the Raft thread; it is told the time.
 #pragma once
 
 #include <map>
 
+#include "server/node/quiescence.h"
 #include "server/node/store_set.h"
 
 namespace cairn::server {
@@ -24,8 +25,9 @@ class SharedHeartbeat {
         std::vector<fsm::StoreId> damaged_stores;
     };
 
-    SharedHeartbeat(StoreSet& stores, const ClusterMetadata& metadata, raft::Transport& transport)
-        : stores_(stores), metadata_(metadata), transport_(transport) {}
+    SharedHeartbeat(StoreSet& stores, const ClusterMetadata& metadata, Quiescence& quiescence,
+                    raft::Transport& transport)
+        : stores_(stores), metadata_(metadata), quiescence_(quiescence), transport_(transport) {}
 
     // Returns whether a heartbeat was due, also in a cluster without stores, which sends none.
     bool tick(bool wants_leaderships, bool is_catching_up, std::int64_t now_ns);
@@ -45,9 +47,12 @@ class SharedHeartbeat {
 
  private:
     void send(std::int64_t now_ns);
+    void follow_unlisted(raft::NodeId from, const v1::SharedHeartbeat& heartbeat,
+                         std::int64_t now_ns);
 
     StoreSet& stores_;
     const ClusterMetadata& metadata_;
+    Quiescence& quiescence_;
     raft::Transport& transport_;
     std::map<raft::NodeId, Report> reports_;
     fsm::SharedCatalog sent_catalog_;

@@ -268,7 +268,7 @@ Procedure<bool> StoreAdmin::remove(StoreChange& change, fsm::StoreId store, bool
 }
 
 void StoreAdmin::tick() {
-    node_.stores.for_each([this](const Replica& replica) {
+    node_.stores.for_each_awake([this](const Replica& replica) {
         const fsm::StoreId successor = replica.summary().freeze().successor;
         const bool is_decided = successor == fsm::Freeze::deletion ||
                                 (successor != 0 && node_.metadata.was_deleted(successor));

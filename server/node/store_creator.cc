@@ -464,7 +464,13 @@ void StoreCreator::tick() {
             replica->node().campaign_now();
         }
     }
+    if (std::exchange(published_catalog_, node_.metadata.catalog()) == published_catalog_) {
+        return;
+    }
     for (const auto& [id, entry] : node_.metadata.catalog()->stores()) {
+        if (!entry.is_published()) {
+            published_catalog_ = nullptr;
+        }
         if (!entry.is_published() && is_abandoned(entry) && !std::exchange(is_abandoning_, true)) {
             node_.procedures.spawn(abandon(id));
         }

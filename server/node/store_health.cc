@@ -34,9 +34,11 @@ void StoreHealth::tick(std::int64_t steady_ns) {
     outage_ns_ = metadata_.core().leader_id() == 0 ? steady_ns : outage_ns_;
     now_ns_ = steady_ns;
     watch_limit();
-    std::erase_if(watched_,
-                  [this](const auto& each) { return stores_.find(each.first) == nullptr; });
-    for (const HostedStore* const store : stores_.running()) {
+    if (watched_.size() > stores_.running().size()) {
+        std::erase_if(watched_,
+                      [this](const auto& each) { return stores_.find(each.first) == nullptr; });
+    }
+    for (const auto& [id, store] : stores_.awake()) {
         if (!store->visible) {
             continue;
         }

@@ -35,14 +35,6 @@ raft::PlannedChange plan_for(const raft::Member& member, const raft::Configurati
                     : raft::plan_new_disk(store, member.id, member.disk_id);
 }
 
-// The stores that have a replica here, and follow the members of the cluster.
-std::vector<HostedStore*> following(const StoreSet& stores) {
-    std::vector<HostedStore*> all = stores.running();
-    std::erase_if(all,
-                  [](const HostedStore* each) { return each->id() == ClusterMetadata::group(); });
-    return all;
-}
-
 }  // namespace
 
 std::optional<raft::Configuration> next_store_configuration(
@@ -116,10 +108,11 @@ void follow_members(StoreSet& stores, const ClusterMetadata& metadata, std::int6
     }
     const raft::Configuration& cluster = metadata.core().committed_configuration();
     const raft::NodeId leaving = metadata.catalog()->leaving_member();
-    for (HostedStore* const store : following(stores)) {
+    for (const auto& [id, store] : stores.awake()) {
         Replica& replica = *store->replica();
         const raft::Core& core = replica.core();
-        if (core.may_change_configuration() != raft::ChangeError::none) {
+        if (id == ClusterMetadata::group() ||
+            core.may_change_configuration() != raft::ChangeError::none) {
             continue;
         }
         if (core.id() == leaving && replica.leadership().hand_over() != 0) {
@@ -128,8 +121,8 @@ void follow_members(StoreSet& stores, const ClusterMetadata& metadata, std::int6
         const std::optional<raft::Configuration> next =
             next_store_configuration(core.configuration(), cluster, leaving, core.progress());
         // Without a quorum of the next voters, the next heartbeat tries again.
-        if (next &&
-            replica.node().change_configuration(*next, now_ns).error == raft::ChangeError::none) {
+        if (next) {
+            replica.node().change_configuration(*next, now_ns);
             replica.request_turn();
         }
     }

@@ -45,7 +45,11 @@ void StoreMemory::turn(std::int64_t steady_ns) {
             }
         });
     }
-    if (steady_ns >= next_check_ns_) {
+    const MemoryUse& used = state_.used;
+    const bool has_too_much = used.versions_bytes > limits_.versions_bytes_max ||
+                              used.outcomes > limits_.outcomes_max ||
+                              used.outcome_bytes > limits_.outcome_bytes_max;
+    if ((has_too_much || !evictions_.empty()) && steady_ns >= next_check_ns_) {
         next_check_ns_ = steady_ns + 20 * ns_per_ms;
         evict(steady_ns);
     }

@@ -49,6 +49,7 @@ HostedStore& StoreSet::add(fsm::StoreId id, std::shared_ptr<raft::SnapshotStore>
 void StoreSet::start(HostedStore& store, raft::CoreStart log, fsm::StateMachine state) {
     store.start(std::move(log), std::move(state), state_, options_.disk.stall_ns);
     running_.insert(std::ranges::upper_bound(running_, store.id(), {}, &HostedStore::id), &store);
+    awake_[store.id()] = &store;
     if (!store.shares_heartbeat()) {
         always_due_.push_back(&store);
         store.is_due = true;
@@ -60,6 +61,10 @@ void StoreSet::start(HostedStore& store, raft::CoreStart log, fsm::StateMachine 
 void StoreSet::close(HostedStore& store, fsm::Index catalog_index) {
     RAFT_ASSERT(store.id() != ClusterMetadata::group() && catalog_index >= store.id());
     store.deleted_at = tombstones_[store.id()] = catalog_index;
+    wake(store);
+    awake_.erase(store.id());
+    closed_.push_back(store.id());
+    std::erase(access_changes_, &store);
     std::erase(due_, &store);
     std::erase(joining_, &store);
     std::erase(running_, &store);
@@ -70,9 +75,53 @@ void StoreSet::close(HostedStore& store, fsm::Index catalog_index) {
     deleted_.insert(stores_.extract(store.id()));
 }
 
+bool StoreSet::leads_any() const {
+    return quiescent_leaderships_ > 0 || std::ranges::any_of(awake_, [](const auto& each) {
+               return each.second->replica()->leads();
+           });
+}
+
+// ---- quiescence
+
+void StoreSet::quiesce(HostedStore& store, std::int64_t until_ns) {
+    RAFT_ASSERT(!store.quiescent && !store.is_due);
+    Replica& replica = *store.replica();
+    store.quiescent = {until_ns, replica.leadership().balanced_leader(), replica.leads()};
+    ++quiescent_leaders_[store.quiescent->balanced_leader];
+    quiescent_leaderships_ += replica.leads() ? 1 : 0;
+    deadlines_.emplace(until_ns, store.id());
+    awake_.erase(store.id());
+    replica.quiesce();
+}
+
+void StoreSet::wake(HostedStore& store) {
+    store.was_active = true;
+    if (store.quiescent) {
+        --quiescent_leaders_[store.quiescent->balanced_leader];
+        quiescent_leaderships_ -= store.quiescent->leads ? 1 : 0;
+        deadlines_.erase({store.quiescent->until_ns, store.id()});
+        store.quiescent.reset();
+        awake_[store.id()] = &store;
+        store.replica()->wake();
+    }
+}
+
+void StoreSet::wake_all() {
+    for (HostedStore* const store : running_) {
+        wake(*store);
+    }
+}
+
+void StoreSet::wake_due(std::int64_t steady_ns) {
+    while (!deadlines_.empty() && deadlines_.begin()->first <= steady_ns) {
+        request_turn(*find(deadlines_.begin()->second));
+    }
+}
+
 // ---- turns
 
 void StoreSet::note_due(HostedStore& store) {
+    wake(store);
     if (store.deleted_at == 0 && !std::exchange(store.is_due, true)) {
         due_.push_back(&store);
     }
@@ -90,6 +139,7 @@ void StoreSet::join_next_turn(HostedStore& store) {
 }
 
 void StoreSet::turn() {
+    access_changes_.clear();
     for (HostedStore* const store : joining_) {
         store->joins_next_turn = false;
         note_due(*store);
@@ -114,13 +164,15 @@ void StoreSet::turn() {
 
 void StoreSet::take_turn(HostedStore& store) {
     Replica* const replica = store.replica();
-    if (replica != nullptr) {
-        replica->turn();
+    if (replica == nullptr) {
+        has_changed_ = true;
+        return;
     }
-    has_changed_ =
-        has_changed_ || replica == nullptr ||
-        (store.visible && (store.visible->tokens != replica->tokens().visible() ||
-                           store.visible->is_suspended != replica->summary().is_suspended()));
+    replica->turn();
+    if (store.visible && (store.visible->tokens != replica->tokens().visible() ||
+                          store.visible->is_suspended != replica->summary().is_suspended())) {
+        access_changes_.push_back(&store);
+    }
 }
 
 // ---- the disk

@@ -7,6 +7,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <set>
 #include <vector>
 
 #include "server/node/hosted_store.h"
@@ -38,6 +39,18 @@ class StoreSet final : private StoreScheduler {
             use(*store->replica());
         }
     }
+    // The running stores that aren't quiescent (quiescence.h). Periodic work visits only these. A
+    // store stays here for a whole heartbeat interval after its last turn.
+    const std::map<fsm::StoreId, HostedStore*>& awake() const { return awake_; }
+    template <class Use>
+    void for_each_awake(const Use& use) const {
+        for (const auto& [id, store] : awake_) {
+            use(*store->replica());
+        }
+    }
+    // The number of quiescent stores for each Leadership::balanced_leader().
+    const std::map<raft::NodeId, int>& quiescent_leaders() const { return quiescent_leaders_; }
+    bool leads_any() const;
     // The replicas that a restart would open, which includes some that are closed.
     std::vector<const Replica*> on_disk() const;
     // Returns the logs of the stores, for repairing the log on disk.
@@ -56,13 +69,27 @@ class StoreSet final : private StoreScheduler {
     // their entries and votes.
     void remove_closed(fsm::Index snapshot_index, const Tombstones& saved, std::int64_t steady_ns);
 
-    // Records that the store needs a turn. The caller must request one.
+    // Whether the files of a closed store are still there.
+    bool has_closed() const { return !deleted_.empty(); }
+    // The stores that were closed since the last call.
+    std::vector<fsm::StoreId> take_closed() { return std::exchange(closed_, {}); }
+
+    // The store wakes at this steady time at the latest.
+    void quiesce(HostedStore& store, std::int64_t until_ns);
+    // These two also keep an awake store from quiescing at the next heartbeat.
+    void wake(HostedStore& store);
+    void wake_all();
+    void wake_due(std::int64_t steady_ns);
+
+    // Wakes the store, and records that it needs a turn. The caller must request one.
     void note_due(HostedStore& store);
     // Gives the stores that wait their turns, for about turn_ns_max. A store that sends its own
     // heartbeats can't wait, and always gets one.
     void turn();
-    // Whether a store was opened or started, or has other tokens, since the last call.
+    // Whether a store was opened or started since the last call.
     bool take_change() { return std::exchange(has_changed_, false); }
+    // The visible stores that have got other tokens, or were suspended or resumed, in turn().
+    const std::vector<HostedStore*>& access_changes() const { return access_changes_; }
 
  private:
     // StoreScheduler
@@ -85,6 +112,12 @@ class StoreSet final : private StoreScheduler {
     Stores deleted_;  // until their files are gone; null: the store isn't loaded
     Tombstones tombstones_;
     std::vector<HostedStore*> running_;
+    std::map<fsm::StoreId, HostedStore*> awake_;
+    std::set<std::pair<std::int64_t, fsm::StoreId>> deadlines_;  // one for each quiescent store
+    std::map<raft::NodeId, int> quiescent_leaders_;
+    int quiescent_leaderships_ = 0;
+    std::vector<fsm::StoreId> closed_;
+    std::vector<HostedStore*> access_changes_;
     bool has_changed_ = true;
     std::int64_t retry_removal_ns_ = 0;  // when files that couldn't be deleted are tried again
 };

@@ -128,6 +128,8 @@ void add_store_metrics(const NodeHost& node, std::optional<fsm::StoreId> only,
         return;
     }
     out.gauge("cairn_stores", "Number of stores besides the default one.", stores.size() - 1);
+    out.gauge("cairn_stores_quiescent", "Stores that are idle, and take no CPU time on this node.",
+              node.stores().running().size() - node.stores().awake().size());
     out.gauge("cairn_stores_data_bytes",
               "Size of the values of all stores, as the limit counts it.",
               node.state().used.data_bytes);

@@ -20,7 +20,10 @@ constexpr std::size_t relocated_per_turn = 250;  // about a millisecond
 
 HeapCompactor::HeapCompactor(boost::asio::io_context& context, const NodeHost& node,
                              std::uint64_t holes_bytes_max)
-    : timer_(context), stores_(node.stores()), holes_bytes_max_(holes_bytes_max) {
+    : timer_(context),
+      stores_(node.stores()),
+      state_(node.state()),
+      holes_bytes_max_(holes_bytes_max) {
     if (has_jemalloc()) {
         continue_with(&HeapCompactor::check, holes_check_interval);
     }
@@ -28,9 +31,8 @@ HeapCompactor::HeapCompactor(boost::asio::io_context& context, const NodeHost& n
 
 void HeapCompactor::check() {
     // jemalloc's statistics are expensive, and the holes grow only by what is replaced or deleted.
-    std::uint64_t changed_bytes = 0;  // it shrinks with a deleted store, which also leaves holes
-    stores_.for_each(
-        [&](const Replica& replica) { changed_bytes += replica.statistics().changed_bytes; });
+    // The sum shrinks with a deleted store, which also leaves holes.
+    const std::uint64_t changed_bytes = state_.used.changed_bytes;
     if (changed_bytes - checked_bytes_ >= holes_bytes_max_ / 8) {
         checked_bytes_ = changed_bytes;
         const std::uint64_t holes = heap_holes_bytes();

@@ -32,6 +32,7 @@ class HeapCompactor {
 
     boost::asio::steady_timer timer_;
     const StoreSet& stores_;
+    const NodeState& state_;
     const std::uint64_t holes_bytes_max_;
     std::uint64_t lasting_holes_bytes_ = 0;  // the least since the last pass
     std::uint64_t checked_bytes_ = 0;        // Replica::Statistics::changed_bytes

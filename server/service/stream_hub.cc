@@ -211,11 +211,12 @@ void StreamHub::tick(std::chrono::steady_clock::time_point now) {
 }
 
 void StreamHub::beat(std::chrono::steady_clock::time_point now) {
-    const Subscription::Beat beat{.now = now,
-                                  .before = std::exchange(beaten_at_, now).value_or(now),
-                                  .founding_id = store_->founding_id,
-                                  .is_current = node_clock_.steady_ns() < store_->current_until_ns,
-                                  .is_cut_off = store_->is_cut_off};
+    const Subscription::Beat beat{
+        .now = now,
+        .before = std::exchange(beaten_at_, now).value_or(now),
+        .founding_id = store_->founding_id,
+        .is_current = node_clock_.steady_ns() < view_.current_until_ns_of(*store_),
+        .is_cut_off = store_->is_cut_off};
     beat_interval_ = Subscription::beat_interval_max;
     for (Subscription& subscription : formatted_) {
         subscription.beat(beat);

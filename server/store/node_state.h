@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <vector>
 
 #include "fsm/limits.h"
@@ -25,6 +26,12 @@ struct MemoryUse {
     std::uint64_t event_bytes = 0;      // the newest changes, in memory
     std::uint64_t backlog_bytes = 0;    // changes that wait for the history thread
     std::uint64_t token_bytes = 0;
+    std::uint64_t versions_bytes = 0;
+    std::uint64_t outcomes = 0;  // idempotency results
+    std::uint64_t outcome_bytes = 0;
+    std::uint64_t changed_bytes = 0;  // Applier::Statistics::changed_bytes
+    std::uint64_t history_disk_bytes = 0;
+    std::uint64_t refused_history_writes = 0;
 };
 
 struct NodeState {
@@ -54,6 +61,10 @@ struct NodeState {
     bool lacks_disk_room = false;
     std::vector<raft::NodeId> unhealthy;
     std::vector<raft::NodeId> on_probation;  // see server/node/leader_balancer.h
+
+    // For quiescent stores, see server/node/quiescence.h.
+    std::map<raft::NodeId, int> silent_ticks;  // since each member's last heartbeat
+    std::int64_t confirmed_ns = 0;  // they have all that was committed at this steady time
 
     // A store was deleted while this node lacked its last entries. FileEraser resets it.
     bool may_have_missed_forget = false;

@@ -20,6 +20,8 @@ namespace {
 constexpr std::int64_t sweep_interval_ns = 20 * ns_per_ms;
 // An idle store gets a turn this often, unless it sends its own heartbeats.
 constexpr std::int64_t idle_turn_interval_ns = 1000 * ns_per_ms;
+// For a quiescent store, that interval grows up to this.
+constexpr std::int64_t quiescent_turn_interval_ns = 60 * ns_per_s;
 
 }  // namespace
 
@@ -82,6 +84,7 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
 
 void Replica::submit(AnyRequest request, ReplyChannel& channel) {
     request_turn_();
+    active_ns_ = steady_ns_;
     std::visit([&](auto& some) { admit(std::move(some), channel); }, request);
 }
 
@@ -226,9 +229,12 @@ bool Replica::apply_committed() {
 }
 
 void Replica::report_use(const MemoryUse& use) {
-    for (const auto part : {&MemoryUse::data_bytes, &MemoryUse::unapplied_bytes,
-                            &MemoryUse::log_bytes, &MemoryUse::write_bytes, &MemoryUse::event_bytes,
-                            &MemoryUse::backlog_bytes, &MemoryUse::token_bytes}) {
+    for (const auto part :
+         {&MemoryUse::data_bytes, &MemoryUse::unapplied_bytes, &MemoryUse::log_bytes,
+          &MemoryUse::write_bytes, &MemoryUse::event_bytes, &MemoryUse::backlog_bytes,
+          &MemoryUse::token_bytes, &MemoryUse::versions_bytes, &MemoryUse::outcomes,
+          &MemoryUse::outcome_bytes, &MemoryUse::changed_bytes, &MemoryUse::history_disk_bytes,
+          &MemoryUse::refused_history_writes}) {
         RAFT_ASSERT(host_.used.*part >= reported_.*part);
         host_.used.*part += use.*part - reported_.*part;
     }
@@ -242,13 +248,20 @@ void Replica::show_state() {
     view_.term.store(core.term(), std::memory_order_relaxed);
     view_.revision.store(summary().revision(), std::memory_order_relaxed);
     view_.applied_index.store(summary().applied_index(), std::memory_order_relaxed);
-    report_use({.data_bytes = sizes().usage.bytes,
+    const fsm::StateSizes size = sizes();
+    report_use({.data_bytes = size.usage.bytes,
                 .unapplied_bytes = log_memory_bytes(core.log(), core.handed_out_commit()),
                 .log_bytes = log_memory_bytes(core.log()) + state_.excess_bytes(),
                 .write_bytes = writes_.memory_bytes(),
-                .event_bytes = sizes().event_bytes,
+                .event_bytes = size.event_bytes,
                 .backlog_bytes = history_keeper_.backlog_bytes(),
-                .token_bytes = summary().tokens()->memory_bytes()});
+                .token_bytes = summary().tokens()->memory_bytes(),
+                .versions_bytes = size.versions_bytes,
+                .outcomes = size.outcomes,
+                .outcome_bytes = size.outcome_bytes,
+                .changed_bytes = statistics().changed_bytes,
+                .history_disk_bytes = history_keeper_.status().bytes,
+                .refused_history_writes = history_keeper_.status().refused_writes});
     const std::uint64_t quota_bytes = summary().limits().data_bytes_max;
     const bool is_quota_nearer = host_.data_bytes_max != fsm::Limits::none &&
                                  quota_bytes < host_.data_bytes_max &&
@@ -260,7 +273,10 @@ void Replica::show_state() {
         is_damaged_ = false;
         spdlog::warn("{}repaired with the data of the leader", log_prefix());
     }
-    idle_until_ns_ = core.options().shares_heartbeat ? next_turn_ns() : 0;
+    idle_until_ns_ = core.options().shares_heartbeat
+                         ? std::min({next_deadline_ns(), reads_.next_probe_ns(),
+                                     busy_tick_ns_ + idle_turn_interval_ns})
+                         : 0;
 }
 
 LoadedValues Replica::loaded_values() const {
@@ -281,19 +297,47 @@ bool Replica::has_caught_up() const {
 }
 
 // The steady time at which it needs a turn although nothing has happened.
-std::int64_t Replica::next_turn_ns() {
+std::int64_t Replica::next_deadline_ns() {
     const bool is_idle = procedures_.size() == 0 && lender_.is_idle() && writes_.idle() &&
                          writes_.reply_bytes() == 0 && snapshots_.is_idle() &&
                          log_sender_.is_idle() && backups_.is_idle() && history_reads_.is_idle() &&
                          leadership_.leader() != 0 && tokens_.are_known();
     const std::int64_t deadline_ns = leads() ? state_.next_deadline_ns() : 0;
     const std::int64_t left_ns =
-        deadline_ns == 0
-            ? idle_turn_interval_ns
-            : std::min(deadline_ns - node_.log_time_ns(steady_ns_), idle_turn_interval_ns);
-    return is_idle ? std::min({reads_.next_turn_ns(), steady_ns_ + left_ns,
-                               busy_tick_ns_ + idle_turn_interval_ns})
+        deadline_ns == 0 ? INT64_MAX : deadline_ns - node_.log_time_ns(steady_ns_);
+    return is_idle ? std::min(reads_.next_deadline_ns(),
+                              steady_ns_ + std::min(left_ns, quiescent_turn_interval_ns))
                    : 0;
+}
+
+std::int64_t Replica::quiescent_until_ns() {
+    // The node's sweeps finish a freeze, and record a missing name.
+    const bool lacks_name =
+        version_ >= fsm::cluster_backup_version && summary().store_name().empty();
+    if (core().needs_ticks_for(core().id()) || !has_caught_up_ || !lineage_.may_lead() ||
+        !versions_.is_idle() || snapshots_.is_failing() || summary().freeze().is_frozen() ||
+        lacks_name) {
+        return 0;
+    }
+    // Rare turns retry what has failed, and keep the log time of followers from drifting. They are
+    // spread, because all stores become idle together after a start.
+    const std::int64_t idle_ns = steady_ns_ - active_ns_;
+    const std::int64_t pause_ns = quiescent_turn_interval_ns / (idle_ns < 10 * ns_per_s ? 3 : 1);
+    const auto spread_ns =
+        static_cast<std::int64_t>(options_.random_seed % 1024) * (pause_ns / 2048);
+    return std::min({next_deadline_ns(), history_keeper_.next_turn_ns(),
+                     steady_ns_ + (idle_ns < idle_turn_interval_ns ? idle_turn_interval_ns
+                                                                   : pause_ns - spread_ns)});
+}
+
+void Replica::wake() {
+    steady_ns_ = clock_.steady_ns();
+    procedures_.set_time(steady_ns_);
+    for (const auto& [member, ticks] : host_.silent_ticks) {
+        node_.set_silence(member, ticks, steady_ns_);
+    }
+    on_confirmed();
+    view_.is_quiescent = false;
 }
 
 void Replica::serve_reads() {
@@ -341,13 +385,20 @@ void Replica::tick(std::int64_t steady_ns, std::int64_t utc_ns) {
     request_turn_();
 }
 
+void Replica::follow_version(fsm::Version cluster_version) {
+    versions_.follow(cluster_version);
+    if (summary().version() < cluster_version) {
+        request_turn_();
+    }
+}
+
 void Replica::set_limits(const fsm::Limits& wanted) {
     // A write that follows the change of a quota must not overtake it.
     if (versions_.set_limits(wanted) && wanted != summary().limits()) {
+        request_turn_();
         if (may_propose()) {
             versions_.maybe_change_limits(steady_ns_);
         }
-        request_turn_();
     }
 }
 
@@ -403,6 +454,7 @@ bool Replica::on_committed(const raft::Entry& entry) {
     const fsm::Output output =
         applier_.apply(data_to_apply(), entry, writes_.awaits_outputs() || options_.on_applied);
     RAFT_ASSERT(summary().version() >= version_);
+    active_ns_ = steady_ns_;
     note_version();
     tokens_.on_applied(entry.payload.view());
     if (options_.on_applied) {
@@ -495,16 +547,17 @@ void Replica::on_receiving(raft::NodeId peer, bool entries, std::int64_t steady_
 }
 
 void Replica::on_peer_connected(raft::NodeId peer) {
+    request_turn_();
+    active_ns_ = steady_ns_;
     node_.on_peer_connected(peer);
     history_copier_.on_connected(peer);
-    request_turn_();
 }
 
 void Replica::on_peer_disconnected(raft::NodeId peer) {
+    request_turn_();
     node_.on_peer_disconnected(peer);
     history_copier_.on_disconnected(peer);
     writes_.on_peer_disconnected(peer);
-    request_turn_();
 }
 
 void Replica::stop() {

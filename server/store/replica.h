@@ -107,6 +107,13 @@ class Replica final : public raft::NodeHandler {
     void submit(AnyRequest request, ReplyChannel& channel);
     void turn();
     void tick(std::int64_t steady_ns, std::int64_t utc_ns);
+    // Heartbeats have shown that it has applied all that was committed at NodeState::confirmed_ns.
+    void on_confirmed() { reads_.on_confirmed(host_.confirmed_ns, steady_ns_); }
+    // The steady time up to which it needs no tick and no turn, if heartbeats keep confirming it.
+    std::int64_t quiescent_until_ns();
+    // Between these two it gets neither. The owner calls wake() from within `request_turn`.
+    void quiesce() { view_.is_quiescent = true; }
+    void wake();
     void on_persisted(raft::Sequence sequence);
     // See raft::TransportReceiver. on_message() and on_note() don't ask for the turn that they
     // need.
@@ -118,7 +125,7 @@ class Replica final : public raft::NodeHandler {
     void on_claimed(raft::NodeId by) { lineage_.on_claimed(by, clock_.steady_ns()); }
 
     // See VersionKeeper::follow().
-    void follow_version(fsm::Version cluster_version) { versions_.follow(cluster_version); }
+    void follow_version(fsm::Version cluster_version);
     // The limits that it replicates when it leads.
     void set_limits(const fsm::Limits& wanted);
     // For the log.
@@ -221,7 +228,7 @@ class Replica final : public raft::NodeHandler {
     void show_state();
     LoadedValues loaded_values() const;
     void request_next_turn(bool has_more);
-    std::int64_t next_turn_ns();
+    std::int64_t next_deadline_ns();
     void serve_reads();
     // Prepares a state machine that was loaded or installed.
     void adopt_state(fsm::StateMachine& data);
@@ -260,10 +267,11 @@ class Replica final : public raft::NodeHandler {
 
     std::int64_t steady_ns_;  // when the current event or turn began
     std::int64_t last_sweep_ns_ = 0;
-    std::int64_t idle_until_ns_ = 0;  // ticks before it need no turn
-    std::int64_t busy_tick_ns_ = 0;   // the last tick that had one
-    fsm::Version version_ = 0;        // the state machine's, as it was logged
-    MemoryUse reported_;              // its part of NodeState::used
+    std::int64_t idle_until_ns_ = 0;       // ticks before it need no turn
+    std::int64_t busy_tick_ns_ = 0;        // the last tick that had one
+    std::int64_t active_ns_ = steady_ns_;  // the last entry, request or change of a connection
+    fsm::Version version_ = 0;             // the state machine's, as it was logged
+    MemoryUse reported_;                   // its part of NodeState::used
     bool is_damaged_ = node_.core().lacks_lost_entries();
     bool has_configuration_changed_ = false;
     bool has_caught_up_ = false;

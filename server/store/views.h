@@ -47,6 +47,7 @@ struct StoreView {
     // For streams, see freshness.h. The time is steady.
     std::atomic<bool> is_cut_off{false};
     std::atomic<std::int64_t> current_until_ns{INT64_MAX};
+    std::atomic<bool> is_quiescent{false};  // then NodeView has a later time
 };
 
 // `object` must outlive all copies of the result.
@@ -134,6 +135,14 @@ class MemberAddresses {
 
 // The default store's view, and what the node has once.
 struct NodeView : StoreView {
+    // Until this steady time, the node may say that nothing has changed in the store.
+    std::int64_t current_until_ns_of(const StoreView& store) const {
+        // It is read first, because it may rise once the store has woken.
+        const std::int64_t quiescent_ns = quiescent_current_until_ns;
+        return store.is_quiescent ? quiescent_ns : store.current_until_ns.load();
+    }
+
+    std::atomic<std::int64_t> quiescent_current_until_ns{0};
     std::atomic<std::uint64_t> all_data_bytes{0};  // of all stores
     std::atomic<std::uint64_t> freed_bytes{0};     // what the data has shrunk by in the last minute
     std::atomic<bool> draining{false};

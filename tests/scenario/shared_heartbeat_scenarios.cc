@@ -72,6 +72,19 @@ TEST_CASE("shared heartbeat: it neither commits nor names a leader") {
     CHECK(follower.commit_index() == commit_index);
 }
 
+TEST_CASE("shared heartbeat: the time without ticks counts for the election timeout") {
+    SharingCluster cluster;
+    const int timeout_ticks = small_options().election_timeout_ticks;
+    Core& follower = cluster.core(2);
+    REQUIRE_FALSE(follower.needs_ticks_for(2));
+    follower.set_silence(1, timeout_ticks);
+    for (int tick = 1; tick < timeout_ticks; ++tick) {
+        follower.tick();
+    }
+    CHECK(follower.role() == RoleName::pre_candidate);
+    CHECK(follower.needs_ticks_for(2));
+}
+
 TEST_CASE("shared heartbeat: it confirms no read") {
     SharingCluster cluster;
     cluster.isolate(1);

@@ -98,6 +98,16 @@ void SimNode::observe(const server::Replica& replica) {
         tracked(store).is_damaged = replica.is_damaged();
     }
     in_store(store, [&] { observer.on_step(id_, replica, steady_ns()); });
+    if (host_->stores().find(store)->quiescent) {
+        world_.trace.sometimes("store quiescent");
+        const Reference& reference = observer.reference();
+        const raft::Index next = replica.summary().applied_index() + 1;
+        require(
+            next > reference.last_index() || clock_base_ns_ + rated(reference.at(next).seen_ns) >=
+                                                 host_->state().confirmed_ns - 1 * us,
+            "node ", id_, " takes the quiescent store ", store, " for current, but lacks entry ",
+            next);
+    }
 }
 
 void SimNode::on_applied(fsm::StoreId store, const raft::Entry& entry, const fsm::Output& output,

@@ -184,7 +184,7 @@ void Watchers::Gateway::tick(std::chrono::steady_clock::time_point now) {
     if (const server::StoreView* const view = node_.view_of(view_.id)) {
         view_.founding_id = view->founding_id.load();
         view_.is_cut_off = view->is_cut_off.load();
-        view_.current_until_ns = view->current_until_ns.load();
+        view_.current_until_ns = node_.view().current_until_ns_of(*view);
     }
     hub_.tick(now);
     note_overflows("stream reader fell behind");

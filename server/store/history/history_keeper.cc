@@ -136,6 +136,16 @@ void HistoryKeeper::turn(std::int64_t now_ns, fsm::Index inherited_index) {
     }
 }
 
+std::int64_t HistoryKeeper::next_turn_ns() const {
+    if (!is_on()) {
+        return INT64_MAX;
+    }
+    if (pending_.last.place != pending_.after.place) {
+        return flushed_ns_ + history_flush_interval_ns;
+    }
+    return flushed_ns_ + std::max(options_.idle_interval_ns, options_.archive.keep_ns / 100);
+}
+
 void HistoryKeeper::set_allowance(const history::Allowance& allowance) {
     allowance_ = allowance;
     const bool resumes = retention_.allowance.disk_bytes == 0 && allowance.disk_bytes > 0;
@@ -192,7 +202,7 @@ void HistoryKeeper::flush(bool is_after_hole) {
 
 void HistoryKeeper::submit(std::function<void(history::Archive&)> work,
                            std::function<void()> done) {
-    progress_ns_ = jobs_++ == 0 ? now_ns_ : progress_ns_;
+    progress_ns_ = jobs_++ == 0 ? clock_.steady_ns() : progress_ns_;
     const auto status = std::make_shared<history::ArchiveStatus>();
     options_.runner.run(
         [archive = archive_, work = std::move(work), status] {

@@ -51,6 +51,8 @@ class HistoryKeeper {
     void skip_to(fsm::Index index, std::int64_t utc_ns);
     // `inherited_index`: that of the cluster's configuration.
     void turn(std::int64_t now_ns, fsm::Index inherited_index);
+    // The steady time at which it has changes to write, or files that may have become too old.
+    std::int64_t next_turn_ns() const;
     // The node's other stores have a backlog, too.
     void set_share(std::size_t others_backlog_bytes) {
         backlog_bytes_max_ = fair_share(others_backlog_bytes, options_.backlog_bytes_max, 7);

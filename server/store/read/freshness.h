@@ -1,7 +1,8 @@
 // Whether this node still learns what the cluster commits, for those who wait for changes.
 //
 // Owned by the read service, on the Raft thread; all times are steady. Hearing a leader proves
-// nothing: it may have lost its majority, or not hear this node. A linearizable read does.
+// nothing: it may have lost its majority, or not hear this node. A linearizable read does, and so
+// do the heartbeats of a quorum whose logs end like this node's (server/node/quiescence.h).
 #pragma once
 
 #include <algorithm>
@@ -18,6 +19,8 @@ class Freshness {
     static constexpr std::int64_t leaderless_ns_max = 3'000'000'000;
     // The last read before the leader was lost can be one interval older.
     static constexpr std::int64_t age_ns_max = leaderless_ns_max + probe_interval_ns;
+    // Older heartbeats don't replace the reads.
+    static constexpr std::int64_t heartbeat_age_ns_max = 1'000'000'000;
 
     // To be called regularly. `is_probed`: reads are being made, so their absence means something.
     void advance(std::int64_t now_ns, bool is_probed, std::int64_t leaderless_ns,
@@ -36,6 +39,13 @@ class Freshness {
     void on_current(std::int64_t at_ns) {
         current_until_ns_ = std::max(current_until_ns_, at_ns + age_ns_max);
         stuck_ns_ = 0;
+    }
+    // Heartbeats have shown both for `at_ns`.
+    void on_heartbeats(std::int64_t at_ns, std::int64_t now_ns) {
+        on_confirmed();
+        on_current(at_ns);
+        unconfirmed_ns_ = std::min(now_ns - at_ns, heartbeat_age_ns_max);
+        advanced_ns_ = now_ns;
     }
 
     // Another thread works on the state, so the node isn't stuck.

@@ -116,6 +116,13 @@ void ReadService::end_wait(const EndWait& end) {
     }
 }
 
+std::int64_t ReadService::next_deadline_ns() const {
+    if (!queue_.idle() || !etcd_.is_idle()) {
+        return 0;
+    }
+    return polls_.empty() ? INT64_MAX : (*polls_.get<by_deadline>().begin())->deadline_ns;
+}
+
 void ReadService::sweep_polls() {
     if (state_.is_lent()) {
         return;  // the entry may change their values

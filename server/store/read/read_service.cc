@@ -261,13 +261,13 @@ bool ReadService::is_probed() const {
     return publisher_.has_listeners() || !polls_.empty() || now_ns_ < doubts_until_ns_;
 }
 
-std::int64_t ReadService::next_turn_ns() const {
-    if (!queue_.idle() || !etcd_.is_idle()) {
-        return 0;
+void ReadService::on_confirmed(std::int64_t at_ns, std::int64_t now_ns) {
+    now_ns_ = now_ns;
+    freshness_.on_heartbeats(at_ns, now_ns);
+    show_freshness();
+    if (queue_.idle()) {  // a read in doubt needs a probe that began after it
+        probe_at_ns_ = now_ns + Freshness::probe_interval_ns;
     }
-    const std::int64_t poll_ns =
-        polls_.empty() ? INT64_MAX : (*polls_.get<by_deadline>().begin())->deadline_ns;
-    return is_probed() ? std::min(probe_at_ns_, poll_ns) : INT64_MAX;
 }
 
 void ReadService::start_turn(std::int64_t steady_ns) {

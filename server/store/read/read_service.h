@@ -72,6 +72,8 @@ class ReadService {
     void start_turn(std::int64_t steady_ns);
     Gathering& gathering() { return queue_.gathering(); }
     void on_read(const raft::ReadState& read);
+    // The state has all that was committed at `at_ns`, which saves a probe. The times are steady.
+    void on_confirmed(std::int64_t at_ns, std::int64_t now_ns);
     // Publishes the events of the entries that were applied, and moves them to the result, which
     // is null if there are none.
     std::shared_ptr<const std::vector<fsm::Event>> publish(std::vector<fsm::Event>& events,
@@ -93,7 +95,8 @@ class ReadService {
     bool has_ranges() const { return etcd_.wants_turn(); }
     std::size_t waiting() const { return queue_.waiting(); }
     // The steady time at which it needs a turn although nothing has happened.
-    std::int64_t next_turn_ns() const;
+    std::int64_t next_deadline_ns() const;
+    std::int64_t next_probe_ns() const { return is_probed() ? probe_at_ns_ : INT64_MAX; }
     const ReadLimits& limits() const { return limits_; }
     std::int64_t now_utc_ns() const;
 

@@ -42,6 +42,12 @@ class VersionKeeper {
     // After the turn's entries have been applied. Returns whether writes were passed on.
     bool turn(std::int64_t now_ns);
     // Answers everything that waits.
+    // Whether no write waits, and the store has the version and the limits that it should have.
+    bool is_idle() const {
+        const fsm::StateSummary& state = state_.summary();
+        return waiting_.empty() && state.version() >= cluster_version_.value_or(0) &&
+               wanted_limits_.value_or(state.limits()) == state.limits();
+    }
     void stop();
 
  private:
