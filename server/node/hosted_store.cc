@@ -51,8 +51,9 @@ void HostedStore::start(raft::CoreStart log, fsm::StateMachine state, NodeState&
     options.long_jobs.runner = counted(options.long_jobs.runner);
     replica_ = std::make_unique<Replica>(
         raft::Core(setup_.core, std::move(log)), std::move(state), options,
-        ReplicaSurroundings{node_.storage, *this, *this, node, *setup_.view, node_.clock,
-                            hand_over_pause_ns, [this] { scheduler_.request_turn(*this); }});
+        ReplicaSurroundings{node_.storage, *this, runner_, snapshots_, node, *setup_.view,
+                            node_.clock, hand_over_pause_ns,
+                            [this] { scheduler_.request_turn(*this); }});
 }
 
 bool HostedStore::send_application(raft::NodeId to, std::string_view bytes) {
@@ -76,11 +77,6 @@ void HostedStore::flush() {
     if (!scheduler_.has_waiting_stores()) {
         node_.transport.flush();
     }
-}
-
-bool HostedStore::run(std::function<void(raft::SnapshotStore&)> work, std::function<void()> done) {
-    return runner_.run([snapshots = snapshots_, work = std::move(work)] { work(*snapshots); },
-                       std::move(done));
 }
 
 JobRunner HostedStore::counted(const JobRunner& runner) {

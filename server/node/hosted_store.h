@@ -26,7 +26,7 @@ class StoreScheduler {
     virtual bool has_waiting_stores() const = 0;
 };
 
-class HostedStore final : private raft::Transport, private SnapshotRunner {
+class HostedStore final : private raft::Transport {
  public:
     // Without `snapshots`, open_snapshots() comes before start().
     HostedStore(StoreSetup setup, std::shared_ptr<raft::SnapshotStore> snapshots,
@@ -76,10 +76,6 @@ class HostedStore final : private raft::Transport, private SnapshotRunner {
                      const raft::Standing& /*standing*/) override {}
     void set_cluster_version(raft::ClusterVersion /*version*/) override {}
     std::vector<raft::PeerStatus> peers() const override { return node_.transport.peers(); }
-
-    // SnapshotRunner
-    bool run(std::function<void(raft::SnapshotStore&)> work, std::function<void()> done) override;
-    void release_free_memory() override { setup_.replica.release_free_memory(); }
 
     // Returns a runner whose jobs count for has_jobs().
     JobRunner counted(const JobRunner& runner);

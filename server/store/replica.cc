@@ -50,12 +50,13 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
               .backup = std::bind_front(&Replica::open_backup, this),
               .on_tokens = [this] { tokens_.on_confirmed(); }},
              request_turn_, host_.permits),
-      snapshots_(node_, storage_, state_, surroundings.runner, options.snapshots,
-                 options.cluster_id, std::bind_front(&Replica::install, this), request_turn_,
-                 host_.permits),
-      log_sender_(node_, surroundings.runner, options.log_files, host_.permits.log_reads,
-                  snapshots_.log_prefix, request_turn_),
-      backups_(snapshots_, surroundings.runner, options.backups, options.cluster_id, request_turn_,
+      snapshot_dependencies_{procedures_, surroundings.runner, surroundings.snapshots,
+                             request_turn_, options.release_free_memory},
+      snapshots_(node_, storage_, state_, snapshot_dependencies_, options.snapshots,
+                 options.cluster_id, std::bind_front(&Replica::install, this), host_.permits),
+      log_sender_(node_, snapshot_dependencies_, options.log_files, host_.permits.log_reads,
+                  snapshots_.log_prefix),
+      backups_(snapshots_, snapshot_dependencies_, options.backups, options.cluster_id,
                host_.permits),
       lineage_(node_, transport_, options.lineage, clock_.steady_ns()),
       versions_(node_, transport_, state_, writes_, options.supported_version),
@@ -202,8 +203,8 @@ void Replica::turn() {
     }
     view_.founding_id.store(lineage_.founding_id(), std::memory_order_relaxed);
     serve_reads();
-    backups_.turn(steady_ns_);
     procedures_.turn(steady_ns_);
+    backups_.turn();
     if (steady_ns_ - last_sweep_ns_ >= sweep_interval_ns) {
         last_sweep_ns_ = steady_ns_;
         writes_.sweep(steady_ns_, leadership_.leaderless_ns(steady_ns_));
@@ -300,7 +301,7 @@ bool Replica::has_caught_up() const {
 std::int64_t Replica::next_deadline_ns() {
     const bool is_idle = procedures_.size() == 0 && lender_.is_idle() && writes_.idle() &&
                          writes_.reply_bytes() == 0 && snapshots_.is_idle() &&
-                         log_sender_.is_idle() && backups_.is_idle() && history_reads_.is_idle() &&
+                         log_sender_.is_idle() && history_reads_.is_idle() &&
                          leadership_.leader() != 0 && tokens_.are_known();
     const std::int64_t deadline_ns = leads() ? state_.next_deadline_ns() : 0;
     const std::int64_t left_ns =
@@ -566,7 +567,6 @@ void Replica::stop() {
     versions_.stop();
     history_reads_.stop();
     reads_.stop();
-    backups_.stop();
     procedures_.stop();
 }
 

@@ -88,7 +88,8 @@ struct ReplicaOptions {
 struct ReplicaSurroundings {
     raft::Storage& storage;
     raft::Transport& transport;
-    SnapshotRunner& runner;
+    JobRunner runner;  // the snapshot thread
+    std::shared_ptr<raft::SnapshotStore> snapshots;
     NodeState& node;
     StoreView& view;
     Clock& clock;
@@ -252,6 +253,7 @@ class Replica final : public raft::NodeHandler {
     HistoryReads history_reads_;
     HistoryCopier history_copier_;
     ReadService reads_;
+    const SnapshotDependencies snapshot_dependencies_;
     SnapshotService snapshots_;
     LogSender log_sender_;
     BackupService backups_;

@@ -10,15 +10,16 @@
 
 namespace cairn::server {
 
-BackupService::BackupService(SnapshotService& snapshots, SnapshotRunner& runner,
+BackupService::BackupService(SnapshotService& snapshots, const SnapshotDependencies& dependencies,
                              const BackupLimits& limits, std::uint64_t cluster_id,
-                             std::function<void()> request_turn, const NodePermits& permits)
+                             const NodePermits& permits)
     : snapshots_(snapshots),
-      runner_(runner),
+      procedures_(dependencies.procedures),
+      runner_(dependencies.runner),
+      files_(dependencies.files),
       limits_(limits),
       cluster_id_(cluster_id),
-      permits_(permits.backups),
-      procedures_(std::move(request_turn)) {}
+      permits_(permits.backups) {}
 
 void BackupService::open(AskedPointer<CreateBackup> asked, raft::Index needed_index) {
     if (backups_.size() >= limits_.backups_max) {
@@ -48,8 +49,7 @@ Procedure<> BackupService::run(std::list<Backup>::iterator backup, raft::Index n
             fail(*backup, Failure::disk_error, backup->file->error);
         }
     }
-    co_await procedures_.offload(runner_,
-                                 [file = backup->file](raft::SnapshotStore&) { *file = {}; });
+    co_await procedures_.offload(runner_, [file = backup->file] { *file = {}; });
     backups_.erase(backup);
 }
 
@@ -68,8 +68,8 @@ Procedure<bool> BackupService::check(Backup& backup) {
     const std::uint64_t count = limits_.pieces_per_check;
     while (backup.creating && !(file->reader && file->reader->is_prepared())) {
         const fsm::Version version = backup.creating->query.version_max;
-        co_await procedures_.offload(
-            runner_, [=](raft::SnapshotStore& store) { file->check(store, version, count); });
+        co_await procedures_.offload(runner_,
+                                     [=, files = files_] { file->check(*files, version, count); });
         if (!file->error.empty()) {
             snapshots_.on_damaged(file->error);
             co_return false;
@@ -109,7 +109,7 @@ Procedure<> BackupService::send(Backup& backup) {
         return backup.reading || backup.download.expired();
     }) && backup.reading) {
         const std::uint64_t number = backup.reading->query.number;
-        co_await procedures_.offload(runner_, [file, number](raft::SnapshotStore&) {
+        co_await procedures_.offload(runner_, [file, number] {
             file->error = file->reader->read_piece(number, file->piece);
         });
         if (!file->error.empty()) {
@@ -149,15 +149,10 @@ Procedure<> BackupService::run(AskedPointer<TakeSnapshot> asked) {
     answer(asked, taken->error.empty() ? Failure::none : Failure::disk_error);
 }
 
-void BackupService::turn(std::int64_t now_ns) {
-    procedures_.turn(now_ns);
+void BackupService::turn() {
     for (Backup& backup : backups_) {
         watch_deadline(backup);
     }
-}
-
-void BackupService::stop() {
-    procedures_.stop();
 }
 
 void BackupService::watch_deadline(Backup& backup) {

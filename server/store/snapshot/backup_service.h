@@ -8,7 +8,6 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <list>
 #include <memory>
 #include <string>
@@ -28,8 +27,8 @@ struct BackupLimits {
 
 class BackupService {
  public:
-    BackupService(SnapshotService& snapshots, SnapshotRunner& runner, const BackupLimits& limits,
-                  std::uint64_t cluster_id, std::function<void()> request_turn,
+    BackupService(SnapshotService& snapshots, const SnapshotDependencies& dependencies,
+                  const BackupLimits& limits, std::uint64_t cluster_id,
                   const NodePermits& permits = {});
 
     // Creates a backup that includes everything up to `needed_index`, which must be applied. The
@@ -38,12 +37,10 @@ class BackupService {
     void read(AskedPointer<ReadPiece> asked, std::int64_t now_ns);
     // Only the first step of a backup.
     void take_snapshot(const AskedPointer<TakeSnapshot>& asked);
-    void turn(std::int64_t now_ns);
-    // Answers everything that waits.
-    void stop();
+    // Ends the requests that have timed out. Call it after the procedures have had their turn.
+    void turn();
 
     std::size_t size() const { return backups_.size(); }
-    bool is_idle() const { return procedures_.size() == 0; }
 
  private:
     // While a job is running, this belongs to it.
@@ -79,12 +76,13 @@ class BackupService {
     static void fail(Backup& backup, Failure failure, const std::string& error = {});
 
     SnapshotService& snapshots_;
-    SnapshotRunner& runner_;
+    Procedures& procedures_;
+    const JobRunner runner_;
+    const std::shared_ptr<raft::SnapshotStore> files_;
     const BackupLimits limits_;
     const std::uint64_t cluster_id_;
     Semaphore permits_;
     std::list<Backup> backups_;
-    Procedures procedures_;
 };
 
 }  // namespace cairn::server

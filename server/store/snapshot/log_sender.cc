@@ -7,7 +7,6 @@
 namespace cairn::server {
 
 void LogSender::turn(std::int64_t now_ns) {
-    now_ns_ = now_ns;
     const raft::Core& core = node_.core();
     if (is_reading_) {
         return;
@@ -37,26 +36,24 @@ void LogSender::turn(std::int64_t now_ns) {
     } else if (permits_.try_acquire(permit_)) {
         const auto later = wanted.upper_bound(last_member_);
         const auto& [member, range] = later == wanted.end() ? *wanted.begin() : *later;
-        read(member, range);
+        procedures_.spawn(send(member, range));
     }
 }
 
-// If the queue is full, the next turn tries again.
-void LogSender::read(raft::NodeId member, const raft::EntryRange& wanted) {
+Procedure<> LogSender::send(raft::NodeId member, raft::EntryRange wanted) {
     last_member_ = member;
     reader_->forget_before(node_.core().log().first_stored_index());
     const auto result = std::make_shared<raft::IoResult<std::vector<raft::Entry>>>();
-    is_reading_ = runner_.run(
-        [reader = reader_, result, wanted, bytes_max = node_.core().options().append_bytes_max](
-            raft::SnapshotStore&) { *result = reader->read(wanted, bytes_max); },
-        [this, result, member, wanted] { finish(member, wanted.first, std::move(*result)); });
-}
-
-void LogSender::finish(raft::NodeId member, raft::Index first,
-                       raft::IoResult<std::vector<raft::Entry>> read) {
+    const auto job = [reader = reader_, result, wanted,
+                      bytes_max = node_.core().options().append_bytes_max] {
+        *result = reader->read(wanted, bytes_max);
+    };
+    is_reading_ = true;
+    co_await procedures_.offload(runner_, job);
     is_reading_ = false;
     permit_.reset();
-    request_turn_();
+    raft::IoResult<std::vector<raft::Entry>>& read = *result;
+    const raft::Index first = wanted.first;
     const raft::Core& core = node_.core();
     if (!read) {
         if (first >= core.log().first_stored_index()) {
@@ -65,11 +62,11 @@ void LogSender::finish(raft::NodeId member, raft::Index first,
             node_.compact(0, first + 1);
             reader_ = nullptr;  // its search has passed the later entries
         }
-        return;
+        co_return;
     }
     const auto progress = std::ranges::find(core.progress(), member, &raft::Progress::id);
     if (!read->empty() && progress != core.progress().end() && !progress->knows_previous()) {
-        restarts_[member] = {first, now_ns_ + repeat_ns};
+        restarts_[member] = {first, procedures_.now_ns() + repeat_ns};
     }
     node_.send_from_disk(member, std::move(*read));
 }

@@ -6,7 +6,6 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -14,7 +13,7 @@
 #include "raft/core/node.h"
 #include "raft/disk/wal_entry_reader.h"
 #include "server/store/semaphore.h"
-#include "server/store/snapshot/snapshot_runner.h"
+#include "server/store/snapshot/snapshot_dependencies.h"
 
 namespace cairn::server {
 
@@ -28,15 +27,15 @@ class LogSender {
     // A member that drops entries, because its disk or its log is full, gets them again this often.
     static constexpr std::int64_t repeat_ns = 200'000'000;
 
-    // Arguments passed by reference must outlive the sender.
-    LogSender(raft::Node& node, SnapshotRunner& runner, LogFiles log, Semaphore permits,
-              const std::string& log_prefix, const std::function<void()>& request_turn)
+    // `node` and `log_prefix` must outlive the sender.
+    LogSender(raft::Node& node, const SnapshotDependencies& dependencies, LogFiles log,
+              Semaphore permits, const std::string& log_prefix)
         : node_(node),
-          runner_(runner),
+          procedures_(dependencies.procedures),
+          runner_(dependencies.runner),
           log_(std::move(log)),
           permits_(std::move(permits)),
-          log_prefix_(log_prefix),
-          request_turn_(request_turn) {}
+          log_prefix_(log_prefix) {}
 
     void turn(std::int64_t now_ns);
     bool is_idle() const { return reader_ == nullptr; }
@@ -50,21 +49,18 @@ class LogSender {
         std::int64_t repeat_at_ns = 0;
     };
 
-    void read(raft::NodeId member, const raft::EntryRange& wanted);
-    void finish(raft::NodeId member, raft::Index first,
-                raft::IoResult<std::vector<raft::Entry>> read);
+    Procedure<> send(raft::NodeId member, raft::EntryRange wanted);
 
     raft::Node& node_;
-    SnapshotRunner& runner_;
+    Procedures& procedures_;
+    const JobRunner runner_;
     const LogFiles log_;
     Semaphore permits_;
     const std::string& log_prefix_;
-    const std::function<void()>& request_turn_;
     Semaphore::Permit permit_;
     std::shared_ptr<raft::WalEntryReader> reader_;  // belongs to the job while one is running
     std::map<raft::NodeId, ResendPoint> restarts_;
     raft::NodeId last_member_ = 0;  // the members take turns
-    std::int64_t now_ns_ = 0;
     bool is_reading_ = false;
 };
 

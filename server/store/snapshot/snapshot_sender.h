@@ -9,16 +9,17 @@
 
 #include <cstdint>
 #include <functional>
+#include <list>
 #include <map>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <utility>
-#include <vector>
 
 #include "raft/core/node.h"
 #include "server/store/semaphore.h"
 #include "server/store/snapshot/log_trimmer.h"
-#include "server/store/snapshot/snapshot_runner.h"
+#include "server/store/snapshot/snapshot_dependencies.h"
 
 namespace cairn::server {
 
@@ -32,30 +33,33 @@ class SnapshotSender {
         const bool& is_damaged;         // that one
         std::function<void(const std::string& detail)> on_damaged;
         std::function<void()> on_begun;
-        std::function<void()> request_turn;
     };
 
-    SnapshotSender(raft::Node& node, SnapshotRunner& runner, const SnapshotLimits& limits,
-                   NodePermits permits, Source source)
+    SnapshotSender(raft::Node& node, const SnapshotDependencies& dependencies,
+                   const SnapshotLimits& limits, NodePermits permits, Source source)
         : node_(node),
-          runner_(runner),
+          procedures_(dependencies.procedures),
+          runner_(dependencies.runner),
+          files_(dependencies.files),
           limits_(limits),
           permits_(std::move(permits)),
           source_(std::move(source)) {}
 
-    // Resends what seems lost, and ends transfers that are done, stuck or no longer needed.
-    void turn(std::int64_t now_ns);
     void on_wanted(raft::NodeId peer);
     void on_reply(const raft::InstallSnapshotReply& reply);
-    // Ends all transfers. Jobs may still be running.
-    void close();
 
-    bool is_idle() const { return sending_.empty(); }
     // The index of the oldest snapshot that a member is getting, or else raft::index_max.
     raft::Index oldest_index() const;
 
  private:
-    struct OutgoingTransfer {
+    // While a job is running, this belongs to it.
+    struct File {
+        std::unique_ptr<raft::SnapshotReader> reader;
+        std::string buffer;  // the content from buffer_offset on
+        std::uint64_t buffer_offset = 0;
+        std::string error;
+    };
+    struct Transfer {
         raft::NodeId peer = 0;
         raft::SnapshotMeta meta;
         raft::SnapshotContent content;
@@ -66,32 +70,28 @@ class SnapshotSender {
         std::int64_t resent_ns = 0;
         std::map<std::uint64_t, char> first_bytes;  // of the unacknowledged chunks, by offset
         bool sent_all = false;                      // since the member last started over
-        bool failed = false;     // given up after a pause, or a bad file would be retried in a loop
-        bool is_opened = false;  // it has got its permit
-        bool over = false;       // to be removed
-        Semaphore::Permit permit;
-        // While a job is reading, the rest belongs to it.
-        bool reading = false;
-        std::unique_ptr<raft::SnapshotReader> reader;
-        std::string buffer;  // the content from buffer_offset on
-        std::uint64_t buffer_offset = 0;
-        std::string error;
+        bool is_replaced = false;                   // by a newer transfer to the same member
+        std::shared_ptr<File> file = std::make_shared<File>();
     };
 
-    void open_in_turn(const std::shared_ptr<OutgoingTransfer>& sending);
-    void open(const std::shared_ptr<OutgoingTransfer>& sending);
-    void pump(const std::shared_ptr<OutgoingTransfer>& sending);
-    void read_ahead(const std::shared_ptr<OutgoingTransfer>& sending);
-    bool send_chunk(OutgoingTransfer& sending, std::uint64_t offset, std::string_view data);
-    void remove_ended();
+    Procedure<> run(std::list<Transfer>::iterator transfer);
+    Procedure<> send(Transfer& transfer);
+    // These return whether the transfer can go on.
+    Procedure<bool> open(Transfer& transfer);
+    Procedure<bool> read_ahead(Transfer& transfer);
+    bool resend(Transfer& transfer);
+
+    bool is_wanted(const Transfer& transfer) const;
+    void send_chunk(const Transfer& transfer, std::uint64_t offset, std::string_view data);
 
     raft::Node& node_;
-    SnapshotRunner& runner_;
+    Procedures& procedures_;
+    const JobRunner runner_;
+    const std::shared_ptr<raft::SnapshotStore> files_;
     const SnapshotLimits limits_;
     NodePermits permits_;
     const Source source_;
-    std::int64_t now_ns_ = 0;
-    std::vector<std::shared_ptr<OutgoingTransfer>> sending_;
+    std::list<Transfer> transfers_;
 };
 
 }  // namespace cairn::server

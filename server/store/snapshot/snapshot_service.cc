@@ -10,44 +10,39 @@
 namespace cairn::server {
 
 SnapshotService::SnapshotService(raft::Node& node, raft::Storage& storage, StoreState& state,
-                                 SnapshotRunner& runner, const SnapshotLimits& limits,
-                                 std::uint64_t cluster_id, Install install,
-                                 std::function<void()> request_turn, const NodePermits& permits)
+                                 const SnapshotDependencies& dependencies,
+                                 const SnapshotLimits& limits, std::uint64_t cluster_id,
+                                 Install install, const NodePermits& permits)
     : node_(node),
       storage_(storage),
       state_(state),
-      runner_(runner),
+      procedures_(dependencies.procedures),
+      runner_(dependencies.runner),
+      files_(dependencies.files),
+      release_free_memory_(dependencies.release_free_memory),
       limits_(limits),
       cluster_id_(cluster_id),
       install_(std::move(install)),
-      request_turn_(std::move(request_turn)),
+      request_turn_(dependencies.request_turn),
       last_index_(std::min(node.core().log().base().index, state.summary().applied_index())),
       trimmer_(node, storage, limits, last_index_),
       permits_(permits.snapshots),
       installs_(permits.installs),
-      sender_(node, runner, limits, permits,
-              {trimmer_, log_prefix, last_index_, is_damaged_,
-               std::bind_front(&SnapshotService::on_damaged, this), [this] { ++statistics_.sent; },
-               request_turn_}) {}
+      sender_(
+          node, dependencies, limits, permits,
+          {trimmer_, log_prefix, last_index_, is_damaged_,
+           std::bind_front(&SnapshotService::on_damaged, this), [this] { ++statistics_.sent; }}) {}
 
 void SnapshotService::turn(std::int64_t now_ns, bool may_load) {
-    const std::int64_t since_last_turn_ns = now_ns - std::exchange(now_ns_, now_ns);
+    now_ns_ = now_ns;
+    may_load_ = may_load;
     if (receiving_ == 0 && !loading_) {
         install_permit_.reset();
-    }
-    if (may_load) {
-        start_loading();
     }
     if (unreleased_index_ != 0 && unreleased_index_ <= last_index_) {
         trimmer_.release_until(std::exchange(unreleased_index_, 0), now_ns);
     }
-    if (fsm::StateMachine* const data = state_.data()) {
-        maybe_begin(*data);
-        write_slices(*data, since_last_turn_ns);
-    } else if (!taking_) {
-        permit_.reset();  // other stores can use it
-    }
-    sender_.turn(now_ns);
+    maybe_begin();
     if (trimmer_.turn(last_index_, sender_.oldest_index(), now_ns)) {
         request_turn_();
     }
@@ -86,12 +81,10 @@ void SnapshotService::take_including(raft::Index index) {
 void SnapshotService::close() {
     is_closed_ = true;
     if (taking_) {
-        end_taking();
         abandon_file();
     }
     permit_.reset();
     install_permit_.reset();
-    sender_.close();
     loading_ = nullptr;
 }
 
@@ -103,9 +96,12 @@ void SnapshotService::on_damaged(const std::string& detail) {
     }
 }
 
-void SnapshotService::maybe_begin(fsm::StateMachine& data) {
+void SnapshotService::maybe_begin() {
     if (taking_) {
         return;
+    }
+    if (state_.data() == nullptr) {
+        return permit_.reset();  // other stores can use it
     }
     const raft::Index applied = state_.summary().applied_index();
     if (!waiting_.empty() && applied <= last_index_ && !is_damaged_) {
@@ -123,7 +119,7 @@ void SnapshotService::maybe_begin(fsm::StateMachine& data) {
     if (!due || !is_possible || now_ns_ < retry_at_ns_) {
         permit_.reset();
     } else if (permits_.try_acquire(permit_)) {
-        begin(data);
+        procedures_.spawn(take_snapshot());
     }
 }
 
@@ -143,26 +139,6 @@ bool SnapshotService::is_log_long() const {
     return static_cast<double>(entries) >= share * static_cast<double>(entries_due) || fill > share;
 }
 
-void SnapshotService::begin(fsm::StateMachine& data) {
-    const raft::LogPosition position =
-        node_.core().log().position_at(state_.summary().applied_index());
-    auto taking = std::make_shared<Taking>();
-    taking->began_ns = now_ns_;
-    taking->meta = meta_of(position, node_.core().configurations().at(position.index));
-    taking_ = taking;
-    const bool started = run_taking(
-        [taking](raft::SnapshotStore& store) {
-            return store.writer().create(taking->meta).error();
-        },
-        [] {});
-    if (!started) {
-        taking_ = nullptr;  // the next turn tries again
-        return;
-    }
-    preparation.begin();
-    data.begin_snapshot();
-}
-
 raft::SnapshotMeta SnapshotService::meta_of(const raft::LogPosition& last_included,
                                             const raft::Configuration& configuration) const {
     raft::SnapshotMeta meta;
@@ -175,101 +151,90 @@ raft::SnapshotMeta SnapshotService::meta_of(const raft::LogPosition& last_includ
     return meta;
 }
 
-bool SnapshotService::run_taking(
-    std::function<boost::system::error_code(raft::SnapshotStore&)> work,
-    std::function<void()> done) {
-    const std::shared_ptr<Taking> taking = taking_;
-    const auto outcome = std::make_shared<std::string>();
-    return runner_.run(
-        [taking, outcome, work = std::move(work)](raft::SnapshotStore& store) {
-            if (taking->job_error.empty()) {
-                if (const boost::system::error_code error = work(store)) {
-                    taking->job_error = error.message();
-                }
-            }
-            *outcome = taking->job_error;
-        },
-        [taking, outcome, done = std::move(done)] {
-            taking->error = *outcome;
-            done();
-        });
+Procedure<> SnapshotService::take_snapshot() {
+    const std::int64_t began_ns = now_ns_;
+    const raft::LogPosition position =
+        node_.core().log().position_at(state_.summary().applied_index());
+    const auto taking = taking_ = std::make_shared<Taking>();
+    taking->meta = meta_of(position, node_.core().configurations().at(position.index));
+    preparation.begin();
+    state_.data()->begin_snapshot();
+    co_await queue_write(
+        [taking](raft::SnapshotWriter& file) { return file.create(taking->meta); });
+    co_await write_slices();
+    co_await procedures_.until([&] { return !taking->goes_on() || !preparation.is_running(); });
+    if (taking->goes_on()) {
+        co_await queue_write([](raft::SnapshotWriter& file) { return file.commit(); });
+        co_await procedures_.until([&] { return taking->jobs == 0; });
+    }
+    taking_ = nullptr;
+    permit_.reset();
+    taking->is_overtaken ? abandon_file() : finish_taking(*taking, began_ns);
 }
 
 // A turn writes at most a few slices, so that it doesn't take long.
-void SnapshotService::write_slices(fsm::StateMachine& data, std::int64_t since_last_turn_ns) {
-    if (!taking_) {
-        return;
-    }
-    if (!taking_->error.empty()) {
-        finish_taking(taking_->error);
-        return;
-    }
-    if (taking_->read_all) {
-        return commit();
-    }
+Procedure<> SnapshotService::write_slices() {
     // Busy clients make turns rare. With one slice in each, the log would fill up before the end.
     constexpr std::int64_t ns_per_slice = 5'000'000;
     constexpr std::int64_t slices_max = 8;
-    std::int64_t slices = std::min(since_last_turn_ns / ns_per_slice, slices_max);
-    while (write_slice(data) && --slices > 0) {
-    }
-}
-
-bool SnapshotService::write_slice(fsm::StateMachine& data) {
-    if (taking_->unwritten_bytes > limits_.unwritten_bytes_max) {
-        return false;  // a job that ends requests another turn
-    }
-    auto slice = std::make_shared<std::string>();
-    slice->reserve(limits_.slice_bytes + 4096);  // it may become a little longer
-    const bool more = data.read_snapshot(limits_.slice_bytes, *slice);
-    const std::size_t bytes = slice->size();
-    if (bytes == 0 && more) {
-        request_turn_();  // there was much to skip, and nothing to write
-        return true;
-    }
-    const std::shared_ptr<Taking> taking = taking_;
-    taking->unwritten_bytes += bytes;
-    taking->bytes += bytes;
-    const bool queued = run_taking(
-        [slice](raft::SnapshotStore& store) { return store.writer().append(*slice).error(); },
-        [this, taking, bytes] {
-            taking->unwritten_bytes -= bytes;
-            ++written_slices_;
-            request_turn_();
+    Taking& taking = *taking_;
+    std::int64_t slices_left = 1;
+    for (bool has_more = true; has_more;) {
+        if (--slices_left <= 0) {
+            const std::int64_t last_turn_ns = now_ns_;
+            co_await procedures_.next_turn();
+            slices_left = std::min((now_ns_ - last_turn_ns) / ns_per_slice, slices_max);
+        }
+        co_await procedures_.until([&] {
+            return taking.is_overtaken || (state_.data() != nullptr &&
+                                           taking.unwritten_bytes <= limits_.unwritten_bytes_max);
         });
-    if (!queued) {
-        finish_taking("too many disk operations are waiting");
-    } else if (more) {
-        request_turn_();
-    } else {
-        taking->read_all = true;
-        data.end_snapshot();
-        commit();
+        if (taking.is_overtaken) {
+            co_return;  // its state is gone
+        }
+        const auto slice = std::make_shared<std::string>();
+        slice->reserve(limits_.slice_bytes + 4096);  // it may become a little longer
+        has_more = taking.goes_on() && state_.data()->read_snapshot(limits_.slice_bytes, *slice);
+        if (!has_more) {
+            state_.data()->end_snapshot();
+        }
+        if (!slice->empty()) {
+            co_await queue_write(
+                [slice](raft::SnapshotWriter& file) { return file.append(*slice); }, slice->size());
+        }
     }
-    return queued && more;
 }
 
-void SnapshotService::commit() {
+Procedure<> SnapshotService::queue_write(WriteStep step, std::size_t bytes) {
     const std::shared_ptr<Taking> taking = taking_;
-    if (taking->is_committing || preparation.is_running()) {
-        return;
-    }
-    taking->is_committing =
-        run_taking([](raft::SnapshotStore& store) { return store.writer().commit().error(); },
-                   [this, taking] {
-                       if (!taking->abandoned) {
-                           finish_taking(taking->error);
-                       }
-                   });
+    const auto error = std::make_shared<std::string>();
+    const auto work = [taking, error, step = std::move(step), files = files_] {
+        if (taking->job_error.empty()) {
+            const raft::IoResult<void> written = step(files->writer());
+            taking->job_error = written ? "" : written.error().message();
+        }
+        *error = taking->job_error;
+    };
+    const auto done = [this, taking, error, bytes] {
+        taking->error = *error;
+        taking->unwritten_bytes -= bytes;
+        --taking->jobs;
+        ++written_slices_;
+        request_turn_();
+    };
+    taking->bytes += bytes;
+    taking->unwritten_bytes += bytes;
+    ++taking->jobs;
+    co_await procedures_.until([&] { return runner_.run(work, done); });
 }
 
-void SnapshotService::finish_taking(const std::string& error) {
-    const std::shared_ptr<Taking> taking = end_taking();
+void SnapshotService::finish_taking(const Taking& taking, std::int64_t began_ns) {
+    const std::string& error = taking.error;
     if (error.empty()) {
-        note_written(taking->meta.last_included_index);
+        note_written(taking.meta.last_included_index);
         ++statistics_.taken;
-        statistics_.last_bytes = taking->bytes;
-        statistics_.last_duration_ns = now_ns_ - taking->began_ns;
+        statistics_.last_bytes = taking.bytes;
+        statistics_.last_duration_ns = now_ns_ - began_ns;
         spdlog::info("{}took a snapshot at index {}", log_prefix, last_index_);
         trimmer_.plan(last_index_);
     } else {
@@ -281,7 +246,6 @@ void SnapshotService::finish_taking(const std::string& error) {
         abandon_file();
     }
     answer_waiting(error.empty() ? last_index_ : 0, error);
-    request_turn_();
 }
 
 void SnapshotService::note_written(raft::Index index) {
@@ -291,24 +255,13 @@ void SnapshotService::note_written(raft::Index index) {
     if (std::exchange(is_damaged_, false)) {
         spdlog::warn("{}replaced the damaged snapshot", log_prefix);
         // If the queue is full, the next snapshot deletes it.
-        runner_.run([](raft::SnapshotStore& store) { store.delete_older(); }, [] {});
+        runner_.run([files = files_] { files->delete_older(); }, [] {});
     }
-}
-
-std::shared_ptr<SnapshotService::Taking> SnapshotService::end_taking() {
-    std::shared_ptr<Taking> taking = std::exchange(taking_, nullptr);
-    taking->abandoned = true;
-    permit_.reset();
-    // Another thread frees a deleted store, with the values that the snapshot has kept.
-    if (fsm::StateMachine* const data = state_.data(); data != nullptr && !is_closed_) {
-        data->end_snapshot();
-    }
-    return taking;
 }
 
 void SnapshotService::abandon_file() {
     // If the queue is full, the next snapshot does this when it begins.
-    runner_.run([](raft::SnapshotStore& store) { store.writer().abandon(); }, [] {});
+    runner_.run([files = files_] { files->writer().abandon(); }, [] {});
 }
 
 void SnapshotService::answer_waiting(raft::Index index, const std::string& error) {
@@ -326,22 +279,12 @@ void SnapshotService::on_chunk(const raft::InstallSnapshot& chunk) {
         !installs_.try_acquire(install_permit_)) {
         return install_permit_.reset();  // the leader sends the chunk again
     }
-    const auto received = std::make_shared<Received>();
-    const bool queued =
-        runner_.run([meta = meta_of(chunk.last_included, chunk.configuration), chunk, received](
-                        raft::SnapshotStore& store) { receive(store, meta, chunk, *received); },
-                    [this, chunk, received] {
-                        --receiving_;
-                        if (!is_closed_) {
-                            on_received(chunk, *received);
-                        }
-                    });
-    receiving_ += queued ? 1 : 0;
+    procedures_.spawn(receive(chunk));
 }
 
 // On the snapshot thread.
-void SnapshotService::receive(raft::SnapshotStore& store, const raft::SnapshotMeta& meta,
-                              const raft::InstallSnapshot& chunk, Received& received) {
+void SnapshotService::write_chunk(raft::SnapshotStore& store, const raft::SnapshotMeta& meta,
+                                  const raft::InstallSnapshot& chunk, Received& received) {
     raft::SnapshotReceiver& receiver = store.receiver();
     const auto wanted = receiver.begin(meta, {chunk.content_bytes, chunk.content_crc});
     if (!wanted) {
@@ -370,28 +313,33 @@ void SnapshotService::receive(raft::SnapshotStore& store, const raft::SnapshotMe
     received.error = failure.detail;
 }
 
-void SnapshotService::on_received(const raft::InstallSnapshot& chunk, Received& received) {
-    if (!received.error.empty()) {
+Procedure<> SnapshotService::receive(raft::InstallSnapshot chunk) {
+    const auto received = std::make_shared<Received>();
+    const auto write = [files = files_, meta = meta_of(chunk.last_included, chunk.configuration),
+                        chunk, received] { write_chunk(*files, meta, chunk, *received); };
+    ++receiving_;
+    co_await procedures_.offload(runner_, write);
+    --receiving_;
+    if (!received->error.empty()) {
         spdlog::error("{}can't install the leader's snapshot at index {}: {}", log_prefix,
-                      chunk.last_included.index, received.error);
+                      chunk.last_included.index, received->error);
         ++statistics_.failed;
         receiving_fails_until_ns_ = now_ns_ + limits_.retry_ns;
     }
-    if (!received.reader) {
-        node_.snapshot_received(chunk.last_included.index, received.next_offset);
-        request_turn_();
-        return;
+    if (!received->reader) {
+        co_return node_.snapshot_received(chunk.last_included.index, received->next_offset);
     }
-    bool log_replaced = false;
     // The file is on disk, even if this node caught up without it.
     note_written(chunk.last_included.index);
-    if (!node_.installed(chunk.last_included, chunk.configuration, log_replaced)) {
-        return;
+    if (replace_log(chunk)) {
+        co_await load(std::move(received->reader));
     }
-    if (taking_) {
-        end_taking();  // the installed snapshot is newer
-        abandon_file();
-        answer_waiting(last_index_, {});
+}
+
+bool SnapshotService::replace_log(const raft::InstallSnapshot& chunk) {
+    bool log_replaced = false;
+    if (!node_.installed(chunk.last_included, chunk.configuration, log_replaced)) {
+        return false;
     }
     const raft::GroupId group = node_.core().options().group;
     // Release entries before reset_log(): an append may wait for room on the disk, and only this
@@ -400,47 +348,43 @@ void SnapshotService::on_received(const raft::InstallSnapshot& chunk, Received& 
     if (log_replaced) {
         storage_.reset_log(group, chunk.last_included.index + 1);
     }
-    node_.set_may_campaign(false);
-    loading_ = std::make_shared<Loading>(std::move(received.reader), state_.discard());
-    is_loading_queued_ = false;
-    request_turn_();
+    return true;
 }
 
-// If the queue is full, the next turn tries again.
-void SnapshotService::start_loading() {
-    if (!loading_ || is_loading_queued_) {
-        return;
+Procedure<> SnapshotService::load(std::unique_ptr<raft::SnapshotReader> reader) {
+    if (taking_) {
+        taking_->is_overtaken = true;
+        answer_waiting(last_index_, {});
     }
-    is_loading_queued_ = runner_.run(
-        [loading = loading_, &runner = runner_](raft::SnapshotStore&) {
-            if (!loading->loader) {
-                loading->state.reset();
-                runner.release_free_memory();
-                loading->loader = std::make_unique<StateLoader>(*loading->reader);
-            }
-            if (!loading->loader->step()) {
-                loading->state = loading->loader->finish(loading->failure);
-                loading->loader.reset();
-                loading->reader.reset();
-            }
-        },
-        [this, loading = loading_] {
-            if (loading != loading_) {
-                return;  // a newer one was so small that it arrived meanwhile
-            }
-            if (loading->loader) {
-                is_loading_queued_ = false;
-                return start_loading();
-            }
-            loading_ = nullptr;
-            if (loading->state) {
-                ++statistics_.installed;
-                spdlog::info("{}installed the leader's snapshot at index {}", log_prefix,
-                             loading->state->applied_index());
-            }
-            install_(std::move(loading->state), loading->failure.text);
-            request_turn_();
-        });
+    node_.set_may_campaign(false);
+    const auto loading = loading_ = std::make_shared<Loading>(std::move(reader), state_.discard());
+    const auto step = [loading, release_free_memory = release_free_memory_] {
+        if (!loading->loader) {
+            loading->state.reset();
+            release_free_memory();
+            loading->loader = std::make_unique<StateLoader>(*loading->reader);
+        }
+        if (!loading->loader->step()) {
+            loading->state = loading->loader->finish(loading->failure);
+            loading->loader.reset();
+            loading->reader.reset();
+        }
+    };
+    may_load_ = false;  // a job may have asked for the old state since this turn began
+    co_await procedures_.until([this] { return may_load_; });
+    while (loading->reader && loading == loading_) {
+        co_await procedures_.offload(runner_, step);
+    }
+    if (loading != loading_) {
+        co_return;  // a newer one was so small that it arrived meanwhile
+    }
+    loading_ = nullptr;
+    if (loading->state) {
+        ++statistics_.installed;
+        spdlog::info("{}installed the leader's snapshot at index {}", log_prefix,
+                     loading->state->applied_index());
+    }
+    install_(std::move(loading->state), loading->failure.text);
 }
 
 }  // namespace cairn::server

@@ -40,9 +40,8 @@ class SnapshotService {
         std::function<void(std::optional<fsm::StateMachine> state, const std::string& error)>;
 
     SnapshotService(raft::Node& node, raft::Storage& storage, StoreState& state,
-                    SnapshotRunner& runner, const SnapshotLimits& limits, std::uint64_t cluster_id,
-                    Install install, std::function<void()> request_turn,
-                    const NodePermits& permits = {});
+                    const SnapshotDependencies& dependencies, const SnapshotLimits& limits,
+                    std::uint64_t cluster_id, Install install, const NodePermits& permits = {});
 
     // What has to be durable before a snapshot lets the log go. `begin` is called when a snapshot
     // begins, which is then not finished while `is_running`.
@@ -64,11 +63,11 @@ class SnapshotService {
     void take_including(raft::Index index);
     // The same, and frees the log on disk up to there, even if a member needs it.
     void release_log_until(raft::Index index);
-    // For a store that is deleted: ends all work. Jobs may still be running.
+    // For a store that is deleted, after its procedures were stopped. Jobs may still be running.
     void close();
     bool is_taking() const { return permit_ != nullptr; }
-    // Whether nothing but time or a message gives it work.
-    bool is_idle() const { return !is_taking() && sender_.is_idle() && !loading_; }
+    // Whether it needs no turns, apart from those for its procedures.
+    bool is_idle() const { return !is_taking() && !is_failing() && !install_permit_; }
     // Frees entries before the snapshot, down to about this memory.
     void shrink_log(std::size_t kept_bytes) {
         trimmer_.shrink(last_index_, kept_bytes);
@@ -104,14 +103,14 @@ class SnapshotService {
     // Shared with jobs, which may still run after the snapshot was abandoned.
     struct Taking {
         raft::SnapshotMeta meta;
-        std::int64_t began_ns = 0;
         std::uint64_t bytes = 0;
         std::size_t unwritten_bytes = 0;
+        std::size_t jobs = 0;  // that haven't ended
         std::string error;
-        bool read_all = false;
-        bool is_committing = false;
-        bool abandoned = false;
-        std::string job_error;  // used by jobs only: the first error
+        bool is_overtaken = false;  // by a snapshot from the leader
+        std::string job_error;      // used by jobs only: the first error
+
+        bool goes_on() const { return error.empty() && !is_overtaken; }
     };
     struct Received {
         std::uint64_t next_offset = 0;
@@ -126,33 +125,35 @@ class SnapshotService {
         fsm::LoadFailure failure;
     };
 
-    // Runs a job of taking_ unless an earlier one failed.
-    bool run_taking(std::function<boost::system::error_code(raft::SnapshotStore&)> work,
-                    std::function<void()> done);
-    void maybe_begin(fsm::StateMachine& data);
+    using WriteStep = std::function<raft::IoResult<void>(raft::SnapshotWriter&)>;
+
+    void maybe_begin();
     bool is_log_long() const;
-    void begin(fsm::StateMachine& data);
+    Procedure<> take_snapshot();
+    Procedure<> write_slices();
+    // Waits only until the step is queued. It is skipped if an earlier one has failed.
+    Procedure<> queue_write(WriteStep step, std::size_t bytes = 0);
+    void finish_taking(const Taking& taking, std::int64_t began_ns);
     void answer_waiting(raft::Index index, const std::string& error);
-    void write_slices(fsm::StateMachine& data, std::int64_t since_last_turn_ns);
-    // Returns whether another slice can follow at once.
-    bool write_slice(fsm::StateMachine& data);
-    void commit();
-    void finish_taking(const std::string& error);
     void note_written(raft::Index index);
-    std::shared_ptr<Taking> end_taking();
     void abandon_file();
 
     raft::SnapshotMeta meta_of(const raft::LogPosition& last_included,
                                const raft::Configuration& configuration) const;
-    static void receive(raft::SnapshotStore& store, const raft::SnapshotMeta& meta,
-                        const raft::InstallSnapshot& chunk, Received& received);
-    void on_received(const raft::InstallSnapshot& chunk, Received& received);
-    void start_loading();
+    static void write_chunk(raft::SnapshotStore& store, const raft::SnapshotMeta& meta,
+                            const raft::InstallSnapshot& chunk, Received& received);
+    Procedure<> receive(raft::InstallSnapshot chunk);
+    // Lets the log continue after the received snapshot. Returns false if it isn't needed any more.
+    bool replace_log(const raft::InstallSnapshot& chunk);
+    Procedure<> load(std::unique_ptr<raft::SnapshotReader> reader);
 
     raft::Node& node_;
     raft::Storage& storage_;
     StoreState& state_;
-    SnapshotRunner& runner_;
+    Procedures& procedures_;
+    const JobRunner runner_;
+    const std::shared_ptr<raft::SnapshotStore> files_;
+    const std::function<void()> release_free_memory_;
     const SnapshotLimits limits_;
     const std::uint64_t cluster_id_;
     Install install_;
@@ -178,7 +179,7 @@ class SnapshotService {
     SnapshotSender sender_;
     std::size_t receiving_ = 0;  // chunks that jobs are writing
     std::shared_ptr<Loading> loading_;
-    bool is_loading_queued_ = false;
+    bool may_load_ = false;
     bool is_closed_ = false;
 };
 

@@ -31,10 +31,9 @@ struct Rig {
     explicit Rig(const BackupLimits& limits = {})
         : store(raft::test::open_snapshots(files)),
           node({1}),
-          snapshots(
-              node.node, node.storage, state, runner, small_slices(), 77, [](auto&&...) {},
-              [this] { turn_wanted = true; }),
-          service(snapshots, runner, limits, 77, [this] { turn_wanted = true; }) {
+          snapshots(node.node, node.storage, state, dependencies, small_slices(), 77,
+                    [](auto&&...) {}),
+          service(snapshots, dependencies, limits, 77) {
         node.committed_hook = [this](const raft::Entry& entry) {
             std::vector<fsm::Event> events;
             state.data()->apply(entry.index, entry.stamp_ns, entry.payload.view(), events);
@@ -51,14 +50,15 @@ struct Rig {
     void turn() {
         turn_wanted = false;
         snapshots.turn(now);
-        service.turn(now);
+        procedures.turn(now);
+        service.turn();
     }
     // Turns and jobs until there are none.
     void settle() {
         turn_wanted = true;
         for (int i = 0; i < 100'000 && (turn_wanted || !runner.jobs.empty()); ++i) {
             turn();
-            runner.run_all(*store);
+            runner.run_all();
         }
     }
     AskedPointer<CreateBackup> open() {
@@ -78,7 +78,7 @@ struct Rig {
         if (!runner.jobs.empty()) {
             const auto job = std::move(runner.jobs.front());
             runner.jobs.pop_front();
-            job.first(*store);
+            job.first();
             job.second();
         }
     }
@@ -101,12 +101,14 @@ struct Rig {
 
     std::int64_t now = 1000 * ms;
     raft::test::MemoryFileSystem files;
-    std::unique_ptr<raft::SnapshotStore> store;
+    std::shared_ptr<raft::SnapshotStore> store;
     TestNode node;
     StoreState state;
     HeldRunner runner;
     FakePort port;
     bool turn_wanted = false;
+    Procedures procedures{[this] { turn_wanted = true; }};
+    SnapshotDependencies dependencies{procedures, runner, store, [this] { turn_wanted = true; }};
     SnapshotService snapshots;
     BackupService service;
 };
@@ -290,7 +292,7 @@ TEST_CASE("backup: a node that stops answers what waits") {
     Rig rig;
     rig.write("name");
     const auto waiting = rig.open();
-    rig.service.stop();
+    rig.procedures.stop();
     CHECK(waiting->failure == Failure::draining);
     CHECK(rig.is_done(waiting));
 }

@@ -40,7 +40,7 @@ struct Loaded : Group {
         for (const auto& one : members) {
             one->host.tick();
             if (std::ranges::count(slow, one.get()) == 0) {
-                one->runner.run_all(*one->store);
+                one->runner.run_all();
             }
         }
         settle(4);
@@ -154,7 +154,7 @@ TEST_CASE("log memory: a member that loads a snapshot takes entries, and shows n
         last_poll = away.submit(poll);
         group.slow = {&away};
         group.step();
-        away.runner.run_all(*away.store);
+        away.runner.run_all();
     }
     REQUIRE(state.is_discarded());
     const fsm::Index last_applied = state.summary().applied_index();
@@ -196,7 +196,7 @@ TEST_CASE("log memory: the values that a snapshot keeps beyond the limit for the
     }
     const auto run_jobs = [&group] {
         for (const auto& one : group.members) {
-            one->runner.run_all(*one->store);
+            one->runner.run_all();
         }
     };
     for (int i = 0; i < 300; ++i) {
@@ -262,7 +262,7 @@ TEST_CASE("log memory: a follower with a full log ignores entries until it has a
     CHECK(log_memory_bytes(log) < bytes_max + 2 * value_bytes);
     const raft::Index last = log.last_index();
     for (int i = 0; i < 10; ++i) {
-        follower.member.runner.run_all(*follower.member.store);
+        follower.member.runner.run_all();
         follower.member.host.turn();
     }
     follower.append(last);
@@ -299,8 +299,9 @@ TEST_CASE("log memory: a snapshot does more in each turn when turns are rare, up
         rig.ask();
         int turns = 0;
         for (; rig.taken.count == 0 && turns < 1000; ++turns) {
-            rig.service.turn(rig.now += between_turns_ns);
-            rig.runner.run_all(*rig.store);
+            rig.now += between_turns_ns;
+            rig.turn();
+            rig.runner.run_all();
         }
         REQUIRE(rig.taken.index == rig.state.summary().applied_index());
         return turns;
@@ -338,7 +339,7 @@ TEST_CASE("log memory: a log from a larger machine is freed as it is applied, bu
     REQUIRE(replica.sizes().usage.values == 500);
     CHECK(storage.released == 0);
     for (int turn = 0; turn < 100; ++turn) {
-        runner.run_all(*store);
+        runner.run_all();
         host.turn();
     }
     CHECK(replica.snapshots().statistics().taken == 1);

@@ -210,7 +210,7 @@ TEST_CASE("replica: a snapshot is taken on request; one that takes too long time
     rig.settle();
     CHECK(rig.port.done.empty());
     for (int i = 0; i < 20 && rig.port.done.empty(); ++i) {
-        rig.runner.run_all(*rig.store);
+        rig.runner.run_all();
         rig.settle();
     }
     CHECK(rig.port.only_failure() == Failure::none);
@@ -224,7 +224,7 @@ TEST_CASE("replica: a snapshot is taken on request; one that takes too long time
     rig.pass(5100 * ms);                                 // and the disk does nothing
     CHECK(rig.port.only_failure() == Failure::unknown);  // it may still be taken
     for (int i = 0; i < 20; ++i) {
-        rig.runner.run_all(*rig.store);
+        rig.runner.run_all();
         rig.settle();
     }
     CHECK(rig.port.done.size() == 1);
@@ -238,7 +238,7 @@ TEST_CASE("replica: a snapshot that can't be written fails, with the reason") {
     const auto snapshot = rig.submit(TakeSnapshot{});
     for (int i = 0; i < 20 && !rig.is_done(snapshot); ++i) {
         rig.settle();
-        rig.runner.run_all(*rig.store);
+        rig.runner.run_all();
     }
     CHECK(snapshot->failure == Failure::disk_error);
     CHECK_FALSE(snapshot->error.empty());
@@ -302,7 +302,7 @@ TEST_CASE("replica: stop answers everything, once, and takes nothing more") {
     alone.settle();
     alone.host.stop();
     CHECK(alone.port.only_failure() == Failure::draining);
-    alone.runner.run_all(*alone.store);
+    alone.runner.run_all();
     CHECK(alone.port.done.size() == 1);
 }
 

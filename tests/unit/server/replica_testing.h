@@ -136,30 +136,30 @@ class FakePort final : public ReplyChannel {
 };
 
 // Keeps jobs until it is told to run them.
-class HeldRunner final : public SnapshotRunner {
+class HeldRunner {
  public:
     operator JobRunner() {
         return {[this](JobRunner::Job work, JobRunner::Job done) {
-            return run([work = std::move(work)](raft::SnapshotStore&) { work(); }, std::move(done));
+            return run(std::move(work), std::move(done));
         }};
     }
-    bool run(std::function<void(raft::SnapshotStore&)> work, std::function<void()> done) override {
+    bool run(JobRunner::Job work, JobRunner::Job done) {
         if (jobs.size() >= jobs_max) {
             return false;
         }
         jobs.emplace_back(std::move(work), std::move(done));
         return true;
     }
-    void run_all(raft::SnapshotStore& store) {
+    void run_all() {
         while (!jobs.empty()) {
             const auto job = std::move(jobs.front());
             jobs.pop_front();
-            job.first(store);
+            job.first();
             job.second();
         }
     }
     std::size_t jobs_max = 1024;
-    std::deque<std::pair<std::function<void(raft::SnapshotStore&)>, std::function<void()>>> jobs;
+    std::deque<std::pair<JobRunner::Job, JobRunner::Job>> jobs;
 };
 
 inline std::string set_command(std::string_view name, std::string_view value,

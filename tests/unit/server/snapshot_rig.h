@@ -37,16 +37,14 @@ struct Rig {
         : limits(service_limits),
           store(raft::test::open_snapshots(files)),
           node(std::move(voters), core),
-          service(
-              node.node, node.storage, state, runner, limits, 77,
-              [this](std::optional<fsm::StateMachine> machine, const std::string& error) {
-                  load_error = error;
-                  if (machine) {
-                      ++installs;
-                      state.put(std::move(*machine));
-                  }
-              },
-              [this] { turn_wanted = true; }) {
+          service(node.node, node.storage, state, dependencies, limits, 77,
+                  [this](std::optional<fsm::StateMachine> machine, const std::string& error) {
+                      load_error = error;
+                      if (machine) {
+                          ++installs;
+                          state.put(std::move(*machine));
+                      }
+                  }) {
         node.committed_hook = [this](const raft::Entry& entry) {
             std::vector<fsm::Event> events;
             state.data()->apply(entry.index, entry.stamp_ns, entry.payload.view(), events);
@@ -68,6 +66,11 @@ struct Rig {
         }
         REQUIRE(state.summary().applied_index() == node.node.core().log().last_index());
     }
+    void turn() {
+        procedures.set_time(now);
+        service.turn(now);
+        procedures.turn(now);
+    }
     // What the node heard goes to the service; turns and jobs until there are none.
     void settle() {
         turn_wanted = true;
@@ -83,8 +86,8 @@ struct Rig {
             for (const auto& reply : std::exchange(node.replies, {})) {
                 service.on_reply(reply);
             }
-            service.turn(now);
-            runner.run_all(*store);
+            turn();
+            runner.run_all();
         }
         REQUIRE_FALSE(turn_wanted);
         node.settle();
@@ -143,7 +146,7 @@ struct Rig {
 
     const SnapshotLimits limits;
     raft::test::MemoryFileSystem files;
-    std::unique_ptr<raft::SnapshotStore> store;
+    std::shared_ptr<raft::SnapshotStore> store;
     TestNode node;
     HeldRunner runner;
     StoreState state;
@@ -152,6 +155,8 @@ struct Rig {
     std::string load_error;
     std::int64_t now = 1000 * ms;
     Taken taken;
+    Procedures procedures{[this] { turn_wanted = true; }};
+    SnapshotDependencies dependencies{procedures, runner, store, [this] { turn_wanted = true; }};
     SnapshotService service;
 };
 

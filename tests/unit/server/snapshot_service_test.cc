@@ -41,8 +41,8 @@ TEST_CASE("snapshots: one is taken when enough was applied; the log keeps what i
 
     // A node that stopped before it released the log does so at its next start.
     rig.node.storage.released = 0;
-    SnapshotService(rig.node.node, rig.node.storage, rig.state, rig.runner, limits, 77, {}, [] {
-    }).turn(0);
+    SnapshotService(rig.node.node, rig.node.storage, rig.state, rig.dependencies, limits, 77, {})
+        .turn(0);
     CHECK(rig.node.storage.released == 41);
 }
 
@@ -72,8 +72,8 @@ TEST_CASE("snapshots: a long log is trimmed in several turns") {
     rig.ask();
     std::vector<raft::Index> bases{0};
     for (int i = 0; i < 1000 && bases.back() != 100; ++i) {
-        rig.service.turn(rig.now);
-        rig.runner.run_all(*rig.store);
+        rig.turn();
+        rig.runner.run_all();
         const raft::Index base = rig.node.node.core().log().base().index;
         if (base != bases.back()) {
             bases.push_back(base);
@@ -107,7 +107,7 @@ TEST_CASE("snapshots: what is applied while one is taken isn't in it; askers sha
     const std::uint64_t digest = rig.state.data()->digest();
     rig.ask();
     rig.ask();
-    rig.service.turn(rig.now);
+    rig.turn();
     REQUIRE(rig.state.data()->snapshot_in_progress());
     rig.write(20, 10);
     rig.settle();
@@ -176,7 +176,7 @@ TEST_CASE("snapshots: a full disk is said, leaves the log alone, and is tried ag
     CHECK(raft::test::latest_index(*rig.store) == 21);
 }
 
-TEST_CASE("snapshots: a queue that is full puts one off or ends it, and a later one comes out") {
+TEST_CASE("snapshots: a queue that is full only delays one") {
     Rig rig({1}, small_limits());
     rig.node.lead();
     rig.write(20);
@@ -185,12 +185,12 @@ TEST_CASE("snapshots: a queue that is full puts one off or ends it, and a later 
         rig.runner.jobs_max = jobs_max;
         rig.ask();
         for (int i = 0; i < 6; ++i) {
-            rig.service.turn(rig.now);  // the disk does nothing meanwhile
+            rig.turn();  // the disk does nothing meanwhile
         }
         rig.runner.jobs_max = 1024;
         rig.settle();
         CHECK(rig.taken.count == static_cast<int>(jobs_max) + 1);
-        CHECK((rig.taken.index != 0) == rig.taken.error.empty());
+        CHECK(rig.taken.error.empty());
         rig.write(1, 100 + static_cast<int>(jobs_max));
         rig.now += rig.limits.retry_ns;
     }
@@ -464,14 +464,15 @@ TEST_CASE("snapshots: loading waits for room in the queue, and gives way to a ne
     rig.node.follow(1);
     rig.node.step(chunk_of(state_bytes(9), 9));
     rig.service.on_chunk(std::exchange(rig.node.chunks, {}).at(0));
-    rig.runner.run_all(*rig.store);
+    rig.runner.run_all();
+    rig.turn();
     REQUIRE(rig.state.is_discarded());
     rig.runner.jobs_max = 0;
-    rig.service.turn(rig.now);
+    rig.turn();
     rig.runner.jobs_max = 1024;
     rig.node.step(chunk_of(state_bytes(12), 12));
     rig.service.on_chunk(std::exchange(rig.node.chunks, {}).at(0));
-    rig.service.turn(rig.now);
+    rig.turn();
     rig.settle();
     CHECK(rig.installs == 1);
     CHECK(rig.state.summary().applied_index() == 12);
@@ -490,7 +491,7 @@ TEST_CASE("snapshots: who asked for one is answered by one that came from the le
     rig.node.step(chunk_of(state_bytes(9), 9));
     rig.service.on_chunk(std::exchange(rig.node.chunks, {}).at(0));
     rig.ask();
-    rig.service.turn(rig.now);  // can't begin: the queue is full
+    rig.turn();  // can't begin: the queue is full
     CHECK(rig.taken.count == 0);
     rig.runner.jobs_max = 1024;
     rig.settle();
@@ -509,9 +510,9 @@ TEST_CASE("snapshots: one that is being taken gives way to a newer one from the 
     append.leader_commit = 1;
     append.entries = {{1, 1, 1, raft::EntryKind::no_op, {}}};
     rig.node.step(append);
-    rig.service.turn(rig.now);  // so that the next turn writes only one slice
+    rig.turn();  // so that the next turn writes only one slice
     rig.ask();
-    rig.service.turn(rig.now);
+    rig.turn();
     REQUIRE(rig.state.data()->snapshot_in_progress());
     rig.node.step(chunk_of(state_bytes(9), 9));
     rig.settle();

@@ -1,0 +1,22 @@
+// What the procedures of this folder get from their replica. For the Raft thread.
+#pragma once
+
+#include <functional>
+#include <memory>
+
+#include "raft/disk/snapshot_store.h"
+#include "server/store/job_runner.h"
+#include "server/store/procedure.h"
+
+namespace cairn::server {
+
+struct SnapshotDependencies {
+    Procedures& procedures;
+    JobRunner runner;                            // the snapshot thread
+    std::shared_ptr<raft::SnapshotStore> files;  // only its jobs use them
+    std::function<void()> request_turn;
+    // For a job that has freed much memory and is about to allocate as much.
+    std::function<void()> release_free_memory = [] {};
+};
+
+}  // namespace cairn::server
