@@ -298,6 +298,7 @@ class WalImpl final : public Wal {
         IoResult<std::unique_ptr<File>> file =
             files_.open(reserve, FileSystem::OpenMode::read_write);
         RAFT_RETURN_IF_FAILED(file);
+        (*file)->drop_cache();  // pages that readers have left would slow down direct writes
         bypass_cache(**file);
         const std::string block = encode_wal_segment_header(header);
         const std::string_view part = block;

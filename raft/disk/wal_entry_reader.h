@@ -1,4 +1,7 @@
-// Reads one group's durable entries back from the write-ahead log, for members that are behind.
+// Reads durable entries back from the write-ahead log.
+//
+// All groups share one reader. It searches each segment at most once, newest first, and records
+// where the entries of every group are. So a group reads little more than its own entries.
 //
 // Used by one thread at a time, while the disk thread appends and recycles segments. The checksums
 // bind each record to its segment, so a recycled file yields no entry. Entries that a later leader
@@ -8,48 +11,73 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "raft/core/types.h"
 #include "raft/disk/file_system.h"
-#include "raft/disk/wal_format.h"
+#include "raft/disk/wal_reader.h"
 
 namespace cairn::raft {
 
 class WalEntryReader {
  public:
-    // Where a search continues.
-    struct Cursor {
-        std::uint64_t segment = 0;
-        std::uint64_t offset = wal_segment_header_bytes;
-    };
-
-    // One read() looks at this much of the log, or at one larger record.
+    // One read() searches or returns about this much of the log, or one larger record.
     static constexpr std::size_t step_bytes = 256U << 10;
 
-    WalEntryReader(FileSystem& files, std::string directory, GroupId group)
-        : files_(files), directory_(std::move(directory)), group_(group) {}
+    // Beyond `index_bytes_max` of memory, the reader records only rough positions, and reads more.
+    WalEntryReader(FileSystem& files, std::string directory, std::size_t index_bytes_max = 8U << 20)
+        : files_(files),
+          directory_(std::move(directory)),
+          extents_max_(index_bytes_max / sizeof(Extent)) {}
 
     // Returns the first entries of `wanted`, with at most `bytes_max` of payload unless it is only
-    // one. Returns none if this step found none: the next call continues the search. Fails if the
-    // log doesn't have the first one.
-    IoResult<std::vector<Entry>> read(const EntryRange& wanted, std::size_t bytes_max);
-    // Entries before this index won't be read any more.
-    void forget_before(Index index);
+    // one. Returns none if this step found none: the next call continues the search. Fails with
+    // bad_message if the log doesn't have the first one intact.
+    IoResult<std::vector<Entry>> read(GroupId group, const EntryRange& wanted,
+                                      std::size_t bytes_max);
+    // Saves the search of the segment that `reader` has just read.
+    void add_segment(const WalReader& reader);
 
  private:
-    IoResult<std::unique_ptr<File>> open_segment(Cursor& cursor, std::uint32_t& seed);
-    IoResult<std::vector<Entry>> scan(File& file, std::uint32_t seed, const EntryRange& wanted,
-                                      std::size_t bytes_max, Cursor& cursor) const;
+    // A part of a segment that begins and ends with an entry of one run.
+    struct Extent {
+        Index first = 0;
+        std::uint64_t begin = 0;
+        std::uint64_t end = 0;
+    };
+    // Consecutive entries of one group and term in one segment.
+    struct Run {
+        EntryRange range;
+        std::vector<Extent> extents = {};
+    };
+    struct Segment {
+        std::optional<std::uint32_t> seed;  // nullopt until its header is read
+        std::uint64_t searched_bytes = wal_segment_header_bytes;
+        bool is_searched = false;  // up to its end
+        std::size_t extents = 0;
+        std::map<GroupId, std::vector<Run>> runs;
+
+        const Run* find(GroupId group, Index index, Term term) const;
+    };
+
+    IoResult<std::unique_ptr<File>> open(std::uint64_t number);
+    IoResult<void> list_segments();
+    IoResult<void> search();
+    // Returns whether it has found a record.
+    IoResult<bool> search_segment(std::uint64_t number, Segment& segment);
+    void add_record(Segment& segment, const WalRecordHeader& record);
+    static IoResult<std::vector<Entry>> read_run(File& file, std::uint32_t seed, const Run& run,
+                                                 GroupId group, const EntryRange& wanted,
+                                                 std::size_t bytes_max);
 
     FileSystem& files_;
     const std::string directory_;
-    const GroupId group_;
-    // The entry at each index and all later ones come after its cursor. There is one for each read,
-    // so a member that has lost some messages causes no long search.
-    std::map<Index, Cursor> cursors_{{0, {0, wal_segment_header_bytes}}};
+    const std::size_t extents_max_;
+    std::size_t extents_ = 0;
+    std::map<std::uint64_t, Segment> segments_;  // by number
 };
 
 }  // namespace cairn::raft

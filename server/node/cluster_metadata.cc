@@ -28,8 +28,6 @@ StoreSetup ClusterMetadata::setup_of(fsm::StoreId store, const raft::CoreOptions
     if (options.disk.directory != nullptr) {
         setup.replica.disk_history.archive.file.directory =
             directory_of(options.disk.directory->path(), store) + "/history";
-        setup.replica.log_files = {&options.disk.directory->files(),
-                                   options.disk.directory->wal_directory()};
     }
     // The group of the metadata also has members of releases that know no stores.
     if (store == group()) {

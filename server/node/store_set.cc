@@ -14,6 +14,11 @@ namespace cairn::server {
 StoreSet::StoreSet(const raft::CoreOptions& core, StoredData data, const NodeOptions& options,
                    const NodeSurroundings& node, NodeState& state)
     : options_(options), node_(node), state_(state), core_options_(core) {
+    if (const raft::DataDirectory* const directory = options.disk.directory) {
+        state.log_reader =
+            std::make_shared<raft::WalEntryReader>(directory->files(), directory->wal_directory(),
+                                                   options.snapshots.log_memory_bytes_max / 8);
+    }
     for (auto& [id, stored] : data.stores) {
         if (stored.log.log_replaced) {
             node.storage.reset_log(id, stored.log.start.base.index + 1);

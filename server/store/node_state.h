@@ -7,10 +7,12 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <vector>
 
 #include "fsm/limits.h"
 #include "raft/core/types.h"
+#include "raft/disk/wal_entry_reader.h"
 #include "server/store/backend.h"
 #include "server/store/semaphore.h"
 
@@ -55,6 +57,8 @@ struct NodeState {
     std::uint64_t data_bytes_max = fsm::Limits::none;
     std::uint64_t largest_log_bytes = 0;  // of any store, at the last tick
     NodePermits permits;
+    // Only jobs on the snapshot thread use it. Null in tests without files.
+    std::shared_ptr<raft::WalEntryReader> log_reader;
 
     // The disks, see server/node/member_disks.h.
     bool is_disk_stalled = false;

@@ -55,7 +55,6 @@ struct ReplicaOptions {
     SnapshotLimits snapshots;
     // For a job that has freed much memory and is about to allocate as much.
     std::function<void()> release_free_memory = [] {};
-    LogFiles log_files;
     BackupLimits backups;
     std::size_t token_bytes_max = std::size_t{64} << 20U;  // for the tokens of all stores
     // Limit for the log entries of one turn: an entry counts 1, an event 1, and every 4 KiB of its

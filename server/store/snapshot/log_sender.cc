@@ -11,23 +11,20 @@ void LogSender::turn(std::int64_t now_ns) {
     if (is_reading_) {
         return;
     }
+    is_member_behind_ = false;
     if (core.log().first_stored_index() == core.log().first_index()) {
-        reader_ = nullptr;
         restarts_.clear();
         return permit_.reset();
     }
-    if (log_.files == nullptr) {
+    if (reader_ == nullptr) {
         return void(node_.compact(0));
-    }
-    if (!reader_) {
-        reader_ = std::make_shared<raft::WalEntryReader>(*log_.files, log_.directory,
-                                                         core.options().group);
     }
     std::map<raft::NodeId, raft::EntryRange> wanted;
     for (const raft::Progress& member : core.progress()) {
         const ResendPoint& restart = restarts_[member.id];
-        if (const auto range = core.wanted_from_disk(member);
-            range && (range->first != restart.index || now_ns >= restart.repeat_at_ns)) {
+        const auto range = core.wanted_from_disk(member);
+        is_member_behind_ = is_member_behind_ || range.has_value();
+        if (range && (range->first != restart.index || now_ns >= restart.repeat_at_ns)) {
             wanted[member.id] = *range;
         }
     }
@@ -42,11 +39,10 @@ void LogSender::turn(std::int64_t now_ns) {
 
 Procedure<> LogSender::send(raft::NodeId member, raft::EntryRange wanted) {
     last_member_ = member;
-    reader_->forget_before(node_.core().log().first_stored_index());
     const auto result = std::make_shared<raft::IoResult<std::vector<raft::Entry>>>();
-    const auto job = [reader = reader_, result, wanted,
+    const auto job = [reader = reader_, result, wanted, group = node_.core().options().group,
                       bytes_max = node_.core().options().append_bytes_max] {
-        *result = reader->read(wanted, bytes_max);
+        *result = reader->read(group, wanted, bytes_max);
     };
     is_reading_ = true;
     co_await procedures_.offload(runner_, job);
@@ -60,7 +56,6 @@ Procedure<> LogSender::send(raft::NodeId member, raft::EntryRange wanted) {
             spdlog::warn("{}can't read log entry {} for node {}: {}; sending a snapshot instead",
                          log_prefix_, first, member, read.error().message());
             node_.compact(0, first + 1);
-            reader_ = nullptr;  // its search has passed the later entries
         }
         co_return;
     }

@@ -17,28 +17,23 @@
 
 namespace cairn::server {
 
-struct LogFiles {
-    raft::FileSystem* files = nullptr;  // null only in tests; then every read fails
-    std::string directory;
-};
-
 class LogSender {
  public:
     // A member that drops entries, because its disk or its log is full, gets them again this often.
     static constexpr std::int64_t repeat_ns = 200'000'000;
 
     // `node` and `log_prefix` must outlive the sender.
-    LogSender(raft::Node& node, const SnapshotDependencies& dependencies, LogFiles log,
-              Semaphore permits, const std::string& log_prefix)
+    LogSender(raft::Node& node, const SnapshotDependencies& dependencies, Semaphore permits,
+              const std::string& log_prefix)
         : node_(node),
           procedures_(dependencies.procedures),
           runner_(dependencies.runner),
-          log_(std::move(log)),
+          reader_(dependencies.log),
           permits_(std::move(permits)),
           log_prefix_(log_prefix) {}
 
     void turn(std::int64_t now_ns);
-    bool is_idle() const { return reader_ == nullptr; }
+    bool is_idle() const { return !is_member_behind_; }
     // Call this when the store is deleted. A job may still be running.
     void close() { permit_.reset(); }
 
@@ -54,13 +49,13 @@ class LogSender {
     raft::Node& node_;
     Procedures& procedures_;
     const JobRunner runner_;
-    const LogFiles log_;
+    const std::shared_ptr<raft::WalEntryReader> reader_;
     Semaphore permits_;
     const std::string& log_prefix_;
     Semaphore::Permit permit_;
-    std::shared_ptr<raft::WalEntryReader> reader_;  // belongs to the job while one is running
     std::map<raft::NodeId, ResendPoint> restarts_;
     raft::NodeId last_member_ = 0;  // the members take turns
+    bool is_member_behind_ = false;
     bool is_reading_ = false;
 };
 

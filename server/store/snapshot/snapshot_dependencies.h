@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "raft/disk/snapshot_store.h"
+#include "raft/disk/wal_entry_reader.h"
 #include "server/store/job_runner.h"
 #include "server/store/procedure.h"
 
@@ -15,6 +16,7 @@ struct SnapshotDependencies {
     JobRunner runner;                            // the snapshot thread
     std::shared_ptr<raft::SnapshotStore> files;  // only its jobs use them
     std::function<void()> request_turn;
+    std::shared_ptr<raft::WalEntryReader> log = {};  // see NodeState::log_reader
     // For a job that has freed much memory and is about to allocate as much.
     std::function<void()> release_free_memory = [] {};
 };

@@ -25,7 +25,7 @@ struct StoredLog {
     }
     bool reads(EntryRange range) {
         while (range.first <= range.last) {
-            const IoResult<std::vector<Entry>> entries = reader.read(range, 20'000);
+            const IoResult<std::vector<Entry>> entries = reader->read(1, range, 20'000);
             if (!entries) {
                 return false;
             }
@@ -43,18 +43,23 @@ struct StoredLog {
     WalOpenFailure failure;
     std::unique_ptr<Wal> wal =
         Wal::open(files, "/wal", {.segment_bytes = 1U << 20, .node_id = 1}, recovered, failure);
-    WalEntryReader reader{files, "/wal", 1};
+    std::unique_ptr<WalEntryReader> reader = std::make_unique<WalEntryReader>(files, "/wal");
 };
 
 TEST_CASE_FIXTURE(StoredLog, "wal entries: other groups and replaced entries are skipped") {
+    SUBCASE("with exact positions") {}
+    SUBCASE("with rough positions") {
+        reader = std::make_unique<WalEntryReader>(files, "/wal", 0);
+    }
     append(1, {1, 40, 1});
     append(2, {1, 60, 2});
     append(1, {25, 70, 2});
     CHECK(reads({3, 24, 1}));
     CHECK(reads({25, 70, 2}));
-    reader.forget_before(30);
     CHECK(reads({30, 45, 2}));
     CHECK_FALSE(reads({71, 71, 2}));
+    append(1, {71, 120, 2});
+    CHECK(reads({71, 120, 2}));
 }
 
 TEST_CASE_FIXTURE(StoredLog, "wal entries: a recycled or corrupt one is an error") {
@@ -72,6 +77,18 @@ TEST_CASE_FIXTURE(StoredLog, "wal entries: a recycled or corrupt one is an error
     }
     CHECK_FALSE(reads({3, 20, 1}));
     CHECK(reads({60, 100, 1}));
+}
+
+TEST_CASE_FIXTURE(StoredLog, "wal entries: one search serves all groups, and each reads its own") {
+    for (Index index = 1; index <= 9; ++index) {
+        for (GroupId group = 1; group <= 50; ++group) {
+            append(group, {index, index, 1});
+        }
+    }
+    CHECK(reads({1, 9, 1}));
+    const auto entries = reader->read(2, {1, 3, 1}, SIZE_MAX);
+    REQUIRE(entries);
+    CHECK(entries->size() == 3);
 }
 
 }  // namespace
