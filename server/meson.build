@@ -66,6 +66,8 @@ store_sources = files(
   'store/read/stream_part.cc',
   'store/snapshot/backup_download.cc',
   'store/snapshot/backup_service.cc',
+  'store/snapshot/checkpointer.cc',
+  'store/snapshot/log_replay.cc',
   'store/snapshot/log_sender.cc',
   'store/snapshot/log_trimmer.cc',
   'store/snapshot/new_cluster.cc',

@@ -48,6 +48,7 @@ void Ready::clear() {
     log_start.reset();
     sequence = 0;
     hard_state.reset();
+    checkpoint = 0;
     entries.clear();
     committed.clear();
     reads.clear();
@@ -61,7 +62,7 @@ Core::Core(const CoreOptions& options, CoreStart start)
       hard_state_(start.hard_state),
       durable_hard_state_(start.hard_state),
       persisting_hard_state_(start.hard_state),
-      log_(start.base, std::move(start.entries)),
+      log_(start.base, std::move(start.entries), start.stored),
       configurations_(start.base.index, std::move(start.configuration)),
       commit_index_(std::max(start.base.index, start.commit_index)),
       handed_out_commit_(start.base.index),
@@ -247,11 +248,16 @@ void Core::take_ready(bool may_persist, Ready& ready) {
     }
     ready.clear();
     std::swap(ready, next_);
-    if (may_persist && (log_.has_unsaved() || persisting_hard_state_ != hard_state_)) {
+    if (may_persist &&
+        (log_.has_unsaved() || persisting_hard_state_ != hard_state_ || unsaved_checkpoint_ != 0)) {
         ready.sequence = ++next_sequence_;
         if (persisting_hard_state_ != hard_state_) {
             ready.hard_state = hard_state_;
             persisting_hard_state_ = hard_state_;
+        }
+        if (unsaved_checkpoint_ != 0) {
+            ready.checkpoint = std::exchange(unsaved_checkpoint_, 0);
+            ready.hard_state = hard_state_;
         }
         log_.hand_out(options_.persist_bytes_max, ready.entries);
         persisting_.push_back({ready.sequence, hard_state_, log_.handed_out_index()});

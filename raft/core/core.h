@@ -78,6 +78,7 @@ struct Ready {
     // Write these in one piece, then call persisted(sequence). 0: nothing to write.
     Sequence sequence = 0;
     std::optional<HardState> hard_state;
+    Index checkpoint = 0;          // see Core::checkpoint(); it comes with a hard state
     std::vector<Entry> entries;    // an entry at index i replaces everything at i and above
     std::vector<Entry> committed;  // apply, in this order
     std::vector<ReadState> reads;
@@ -104,6 +105,8 @@ struct CoreStart {
     // Where the log ended before this node lost it, but not its term and vote. Until the log is as
     // up-to-date again, the node doesn't campaign, and votes as if it still had those entries.
     LogEnd lost_end = {};
+    // If the base is a checkpoint: the entries from the snapshot up to it, which only the disk has.
+    std::vector<EntryRange> stored = {};
 };
 
 enum class RoleName : std::uint8_t { follower, pre_candidate, candidate, leader };
@@ -160,7 +163,10 @@ class Core {
     void resign();
     // The batch `sequence` and all before it are durable.
     void persisted(Sequence sequence);
-    // A durable snapshot includes everything up to `index`: drops the log before it from memory.
+    // Records in the log on disk, before any later entry, that a start can apply the entries up to
+    // `index` at once. They must be committed and durable.
+    void checkpoint(Index index);
+    // A durable snapshot or a checkpoint includes `index`: drops the log before it from memory.
     // Members can still get the entries from `first_stored` on, see wanted_from_disk(). Returns the
     // first index that the disk must keep.
     Index compact(Index index, Index first_stored = index_max);
@@ -424,6 +430,7 @@ class Core {
 
     bool may_leap_ = false;
     LogEnd lost_end_;
+    Index unsaved_checkpoint_ = 0;
     Index leap_index_ = 0;
     NodeId foreign_leader_ = 0;
     Term foreign_term_ = 0;  // in which its log contradicted this node's; 0: it didn't

@@ -8,6 +8,11 @@
 
 namespace cairn::raft {
 
+void Core::checkpoint(Index index) {
+    RAFT_ASSERT(index <= commit_index_ && index <= log_.stable_index());
+    unsaved_checkpoint_ = index;
+}
+
 Index Core::compact(Index index, Index first_stored) {
     // Drops only applied and durable entries.
     const Index last = std::min({index, handed_out_commit_, log_.stable_index()});

@@ -6,7 +6,12 @@
 
 namespace cairn::raft {
 
-Log::Log(const LogPosition& base, std::deque<Entry> recovered) : base_(base) {
+Log::Log(const LogPosition& base, std::deque<Entry> recovered, std::span<const EntryRange> stored)
+    : base_(base) {
+    RAFT_ASSERT(stored.empty() || stored.back().last == base.index);
+    for (const EntryRange& range : stored) {
+        stored_terms_[range.first] = range.term;
+    }
     // The entries are moved one by one, so that the log reuses their memory.
     for (; !recovered.empty(); recovered.pop_front()) {
         append(std::move(recovered.front()));

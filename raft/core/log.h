@@ -15,8 +15,9 @@ namespace cairn::raft {
 
 class Log {
  public:
-    // `recovered` are durable entries, consecutive from base.index + 1.
-    Log(const LogPosition& base, std::deque<Entry> recovered);
+    // `recovered` are durable entries, consecutive from base.index + 1. See also CoreStart::stored.
+    Log(const LogPosition& base, std::deque<Entry> recovered,
+        std::span<const EntryRange> stored = {});
 
     // The position before the first entry.
     const LogPosition& base() const { return base_; }

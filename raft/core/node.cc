@@ -115,8 +115,8 @@ bool Node::process(bool may_apply) {
     }
     if (ready_.sequence != 0) {
         persisting_ = ready_.sequence;
-        storage_.submit(
-            {core_.options().group, ready_.sequence, ready_.hard_state, std::move(ready_.entries)});
+        storage_.submit({core_.options().group, ready_.sequence, ready_.hard_state,
+                         std::move(ready_.entries), ready_.checkpoint});
         ready_.entries = {};
     }
     for (const Message& message : ready_.messages) {

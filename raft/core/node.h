@@ -106,6 +106,7 @@ class Node {
     void resign() { core_.resign(); }
     void campaign_now() { core_.campaign_now(); }
     void set_leap_index(Index index) { core_.set_leap_index(index); }
+    void checkpoint(Index index) { core_.checkpoint(index); }
     Index compact(Index index, Index first_stored = index_max) {
         return core_.compact(index, first_stored);
     }

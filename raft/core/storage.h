@@ -17,6 +17,7 @@ struct PersistBatch {
     Sequence sequence = 0;
     std::optional<HardState> hard_state;
     std::vector<Entry> entries;
+    Index checkpoint = 0;  // see Ready
 };
 
 // All that the log must have of one group.

@@ -192,6 +192,7 @@ void DiskThread::do_some() {
             part.group = batch->group;
             part.hard_state = batch->hard_state;
             part.entries = batch->entries;
+            part.checkpoint = batch->checkpoint;
         } else if (const auto* reset = std::get_if<ResetLog>(&job)) {
             part.group = reset->group;
             part.log_start = reset->log_start;

@@ -5,6 +5,13 @@
 
 namespace cairn::raft {
 
+RecoveryFailure missing_entries(Index first_index, Index snapshot_index) {
+    return {.text = "log entries are missing: the log begins at index " +
+                    std::to_string(first_index) + ", but the newest snapshot ends at index " +
+                    std::to_string(snapshot_index),
+            .is_damage = true};
+}
+
 std::optional<RecoveredLog> recover_log(const LogPosition& snapshot,
                                         const Configuration& configuration, WalGroupState state,
                                         RecoveryFailure& failure, const CommittedEntry& committed) {
@@ -29,10 +36,7 @@ std::optional<RecoveredLog> recover_log(const LogPosition& snapshot,
         start.base.index = first_index - 1;
     }
     if (first_index > base.index + 1) {
-        failure.is_damage = true;
-        failure.text = "log entries are missing: the log begins at index " +
-                       std::to_string(first_index) + ", but the newest snapshot ends at index " +
-                       std::to_string(base.index);
+        failure = missing_entries(first_index, base.index);
         return std::nullopt;
     }
     const auto after = std::find_if(entries.begin(), entries.end(),

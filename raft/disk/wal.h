@@ -25,6 +25,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -38,6 +39,8 @@
 
 namespace cairn::raft {
 
+class WalReader;
+
 struct WalOptions {
     std::uint64_t segment_bytes = 16U << 20;  // a multiple of 4096
     std::size_t reserves_max = 2;             // released segments that are kept for reuse
@@ -50,6 +53,8 @@ struct WalOptions {
     std::uint64_t salt = 0;
     // The last index in each group's snapshot. open() checks earlier entries but doesn't keep them.
     std::map<GroupId, Index> snapshot_index = {};
+    // Optional. open() calls it for each intact segment.
+    std::function<void(const WalReader&)> on_segment = {};
 };
 
 // What to make durable for one group.
@@ -60,6 +65,7 @@ struct WalAppend {
     // snapshot from the leader replaced it.
     std::optional<Index> log_start;
     std::span<const Entry> entries;  // consecutive
+    Index checkpoint = 0;            // see Core::checkpoint(); it needs a hard state
 };
 
 // For metrics.
@@ -74,6 +80,9 @@ struct WalGroupState {
     std::deque<Entry> entries;  // consecutive
     // The largest index that the next entry may have; 0: any.
     Index next_index = 0;
+    // The committed entries up to the last checkpoint. `entries` has only the last of them; a
+    // WalEntryReader reads the others.
+    std::vector<EntryRange> stored = {};
 };
 
 enum class WalOpenError {

@@ -40,6 +40,7 @@ IoResult<void> WalBatch::collect(std::span<const WalAppend> parts, const Indexes
         }
         if (part.hard_state) {
             records_.push_back({hard_state_record(part.group, *part.hard_state), {}});
+            records_.back().header.stamp_ns = -static_cast<std::int64_t>(part.checkpoint);
         }
         if (part.log_start) {
             add_log_start(part.group, *part.log_start);

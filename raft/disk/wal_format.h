@@ -71,6 +71,8 @@ struct WalRecordHeader {
     std::uint64_t index = 0;  // hard state: voted_for
     // In a hard state at the start of a segment, with several groups or during a purge: the
     // group's next index. The loss of its snapshot must show even if none of its entries is left.
+    // In any other hard state: 0, or the negated index of a checkpoint. Earlier releases ignore
+    // that, but would take a new type of record for corruption.
     std::int64_t stamp_ns = 0;
     std::uint64_t append_sequence = 0;
     friend bool operator==(const WalRecordHeader&, const WalRecordHeader&) = default;

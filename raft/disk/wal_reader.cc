@@ -22,6 +22,24 @@ std::optional<std::uint64_t> find_header(std::string_view bytes, std::uint32_t s
     return std::nullopt;
 }
 
+// A checkpoint whose entry is gone doesn't count: a snapshot includes it.
+void take_checkpoint(Index index, WalGroupState& state) {
+    std::deque<Entry>& entries = state.entries;
+    if (entries.empty() || index < entries.front().index || index > entries.back().index) {
+        return;
+    }
+    for (;; entries.pop_front()) {
+        const Entry& entry = entries.front();
+        if (state.stored.empty() || state.stored.back().term != entry.term) {
+            state.stored.push_back({entry.index, entry.index, entry.term});
+        }
+        state.stored.back().last = entry.index;
+        if (entry.index == index) {
+            return;
+        }
+    }
+}
+
 }  // namespace
 
 std::optional<WalRecord> read_wal_record(std::string_view rest, std::uint32_t seed,
@@ -89,10 +107,13 @@ std::string WalReplay::apply(const WalRecord& record) {
             groups[header.group].hard_state = {.term = header.term, .voted_for = header.index};
             if (Index& next = groups[header.group].next_index; next == 0 && header.stamp_ns > 0) {
                 next = static_cast<Index>(header.stamp_ns);
+            } else if (header.stamp_ns < 0) {
+                take_checkpoint(-static_cast<Index>(header.stamp_ns), groups[header.group]);
             }
             return {};
         case WalRecordType::log_start:
             groups[header.group].entries.clear();
+            groups[header.group].stored.clear();
             groups[header.group].next_index = header.index;
             return {};
         case WalRecordType::end_of_segment:
@@ -110,6 +131,9 @@ std::string WalReplay::apply(const WalRecord& record) {
         const Index first = entries.front().index;
         entries.resize(header.index > first ? header.index - first : 0);
     }
+    if (entries.empty()) {
+        state.stored.clear();  // a group that has lost its data gets committed entries again
+    }
     state.next_index = header.index + 1;
     const auto kept = first_kept.find(header.group);
     if (kept != first_kept.end() && header.index < kept->second) {
@@ -126,6 +150,7 @@ std::string WalReplay::apply(const WalRecord& record) {
 void WalReplay::forget_entries() {
     for (auto& [group, state] : groups) {
         state.entries.clear();
+        state.stored.clear();
         state.next_index = 0;
     }
 }

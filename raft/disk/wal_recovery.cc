@@ -113,6 +113,9 @@ class Recovery {
             }
             state_.note(record.header);
         }
+        if (options_.on_segment) {
+            options_.on_segment(reader_);
+        }
         state_.seed = wal_record_seed(header);
         state_.position = scan.end_offset;
         state_.ended = scan.ended;

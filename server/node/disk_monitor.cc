@@ -83,6 +83,8 @@ void DiskMonitor::begin_check() {
     const auto findings = std::make_shared<Findings>();
     const auto check = [findings, directory = options_.directory, all = std::move(all)] {
         findings->directory = directory->check_and_repair();
+        findings->free_bytes =
+            directory->files().free_bytes(directory->wal_directory()).value_or(UINT64_MAX);
         for (const auto& [store, checked] : all) {
             const auto& [snapshots, bytes] = checked;
             std::string damage = snapshots->check_latest(bytes);
@@ -130,11 +132,13 @@ void DiskMonitor::on_checked(const Findings& findings) {
             replica->snapshots().on_damaged(detail);
         }
     }
+    stores_.set_free_disk_bytes(findings.free_bytes);
     is_rewrite_due_ = is_log_damaged_;
 }
 
 void DiskMonitor::turn() {
-    if (std::exchange(is_rewrite_due_, false) && storage_.log_state() == raft::LogState::damaged) {
+    if (std::exchange(is_rewrite_due_, false) && storage_.log_state() == raft::LogState::damaged &&
+        stores_.prepare_logs()) {
         storage_.rewrite_log(stores_.logs());
     }
 }

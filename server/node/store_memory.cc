@@ -96,7 +96,7 @@ void StoreMemory::evict(std::int64_t steady_ns) {
 void StoreMemory::tick() {
     // The entries before a snapshot spare a member that was away for a moment another one.
     const auto kept = [](const Replica& each) {
-        return log_memory_bytes(each.core().log(), 0, each.snapshots().last_index());
+        return log_memory_bytes(each.core().log(), 0, each.snapshots().freeable_index());
     };
     const std::uint64_t level = level_of(options_.snapshots.log_memory_bytes_max / 16, kept);
     state_.largest_log_bytes = 0;
@@ -116,7 +116,12 @@ void StoreMemory::shorten_logs() {
     const bool is_alone = stores_.running().size() == 1;
     const raft::OldEntries old = storage_.old_entries();
     // Snapshots of all the data must not cost more than the log that they free.
-    if (old.log_bytes > std::max(options_.log_disk_bytes_max, state_.used.data_bytes)) {
+    std::uint64_t disk_bytes_max = std::max(options_.log_disk_bytes_max, state_.used.data_bytes);
+    if (old.log_bytes > disk_bytes_max) {
+        stores_.for_each(
+            [&](const Replica& each) { disk_bytes_max += each.snapshots().long_log_bytes(); });
+    }
+    if (old.log_bytes > disk_bytes_max) {
         for (const auto& [group, last_index] : old.last_index) {
             if (Replica* const replica = stores_.replica_of(group)) {
                 SnapshotService& snapshots = replica->snapshots();
@@ -129,12 +134,12 @@ void StoreMemory::shorten_logs() {
     if (is_alone || state_.used.log_bytes <= due_bytes) {
         return;
     }
-    std::vector<std::pair<std::size_t, Replica*>> logs;  // what a snapshot would free
+    std::vector<std::pair<std::size_t, Replica*>> logs;  // what each could free
     std::size_t bytes = 0;
     stores_.for_each([&](Replica& replica) {
         if (!replica.snapshots().is_taking()) {
             bytes += logs.emplace_back(log_memory_bytes(replica.core().log(),
-                                                        replica.snapshots().last_index(),
+                                                        replica.snapshots().freeable_index(),
                                                         replica.core().handed_out_commit()),
                                        &replica)
                          .first;
@@ -144,7 +149,7 @@ void StoreMemory::shorten_logs() {
                       [](const auto& each) { return std::pair(each.first, each.second->id()); });
     for (auto next = logs.begin(); next != logs.end() && bytes > due_bytes;
          bytes -= next++->first) {
-        next->second->snapshots().take_including(next->second->core().handed_out_commit());
+        next->second->snapshots().free_log_memory();
     }
 }
 

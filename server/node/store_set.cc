@@ -26,6 +26,7 @@ StoreSet::StoreSet(const raft::CoreOptions& core, StoredData data, const NodeOpt
         HostedStore& store = add(id, std::move(stored.snapshots));
         store.damage = std::move(stored.damage);
         start(store, std::move(stored.log.start), std::move(stored.state));
+        store.replica()->snapshots().on_applied(stored.replay_bytes);
     }
     for (const fsm::StoreId id : data.deleted_stores) {
         deleted_[id] = nullptr;
@@ -233,8 +234,26 @@ std::vector<const Replica*> StoreSet::on_disk() const {
     return replicas;
 }
 
-// The log in memory has everything after the newest snapshot. Entries that the storage hasn't been
-// given yet follow as usual.
+void StoreSet::set_free_disk_bytes(std::uint64_t bytes) {
+    const bool is_short = bytes < 2 * state_.used.data_bytes + options_.log_disk_bytes_max;
+    if (!std::exchange(state_.is_disk_short, is_short) && is_short) {
+        for_each([](Replica& replica) { replica.request_turn(); });
+    }
+}
+
+bool StoreSet::prepare_logs() const {
+    bool is_ready = true;
+    for_each([&is_ready](Replica& replica) {
+        if (SnapshotService& snapshots = replica.snapshots();
+            snapshots.freeable_index() > snapshots.last_index()) {
+            snapshots.take_including(snapshots.freeable_index());
+            is_ready = false;
+        }
+    });
+    return is_ready;
+}
+
+// Entries that the storage hasn't been given yet follow as usual.
 std::vector<raft::GroupLog> StoreSet::logs() const {
     std::vector<raft::GroupLog> logs;
     for (const Replica* const each : on_disk()) {

@@ -55,6 +55,10 @@ class StoreSet final : private StoreScheduler {
     std::vector<const Replica*> on_disk() const;
     // Returns the logs of the stores, for repairing the log on disk.
     std::vector<raft::GroupLog> logs() const;
+    // Returns whether logs() has all entries after the snapshots. If not, it asks for newer ones.
+    bool prepare_logs() const;
+    // Call this with the free space on the log's disk, whenever that has been measured.
+    void set_free_disk_bytes(std::uint64_t bytes);
 
     HostedStore& add(fsm::StoreId id, std::shared_ptr<raft::SnapshotStore> snapshots = nullptr);
     // The snapshot that `log` continues is on disk.

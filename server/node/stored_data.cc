@@ -7,6 +7,7 @@
 #include <spdlog/spdlog.h>
 
 #include "server/node/cluster_metadata.h"
+#include "server/store/snapshot/log_replay.h"
 #include "server/store/snapshot/state_loader.h"
 
 namespace cairn::server {
@@ -73,9 +74,9 @@ raft::Configuration founding_configuration(const raft::Identity& identity) {
 }
 
 // `configuration` counts if there is no snapshot.
-OpenResult restore_log(const raft::DataDirectory& directory, fsm::StoreId store,
-                       raft::Configuration configuration, raft::WalGroupState recovered,
-                       StoreData& data) {
+OpenResult restore_log(const raft::DataDirectory& directory, raft::WalEntryReader& reader,
+                       fsm::StoreId store, raft::Configuration configuration,
+                       raft::WalGroupState recovered, StoreData& data) {
     const auto& committed = directory.identity()->committed;
     raft::LogPosition base;
     if (const raft::SnapshotFile* latest = data.snapshots->latest()) {
@@ -83,15 +84,17 @@ OpenResult restore_log(const raft::DataDirectory& directory, fsm::StoreId store,
                 latest->meta.last_included_stamp_ns};
         configuration = latest->meta.configuration;
     }
+    LogReplay replay{store, data.state, base, std::move(configuration)};
     raft::RecoveryFailure failure;
     std::optional<raft::RecoveredLog> log =
-        raft::recover_log(base, configuration, std::move(recovered), failure,
-                          committed.contains(store) ? committed.at(store) : raft::CommittedEntry());
+        replay.recover(reader, std::move(recovered), failure,
+                       committed.contains(store) ? committed.at(store) : raft::CommittedEntry());
     if (!log) {
         return open_failure(store_directory_of(directory.path(), store) + ": " + failure.text,
                             failure.is_damage);
     }
     data.log = std::move(*log);
+    data.replay_bytes = replay.replay_bytes;
     return std::nullopt;
 }
 
@@ -173,6 +176,7 @@ class Opener {
                 options.snapshot_index[id] = store.snapshots->latest()->meta.last_included_index;
             }
         }
+        options.on_segment = [this](const raft::WalReader& log) { reader_.add_segment(log); };
         // Both take long. The state stays on this thread, whose memory pool later replaces its
         // values.
         raft::WalOpenFailure failure;
@@ -184,6 +188,8 @@ class Opener {
         if (OpenResult unloaded = load_newest_snapshot(directory_, id, data_.stores[id])) {
             return unloaded;
         }
+        snapshot_index_ = data_.metadata().state.applied_index();
+        snapshot_catalog_ = data_.metadata().state.catalog();
         data_.wal = opened.get();
         if (!data_.wal) {
             return failure.error == raft::WalOpenError::foreign
@@ -196,14 +202,13 @@ class Opener {
                 failures_[group] = was_deleted(group) ? OpenResult() : open_folder(group);
             }
         }
-        return restore_log(directory_, id, founding_configuration(*directory_.identity()),
+        return restore_log(directory_, reader_, id, founding_configuration(*directory_.identity()),
                            std::move(logs_[id]), data_.stores[id]);
     }
 
     bool was_deleted(fsm::StoreId id) const {
-        const fsm::StateMachine& metadata = data_.metadata().state;
         return directory_.identity()->tombstones.contains(id) ||
-               (id <= metadata.applied_index() && metadata.catalog()->find(id) == nullptr);
+               (id <= snapshot_index_ && snapshot_catalog_->find(id) == nullptr);
     }
 
     OpenResult load_store(fsm::StoreId id, OpenResult failure) {
@@ -219,7 +224,8 @@ class Opener {
         const raft::HardState hard_state = logs_[id].hard_state;
         const raft::LogEnd end = end_of_log(logs_[id], *store.snapshots);
         failure = failure ? failure : load_newest_snapshot(directory_, id, store);
-        failure = failure ? failure : restore_log(directory_, id, {}, std::move(logs_[id]), store);
+        failure = failure ? failure
+                          : restore_log(directory_, reader_, id, {}, std::move(logs_[id]), store);
         if (failure && failure->kind != OpenFailure::Kind::damaged) {
             return failure;
         }
@@ -246,6 +252,10 @@ class Opener {
     raft::DataDirectory& directory_;
     const StorageOptions& options_;
     StoredData& data_;
+    raft::WalEntryReader reader_{directory_.files(), directory_.wal_directory()};
+    // These are from the metadata's snapshot, because a deletion in the log removes no files yet.
+    fsm::Index snapshot_index_ = 0;
+    fsm::SharedCatalog snapshot_catalog_;
     std::map<raft::GroupId, raft::WalGroupState> logs_;
     std::map<raft::GroupId, raft::LogEnd> lost_ = directory_.identity()->lost;
     std::map<fsm::StoreId, OpenResult> failures_;  // has each store that is still to be loaded

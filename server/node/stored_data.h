@@ -29,7 +29,8 @@ struct StoreData {
     std::shared_ptr<raft::SnapshotStore> snapshots;
     fsm::StateMachine state;
     raft::RecoveredLog log;
-    std::string damage = {};  // one line; empty: its files are intact
+    std::string damage = {};         // one line; empty: its files are intact
+    std::uint64_t replay_bytes = 0;  // of the entries that `state` has beyond the snapshot
 };
 
 struct StoredData {

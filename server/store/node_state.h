@@ -63,6 +63,7 @@ struct NodeState {
     // The disks, see server/node/member_disks.h.
     bool is_disk_stalled = false;
     bool lacks_disk_room = false;
+    bool is_disk_short = false;  // a long log could take the space that snapshots need
     std::vector<raft::NodeId> unhealthy;
     std::vector<raft::NodeId> on_probation;  // see server/node/leader_balancer.h
 

@@ -12,6 +12,7 @@
 #include "fsm/snapshot.h"
 #include "raft/core/invariant.h"
 #include "server/base/duration.h"
+#include "server/store/snapshot/log_replay.h"
 
 namespace cairn::server {
 
@@ -193,7 +194,7 @@ void Replica::turn() {
     const bool more = apply_committed();
     history_keeper_.turn(steady_ns_, node_.core().configuration().inherited_index);
 
-    snapshots_.turn(steady_ns_, !lender_.is_busy());
+    snapshots_.turn(steady_ns_, !lender_.is_busy(), host_.is_disk_short);
     log_sender_.turn(steady_ns_);
     lineage_.turn(summary().version(), steady_ns_);
 
@@ -457,6 +458,7 @@ bool Replica::on_committed(const raft::Entry& entry) {
     active_ns_ = steady_ns_;
     note_version();
     tokens_.on_applied(entry.payload.view());
+    snapshots_.on_applied(replay_bytes_of(entry, applier_.last_events().size()));
     if (options_.on_applied) {
         options_.on_applied(id(), entry, output, applier_.last_events());
     }
@@ -512,7 +514,7 @@ void Replica::on_message(raft::Message message) {
     if (append != nullptr && !append->entries.empty() && admission_.is_log_full()) {
         // Beside other stores, its own log may be too short to cause a snapshot.
         if (host_.used.log_bytes > reported_.log_bytes) {
-            snapshots_.take_including(node_.core().handed_out_commit());
+            snapshots_.free_log_memory();
         }
         return;
     }

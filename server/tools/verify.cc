@@ -15,6 +15,7 @@
 #include "server/base/printable.h"
 #include "server/node/stored_data.h"
 #include "server/store/apply_entry.h"
+#include "server/store/snapshot/log_replay.h"
 #include "server/store/snapshot/state_loader.h"
 
 namespace cairn::server {
@@ -73,6 +74,7 @@ struct Verification {
     std::optional<raft::Identity> identity;
     Json damages = Json::array();
     Json notes = Json::array();
+    raft::WalEntryReader log{files, raft::wal_directory_of(directory)};
 };
 
 // Checks the snapshots of one store, and then that its part of the log fits them.
@@ -192,7 +194,8 @@ void StoreVerifier::check_snapshot(const std::string& path, const raft::Snapshot
 void StoreVerifier::check_fit(raft::WalGroupState logged, bool is_log_sound) {
     result_.hard_state = logged.hard_state;
     if (!logged.entries.empty()) {
-        first_index_ = logged.entries.front().index;
+        first_index_ =
+            logged.stored.empty() ? logged.entries.front().index : logged.stored.front().first;
         last_index_ = logged.entries.back().index;
     }
     last_index_ = std::max(last_index_, snapshot_index_);
@@ -206,9 +209,11 @@ void StoreVerifier::check_fit(raft::WalGroupState logged, bool is_log_sound) {
         base = {meta.last_included_index, meta.last_included_term, meta.last_included_stamp_ns};
         configuration = meta.configuration;
     }
+    fsm::StateMachine state =
+        newest_snapshot_ ? std::move(newest_snapshot_->state) : fsm::StateMachine();
     raft::RecoveryFailure failure;
     const std::optional<raft::RecoveredLog> log =
-        raft::recover_log(base, configuration, std::move(logged), failure);
+        LogReplay{id_, state, base, configuration}.recover(shared_.log, std::move(logged), failure);
     if (!log) {
         shared_.damage(directory_, std::nullopt, failure.text);
         return;
@@ -230,14 +235,12 @@ void StoreVerifier::check_fit(raft::WalGroupState logged, bool is_log_sound) {
         return;
     }
     result_.fits = true;
+    result_.state = std::move(state);
     apply_log(log->start);
 }
 
 void StoreVerifier::apply_log(const raft::CoreStart& start) {
     fsm::StateMachine& state = result_.state;
-    if (newest_snapshot_) {
-        state = std::move(newest_snapshot_->state);
-    }
     result_.last = start.base;
     result_.configuration = start.configuration;
     std::vector<fsm::Event> events;
@@ -338,6 +341,7 @@ void Verifier::read_log(raft::WalReader& reader) {
          step = reader.next()) {
         if (reader.has_segment()) {
             take_segment(reader);
+            shared_.log.add_segment(reader);
         }
         if (step == raft::WalReader::Step::fault) {
             take_fault();

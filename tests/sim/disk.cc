@@ -150,6 +150,7 @@ void SimStorage::gather_parts() {
             part.group = batch->group;
             part.hard_state = batch->hard_state;
             part.entries = batch->entries;
+            part.checkpoint = batch->checkpoint;
         } else if (const auto* reset = std::get_if<Reset>(&job)) {
             part.group = reset->group;
             part.log_start = reset->log_start;

@@ -33,7 +33,8 @@ const SimNode* Faults::find_witness(raft::NodeId id, std::uint64_t old_disk_id) 
         return nullptr;
     }
     for (const auto& [other, node] : nodes_) {
-        if (!node->is_running() ||
+        // The status ignores a lost store on purpose, so it says nothing about the votes there.
+        if (!node->is_running() || node->has_lost_store() ||
             (other != id && (member.disk_id() == old_disk_id || !node->replica().leads()))) {
             continue;
         }

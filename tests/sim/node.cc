@@ -213,6 +213,10 @@ server::NodeOptions SimNode::replica_options() {
     options.snapshots.entries_between = swarm.snapshot_entries;
     options.snapshots.entries_kept = swarm.snapshot_entries / 10;
     options.snapshots.trimmed_per_turn_max = swarm.snapshot_entries / 4 + 1;
+    if (swarm.checkpoint_bytes != 0) {
+        options.snapshots.log_bytes_max = options.snapshots.kept_bytes_max = swarm.checkpoint_bytes;
+        options.snapshots.log_per_data = 200;  // the data is tiny
+    }
     // Smaller chunks and slices take minutes where the disk is slow.
     options.snapshots.chunk_bytes = std::max<std::size_t>(swarm.snapshot_chunk_bytes, 1024);
     options.snapshots.window_bytes =

@@ -96,6 +96,10 @@ class SimNode final : public Host,
     const server::Replica* replica_of(fsm::StoreId store) const {
         return host_ ? host_->stores().replica_of(store) : nullptr;
     }
+    bool has_lost_store() const {
+        return has_replica(
+            [this](const server::Replica& each) { return host_->health().is_lost(each.id()); });
+    }
     // While it runs: whether any of its replicas is like that.
     bool has_replica(const std::function<bool(const server::Replica&)>& is_wanted) const;
     const server::NodeView& view() const { return view_; }

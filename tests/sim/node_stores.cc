@@ -72,6 +72,9 @@ void SimNode::on_opened(fsm::StoreId store, const raft::CoreStart& start,
     world_.observers.on_start(store, id_, start, state, durable);
     durable.hard_state = start.hard_state;
     durable.snapshot_index = state.applied_index();
+    if (!start.stored.empty()) {
+        world_.trace.sometimes("started from a checkpoint");
+    }
     durable.entries.clear();
     for (const raft::Entry& entry : start.entries) {
         durable.entries[entry.index] = {entry.term, digest_of(entry)};

@@ -120,6 +120,7 @@ const char* const wanted[] = {
     "revert left a value out",
     "forgotten past refused",
     "log purged",
+    "started from a checkpoint",
     "read at the forgotten moment",
     "forget checked on a node that was down",
     "etcd transaction",

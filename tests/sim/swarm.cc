@@ -214,6 +214,9 @@ Swarm Swarm::of(std::uint64_t seed) {
     Random tokens = random.stream("tokens");
     static const std::vector<std::int64_t> changes{100 * ms, 500 * ms, 3 * second};
     swarm.tokens_every_ns = tokens.chance(5000) ? tokens.pick(changes) : 0;
+    Random checkpoints = random.stream("checkpoints");
+    static const std::vector<std::size_t> checkpoint_sizes{0, 0, 500, 3000};
+    swarm.checkpoint_bytes = checkpoints.pick(checkpoint_sizes);
     draw_budgets(swarm, random.stream("limits"));
     draw_stores(swarm, random.stream("stores"));
     // The core is drawn from the disks that exist when the faults stop.

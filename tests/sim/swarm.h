@@ -57,6 +57,7 @@ struct Swarm {
     std::size_t snapshot_chunk_bytes = 4096;
     std::uint64_t snapshot_window_bytes = 1U << 20;
     std::uint64_t segment_bytes = 64U << 10;
+    std::size_t checkpoint_bytes = 0;  // of the log between two checkpoints; 0: the real limits
     std::uint64_t log_segments_max = 4;
     std::uint64_t record_bytes_max = 16U << 10;
     std::size_t history_events_max = 1000;

@@ -20,8 +20,11 @@ SnapshotLimits fitted_to_memory(SnapshotLimits limits) {
 
 // Where the log can begin in memory.
 raft::Index free_target(const raft::Log& log, const SnapshotLimits& limits,
-                        raft::Index snapshot_index, std::size_t bytes_max) {
-    const raft::Index covered = std::clamp(snapshot_index, log.base().index, log.last_index());
+                        raft::Index freeable_index, std::size_t bytes_max) {
+    if (freeable_index < log.base().index) {
+        return freeable_index;
+    }
+    const raft::Index covered = std::min(freeable_index, log.last_index());
     return std::max(
         covered - std::min({covered, limits.entries_kept, bytes_max / 2 / entry_memory_bytes}),
         log.back_from(covered, std::min(limits.kept_bytes_max, bytes_max / 2)));
@@ -37,20 +40,33 @@ LogTrimmer::LogTrimmer(raft::Node& node, raft::Storage& storage, const SnapshotL
     if (snapshot_index != 0 && !node.core().may_leap()) {
         trim_to_ = snapshot_index;
     }
+    if (const raft::Log& log = node.core().log(); log.first_stored_index() < log.first_index()) {
+        checkpoint_index_ = log.base().index;
+    }
     if (log_memory_bytes(node.core().log()) > limits.log_memory_bytes_max) {
         shed_until_ = node.core().log().last_index();
     }
 }
 
 void LogTrimmer::plan(raft::Index snapshot_index) {
-    if (snapshot_index >= node_.core().log().base().index) {
-        trim_to_ = free_target(node_.core().log(), limits_, snapshot_index, SIZE_MAX);
-    }
+    trim_to_ = free_target(node_.core().log(), limits_, freeable_index(snapshot_index), SIZE_MAX);
+}
+
+void LogTrimmer::on_checkpoint(raft::Index index) {
+    checkpoint_index_ = index;
+    trim_to_ =
+        std::max(trim_to_.value_or(0), free_target(node_.core().log(), limits_, index, SIZE_MAX));
+}
+
+bool LogTrimmer::continues(raft::Index snapshot_index) const {
+    return freeable_index(snapshot_index) == snapshot_index ||
+           node_.core().log().first_stored_index() <= snapshot_index + 1;
 }
 
 void LogTrimmer::shrink(raft::Index snapshot_index, std::size_t kept_bytes_max) {
     const raft::Log& log = node_.core().log();
-    const raft::Index target = free_target(log, limits_, snapshot_index, kept_bytes_max);
+    const raft::Index target =
+        free_target(log, limits_, freeable_index(snapshot_index), kept_bytes_max);
     if (std::min(target, log.stable_index()) > log.base().index) {
         trim_to_ = target;
     }
@@ -71,19 +87,19 @@ void LogTrimmer::release_until(raft::Index index, std::int64_t now_ns) {
 
 bool LogTrimmer::turn(raft::Index snapshot_index, raft::Index sent_index, std::int64_t now_ns) {
     const raft::Log& log = node_.core().log();
+    const raft::Index freeable = freeable_index(snapshot_index);
     kept_since_ns_ = keeps_on_disk_ ? kept_since_ns_ : now_ns;
-    if (keeps_on_disk_ && !trim_to_ && now_ns >= next_release_ns_ &&
-        snapshot_index >= log.base().index) {
+    if (keeps_on_disk_ && !trim_to_ && now_ns >= next_release_ns_) {
         next_release_ns_ = now_ns + limits_.resend_ns;
-        trim_to_ = log.base().index;
+        trim_to_ = std::min(log.base().index, freeable);
     }
     // Entries that this node's own disk didn't have at the last trim must not slow down writers.
-    if (!trim_to_ && log_memory_bytes(log, 0, std::min(snapshot_index, log.stable_index())) >
+    if (!trim_to_ && log_memory_bytes(log, 0, std::min(freeable, log.stable_index())) >
                          limits_.log_memory_bytes_max / 8) {
         shrink(snapshot_index, SIZE_MAX);
     }
-    RAFT_ASSERT(trim_to_.value_or(0) <= snapshot_index);
-    if (trim_to_ && trim(first_needed(*trim_to_, sent_index, now_ns))) {
+    RAFT_ASSERT(trim_to_.value_or(0) <= freeable);
+    if (trim_to_ && trim(snapshot_index, first_needed(*trim_to_, sent_index, now_ns))) {
         return true;
     }
     if (shed_until_ != 0) {
@@ -103,10 +119,10 @@ double LogTrimmer::fill(raft::Index snapshot_index) const {
     // A snapshot frees only what is applied, and the next has to wait for its end.
     const raft::Log& log = core.log();
     const raft::Index applied = core.handed_out_commit();
+    const raft::Index freeable = freeable_index(snapshot_index);
     const std::size_t bytes =
-        log.bytes_after(std::clamp(snapshot_index, log.base().index, applied)) -
-        log.bytes_after(applied);
-    const std::size_t memory_bytes = log_memory_bytes(log, snapshot_index, applied);
+        log.bytes_after(std::clamp(freeable, log.base().index, applied)) - log.bytes_after(applied);
+    const std::size_t memory_bytes = log_memory_bytes(log, freeable, applied);
     return std::max(static_cast<double>(bytes) / static_cast<double>(limits_.log_bytes_max),
                     static_cast<double>(memory_bytes) * 8 / 3 /
                         static_cast<double>(limits_.log_memory_bytes_max));
@@ -143,12 +159,15 @@ bool LogTrimmer::waits_for(const raft::Progress& member, std::int64_t now_ns) co
 }
 
 // Freeing many entries takes long, so each turn frees some. Returns whether more are left.
-bool LogTrimmer::trim(raft::Index first_needed) {
+bool LogTrimmer::trim(raft::Index snapshot_index, raft::Index first_needed) {
     const raft::Log& log = node_.core().log();
     const raft::Index before = log.base().index;
-    const raft::Index first_kept =
-        node_.compact(std::min(*trim_to_, before + limits_.trimmed_per_turn_max), first_needed);
-    keeps_on_disk_ = first_kept < log.first_index();
+    const raft::Index first_stored =
+        node_.compact(std::min(*trim_to_, before + limits_.trimmed_per_turn_max),
+                      std::min(first_needed, snapshot_index + 1));
+    // A start needs all entries after the snapshot, even if members can't get them.
+    const raft::Index first_kept = std::min(first_stored, snapshot_index + 1);
+    keeps_on_disk_ = first_kept <= std::min(log.base().index, snapshot_index);
     const bool has_more = log.base().index > before && log.base().index < *trim_to_;
     if (!has_more) {
         trim_to_.reset();

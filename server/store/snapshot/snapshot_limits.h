@@ -10,12 +10,15 @@ struct SnapshotLimits {
     // Applied since the last snapshot; more if the state has more values than this.
     std::uint64_t entries_between = 200'000;
     std::uint64_t entries_kept = 20'000;  // before a snapshot, for members that lag a little
-    // The same in bytes.
+    // The same in bytes. For this limit and the memory, a checkpoint serves as well as a snapshot.
     std::size_t log_bytes_max = 128U << 20;
     std::size_t kept_bytes_max = 32U << 20;
     // All entries in memory, with their overhead. A snapshot is due at three eighths of it, and the
     // limits for what is kept shrink to fit.
     std::size_t log_memory_bytes_max = SIZE_MAX;
+    // Checkpoints replace snapshots until the log is this large compared with the data. A larger
+    // factor saves writes, but a start takes longer.
+    double log_per_data = 0.75;
     std::uint64_t trimmed_per_turn_max = 2'000;  // entries
     std::size_t slice_bytes = 64U << 10;         // of the state machine, in one step
     std::size_t unwritten_bytes_max = 4U << 20;

@@ -24,8 +24,10 @@ SnapshotService::SnapshotService(raft::Node& node, raft::Storage& storage, Store
       cluster_id_(cluster_id),
       install_(std::move(install)),
       request_turn_(dependencies.request_turn),
-      last_index_(std::min(node.core().log().base().index, state.summary().applied_index())),
+      last_index_(
+          std::min(node.core().log().first_stored_index() - 1, state.summary().applied_index())),
       trimmer_(node, storage, limits, last_index_),
+      checkpointer_(node, storage, state, trimmer_, dependencies, limits),
       permits_(permits.snapshots),
       installs_(permits.installs),
       sender_(
@@ -33,7 +35,7 @@ SnapshotService::SnapshotService(raft::Node& node, raft::Storage& storage, Store
           {trimmer_, log_prefix, last_index_, is_damaged_,
            std::bind_front(&SnapshotService::on_damaged, this), [this] { ++statistics_.sent; }}) {}
 
-void SnapshotService::turn(std::int64_t now_ns, bool may_load) {
+void SnapshotService::turn(std::int64_t now_ns, bool may_load, bool is_disk_short) {
     now_ns_ = now_ns;
     may_load_ = may_load;
     if (receiving_ == 0 && !loading_) {
@@ -42,7 +44,15 @@ void SnapshotService::turn(std::int64_t now_ns, bool may_load) {
     if (unreleased_index_ != 0 && unreleased_index_ <= last_index_) {
         trimmer_.release_until(std::exchange(unreleased_index_, 0), now_ns);
     }
-    maybe_begin();
+    if (state_.data() != nullptr) {
+        const LogNeeds needs = log_needs(is_disk_short || storage_.is_full());
+        maybe_begin(needs.snapshot);
+        if (needs.checkpoint) {
+            checkpointer_.begin(preparation);
+        }
+    } else if (!taking_) {
+        permit_.reset();  // other stores can use it
+    }
     if (trimmer_.turn(last_index_, sender_.oldest_index(), now_ns)) {
         request_turn_();
     }
@@ -78,6 +88,11 @@ void SnapshotService::take_including(raft::Index index) {
     request_turn_();
 }
 
+void SnapshotService::free_log_memory() {
+    unfreed_index_ = state_.summary().applied_index();
+    request_turn_();
+}
+
 void SnapshotService::close() {
     is_closed_ = true;
     if (taking_) {
@@ -96,12 +111,9 @@ void SnapshotService::on_damaged(const std::string& detail) {
     }
 }
 
-void SnapshotService::maybe_begin() {
+void SnapshotService::maybe_begin(bool is_log_long) {
     if (taking_) {
         return;
-    }
-    if (state_.data() == nullptr) {
-        return permit_.reset();  // other stores can use it
     }
     const raft::Index applied = state_.summary().applied_index();
     if (!waiting_.empty() && applied <= last_index_ && !is_damaged_) {
@@ -111,7 +123,7 @@ void SnapshotService::maybe_begin() {
     const bool has_members = !node_.core().configurations().at(applied).voters.empty();
     // Only a success shows that the disk works again.
     const bool due =
-        has_members && (!waiting_.empty() || is_damaged_ || has_failed_ || is_log_long() ||
+        has_members && (!waiting_.empty() || is_damaged_ || has_failed_ || is_log_long ||
                         (wanted_index_ > last_index_ && wanted_index_ <= applied));
     // The log of a restored cluster may begin after the state until its first entry is applied.
     const bool is_possible = applied >= last_index_ + (is_damaged_ || has_failed_ ? 0 : 1) &&
@@ -125,18 +137,27 @@ void SnapshotService::maybe_begin() {
 
 // Members differ in how long a log they accept, so that they rarely take snapshots at the same time
 // and a quorum stays fast.
-bool SnapshotService::is_log_long() const {
+double SnapshotService::log_share() const {
+    const std::vector<raft::NodeId> members = node_.core().configuration().members();
+    const auto rank = std::ranges::lower_bound(members, node_.core().id()) - members.begin();
+    return 1 - static_cast<double>(rank) / static_cast<double>(2 * members.size());
+}
+
+SnapshotService::LogNeeds SnapshotService::log_needs(bool is_disk_short) const {
+    const auto is_reached = [this](double fill) { return 2 * fill >= 1 && fill >= log_share(); };
     const std::uint64_t entries = state_.summary().applied_index() - last_index_;
     const std::uint64_t entries_due =
         std::max<std::uint64_t>(limits_.entries_between, state_.sizes().usage.values);
-    const double fill = trimmer_.fill(last_index_);
-    if (2 * entries < entries_due && 2 * fill < 1) {
-        return false;
-    }
-    const std::vector<raft::NodeId> members = node_.core().configuration().members();
-    const auto rank = std::ranges::lower_bound(members, node_.core().id()) - members.begin();
-    const double share = 1 - static_cast<double>(rank) / static_cast<double>(2 * members.size());
-    return static_cast<double>(entries) >= share * static_cast<double>(entries_due) || fill > share;
+    const bool needs_memory =
+        unfreed_index_ > freeable_index() || is_reached(trimmer_.fill(last_index_));
+    const bool has_checkpoint = freeable_index() > last_index_ && trimmer_.continues(last_index_);
+    const bool needs_disk =
+        (needs_memory || has_checkpoint) && (is_disk_short || is_reached(checkpointer_.fill()));
+    const bool checkpoint =
+        needs_memory && !is_disk_short && !has_failed_ && checkpointer_.is_possible(last_index_);
+    return {.snapshot = needs_disk || (needs_memory && !checkpoint) ||
+                        is_reached(static_cast<double>(entries) / static_cast<double>(entries_due)),
+            .checkpoint = checkpoint};
 }
 
 raft::SnapshotMeta SnapshotService::meta_of(const raft::LogPosition& last_included,
@@ -157,6 +178,7 @@ Procedure<> SnapshotService::take_snapshot() {
         node_.core().log().position_at(state_.summary().applied_index());
     const auto taking = taking_ = std::make_shared<Taking>();
     taking->meta = meta_of(position, node_.core().configurations().at(position.index));
+    taking->replay_bytes = checkpointer_.replay_bytes();
     preparation.begin();
     state_.data()->begin_snapshot();
     co_await queue_write(
@@ -232,6 +254,7 @@ void SnapshotService::finish_taking(const Taking& taking, std::int64_t began_ns)
     const std::string& error = taking.error;
     if (error.empty()) {
         note_written(taking.meta.last_included_index);
+        checkpointer_.on_snapshot(taking.replay_bytes);
         ++statistics_.taken;
         statistics_.last_bytes = taking.bytes;
         statistics_.last_duration_ns = now_ns_ - began_ns;
@@ -356,6 +379,7 @@ Procedure<> SnapshotService::load(std::unique_ptr<raft::SnapshotReader> reader) 
         taking_->is_overtaken = true;
         answer_waiting(last_index_, {});
     }
+    checkpointer_.on_snapshot(checkpointer_.replay_bytes());
     node_.set_may_campaign(false);
     const auto loading = loading_ = std::make_shared<Loading>(std::move(reader), state_.discard());
     const auto step = [loading, release_free_memory = release_free_memory_] {

@@ -25,6 +25,7 @@
 #include "raft/core/node.h"
 #include "raft/core/storage.h"
 #include "raft/disk/snapshot_store.h"
+#include "server/store/snapshot/checkpointer.h"
 #include "server/store/snapshot/log_trimmer.h"
 #include "server/store/snapshot/snapshot_limits.h"
 #include "server/store/snapshot/snapshot_sender.h"
@@ -43,18 +44,14 @@ class SnapshotService {
                     const SnapshotDependencies& dependencies, const SnapshotLimits& limits,
                     std::uint64_t cluster_id, Install install, const NodePermits& permits = {});
 
-    // What has to be durable before a snapshot lets the log go. `begin` is called when a snapshot
-    // begins, which is then not finished while `is_running`.
-    struct Preparation {
-        std::function<void()> begin = [] {};
-        std::function<bool()> is_running = [] { return false; };
-    };
-    Preparation preparation;
+    SnapshotPreparation preparation;
     std::string log_prefix;
 
     // After the turn's entries have been applied.
-    // `may_load` is false while a job still has the old state.
-    void turn(std::int64_t now_ns, bool may_load = true);
+    // `may_load` is false while a job still has the old state. See NodeState::is_disk_short.
+    void turn(std::int64_t now_ns, bool may_load = true, bool is_disk_short = false);
+    // With the replay_bytes_of() of each applied entry.
+    void on_applied(std::uint64_t replay_bytes) { checkpointer_.on_applied(replay_bytes); }
     // Takes a snapshot now. `done` gets its index, or 0 and an error. There is no timeout.
     using Taken = std::function<void(raft::Index index, const std::string& error)>;
     void take(Taken done);
@@ -63,12 +60,16 @@ class SnapshotService {
     void take_including(raft::Index index);
     // The same, and frees the log on disk up to there, even if a member needs it.
     void release_log_until(raft::Index index);
+    // Frees the memory of the applied entries, with a checkpoint or a snapshot.
+    void free_log_memory();
     // For a store that is deleted, after its procedures were stopped. Jobs may still be running.
     void close();
     bool is_taking() const { return permit_ != nullptr; }
     // Whether it needs no turns, apart from those for its procedures.
-    bool is_idle() const { return !is_taking() && !is_failing() && !install_permit_; }
-    // Frees entries before the snapshot, down to about this memory.
+    bool is_idle() const {
+        return !is_taking() && !is_failing() && !install_permit_ && trimmer_.is_idle();
+    }
+    // Frees entries up to freeable_index(), down to about this memory.
     void shrink_log(std::size_t kept_bytes) {
         trimmer_.shrink(last_index_, kept_bytes);
         request_turn_();
@@ -84,6 +85,13 @@ class SnapshotService {
     void on_reply(const raft::InstallSnapshotReply& reply) { sender_.on_reply(reply); }
 
     raft::Index last_index() const { return last_index_; }
+    // The entries up to here needn't stay in memory. Beyond last_index(), only the log on disk
+    // may have them.
+    raft::Index freeable_index() const { return trimmer_.freeable_index(last_index_); }
+    // About how much of the log on disk the store needs because of checkpoints.
+    std::uint64_t long_log_bytes() const {
+        return freeable_index() > last_index_ ? checkpointer_.replay_bytes() : 0;
+    }
     // Grows while a snapshot is being taken.
     std::uint64_t written_slices() const { return written_slices_; }
 
@@ -104,6 +112,7 @@ class SnapshotService {
     struct Taking {
         raft::SnapshotMeta meta;
         std::uint64_t bytes = 0;
+        std::uint64_t replay_bytes = 0;  // of the entries that it makes unnecessary
         std::size_t unwritten_bytes = 0;
         std::size_t jobs = 0;  // that haven't ended
         std::string error;
@@ -127,8 +136,14 @@ class SnapshotService {
 
     using WriteStep = std::function<raft::IoResult<void>(raft::SnapshotWriter&)>;
 
-    void maybe_begin();
-    bool is_log_long() const;
+    struct LogNeeds {
+        bool snapshot = false;
+        bool checkpoint = false;
+    };
+
+    LogNeeds log_needs(bool is_disk_short) const;
+    double log_share() const;
+    void maybe_begin(bool is_log_long);
     Procedure<> take_snapshot();
     Procedure<> write_slices();
     // Waits only until the step is queued. It is skipped if an earlier one has failed.
@@ -163,11 +178,13 @@ class SnapshotService {
     std::int64_t retry_at_ns_ = 0;
     raft::Index last_index_ = 0;        // of the newest snapshot on disk
     raft::Index wanted_index_ = 0;      // by take_including()
+    raft::Index unfreed_index_ = 0;     // by free_log_memory()
     raft::Index unreleased_index_ = 0;  // by release_log_until(); 0: done
     bool is_damaged_ = false;           // the newest snapshot
     bool has_failed_ = false;           // the last one that was taken
     std::int64_t receiving_fails_until_ns_ = 0;
     LogTrimmer trimmer_;
+    Checkpointer checkpointer_;
     Statistics statistics_;
     std::uint64_t written_slices_ = 0;
     std::shared_ptr<Taking> taking_;

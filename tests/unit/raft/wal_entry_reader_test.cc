@@ -87,8 +87,28 @@ TEST_CASE_FIXTURE(StoredLog, "wal entries: one search serves all groups, and eac
     }
     CHECK(reads({1, 9, 1}));
     const auto entries = reader->read(2, {1, 3, 1}, SIZE_MAX);
-    REQUIRE(entries);
+    REQUIRE(entries.has_value());
     CHECK(entries->size() == 3);
+}
+
+TEST_CASE_FIXTURE(StoredLog, "wal entries: a start leaves those before a checkpoint on the disk") {
+    append(1, {1, 40, 1});
+    append(1, {25, 70, 2});
+    for (const Index index : {30, 60}) {
+        const WalAppend part{.group = 1, .hard_state = HardState{2, 0}, .checkpoint = index};
+        REQUIRE(wal->append({&part, 1}));
+    }
+    append(1, {61, 65, 3});
+    wal = Wal::open(files, "/wal", {.segment_bytes = 1U << 20, .node_id = 1}, recovered, failure);
+    const WalGroupState& log = recovered.at(1);
+    CHECK(log.entries.front().index == 60);
+    CHECK(log.entries.size() == 6);
+    REQUIRE(log.stored.size() == 2);
+    CHECK(log.stored[0].first == 1);
+    CHECK(log.stored[1].first == 25);
+    CHECK(log.stored[1].last == 60);
+    CHECK(reads(log.stored[0]));
+    CHECK(reads(log.stored[1]));
 }
 
 }  // namespace

@@ -32,8 +32,8 @@ NodeOptions small_log() {
 // A heavy writer at the leader. Only the members in `slow` can't write snapshots.
 struct Loaded : Group {
     Loaded() : Group(3, false, small_log()) {}
-    void step() {
-        if (leader()->replica.writes().queued() == 0) {
+    void step(bool writes = true) {
+        if (writes && leader()->replica.writes().queued() == 0) {
             leader()->submit(Write{.command = set_command("a", std::string(value_bytes, 'x'))});
         }
         clock.pass(10 * ms);
@@ -153,8 +153,8 @@ TEST_CASE("log memory: a member that loads a snapshot takes entries, and shows n
     for (int i = 0; i < 500 && !state.is_discarded(); ++i) {
         last_poll = away.submit(poll);
         group.slow = {&away};
-        group.step();
         away.runner.run_all();
+        group.step(false);  // without a log on disk, the next snapshot would outdate this one
     }
     REQUIRE(state.is_discarded());
     const fsm::Index last_applied = state.summary().applied_index();
@@ -289,6 +289,47 @@ TEST_CASE("log memory: a snapshot is due by the memory of tiny entries, too") {
         rig.settle();
         CHECK(log_memory_bytes(rig.node.node.core().log()) <= bytes_max / 2);
     }
+}
+
+TEST_CASE("log memory: a checkpoint frees it, unless something calls for a snapshot") {
+    snapshots::Rig rig({1}, {.entries_between = 1500, .log_memory_bytes_max = bytes_max});
+    const auto write_with_version = [&rig](fsm::Version version) {
+        std::string command;
+        fsm::encode_version(version, command);
+        const raft::Payload payload = raft::Payload::copy_of(command);
+        REQUIRE(rig.node.node.propose({&payload, 1}, rig.now).error == raft::ProposeError::none);
+        for (int start = 0; start < 1000; start += 250) {
+            rig.write(250, start);
+        }
+        rig.settle();
+        CHECK(log_memory_bytes(rig.node.node.core().log()) <= bytes_max / 8);
+    };
+    rig.node.lead();
+    write_with_version(20);
+    write_with_version(21);
+    REQUIRE(rig.service.statistics().taken == 2);
+    write_with_version(22);
+    REQUIRE(rig.service.statistics().taken == 2);
+    CHECK(rig.node.storage.released == rig.service.last_index() + 1);
+    SUBCASE("a short disk") {
+        rig.is_disk_short = true;
+    }
+    SUBCASE("the number of entries") {
+        rig.write(250);
+        rig.write(250);
+    }
+    SUBCASE("a log as large as the data") {
+        rig.service.on_applied(rig.state.sizes().usage.bytes);
+    }
+    SUBCASE("an entry that a member needs and that can't be read") {
+        rig.node.node.compact(0, rig.service.last_index() + 5);
+    }
+    SUBCASE("entries that must be erased") {
+        rig.service.release_log_until(rig.service.last_index() + 5);
+    }
+    rig.settle();
+    CHECK(rig.service.statistics().taken == 3);
+    CHECK(rig.node.storage.released == rig.node.node.core().log().first_index());
 }
 
 TEST_CASE("log memory: a snapshot does more in each turn when turns are rare, up to a limit") {

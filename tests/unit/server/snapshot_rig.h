@@ -68,7 +68,7 @@ struct Rig {
     }
     void turn() {
         procedures.set_time(now);
-        service.turn(now);
+        service.turn(now, true, is_disk_short);
         procedures.turn(now);
     }
     // What the node heard goes to the service; turns and jobs until there are none.
@@ -151,12 +151,14 @@ struct Rig {
     HeldRunner runner;
     StoreState state;
     bool turn_wanted = false;
+    bool is_disk_short = false;
     int installs = 0;
     std::string load_error;
     std::int64_t now = 1000 * ms;
     Taken taken;
     Procedures procedures{[this] { turn_wanted = true; }};
-    SnapshotDependencies dependencies{procedures, runner, store, [this] { turn_wanted = true; }};
+    SnapshotDependencies dependencies{procedures, runner, store, [this] { turn_wanted = true; },
+                                      std::make_shared<raft::WalEntryReader>(files, "/wal")};
     SnapshotService service;
 };
 

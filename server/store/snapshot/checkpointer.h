@@ -1,0 +1,67 @@
+// Lets a store with much data free its log's memory without the cost of a snapshot.
+//
+// A checkpoint is a record in the log. It says that the entries up to an index are committed, and
+// that the history on disk has their changes. Only the disk keeps these entries. Members get them
+// from there (log_sender.h), and a start applies them as it reads them (log_replay.h).
+//
+// Owned by the snapshot service, on the Raft thread.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+
+#include "raft/core/node.h"
+#include "server/store/snapshot/log_trimmer.h"
+#include "server/store/snapshot/snapshot_dependencies.h"
+#include "server/store/store_state.h"
+
+namespace cairn::server {
+
+// What has to be durable before a snapshot or a checkpoint lets the log go. They call `begin`, and
+// don't finish while `is_running`.
+struct SnapshotPreparation {
+    std::function<void()> begin = [] {};
+    std::function<bool()> is_running = [] { return false; };
+};
+
+class Checkpointer {
+ public:
+    // The first four arguments must outlive it.
+    Checkpointer(raft::Node& node, const raft::Storage& storage, const StoreState& state,
+                 LogTrimmer& trimmer, const SnapshotDependencies& dependencies,
+                 const SnapshotLimits& limits)
+        : node_(node),
+          storage_(storage),
+          state_(state),
+          trimmer_(trimmer),
+          procedures_(dependencies.procedures),
+          can_read_log_(dependencies.log != nullptr),
+          log_per_data_(limits.log_per_data) {}
+
+    void on_applied(std::uint64_t replay_bytes) { replay_bytes_ += replay_bytes; }
+    // A new snapshot includes entries with this sum of replay_bytes_of().
+    void on_snapshot(std::uint64_t replay_bytes) { replay_bytes_ -= replay_bytes; }
+    // The sum for the applied entries after the newest snapshot.
+    std::uint64_t replay_bytes() const { return replay_bytes_; }
+    // From 1 on, the log is so long compared with the data that a snapshot is worth its cost.
+    double fill() const;
+
+    bool is_possible(raft::Index snapshot_index) const;
+    // Makes a checkpoint at the applied index, unless one is being made. The data must be here.
+    void begin(const SnapshotPreparation& preparation);
+
+ private:
+    Procedure<> run(SnapshotPreparation preparation);
+
+    raft::Node& node_;
+    const raft::Storage& storage_;
+    const StoreState& state_;
+    LogTrimmer& trimmer_;
+    Procedures& procedures_;
+    const bool can_read_log_;
+    const double log_per_data_;
+    std::uint64_t replay_bytes_ = 0;
+    bool is_running_ = false;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,35 @@
+// Applies the entries between a snapshot and the last checkpoint (checkpointer.h), for a start and
+// for the offline tools. It reads them from the disk in small parts, and blocks.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+
+#include "fsm/state_machine.h"
+#include "raft/disk/recovered_log.h"
+#include "raft/disk/wal_entry_reader.h"
+
+namespace cairn::server {
+
+// Applying the entry takes about as long as loading this much data from a snapshot.
+inline std::uint64_t replay_bytes_of(const raft::Entry& entry, std::size_t event_count) {
+    constexpr std::uint64_t bytes_per_change = 512;
+    return entry.payload.size() + bytes_per_change * std::max<std::size_t>(event_count, 1);
+}
+
+// The first four members describe the snapshot, and recover() advances them to the checkpoint.
+struct LogReplay {
+    // Works like raft::recover_log(). After a failure, the state is unusable.
+    std::optional<raft::RecoveredLog> recover(raft::WalEntryReader& reader, raft::WalGroupState log,
+                                              raft::RecoveryFailure& failure,
+                                              const raft::CommittedEntry& committed = {});
+
+    raft::GroupId group = 0;
+    fsm::StateMachine& state;
+    raft::LogPosition position;
+    raft::Configuration configuration;
+    std::uint64_t replay_bytes = 0;  // of the entries that it has applied
+};
+
+}  // namespace cairn::server
