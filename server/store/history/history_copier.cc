@@ -15,50 +15,29 @@ constexpr std::size_t copied_part_bytes = std::size_t{256} << 10;
 constexpr std::int64_t copy_timeout_ns = 2 * ns_per_s;
 constexpr std::int64_t copy_retry_ns = 10 * ns_per_s;
 
-// Reads a part for another member. A reply that is lost counts as none.
-class PartForMember final : public HistoryRead {
- public:
-    PartForMember(raft::Transport& transport, raft::NodeId member, v1::HistoryRequest request,
-                  std::int64_t now_ns)
-        : HistoryRead(UINT64_MAX - member, now_ns + copy_timeout_ns),
-          transport_(transport),
-          member_(member),
-          request_(std::move(request)) {}
-
-    fsm::ScanProgress step(const fsm::StateMachine& /*state_machine*/,
-                           std::size_t& /*work_left*/) override {
-        return note_.history_part().has_after() ? send() : fsm::ScanProgress::needs_disk;
-    }
-    history::Progress read_disk(history::Archive& archive) override {
-        fsm::Cursor after = history::decode_place(request_.after()).place;
-        const fsm::Cursor until = history::decode_place(request_.until()).place;
+// Sends an empty part if this node lacks the changes. A reply that is lost counts as none.
+Procedure<Failure> send_history_part(raft::Transport& transport, raft::NodeId member,
+                                     v1::HistoryRequest request, HistoryReader& reader) {
+    const auto note = std::make_shared<v1::PeerNote>();
+    const auto on_disk = [note, request](history::Archive& archive) {
+        fsm::Cursor after = history::decode_place(request.after()).place;
+        const fsm::Cursor until = history::decode_place(request.until()).place;
         const std::optional<history::Archive::Span> newest = archive.span_before(until);
         if (!newest || after >= until) {
             return history::Progress::too_old;
         }
-        after = request_.may_skip() ? std::max(after, newest->after.place) : after;
+        after = request.may_skip() ? std::max(after, newest->after.place) : after;
         return history::read_part(archive, after, until, copied_part_bytes,
-                                  *note_.mutable_history_part());
+                                  *note->mutable_history_part());
+    };
+    const Failure failure = co_await reader.read_disk(on_disk);
+    if (failure != Failure::none && failure != Failure::too_old) {
+        co_return failure;
     }
-    fsm::ScanProgress on_too_old(const fsm::StateMachine& /*state_machine*/,
-                                 const fsm::TimedCursor& /*oldest*/) override {
-        return send();
-    }
-    bool ends_early() override { return send() == fsm::ScanProgress::done; }
-    void fail(Failure /*failure*/, bool /*is_reading*/) override {}
-
- private:
-    fsm::ScanProgress send() {
-        note_.mutable_history_part()->set_request_id(request_.id());
-        transport_.send_application(member_, note_.SerializeAsString());
-        return fsm::ScanProgress::done;
-    }
-
-    raft::Transport& transport_;
-    const raft::NodeId member_;
-    const v1::HistoryRequest request_;
-    v1::PeerNote note_;
-};
+    note->mutable_history_part()->set_request_id(request.id());
+    transport.send_application(member, note->SerializeAsString());
+    co_return Failure::none;
+}
 
 }  // namespace
 
@@ -119,7 +98,10 @@ bool HistoryCopier::ask(const fsm::Cursor& after, bool may_skip) {
 
 void HistoryCopier::on_request(raft::NodeId from, const v1::HistoryRequest& request,
                                std::int64_t now_ns) {
-    reads_.start(std::make_shared<PartForMember>(transport_, from, request, now_ns));
+    // After a failure, the member times out and asks another one.
+    reads_.start({UINT64_MAX - from, now_ns + copy_timeout_ns,
+                  std::bind_front(send_history_part, std::ref(transport_), from, request),
+                  [](Failure /*failure*/) {}});
 }
 
 void HistoryCopier::on_part(raft::NodeId from, v1::HistoryPart part) {

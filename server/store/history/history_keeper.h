@@ -66,7 +66,7 @@ class HistoryKeeper {
     void seal();
     bool is_sealing() const { return seals_ > 0 && !is_stuck(); }
 
-    // Runs `work` once the archive has everything so far. Callers have one such job at a time,
+    // Runs `work` once the archive has everything so far. Callers limit their jobs,
     // so there is always capacity, and it returns true.
     bool run(std::function<void(history::Archive&)> work, std::function<void()> done);
 

@@ -14,12 +14,76 @@ constexpr std::size_t active_reads_max = 6;
 constexpr std::ptrdiff_t active_reads_per_user_max = 3;
 constexpr std::size_t past_work_per_turn = 10'000;  // a few milliseconds
 constexpr std::size_t past_step_work_min = 100;
+constexpr std::int64_t past_expiry_interval_ns = 20 * ns_per_ms;
 
 }  // namespace
 
-void HistoryReads::start(std::shared_ptr<HistoryRead> read) {
-    const User user = read->user;
-    waiting_.push(user, {std::move(read)});
+Procedure<Failure> HistoryReader::scan(MemoryStep in_memory, DiskStep on_disk) {
+    std::size_t& work_left = reads_.work_left_;
+    Failure failure = Failure::none;
+    while (failure == Failure::none) {
+        co_await reads_.procedures_.until(
+            [&] { return work_left > 0 && reads_.state_.data() != nullptr; }, read_.deadline_ns);
+        if (reads_.procedures_.now_ns() >= read_.deadline_ns) {
+            co_return Failure::timeout;
+        }
+        const fsm::ScanProgress progress = in_memory(*reads_.state_.data(), work_left);
+        work_left -= std::min(work_left, past_step_work_min);
+        if (progress == fsm::ScanProgress::done) {
+            break;
+        }
+        if (progress == fsm::ScanProgress::needs_disk) {
+            failure = co_await read_disk(on_disk);
+        }
+    }
+    co_return failure;
+}
+
+Procedure<Failure> HistoryReader::read_disk(DiskStep step) {
+    using history::Progress;
+    if (!reads_.has_disk()) {
+        co_return Failure::too_old;
+    }
+    const auto progress = std::make_shared<Progress>();
+    const auto job = [step, progress](history::Archive& archive) { *progress = step(archive); };
+    const history::ArchiveStatus& status = reads_.keeper_.status();
+    while (reads_.procedures_.now_ns() < read_.deadline_ns) {
+        const fsm::Cursor oldest = status.oldest.place;
+        // A step on the disk is short, and afterwards the read may have something to send.
+        is_reading_ =
+            !co_await reads_.procedures_.offload(reads_.disk_, job, read_.deadline_ns + ns_per_s);
+        if (is_reading_) {
+            break;
+        }
+        if (*progress == Progress::done || *progress == Progress::failed) {
+            co_return *progress == Progress::done ? Failure::none : Failure::overloaded;
+        }
+        if (*progress == Progress::too_old) {
+            // Meanwhile a hole may have been filled, or one found that the copier hasn't seen yet.
+            awaits_copies_ =
+                status.oldest.place < oldest || !reads_.keeper_.is_status_current() ||
+                (status.missing_after && (reads_.is_copying_ || oldest < status.oldest.place));
+            co_return Failure::too_old;
+        }
+    }
+    co_return Failure::timeout;
+}
+
+bool HistoryReads::DiskRunner::run(std::function<void(history::Archive&)> work,
+                                   std::function<void()> done) {
+    if (jobs == active_reads_max) {
+        return false;
+    }
+    ++jobs;
+    return keeper.run(std::move(work), [this, done = std::move(done)] {
+        --jobs;
+        done();
+    });
+}
+
+void HistoryReads::start(HistoryRead read) {
+    const User user = read.user;
+    waiting_.push(user, std::move(read));
 }
 
 std::optional<fsm::Index> HistoryReads::oldest_on_disk() const {
@@ -40,57 +104,32 @@ fsm::TimedCursor HistoryReads::oldest() const {
 bool HistoryReads::turn(std::int64_t now_ns, bool is_copying) {
     is_copying_ = is_copying;
     if (is_idle()) {
+        work_left_ = past_work_per_turn;
         return false;
     }
-    expire(now_ns);
+    if (now_ns - expired_ns_ >= past_expiry_interval_ns) {
+        expired_ns_ = now_ns;
+        fail_waiting(now_ns, Failure::timeout);
+    }
     if (!is_copying || keeper_.status().oldest.place != parked_at_) {
         parked_at_ = keeper_.status().oldest.place;
-        for (ScheduledRead& parked : std::exchange(parked_, {})) {
-            const User user = parked.read->user;
-            waiting_.push(user, {std::move(parked.read), NextAction::disk});
+        for (HistoryRead& parked : std::exchange(parked_, {})) {
+            start(std::move(parked));
         }
     }
-    const fsm::StateMachine* const data = state_.data();
-    const auto is_ready = [](const ScheduledRead& active) {
-        return active.next == NextAction::step || active.next == NextAction::too_old;
-    };
-    for (std::size_t work_left = past_work_per_turn; work_left > 0;) {
-        admit();
-        const auto ready = std::ranges::find_if(active_, is_ready);
-        if (data == nullptr || ready == active_.end()) {
-            read_disk();
-            return false;
-        }
-        ScheduledRead active = std::move(*ready);
-        active_.erase(ready);
-        advance(*data, active, work_left);
-        work_left -= std::min(work_left, past_step_work_min);
-        if (active.next != NextAction::done) {
-            active_.push_back(std::move(active));
-        }
-    }
-    read_disk();
-    return true;
+    admit();
+    return std::exchange(work_left_, past_work_per_turn) == 0;
 }
 
-void HistoryReads::expire(std::int64_t now_ns) {
-    constexpr std::int64_t interval_ns = 20 * ns_per_ms;
-    if (now_ns - expired_ns_ < interval_ns) {
-        return;
-    }
-    expired_ns_ = now_ns;
-    const auto is_expired = [now_ns](ScheduledRead& active) {
-        // A step on the disk is short, and afterwards the read may have something to send.
-        const bool is_running = active.next == NextAction::running;
-        const bool is_late = now_ns >= active.read->deadline_ns + (is_running ? ns_per_s : 0);
-        if (is_late) {
-            active.read->fail(Failure::timeout, is_running);
+void HistoryReads::fail_waiting(std::int64_t due_ns, Failure failure) {
+    const auto fail_if_due = [due_ns, failure](const HistoryRead& read) {
+        if (read.deadline_ns <= due_ns) {
+            read.finish(failure);
         }
-        return is_late;
+        return read.deadline_ns <= due_ns;
     };
-    waiting_.erase_if(is_expired);
-    std::erase_if(active_, is_expired);
-    std::erase_if(parked_, is_expired);
+    waiting_.erase_if(fail_if_due);
+    std::erase_if(parked_, fail_if_due);
 }
 
 void HistoryReads::admit() {
@@ -98,9 +137,9 @@ void HistoryReads::admit() {
         return;
     }
     bool lacks_permit = false;
-    waiting_.serve([&](User user, ScheduledRead& first) {
-        const auto is_own = [user](const ScheduledRead& active) {
-            return active.read->user == user;
+    waiting_.serve([&](User user, HistoryRead& first) {
+        const auto is_own = [user](const HistoryReader& active) {
+            return active.read_.user == user;
         };
         if (active_.size() >= active_reads_max ||
             std::ranges::count_if(active_, is_own) >= active_reads_per_user_max) {
@@ -108,7 +147,12 @@ void HistoryReads::admit() {
         }
         lacks_permit = !permits_.try_acquire(next_permit_);
         if (!lacks_permit) {
-            active_.push_back({std::move(first.read), first.next, std::move(next_permit_)});
+            const auto reader =
+                active_.emplace(active_.end(), *this, std::move(first), std::move(next_permit_));
+            procedures_.spawn(run(reader), [this, reader] {
+                reader->read_.finish(Failure::draining);
+                active_.erase(reader);
+            });
         }
         return !lacks_permit;
     });
@@ -117,64 +161,18 @@ void HistoryReads::admit() {
     }
 }
 
-void HistoryReads::advance(const fsm::StateMachine& data, ScheduledRead& active,
-                           std::size_t& work_left) {
-    const fsm::ScanProgress progress = active.next == NextAction::step
-                                           ? active.read->step(data, work_left)
-                                           : active.read->on_too_old(data, oldest());
-    active.next = progress == fsm::ScanProgress::done   ? NextAction::done
-                  : progress == fsm::ScanProgress::more ? NextAction::step
-                  : has_disk()                          ? NextAction::disk
-                                                        : NextAction::too_old;
-}
-
-void HistoryReads::read_disk() {
-    const auto next = std::ranges::find(active_, NextAction::disk, &ScheduledRead::next);
-    if (is_reading_ || next == active_.end()) {
-        return;
+Procedure<> HistoryReads::run(std::list<HistoryReader>::iterator reader) {
+    const Failure failure = co_await reader->read_.run(*reader);
+    if (failure == Failure::too_old && reader->awaits_copies_) {
+        parked_.push_back(std::move(reader->read_));
+    } else {
+        reader->read_.finish(failure);
     }
-    is_reading_ = true;
-    const std::shared_ptr<HistoryRead> read = next->read;
-    next->next = NextAction::running;
-    std::rotate(next, next + 1, active_.end());
-    const auto progress = std::make_shared<history::Progress>();
-    keeper_.run(
-        [read, progress](history::Archive& archive) { *progress = read->read_disk(archive); },
-        [this, read, progress] { on_disk_read(read, *progress); });
-}
-
-void HistoryReads::on_disk_read(const std::shared_ptr<HistoryRead>& read,
-                                history::Progress progress) {
-    is_reading_ = false;
-    const auto active = std::ranges::find(active_, read, &ScheduledRead::read);
-    if (active == active_.end()) {
-        return;  // it has failed meanwhile
-    }
-    // The copier hasn't seen a hole that this very job has found.
-    const std::optional<fsm::Cursor>& missing = keeper_.status().missing_after;
-    const bool is_new_hole = parked_at_ < keeper_.status().oldest.place;
-    const bool may_come = (missing && (is_copying_ || is_new_hole)) || !keeper_.is_status_current();
-    if (progress == history::Progress::failed) {
-        read->fail(Failure::overloaded, false);
-    } else if (progress != history::Progress::too_old || !may_come) {
-        active->next = progress == history::Progress::more   ? NextAction::disk
-                       : progress == history::Progress::done ? NextAction::step
-                                                             : NextAction::too_old;
-        return;
-    } else if (!read->ends_early()) {
-        parked_.push_back({read});
-    }
-    active_.erase(active);
+    active_.erase(reader);
 }
 
 void HistoryReads::stop() {
-    const auto fail = [](ScheduledRead& active) {
-        active.read->fail(Failure::draining, active.next == NextAction::running);
-        return true;
-    };
-    waiting_.erase_if(fail);
-    std::erase_if(active_, fail);
-    std::erase_if(parked_, fail);
+    fail_waiting(INT64_MAX, Failure::draining);
     next_permit_.reset();
 }
 

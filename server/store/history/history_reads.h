@@ -1,4 +1,4 @@
-// Runs the reads of the past, in steps: on the Raft thread as far as memory has the events, and
+// Runs the reads of the past as procedures: on the Raft thread as far as memory has the events, and
 // on the history thread for the rest.
 //
 // Owned by the replica, on the Raft thread. A few reads take turns. The others wait without memory,
@@ -8,8 +8,8 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <deque>
-#include <memory>
+#include <functional>
+#include <list>
 #include <optional>
 #include <vector>
 
@@ -24,41 +24,68 @@
 
 namespace cairn::server {
 
-class HistoryRead {
+class HistoryReader;
+class HistoryReads;
+
+struct HistoryRead {
+    User user = 0;
+    std::int64_t deadline_ns = 0;  // steady time
+    // If it results in too_old for history that is being copied, it runs again later.
+    std::function<Procedure<Failure>(HistoryReader&)> run;
+    // Called once: with the result of `run`, or with timeout or draining instead.
+    std::function<void(Failure)> finish;
+};
+
+// What a running read can await. The results are none, too_old, timeout, or overloaded if a file
+// can't be read.
+class HistoryReader {
  public:
-    HistoryRead(User asker, std::int64_t due_ns) : user(asker), deadline_ns(due_ns) {}
-    virtual ~HistoryRead() = default;
+    using MemoryStep =
+        std::function<fsm::ScanProgress(const fsm::StateMachine&, std::size_t& work_left)>;
+    // Runs on the history thread, perhaps after the read has ended, so it must own what it uses.
+    using DiskStep = std::function<history::Progress(history::Archive&)>;
 
-    // Comes first, and after the disk is done. It has given its answer when it returns `done`.
-    virtual fsm::ScanProgress step(const fsm::StateMachine& state_machine,
-                                   std::size_t& work_left) = 0;
-    // On the history thread.
-    virtual history::Progress read_disk(history::Archive& archive) = 0;
-    // Instead of step(), if the disk doesn't have what it needs. `oldest` is what this node has.
-    virtual fsm::ScanProgress on_too_old(const fsm::StateMachine& state_machine,
-                                         const fsm::TimedCursor& oldest) = 0;
-    // It may give an answer instead of waiting for history that is being copied.
-    virtual bool ends_early() { return false; }
-    // Answers it. read_disk() may be running if `is_reading`.
-    virtual void fail(Failure failure, bool is_reading) = 0;
+    HistoryReader(HistoryReads& reads, HistoryRead read, Semaphore::Permit permit)
+        : reads_(reads), read_(std::move(read)), permit_(std::move(permit)) {}
 
-    const User user;
-    const std::int64_t deadline_ns;  // steady time
+    // Repeats `in_memory` until it is done, with read_disk() whenever it needs the disk.
+    Procedure<Failure> scan(MemoryStep in_memory, DiskStep on_disk);
+    // Repeats `step` while it has more to do.
+    Procedure<Failure> read_disk(DiskStep step);
+    // Whether the last result is too_old, and no other member is about to supply that history.
+    bool is_lost(Failure failure) const { return failure == Failure::too_old && !awaits_copies_; }
+    // After a timeout: whether the history thread may still use the data of the last step.
+    bool is_reading() const { return is_reading_; }
+    const HistoryReads& reads() const { return reads_; }
+
+ private:
+    friend class HistoryReads;
+
+    HistoryReads& reads_;
+    HistoryRead read_;
+    Semaphore::Permit permit_;
+    bool awaits_copies_ = false;
+    bool is_reading_ = false;
 };
 
 class HistoryReads {
  public:
-    HistoryReads(const StoreState& state, HistoryKeeper& keeper, Procedures& /*procedures*/,
+    HistoryReads(const StoreState& state, HistoryKeeper& keeper, Procedures& procedures,
                  const NodePermits& permits = {})
-        : state_(state), keeper_(keeper), permits_(permits.history_reads) {}
+        : state_(state),
+          keeper_(keeper),
+          procedures_(procedures),
+          permits_(permits.history_reads) {}
 
-    // Its first step is in the next turn(). The pool for clients limits the number of reads.
-    void start(std::shared_ptr<HistoryRead> read);
+    // It begins in the next turn() or later. The pool for clients limits the number of reads.
+    void start(HistoryRead read);
     // Call this after the turn's events were published. Returns whether it needs another turn.
     bool turn(std::int64_t now_ns, bool is_copying);
+    // Fails the reads that wait. Those that run end with Procedures::stop().
     void stop();
 
     bool is_idle() const { return waiting_.empty() && active_.empty() && parked_.empty(); }
+    const StoreState& state() const { return state_; }
     const HistoryKeeper& keeper() const { return keeper_; }
     bool has_disk() const { return keeper_.is_on(); }
     // The entry after which the disk has all events, or may soon have them. None without a disk.
@@ -67,29 +94,32 @@ class HistoryReads {
     fsm::TimedCursor oldest() const;
 
  private:
-    enum class NextAction : std::uint8_t { step, disk, too_old, running, done };
-    struct ScheduledRead {
-        std::shared_ptr<HistoryRead> read;
-        NextAction next = NextAction::step;
-        Semaphore::Permit permit = {};  // in active_
+    friend class HistoryReader;
+
+    // Limits the jobs, because those of reads that have timed out pile up behind a stuck disk.
+    struct DiskRunner {
+        bool run(std::function<void(history::Archive&)> work, std::function<void()> done);
+
+        HistoryKeeper& keeper;
+        std::size_t jobs = 0;
     };
 
-    void expire(std::int64_t now_ns);
+    void fail_waiting(std::int64_t due_ns, Failure failure);
     void admit();
-    void advance(const fsm::StateMachine& data, ScheduledRead& active, std::size_t& work_left);
-    void read_disk();
-    void on_disk_read(const std::shared_ptr<HistoryRead>& read, history::Progress progress);
+    Procedure<> run(std::list<HistoryReader>::iterator reader);
 
     const StoreState& state_;
     HistoryKeeper& keeper_;
+    Procedures& procedures_;
+    DiskRunner disk_{keeper_};
     Semaphore permits_;
     Semaphore::Permit next_permit_;  // one request at a time, so that the stores take turns
-    FairQueue<User, ScheduledRead> waiting_;
-    std::deque<ScheduledRead> active_;
-    std::vector<ScheduledRead> parked_;  // for history that is being copied
-    fsm::Cursor parked_at_;              // the oldest place on the disk at the last turn
+    FairQueue<User, HistoryRead> waiting_;
+    std::list<HistoryReader> active_;
+    std::vector<HistoryRead> parked_;  // for history that is being copied
+    fsm::Cursor parked_at_;            // the oldest place on the disk at the last turn
     std::int64_t expired_ns_ = 0;
-    bool is_reading_ = false;
+    std::size_t work_left_ = 0;  // for all reads, until the end of the next turn()
     bool is_copying_ = true;
 };
 

@@ -1,116 +1,126 @@
 #include "server/store/history/moment_search.h"
 
 #include <algorithm>
-#include <utility>
+#include <memory>
+#include <optional>
 
 #include "server/base/duration.h"
 #include "server/base/rfc3339.h"
 
 namespace cairn::server {
 
-MomentSearch::MomentSearch(const Moment& moment, const Served& served, const HistoryReads& reads)
-    : moment_(moment), served_(served), reads_(reads) {
-    if (!moment.utc_ns) {
-        index_ = moment.index;
-    } else if (moment.ago_ns && served.now_utc_ns != 0) {
-        moment_.utc_ns = served.now_utc_ns - *moment.ago_ns;  // this node's clock may be wrong
-    }
+namespace {
+
+using history::Progress;
+
+std::optional<history::StampedTime> locate_time(const HistoryReads& reads, const Moment& moment) {
+    return !moment.utc_ns || reads.keeper().awaits_clock()
+               ? std::nullopt
+               : reads.keeper().timeline().find(*moment.utc_ns, reads.oldest(),
+                                                moment.ago_ns.has_value());
 }
 
-fsm::ScanProgress MomentSearch::step(const fsm::History& history, std::size_t& work_left) {
-    if (moment_.utc_ns) {
-        awaits_timeline_ = reads_.has_disk() && !reads_.keeper().is_status_current();
-        if (awaits_timeline_) {
-            return fsm::ScanProgress::needs_disk;
-        }
-        locate_time(*moment_.utc_ns);
-        // The oldest known step may end a wrong clock whose beginning is still being copied.
-        awaits_copies_ = may_await_copies_ && time_ && time_->first == 0 &&
-                         time_->last != UINT64_MAX && reads_.keeper().status().missing_after;
-        if (awaits_copies_) {
-            return fsm::ScanProgress::needs_disk;
-        }
+// Waits for the clock steps that decide what the time means.
+Procedure<Failure> await_timeline(HistoryReader& reader, Moment moment) {
+    const HistoryKeeper& keeper = reader.reads().keeper();
+    Failure failure = Failure::none;
+    while (failure == Failure::none && keeper.is_on() && !keeper.is_status_current()) {
+        // Every job reports the archive's timeline.
+        failure = co_await reader.read_disk([](history::Archive&) { return Progress::done; });
     }
-    if (time_ && !index_) {
-        const fsm::ScanProgress progress = scan_.step(history, work_left);
-        take_index_from_scan();
-        if (!index_ && progress == fsm::ScanProgress::more) {
-            return progress;
-        }
+    // The oldest known step may end a wrong clock whose beginning is still being copied.
+    const std::optional<history::StampedTime> time = locate_time(reader.reads(), moment);
+    if (failure == Failure::none && time && time->first == 0 && time->last != UINT64_MAX &&
+        keeper.status().missing_after) {
+        failure = co_await reader.read_disk([](history::Archive& archive) {
+            return archive.status().missing_after ? Progress::too_old : Progress::done;
+        });
     }
-    is_in_history_ =
-        is_in_history_ || (index_ && fsm::Cursor{*index_} >= history.oldest_timed().place);
-    return is_in_history_ ? fsm::ScanProgress::done : fsm::ScanProgress::needs_disk;
-}
-
-history::Progress MomentSearch::read_disk(history::Archive& archive) {
-    using history::Progress;
-    if (awaits_timeline_) {
-        return Progress::done;  // every job reports the archive's timeline
-    }
-    if (awaits_copies_) {
-        return archive.status().missing_after ? Progress::too_old : Progress::done;
-    }
-    if (time_ && !index_) {
-        const Progress progress = history::scan_changes(archive, scan_);
-        if (scan_.changes.empty() && scan_.is_done() && time_->first == 0) {
-            scan_.run_out(archive.oldest());
-        }
-        take_index_from_scan();
-        if (!index_ && progress != Progress::done) {
-            return progress;
-        }
-    }
-    is_in_history_ = index_ && fsm::Cursor{*index_} >= archive.oldest().place;
-    return is_in_history_ ? Progress::done : Progress::too_old;
-}
-
-bool MomentSearch::stop_waiting() {
-    may_await_copies_ = false;
-    return std::exchange(awaits_copies_, false);
-}
-
-// Starts over if a clock step has become known that changes the meaning of the time.
-void MomentSearch::locate_time(std::int64_t utc_ns) {
-    const HistoryKeeper& keeper = reads_.keeper();
-    const std::optional<history::StampedTime> time =
-        keeper.awaits_clock()
-            ? std::nullopt
-            : keeper.timeline().find(utc_ns, reads_.oldest(), moment_.ago_ns.has_value());
-    if (std::exchange(time_, time) == time) {
-        return;
-    }
-    index_.reset();
-    is_in_history_ = false;
-    if (time) {
-        scan_ = {.latest_ns = time->stamp_ns,
-                 .since = {time->first},
-                 .keys_only = true,
-                 .place = {std::min(time->last, served_.index)}};
-    }
+    co_return reader.is_lost(failure) ? Failure::none : failure;
 }
 
 // Without a change up to that time, the index is that of the clock step before it, or else the
 // beginning of the history, if that is no later.
-void MomentSearch::take_index_from_scan() {
-    if (!scan_.changes.empty()) {
-        index_ = scan_.changes.front().at_index;
-    } else if (scan_.since.index != 0 && scan_.is_done()) {
-        index_ = std::min(scan_.since.index, served_.index);
-    } else if (scan_.oldest_ns != 0 && scan_.oldest_ns <= scan_.latest_ns) {
-        index_ = scan_.place.index;
+std::optional<fsm::Index> index_found_by(const fsm::ChangeScan& scan) {
+    if (!scan.changes.empty()) {
+        return scan.changes.front().at_index;
     }
+    if (scan.since.index != 0 && scan.is_done()) {
+        return scan.since.index;
+    }
+    const bool has_begun = scan.oldest_ns != 0 && scan.oldest_ns <= scan.latest_ns;
+    return has_begun ? std::optional(scan.place.index) : std::nullopt;
 }
 
-std::string MomentSearch::future_error() const {
+Procedure<FoundMoment> find_time(HistoryReader& reader, history::StampedTime time,
+                                 fsm::Index present_index) {
+    const auto scan = std::make_shared<fsm::ChangeScan>(
+        fsm::ChangeScan{.latest_ns = time.stamp_ns,
+                        .since = {time.first},
+                        .keys_only = true,
+                        .place = {std::min(time.last, present_index)}});
+    FoundMoment found{.is_repeated = time.is_repeated};
+    const auto in_memory = [&](const fsm::StateMachine& data, std::size_t& work_left) {
+        using enum fsm::ScanProgress;
+        const bool has_more =
+            !index_found_by(*scan) && scan->step(data.history(), work_left) == more;
+        const std::optional<fsm::Index> index = index_found_by(*scan);
+        found.index = std::min(index.value_or(0), present_index);
+        return index ? done : has_more ? more : needs_disk;
+    };
+    const auto on_disk = [scan](history::Archive& archive) {
+        const Progress progress = history::scan_changes(archive, *scan);
+        if (scan->changes.empty() && scan->is_done() && scan->since.index == 0) {
+            scan->run_out(archive.oldest());
+        }
+        return index_found_by(*scan)        ? Progress::done
+               : progress == Progress::done ? Progress::too_old
+                                            : progress;
+    };
+    found.failure = co_await reader.scan(in_memory, on_disk);
+    co_return found;
+}
+
+std::string future_time_error(std::int64_t utc_ns, std::int64_t now_utc_ns) {
     // The cluster's time follows the leader's clock only to half a second, and clients differ too.
     constexpr std::int64_t tolerance_ns = ns_per_s;
-    if (!time_ || time_->last != UINT64_MAX || served_.now_utc_ns == 0 ||
-        std::max(moment_.earliest_ns(), tolerance_ns) - tolerance_ns <= served_.now_utc_ns) {
+    if (now_utc_ns == 0 || std::max(utc_ns, tolerance_ns) - tolerance_ns <= now_utc_ns) {
         return {};
     }
-    return "The time " + rfc3339_text(moment_.earliest_ns()) +
-           " is in the future: the cluster's clock shows " + rfc3339_text(served_.now_utc_ns) + ".";
+    return "The time " + rfc3339_text(utc_ns) + " is in the future: the cluster's clock shows " +
+           rfc3339_text(now_utc_ns) + ".";
+}
+
+}  // namespace
+
+Procedure<FoundMoment> find_moment(HistoryReader& reader, Moment moment, Served present) {
+    if (moment.ago_ns && present.now_utc_ns != 0) {
+        moment.utc_ns = present.now_utc_ns - *moment.ago_ns;  // this node's clock may be wrong
+    }
+    FoundMoment found{.index = moment.index};
+    std::optional<history::StampedTime> time;
+    // The search starts over if a clock step becomes known that changes the meaning of the time.
+    while (moment.utc_ns && found.failure == Failure::none) {
+        found.failure = co_await await_timeline(reader, moment);
+        const auto searched = std::exchange(time, locate_time(reader.reads(), moment));
+        if (found.failure != Failure::none || !time || time == searched) {
+            break;
+        }
+        found = co_await find_time(reader, *time, present.index);
+    }
+    const bool has_index = !moment.utc_ns || time;
+    const fsm::Cursor place{found.index};
+    if (found.failure == Failure::none &&
+        (!has_index || place < reader.reads().state().oldest_in_memory().place)) {
+        found.failure = co_await reader.read_disk([has_index, place](history::Archive& archive) {
+            return has_index && place >= archive.oldest().place ? Progress::done
+                                                                : Progress::too_old;
+        });
+    }
+    if (found.failure == Failure::none && time && time->last == UINT64_MAX) {
+        found.future_error = future_time_error(moment.earliest_ns(), present.now_utc_ns);
+    }
+    co_return found;
 }
 
 }  // namespace cairn::server

@@ -1,9 +1,9 @@
 #include "server/store/history/past_reads.h"
 
 #include <algorithm>
+#include <functional>
 #include <optional>
 #include <string>
-#include <type_traits>
 #include <utility>
 
 #include "fsm/list.h"
@@ -25,352 +25,276 @@ std::string too_old_text(const fsm::TimedCursor& oldest) {
            (oldest.time_ns == 0 ? "" : ", at " + rfc3339_text(oldest.time_ns)) + ".";
 }
 
-template <class SomeRequest>
-class RequestRead : public HistoryRead {
- public:
-    explicit RequestRead(std::shared_ptr<SomeRequest> request)
-        : HistoryRead(request->user, request->deadline_ns), request_(std::move(request)) {}
+Failure refuse_past(Request& request, std::string error, Failure failure = Failure::too_old) {
+    request.error = std::move(error);
+    return failure;
+}
 
-    ScanProgress on_too_old(const fsm::StateMachine& /*state_machine*/,
-                            const fsm::TimedCursor& oldest) override {
-        return refuse(too_old_text(oldest));
-    }
-    void fail(Failure failure, bool /*is_reading*/) override { answer(request_, failure); }
+Failure refuse_future(Request& request, fsm::Index applied_index) {
+    return refuse_past(request, "The index is ahead of this cluster, which is at " +
+                                    std::to_string(applied_index) + ".");
+}
 
- protected:
-    ScanProgress finish() {
-        answer(request_);
-        return ScanProgress::done;
-    }
-    ScanProgress refuse(std::string error, Failure failure = Failure::too_old) {
-        request_->error = std::move(error);
-        answer(request_, failure);
-        return ScanProgress::done;
-    }
-    ScanProgress refuse_future(fsm::Index applied_index) {
-        return refuse("The index is ahead of this cluster, which is at " +
-                      std::to_string(applied_index) + ".");
-    }
-
-    std::shared_ptr<SomeRequest> request_;  // only for the Raft thread
-};
-
-// One value or a page.
+// `procedure` gets the request, `arguments` and the reader. Its result answers the request.
 template <class Query>
-class PastValuesRead final : public RequestRead<Asked<Query>> {
- public:
-    PastValuesRead(AskedPointer<Query> request, const HistoryReads& reads)
-        : RequestRead<Asked<Query>>(std::move(request)), reads_(reads) {}
-
-    ScanProgress step(const fsm::StateMachine& state_machine, std::size_t& work_left) override {
-        Asked<Query>& asked = *this->request_;
-        if (!list_) {
-            fsm::Index index = asked.query.at->index;
-            if (asked.query.at->utc_ns) {
-                search_ =
-                    search_ ? std::move(search_)
-                            : std::make_unique<MomentSearch>(*asked.query.at, asked.served, reads_);
-                const ScanProgress progress = search_->step(state_machine.history(), work_left);
-                if (progress != ScanProgress::done) {
-                    return progress;
+HistoryRead answered_by(AskedPointer<Query> asked, const HistoryReads& reads, auto procedure,
+                        auto... arguments) {
+    return {asked->user, asked->deadline_ns,
+            std::bind_front(procedure, std::ref(*asked), arguments...),
+            [asked, &reads](Failure failure) mutable {
+                if (failure == Failure::too_old && asked->error.empty()) {
+                    asked->error = too_old_text(reads.oldest());
                 }
-                if (std::string error = search_->future_error(); !error.empty()) {
-                    return this->refuse(std::move(error));
-                }
-                index = search_->index();
-            }
-            if (index > state_machine.applied_index()) {
-                return this->refuse_future(state_machine.applied_index());
-            }
-            begin(asked.query, asked.served.index = index);
-        }
-        const ScanProgress progress = list_->step(state_machine, work_left);
-        if (progress != ScanProgress::done) {
-            return progress;
-        }
-        take(std::move(list_->page()), asked.answer);
-        return this->finish();
-    }
-    Progress read_disk(history::Archive& archive) override {
-        return list_ ? history::follow(archive, list_->ended()) : search_->read_disk(archive);
-    }
-    ScanProgress on_too_old(const fsm::StateMachine& /*state_machine*/,
-                            const fsm::TimedCursor& oldest) override {
-        return search_ && search_->stop_waiting() ? ScanProgress::more
-                                                  : this->refuse(too_old_text(oldest));
-    }
+                answer(asked, failure);
+            }};
+}
 
- private:
-    void begin(const Get& get, fsm::Index index) {
-        list_.emplace(fsm::ListQuery{.prefix = get.name, .details = get.details}, index, true);
-    }
-    void begin(const List& list, fsm::Index index) {
-        list_.emplace(fsm::ListQuery{.prefix = list.prefix,
-                                     .after = list.after,
-                                     .limit = list.limit,
-                                     .delimiter = list.delimiter,
-                                     .details = list.details},
-                      index);
-    }
-    static void take(fsm::Page page, fsm::Page& answer) { answer = std::move(page); }
-    static void take(fsm::Page page, Get::Answer& answer) {
-        if (!page.items.empty()) {
-            answer.value = std::move(page.items.front().value);
-            answer.notes = std::move(page.items.front().notes);
-            answer.copied_bytes = page.copied_bytes;
-        }
-    }
+std::shared_ptr<fsm::PastList> past_list_for(const Get& get, fsm::Index index) {
+    return std::make_shared<fsm::PastList>(
+        fsm::ListQuery{.prefix = get.name, .details = get.details}, index, true);
+}
 
-    const HistoryReads& reads_;
-    std::unique_ptr<MomentSearch> search_;
-    std::optional<fsm::PastList> list_;
-};
+std::shared_ptr<fsm::PastList> past_list_for(const List& list, fsm::Index index) {
+    const fsm::ListQuery query{.prefix = list.prefix,
+                               .after = list.after,
+                               .limit = list.limit,
+                               .delimiter = list.delimiter,
+                               .details = list.details};
+    return std::make_shared<fsm::PastList>(query, index);
+}
 
-class ChangesRead final : public RequestRead<Asked<ListChanges>> {
- public:
-    ChangesRead(const AskedPointer<ListChanges>& list, const HistoryReads& reads)
-        : RequestRead(list),
-          reads_(reads),
-          applied_index_(list->served.index),
-          scan_{.prefixes = list->query.prefixes,
-                .by = list->query.by,
-                .limit = list->query.limit,
-                .keys_only = list->query.keys_only,
-                .place = {list->served.index}} {}
+void take_past_page(fsm::Page page, fsm::Page& answer) {
+    answer = std::move(page);
+}
 
-    ScanProgress step(const fsm::StateMachine& state_machine, std::size_t& work_left) override {
-        const ListChanges& query = request_->query;
-        for (; stage_ != Stage::changes;
-             stage_ = stage_ == Stage::until ? Stage::since : Stage::changes) {
-            const std::optional<Moment>& moment =
-                stage_ == Stage::until ? query.until : query.since;
-            if (!moment) {
-                continue;
-            }
-            // A local read can't tell an index in the future from one that this node still lacks.
-            if (!moment->utc_ns && moment->index > applied_index_ &&
-                query.read.consistency != Consistency::local) {
-                return refuse_future(applied_index_);
-            }
-            if (!search_) {
-                const bool includes_second = stage_ == Stage::since && moment->is_whole_second;
-                search_.emplace(
-                    includes_second ? Moment{.utc_ns = moment->earliest_ns() - 1} : *moment,
-                    request_->served, reads_);
-            }
-            if (const ScanProgress progress = search_->step(state_machine.history(), work_left);
-                progress != ScanProgress::done) {
-                return progress;
-            }
-            if (std::string error = time_error(*search_); !error.empty()) {
-                return refuse(std::move(error), Failure::invalid);
-            }
-            take_moment(search_->index());
-        }
-        scan_.place = std::min(scan_.place, query.after.value_or(scan_.place));
-        const ScanProgress progress =
-            scan_.is_done() ? ScanProgress::done : scan_.step(state_machine.history(), work_left);
-        return progress == ScanProgress::done ? finish_page(scan_.has_more) : progress;
+void take_past_page(fsm::Page page, Get::Answer& answer) {
+    if (!page.items.empty()) {
+        answer.value = std::move(page.items.front().value);
+        answer.notes = std::move(page.items.front().notes);
+        answer.copied_bytes = page.copied_bytes;
     }
-    Progress read_disk(history::Archive& archive) override {
-        return search_ ? search_->read_disk(archive) : history::scan_changes(archive, scan_);
-    }
-    ScanProgress on_too_old(const fsm::StateMachine& state_machine,
-                            const fsm::TimedCursor& oldest) override {
-        if (search_ && search_->stop_waiting()) {
-            return ScanProgress::more;
-        }
-        if (stage_ == Stage::since && oldest.place == fsm::Cursor{0}) {  // nothing is missing
-            take_moment(0);
-            stage_ = Stage::changes;
-            return ScanProgress::more;
-        }
-        if (stage_ != Stage::changes || request_->query.since) {
-            return RequestRead::on_too_old(state_machine, oldest);
-        }
-        request_->answer.oldest = end_of_scan();
-        return finish_page(false);
-    }
-    bool ends_early() override {
-        return !scan_.changes.empty() && finish_page(true) == ScanProgress::done;
-    }
-    void fail(Failure failure, bool is_reading) override {
-        const bool has_begun =
-            !is_reading && stage_ == Stage::changes &&
-            scan_.place < request_->query.after.value_or(fsm::Cursor{request_->served.index});
-        failure == Failure::timeout&& has_begun ? (void)finish_page(true)
-                                                : answer(request_, failure);
-    }
+}
 
- private:
-    enum class Stage : std::uint8_t { until, since, changes };
+// Reads one value or a page.
+template <class Query>
+Procedure<Failure> read_past_values(Asked<Query>& asked, Served present, HistoryReader& reader) {
+    const Moment moment = asked.query.at.value_or(Moment());
+    FoundMoment at{.index = moment.index};
+    if (moment.utc_ns) {
+        at = co_await find_moment(reader, moment, present);
+    }
+    if (at.failure != Failure::none) {
+        co_return at.failure;
+    }
+    if (!at.future_error.empty()) {
+        co_return refuse_past(asked, at.future_error);
+    }
+    if (const fsm::Index applied = reader.reads().state().summary().applied_index();
+        at.index > applied) {
+        co_return refuse_future(asked, applied);
+    }
+    asked.served.index = at.index;
+    const std::shared_ptr<fsm::PastList> list = past_list_for(asked.query, at.index);
+    const auto on_disk = [list](history::Archive& archive) {
+        return history::follow(archive, list->ended());
+    };
+    const Failure failure =
+        co_await reader.scan(std::bind_front(&fsm::PastList::step, list), on_disk);
+    if (failure == Failure::none) {
+        take_past_page(std::move(list->page()), asked.answer);
+    }
+    co_return failure;
+}
 
-    // A list may end in the future, but can't begin there.
-    std::string time_error(const MomentSearch& search) const {
-        const bool is_exact = request_->query.needs_exact_until;
-        if (is_exact && search.is_repeated()) {
-            return "The leader's clock was set back and showed that time twice; use an index.";
-        }
-        return is_exact || stage_ == Stage::since ? search.future_error() : "";
+// Finds `since` or `until` of a list of changes. A list may end in the future, but can't begin
+// there.
+Procedure<FoundMoment> find_bound(Asked<ListChanges>& list, Served present, Moment moment,
+                                  bool is_since, HistoryReader& reader) {
+    // A local read can't tell an index in the future from one that this node still lacks.
+    if (!moment.utc_ns && moment.index > present.index &&
+        list.query.read.consistency != Consistency::local) {
+        co_return {refuse_future(list, present.index)};
     }
-    fsm::TimedCursor end_of_scan() const {
-        return reads_.keeper().timeline().corrected({scan_.place, scan_.oldest_ns});
+    if (is_since && moment.is_whole_second) {
+        moment = {.utc_ns = moment.earliest_ns() - 1};
     }
-    void take_moment(fsm::Index index) {
-        search_.reset();
-        if (stage_ == Stage::since) {
-            scan_.since = {index};
-        } else {
-            scan_.place = {request_->served.index = std::min(request_->served.index, index)};
-        }
+    FoundMoment found = co_await find_moment(reader, moment, present);
+    const bool is_exact = list.query.needs_exact_until;
+    if (is_since && reader.is_lost(found.failure) &&
+        reader.reads().oldest().place == fsm::Cursor{0}) {
+        found = {};  // nothing is missing
+    } else if (found.failure == Failure::none && is_exact && found.is_repeated) {
+        found.failure = refuse_past(
+            list, "The leader's clock was set back and showed that time twice; use an index.",
+            Failure::invalid);
+    } else if ((is_exact || is_since) && !found.future_error.empty()) {
+        found.failure = refuse_past(list, found.future_error, Failure::invalid);
     }
-    ScanProgress finish_page(bool has_more) {
-        ListChanges::Answer& page = request_->answer;
-        page.changes = std::move(scan_.changes);
-        if (has_more) {
-            page.next =
-                scan_.place.position == 0 ? fsm::Cursor{scan_.place.index - 1} : scan_.place;
-        }
-        if (!has_more && scan_.place == fsm::Cursor{0} && !request_->query.since) {
-            page.oldest = end_of_scan();
-        }
-        return finish();
-    }
+    co_return found;
+}
 
-    const HistoryReads& reads_;
-    const fsm::Index applied_index_;
-    Stage stage_ = Stage::until;
-    std::optional<MomentSearch> search_;
-    fsm::ChangeScan scan_;
-};
-
-class BackupPartRead final : public RequestRead<Asked<ReadHistory>> {
- public:
-    BackupPartRead(const AskedPointer<ReadHistory>& read, std::uint64_t founding_id)
-        : RequestRead(read),
-          after_(read->query.after),
-          version_max_(read->query.version_max),
-          served_(read->served),
-          founding_id_(founding_id) {}
-
-    ScanProgress step(const fsm::StateMachine& state_machine, std::size_t& /*work_left*/) override {
-        if (after_ > fsm::Cursor{served_.index}) {
-            return refuse_future(served_.index);
-        }
-        if (needs_newer_client_) {
-            return refuse(
-                "The next change needs a newer format. Upgrade the client, or continue "
-                "with a new full backup.");
-        }
-        if (message_.empty()) {
-            tokens_ = state_machine.tokens();
-            return ScanProgress::needs_disk;
-        }
-        request_->answer.message = std::move(message_);
-        return finish();
+// An interrupted scan leaves its progress in `next`, for the client or for the next run.
+Procedure<Failure> read_changes_page(Asked<ListChanges>& list, fsm::Index since,
+                                     HistoryReader& reader) {
+    const ListChanges& query = list.query;
+    ListChanges::Answer& page = list.answer;
+    const fsm::Cursor until{list.served.index};
+    const fsm::Cursor first = std::min(until, query.after.value_or(until));
+    const auto scan = std::make_shared<fsm::ChangeScan>(
+        fsm::ChangeScan{.prefixes = query.prefixes,
+                        .by = query.by,
+                        .since = {since},
+                        .limit = query.limit,
+                        .keys_only = query.keys_only,
+                        .place = std::min(first, page.next.value_or(first))});
+    const auto in_memory = [&](const fsm::StateMachine& data, std::size_t& work_left) {
+        return scan->is_done() ? ScanProgress::done : scan->step(data.history(), work_left);
+    };
+    const auto on_disk = [scan](history::Archive& archive) {
+        return history::scan_changes(archive, *scan);
+    };
+    const Failure failure = co_await reader.scan(in_memory, on_disk);
+    const bool is_lost = reader.is_lost(failure);
+    if (reader.is_reading() || failure == Failure::overloaded || (is_lost && query.since)) {
+        co_return failure;
     }
-    Progress read_disk(history::Archive& archive) override {
+    const bool is_interrupted = failure != Failure::none && !is_lost;
+    page.changes = std::move(scan->changes);
+    page.next.reset();
+    if (scan->has_more || (is_interrupted && scan->place < first)) {
+        page.next = scan->place.position == 0 ? fsm::Cursor{scan->place.index - 1} : scan->place;
+    } else if (is_lost || (scan->place == fsm::Cursor{0} && !query.since)) {
+        page.oldest = reader.reads().keeper().timeline().corrected({scan->place, scan->oldest_ns});
+    }
+    co_return is_interrupted&& page.changes.empty() ? failure : Failure::none;
+}
+
+Procedure<Failure> read_past_changes(Asked<ListChanges>& list, Served present,
+                                     HistoryReader& reader) {
+    if (list.query.until) {
+        const FoundMoment until =
+            co_await find_bound(list, present, *list.query.until, false, reader);
+        if (until.failure != Failure::none) {
+            co_return until.failure;
+        }
+        list.served.index = std::min(present.index, until.index);
+    }
+    FoundMoment since;
+    if (list.query.since) {
+        since = co_await find_bound(list, present, *list.query.since, true, reader);
+    }
+    if (since.failure != Failure::none) {
+        co_return since.failure;
+    }
+    co_return co_await read_changes_page(list, since.index, reader);
+}
+
+Procedure<Failure> read_backup_part(Asked<ReadHistory>& read, std::uint64_t founding_id,
+                                    HistoryReader& reader) {
+    if (read.query.after > fsm::Cursor{read.served.index}) {
+        co_return refuse_future(read, read.served.index);
+    }
+    const auto message = std::make_shared<std::string>();
+    const auto on_disk = [message, founding_id, query = read.query, served = read.served,
+                          tokens = reader.reads().state().summary().tokens()](
+                             history::Archive& archive) {
         constexpr std::size_t part_bytes = std::size_t{1} << 20;
         v1::HistoryPart part;
         const Progress progress =
-            history::read_part(archive, after_, archive.end().place, part_bytes, part);
-        if (progress == Progress::done) {
-            needs_newer_client_ = version_max_ < fsm::latest_version &&
-                                  !history::downgrade_part(version_max_, *tokens_, part);
-            const bool is_newest =
-                history::decode_place(part.last()).place >= fsm::Cursor{served_.index};
-            if (is_newest && served_.consistency != Consistency::local) {
-                part.mutable_last()->set_time_ns(
-                    std::max(part.last().time_ns(), served_.now_utc_ns));
-            }
-            part.set_is_newest(is_newest);
-            part.set_founding_id(founding_id_);
-            message_ = part.SerializeAsString();
+            history::read_part(archive, query.after, archive.end().place, part_bytes, part);
+        if (progress != Progress::done ||
+            (query.version_max < fsm::latest_version &&
+             !history::downgrade_part(query.version_max, *tokens, part))) {
+            return progress;
         }
+        part.set_is_newest(history::decode_place(part.last()).place >= fsm::Cursor{served.index});
+        if (part.is_newest() && served.consistency != Consistency::local) {
+            part.mutable_last()->set_time_ns(std::max(part.last().time_ns(), served.now_utc_ns));
+        }
+        part.set_founding_id(founding_id);
+        *message = part.SerializeAsString();
         return progress;
+    };
+    if (const Failure failure = co_await reader.read_disk(on_disk); failure != Failure::none) {
+        co_return failure;
     }
+    if (message->empty()) {
+        co_return refuse_past(
+            read,
+            "The next change needs a newer format. Upgrade the client, or continue "
+            "with a new full backup.");
+    }
+    read.answer.message = std::move(*message);
+    co_return Failure::none;
+}
 
- private:
-    const fsm::Cursor after_;
-    const fsm::Version version_max_;
-    const Served served_;
-    const std::uint64_t founding_id_;
-    fsm::SharedTokens tokens_;
-    bool needs_newer_client_ = false;
-    std::string message_;
-};
-
-class StreamPartRead final : public RequestRead<StreamOpen> {
- public:
-    StreamPartRead(const std::shared_ptr<StreamOpen>& open, fsm::Index inherited_index)
-        : RequestRead(open),
-          inherited_index_(inherited_index),
-          from_{open->after_index.value_or(0), open->after_position},
-          replay_{.name = open->name,
-                  .is_prefix = open->prefix,
-                  .needs_ended_values = open->needs_ended_values,
-                  .events_max = open->items_max,
-                  .bytes_max = open->bytes_max,
-                  .place = from_} {}
-
-    ScanProgress step(const fsm::StateMachine& /*state_machine*/,
-                      std::size_t& /*work_left*/) override {
-        if (request_->is_cancelled) {
-            answer(request_, Failure::dropped);
+Procedure<Failure> read_stream_part(StreamOpen& open, fsm::Index inherited_index,
+                                    HistoryReader& reader) {
+    if (open.is_cancelled) {
+        co_return Failure::dropped;
+    }
+    const auto replay = std::make_shared<history::Replay>(
+        history::Replay{.name = open.name,
+                        .is_prefix = open.prefix,
+                        .needs_ended_values = open.needs_ended_values,
+                        .events_max = open.items_max,
+                        .bytes_max = open.bytes_max,
+                        .place = {open.after_index.value_or(0), open.after_position}});
+    const auto on_disk = [replay](history::Archive& archive) {
+        return history::replay(archive, *replay);
+    };
+    const Failure failure = co_await reader.read_disk(on_disk);
+    if (reader.is_lost(failure)) {
+        const auto report_gap = [&](const fsm::StateMachine& data, std::size_t& work_left) {
+            work_left -= std::min(work_left,
+                                  fill_stream_part(data, inherited_index, false, open).value_or(0));
             return ScanProgress::done;
-        }
-        if (!std::exchange(has_asked_, true)) {
-            return ScanProgress::needs_disk;
-        }
-        request_->replay = std::move(replay_.events);
-        request_->replayed_to = replay_.place;
-        request_->disk_bytes = replay_.bytes;
-        return finish();
+        };
+        co_return co_await reader.scan(report_gap, nullptr);
     }
-    Progress read_disk(history::Archive& archive) override {
-        return history::replay(archive, replay_);
+    if (failure == Failure::none || (failure == Failure::timeout && !reader.is_reading())) {
+        open.replay = std::move(replay->events);
+        open.replayed_to = replay->place;
+        open.disk_bytes = replay->bytes;
+        co_return Failure::none;
     }
-    ScanProgress on_too_old(const fsm::StateMachine& state_machine,
-                            const fsm::TimedCursor& /*oldest*/) override {
-        fill_stream_part(state_machine, inherited_index_, false, *request_);
-        return finish();
-    }
-    // The stream then asks again.
-    void fail(Failure failure, bool is_reading) override {
-        request_->replayed_to = is_reading || !replay_.events.empty() ? from_ : replay_.place;
-        answer(request_, failure == Failure::timeout ? Failure::none : failure);
-    }
-
- private:
-    const fsm::Index inherited_index_;
-    const fsm::Cursor from_;
-    history::Replay replay_;
-    bool has_asked_ = false;
-};
+    co_return failure;
+}
 
 }  // namespace
 
-std::shared_ptr<HistoryRead> read_past(AskedPointer<Get> get, const HistoryReads& reads) {
-    return std::make_shared<PastValuesRead<Get>>(std::move(get), reads);
+HistoryRead read_past(AskedPointer<Get> get, const HistoryReads& reads) {
+    const Served present = get->served;
+    return answered_by(std::move(get), reads, read_past_values<Get>, present);
 }
 
-std::shared_ptr<HistoryRead> read_past(AskedPointer<List> list, const HistoryReads& reads) {
-    return std::make_shared<PastValuesRead<List>>(std::move(list), reads);
+HistoryRead read_past(AskedPointer<List> list, const HistoryReads& reads) {
+    const Served present = list->served;
+    return answered_by(std::move(list), reads, read_past_values<List>, present);
 }
 
-std::shared_ptr<HistoryRead> read_past(const AskedPointer<ListChanges>& list,
-                                       const HistoryReads& reads) {
-    return std::make_shared<ChangesRead>(list, reads);
+HistoryRead read_past(const AskedPointer<ListChanges>& list, const HistoryReads& reads) {
+    HistoryRead read = answered_by(list, reads, read_past_changes, list->served);
+    read.finish = [&page = list->answer, finish = std::move(read.finish)](Failure failure) {
+        finish(failure == Failure::timeout && page.next ? Failure::none : failure);
+    };
+    return read;
 }
 
-std::shared_ptr<HistoryRead> read_past(const AskedPointer<ReadHistory>& read,
-                                       std::uint64_t founding_id) {
-    return std::make_shared<BackupPartRead>(read, founding_id);
+HistoryRead read_past(const AskedPointer<ReadHistory>& read, const HistoryReads& reads,
+                      std::uint64_t founding_id) {
+    return answered_by(read, reads, read_backup_part, founding_id);
 }
 
-std::shared_ptr<HistoryRead> read_past(const std::shared_ptr<StreamOpen>& open,
-                                       fsm::Index inherited_index) {
-    return std::make_shared<StreamPartRead>(open, inherited_index);
+HistoryRead read_past(const std::shared_ptr<StreamOpen>& open, fsm::Index inherited_index) {
+    return {open->user, open->deadline_ns,
+            std::bind_front(read_stream_part, std::ref(*open), inherited_index),
+            [part = open](Failure failure) mutable {
+                if (failure != Failure::none) {  // the stream then asks again
+                    part->replayed_to = {part->after_index.value_or(0), part->after_position};
+                }
+                answer(part, failure == Failure::timeout ? Failure::none : failure);
+            }};
 }
 
 }  // namespace cairn::server

@@ -2,7 +2,6 @@
 // request. On the Raft thread.
 #pragma once
 
-#include <functional>
 #include <memory>
 
 #include "server/store/history/history_reads.h"
@@ -10,14 +9,12 @@
 namespace cairn::server {
 
 // These two have an `at`.
-std::shared_ptr<HistoryRead> read_past(AskedPointer<Get> get, const HistoryReads& reads);
-std::shared_ptr<HistoryRead> read_past(AskedPointer<List> list, const HistoryReads& reads);
-std::shared_ptr<HistoryRead> read_past(const AskedPointer<ListChanges>& list,
-                                       const HistoryReads& reads);
-std::shared_ptr<HistoryRead> read_past(const AskedPointer<ReadHistory>& read,
-                                       std::uint64_t founding_id);
+HistoryRead read_past(AskedPointer<Get> get, const HistoryReads& reads);
+HistoryRead read_past(AskedPointer<List> list, const HistoryReads& reads);
+HistoryRead read_past(const AskedPointer<ListChanges>& list, const HistoryReads& reads);
+HistoryRead read_past(const AskedPointer<ReadHistory>& read, const HistoryReads& reads,
+                      std::uint64_t founding_id);
 // After fill_stream_part() has found that memory lacks the events.
-std::shared_ptr<HistoryRead> read_past(const std::shared_ptr<StreamOpen>& open,
-                                       fsm::Index inherited_index);
+HistoryRead read_past(const std::shared_ptr<StreamOpen>& open, fsm::Index inherited_index);
 
 }  // namespace cairn::server

@@ -44,48 +44,29 @@ void add_tied_names(const fsm::StateMachine& state, const GetLease& query,
 
 }  // namespace
 
-// Lets the history on disk go on with a range, and hands it back.
-class EtcdReads::DiskStep final : public HistoryRead {
- public:
-    DiskStep(EtcdReads& owner, std::list<RangeRead>::iterator range)
-        : HistoryRead(range->asked->user, range->asked->deadline_ns),
-          owner_(owner),
-          range_(range),
-          txn_(range->asked->query.txn),
-          reader_(range->reader) {}
-
-    fsm::ScanProgress step(const fsm::StateMachine& /*state_machine*/,
-                           std::size_t& /*work_left*/) override {
-        if (!std::exchange(has_asked_, true)) {
-            return fsm::ScanProgress::needs_disk;
+// Lets the history on disk go on with a range, and takes it back.
+void EtcdReads::continue_on_disk(RangeRead read) {
+    const auto range = on_disk_.insert(on_disk_.end(), std::move(read));
+    // The reader has views of `txn`, which the history thread may need after the answer.
+    const auto follow = [txn = range->asked->query.txn,
+                         reader = range->reader](history::Archive& archive) {
+        return history::follow(archive, *reader->for_disk());
+    };
+    const auto finish = [this, range](Failure failure) {
+        if (failure == Failure::none) {
+            reading_.push_back(std::move(*range));
+        } else if (failure == Failure::too_old) {
+            range->reader->refuse(fsm::Refusal::compacted);
+            range->asked->answer = std::move(range->reader->reading());
+            answer(range->asked);
+        } else {
+            answer(range->asked, failure);
         }
-        owner_.reading_.push_back(std::move(*range_));
-        owner_.on_disk_.erase(range_);
-        return fsm::ScanProgress::done;
-    }
-    history::Progress read_disk(history::Archive& archive) override {
-        return history::follow(archive, *reader_->for_disk());
-    }
-    fsm::ScanProgress on_too_old(const fsm::StateMachine& /*state_machine*/,
-                                 const fsm::TimedCursor& /*oldest*/) override {
-        reader_->refuse(fsm::Refusal::compacted);
-        range_->asked->answer = std::move(reader_->reading());
-        fail(Failure::none, false);
-        return fsm::ScanProgress::done;
-    }
-    void fail(Failure failure, bool /*is_reading*/) override {
-        answer(range_->asked, failure);
-        owner_.on_disk_.erase(range_);
-    }
-
- private:
-    EtcdReads& owner_;
-    const std::list<RangeRead>::iterator range_;
-    // The history thread may need these after the answer.
-    const std::shared_ptr<const etcdserverpb::TxnRequest> txn_;
-    const std::shared_ptr<fsm::TxnReader> reader_;
-    bool has_asked_ = false;
-};
+        on_disk_.erase(range);
+    };
+    history_->start({range->asked->user, range->asked->deadline_ns,
+                     [follow](HistoryReader& reader) { return reader.read_disk(follow); }, finish});
+}
 
 std::shared_ptr<fsm::TxnReader> EtcdReads::reader_for(const fsm::StateMachine& data,
                                                       const ReadRanges& query) const {
@@ -241,8 +222,7 @@ void EtcdReads::step(const fsm::StateMachine& data, RangeRead range) {
     } else if (bytes > bytes_max_ / 16 && !permits_.large_range.try_acquire(range.large_permit)) {
         waiting_large_.push_back(std::move(range.asked));
     } else if (range.reader->for_disk() != nullptr) {
-        history_->start(
-            std::make_shared<DiskStep>(*this, on_disk_.insert(on_disk_.end(), std::move(range))));
+        continue_on_disk(std::move(range));
     } else {
         reading_.push_back(std::move(range));
     }

@@ -26,7 +26,7 @@ namespace cairn::server {
 
 class EtcdReads {
  public:
-    // `history` is stopped first; without it, only memory has the past.
+    // Without `history`, only memory has the past.
     explicit EtcdReads(const StoreState& state, std::size_t bytes_max = SIZE_MAX,
                        HistoryReads* history = nullptr, NodePermits permits = {},
                        StateLender* lender = nullptr)
@@ -59,7 +59,6 @@ class EtcdReads {
         Semaphore::Permit permit;
         Semaphore::Permit large_permit = {};  // null unless it is large
     };
-    class DiskStep;
     using RangeQueue = std::deque<AskedPointer<ReadRanges>>;
 
     // Answers it if the cluster's version is too old.
@@ -70,6 +69,7 @@ class EtcdReads {
     bool is_long(const fsm::StateMachine& data, const GetLease& query) const;
     bool has_long_compares(const fsm::StateMachine& data, const ReadRanges& query) const;
     void compare_in_job(RangeRead range);
+    void continue_on_disk(RangeRead read);
     void list_in_job(AskedPointer<GetLease> asked);
     std::optional<fsm::Index> oldest_on_disk() const;
     std::shared_ptr<fsm::TxnReader> reader_for(const fsm::StateMachine& data,

@@ -428,7 +428,7 @@ void ReadService::serve(const fsm::StateMachine& /*data*/, AskedPointer<ListChan
 void ReadService::serve(const fsm::StateMachine& /*data*/, AskedPointer<ReadHistory>& asked,
                         Read& /*read*/) {
     asked->served.now_utc_ns = now_utc_ns();
-    history_.start(read_past(asked, view_.founding_id));
+    history_.start(read_past(asked, history_, view_.founding_id));
 }
 
 void ReadService::serve(const fsm::StateMachine& data, AskedPointer<Write>& transaction,
