@@ -5,10 +5,8 @@
 
 namespace cairn::fsm {
 
-bool ChangeScan::wants(std::string_view name, std::string_view author, std::int64_t time_ns) const {
-    return time_ns <= latest_ns && (by.empty() || by == author) &&
-           std::ranges::any_of(prefixes,
-                               [name](const auto& each) { return name.starts_with(each); });
+bool ChangeScan::wants(std::string_view author, std::int64_t time_ns) const {
+    return time_ns <= latest_ns && (by.empty() || by == author);
 }
 
 void ChangeScan::add(Event event) {
@@ -41,27 +39,35 @@ void ChangeScan::run_out(const TimedCursor& oldest) {
 
 ScanProgress ChangeScan::step(const History& history, std::size_t& work_left) {
     const TimedCursor& oldest = history.oldest_timed();
-    const History::Events events = history.events_before(place);
+    const Cursor floor = std::max(oldest.place, since);
+    std::vector<std::string> ends;
+    const std::vector<NameRange> ranges = ranges_of_prefixes(prefixes, ends);
     // The clock may have been set back before `since`.
     const bool may_have_some = oldest.time_ns <= latest_ns || oldest.place <= since;
-    for (auto next = events.end(); may_have_some && next != events.begin() && !is_done();) {
-        const Event& event = *--next;
-        if (Cursor::before(event) < std::max(oldest.place, since)) {
-            break;
-        }
+    while (may_have_some && !has_more && place > floor) {
         if (work_left == 0) {
             return ScanProgress::more;
         }
-        --work_left;
-        if (!wants(event.name, event.by.or_empty(), event.time_ns)) {
-            place = Cursor::before(event);
-        } else if (event.value.bytes || keys_only) {
-            add(event);
-        } else {
-            place = Cursor::after(event);
-            oldest_ns = event.time_ns;
-            return ScanProgress::needs_disk;
+        std::size_t work = 0;
+        const History::Batch batch = history.find_before(place, {ranges}, latest_ns, work);
+        for (const Event* const event : batch.events) {
+            if (has_more || Cursor::before(*event) < floor) {
+                break;
+            }
+            work_left -= std::min<std::size_t>(work_left, 1);
+            if (!wants(event->by.or_empty(), event->time_ns)) {
+                place = Cursor::before(*event);
+            } else if (event->value.bytes || keys_only) {
+                add(*event);
+            } else {
+                place = Cursor::after(*event);
+                oldest_ns = event->time_ns;
+                work_left -= std::min(work_left, work);
+                return ScanProgress::needs_disk;
+            }
         }
+        work_left -= std::min(work_left, work);
+        place = has_more ? place : std::max(floor, batch.next.value_or(floor));
     }
     if (!has_more) {
         run_out(oldest.place < since ? TimedCursor{since} : oldest);

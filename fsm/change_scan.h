@@ -32,7 +32,8 @@ struct ChangeScan {
     std::int64_t oldest_ns = 0;
 
     bool is_done() const { return has_more || place <= since; }
-    bool wants(std::string_view name, std::string_view author, std::int64_t time_ns) const;
+    // For an event under one of the prefixes.
+    bool wants(std::string_view author, std::int64_t time_ns) const;
     // Takes the next event that it wants, unless that is before `since`, or the page is full.
     void add(Event event);
     // A source has no more events before `place`, and none at all before `oldest`.

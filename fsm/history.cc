@@ -14,6 +14,11 @@ namespace {
 
 constexpr std::size_t prefetch_distance = 4;  // in events
 
+// The index counts from the start, so that a search never displaces events.
+std::size_t indexed_bytes_of(const Event& event) {
+    return event.memory_bytes() + NameIndex::bytes_per_change;
+}
+
 }  // namespace
 
 Cursor Cursor::after(const Event& event) {
@@ -66,7 +71,7 @@ void History::append(std::span<const Event> events) {
         // replay() relies on the order.
         FSM_INVARIANT(Cursor::before(event) >=
                       (events_.empty() ? oldest_ : Cursor::after(events_.back())));
-        bytes_ += event.memory_bytes();
+        bytes_ += indexed_bytes_of(event);
         if (const std::size_t bytes = event.value_bytes(); bytes >= large_item_bytes_min) {
             large_.push_back(Cursor::before(event));
             large_bytes_ += bytes;
@@ -110,8 +115,12 @@ void History::drop_oldest() {
     if (oldest_ > oldest_timed_.place) {
         oldest_timed_ = {oldest_, event.time_ns};
     }
-    bytes_ -= event.memory_bytes();
+    bytes_ -= indexed_bytes_of(event);
     events_.pop_front();
+    if (!blocks_.empty() && blocks_.begin()->first == dropped_count_ / block_events) {
+        blocks_.erase(blocks_.begin());
+    }
+    ++dropped_count_;
 }
 
 void History::drop_oldest_large_values() {
@@ -169,7 +178,7 @@ bool History::restore(Event event, std::int64_t overdue_ns) {
         event.last_of_index
             ? event.at_index < (next == nullptr ? oldest_.index + 1 : next->at_index)
             : event.at_index == next->at_index && event.at_position + 1 == next->at_position;
-    const std::size_t bytes = event.memory_bytes();
+    const std::size_t bytes = indexed_bytes_of(event);
     if (!follows || (overdue_ns != 0 && !event.last_of_index) ||
         events_.size() >= options_.events_max || bytes_ + bytes > options_.bytes_max) {
         return false;
@@ -184,6 +193,7 @@ bool History::restore(Event event, std::int64_t overdue_ns) {
         large_bytes_ += event.value_bytes();
     }
     events_.push_front(std::move(event));
+    blocks_.clear();
     return true;
 }
 
@@ -223,36 +233,6 @@ Index History::overdue_index(std::int64_t deadline_ns) const {
 std::deque<Event>::const_iterator History::first_after(Cursor place) const {
     return std::partition_point(events_.begin(), events_.end(),
                                 [&](const Event& event) { return Cursor::before(event) < place; });
-}
-
-std::optional<Cursor> History::place_after(const Cursor& place, std::size_t count) const {
-    return size_after(place) <= count
-               ? std::nullopt
-               : std::optional(
-                     Cursor::before(first_after(place)[static_cast<std::ptrdiff_t>(count)]));
-}
-
-bool History::replay(Index after_index, std::uint32_t after_position, std::string_view name,
-                     bool prefix, std::vector<Event>& out, std::size_t events_max,
-                     const Cursor& until) const {
-    const Cursor after{after_index, after_position};
-    if (after < oldest_) {
-        return false;
-    }
-    std::size_t left = events_max;
-    const auto end = first_after(std::max(after, until));
-    for (auto event = first_after(after); event != end && left > 0; ++event) {
-        if ((prefix ? event->name.starts_with(name) : event->name == name) &&
-            !event->only_adds_ttl()) {
-            if (!event->value.bytes) {
-                out.resize(out.size() - (events_max - left));
-                return false;
-            }
-            out.push_back(*event);
-            --left;
-        }
-    }
-    return true;
 }
 
 }  // namespace cairn::fsm

@@ -5,11 +5,14 @@
 // But while large events fill more than half of that size, the oldest of them lose their values
 // instead: their Value::bytes are null. So a few large writes displace only the history of these
 // names. Nodes can differ in how far it reaches back.
+//
+// Searches build an index of names as they go, so even readers must be on one thread at a time.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
@@ -17,6 +20,7 @@
 #include <utility>
 #include <vector>
 
+#include "fsm/name_index.h"
 #include "fsm/types.h"
 
 namespace cairn::fsm {
@@ -48,7 +52,7 @@ struct TimedCursor {
 
 struct HistoryOptions {
     std::size_t events_max = 100'000;
-    // Events with their names and values; bytes that two events share count twice.
+    // Events with their names, values and index; bytes that two events share count twice.
     std::size_t bytes_max = std::size_t{64} << 20;
 };
 
@@ -78,15 +82,28 @@ class History {
     // From here on they also have their times and authors.
     const TimedCursor& oldest_timed() const { return oldest_timed_; }
 
-    // Appends the first `events_max` events after a place (see Cursor) to `out`: those of the value
-    // `name`, or with `prefix` those of all names that start with it. False, and nothing is
-    // appended, when events after that place have been dropped, or the values of those to append.
-    // It looks at no event after `until`, and skips those that streams don't send.
+    // Searches add to `work`, in units of the time for one value. They include reserved names.
+    //
+    // Appends the first `events_max` events of these names after a place to `out`. False, and
+    // nothing is appended, when events after that place have been dropped, or the values of those
+    // to append. It skips those that streams don't send.
+    bool replay(const Cursor& after, const NameRange& names, std::size_t events_max,
+                std::vector<Event>& out, std::size_t& work) const;
+    // The same for the value `name`, or with `prefix` for all names that start with it.
     bool replay(Index after_index, std::uint32_t after_position, std::string_view name, bool prefix,
-                std::vector<Event>& out, std::size_t events_max = SIZE_MAX,
-                const Cursor& until = {UINT64_MAX}) const;
-    // The place after so many events that follow `place`. None if there are no more than that.
-    std::optional<Cursor> place_after(const Cursor& place, std::size_t count) const;
+                std::vector<Event>& out, std::size_t events_max = SIZE_MAX) const;
+    bool has_event_after(const Cursor& place, const NameRange& names, std::size_t& work) const;
+
+    // The matches among a limited number of events. Valid until the next change.
+    struct Batch {
+        std::vector<const Event*> events = {};  // the nearest one first
+        // Where the search goes on; none if it has passed all events.
+        std::optional<Cursor> next = {};
+    };
+    Batch find_after(const Cursor& place, const ChangeFilter& filter, std::size_t& work) const;
+    // It may leave out events that are later than `latest_ns`.
+    Batch find_before(const Cursor& place, const ChangeFilter& filter, std::int64_t latest_ns,
+                      std::size_t& work) const;
 
     // The time of the entry if it left overdue values, else 0.
     std::int64_t overdue_time_ns(Index index) const;
@@ -107,26 +124,31 @@ class History {
     // Likewise for an entry that left overdue values, and of which the snapshot has no event.
     bool restore_overdue(Index index, std::int64_t overdue_ns);
 
-    // Valid until the next change.
-    struct Events {
-        std::deque<Event>::const_iterator first;
-        std::deque<Event>::const_iterator last;
-        auto begin() const { return first; }
-        auto end() const { return last; }
-    };
-    Events events_after(const Cursor& place) const { return {first_after(place), events_.end()}; }
-    Events events_before(const Cursor& place) const {
-        return {events_.begin(), first_after(place)};
-    }
-
     std::size_t size() const { return events_.size(); }
-    // The number of events after a place: replay() looks at no more.
+    // The number of events after a place.
     std::size_t size_after(const Cursor& place) const {
         return static_cast<std::size_t>(events_.end() - first_after(place));
     }
     std::size_t bytes() const { return bytes_; }
 
  private:
+    // What searches know about up to `block_events` events in a row.
+    struct Block {
+        NameIndex names;                // of its first events
+        std::size_t scanned_count = 0;  // events that searches have passed since `names` last grew
+        std::size_t timed_count = 0;
+        std::int64_t earliest_ns = INT64_MAX;  // of its first `timed_count` events
+    };
+    static constexpr std::size_t block_events = 4096;
+
+    // These take offsets in events_.
+    std::size_t block_begin(std::size_t offset) const;
+    std::size_t block_end(std::size_t offset) const;
+    std::int64_t earliest_in_block_ns(std::size_t begin, std::size_t& work) const;
+    const NameIndex& index_for(std::size_t first, std::size_t end, std::size_t& work) const;
+    std::vector<const Event*> find_in_block(std::size_t first, std::size_t end,
+                                            const ChangeFilter& filter, std::size_t& work) const;
+
     void drop_excess();
     void drop_oldest();
     void drop_oldest_large_values();
@@ -137,6 +159,8 @@ class History {
     Cursor oldest_;
     TimedCursor oldest_timed_;
     std::deque<Event> events_;
+    std::size_t dropped_count_ = 0;
+    mutable std::map<std::size_t, Block> blocks_;  // by (dropped_count_ + offset) / block_events
     // The entries that left overdue values, with their log times, in order.
     std::deque<std::pair<Index, std::int64_t>> overdue_;
     std::size_t bytes_ = 0;

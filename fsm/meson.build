@@ -14,6 +14,7 @@ fsm_sources = files(
   'etcd/txn_reader.cc',
   'freeze.cc',
   'history.cc',
+  'history_search.cc',
   'idempotency.cc',
   'interpreter.cc',
   'legacy_encoding.cc',

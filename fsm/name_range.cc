@@ -67,6 +67,17 @@ std::string end_of_prefix(std::string_view prefix) {
     return end;
 }
 
+std::vector<NameRange> ranges_of_prefixes(const std::vector<std::string>& prefixes,
+                                          std::vector<std::string>& ends) {
+    std::vector<NameRange> ranges(prefixes.size());
+    ends.resize(prefixes.size());
+    for (std::size_t i = 0; i < prefixes.size(); ++i) {
+        ends[i] = end_of_prefix(prefixes[i]);
+        ranges[i] = {prefixes[i], ends[i], true};
+    }
+    return ranges;
+}
+
 Usage usage_of(const StoredValues& values, const NameRange& range) {
     if (range.is_one()) {
         const Stored* const stored = RangeCursor(values, range).get();

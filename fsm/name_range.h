@@ -8,6 +8,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "fsm/stored_values.h"
 
@@ -38,6 +39,12 @@ struct NameRange {
     std::string_view prefix() const;
 };
 
+// Owns the strings of a NameRange.
+struct NameBounds {
+    std::string first;
+    std::string end;
+};
+
 // A union of ranges, with lookups in logarithmic time. It keeps their views.
 class NameSet {
  public:
@@ -52,6 +59,10 @@ class NameSet {
 
 // The `end` of the range of all names that start with `prefix`.
 std::string end_of_prefix(std::string_view prefix);
+
+// The ranges of the names that start with these prefixes. They are views of both arguments.
+std::vector<NameRange> ranges_of_prefixes(const std::vector<std::string>& prefixes,
+                                          std::vector<std::string>& ends);
 
 // Takes a protobuf message with a key and a range_end.
 NameRange range_of(const auto& message) {

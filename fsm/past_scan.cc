@@ -8,7 +8,6 @@ namespace cairn::fsm {
 
 namespace {
 
-constexpr std::size_t events_per_work_unit = 4;
 constexpr std::size_t counting_work = 100;
 constexpr std::size_t window_copied_bytes_max = std::size_t{512} << 10;  // or one value
 
@@ -49,9 +48,26 @@ void EndedValues::keep(const Event& event, bool is_copy) {
     }
 }
 
+void EndedValues::count(bool had_value, int created_count) {
+    created += created_count;
+    if (names().is_one() && !had_value_) {
+        had_value_ = had_value;
+    }
+}
+
+ChangeFilter EndedValues::filter() {
+    filter_names_ = names();
+    if (!is_counting() && !names().is_one()) {
+        filter_end_ = end_ ? std::string_view(*end_) : names().end;
+        filter_names_ = {first_name_, filter_end_};
+    }
+    return {{&filter_names_, 1}, query_.at_index};
+}
+
 void EndedValues::begin_window(std::string first_name) {
     first_name_ = std::move(first_name);
     followed = {query_.at_index};
+    had_value_.reset();
     end_.reset();
     values_.clear();
     copied_bytes_ = 0;
@@ -71,10 +87,11 @@ ScanProgress PastScan::step(const StateMachine& machine, std::size_t& work_left,
             return progress;
         }
         const NameRange& names = ended_.names();
-        if (!count_ && !names.has_reserved) {
+        if (ended_.is_counting()) {
             work_left -= std::min(work_left, names.is_one() ? 1 : counting_work);
-            count_ = usage_of(machine.values(), names).values -
-                     static_cast<std::uint64_t>(ended_.created);
+            ended_.count_ = ended_.had_value_ ? static_cast<std::uint64_t>(*ended_.had_value_)
+                                              : usage_of(machine.values(), names).values -
+                                                    static_cast<std::uint64_t>(ended_.created);
         }
         if (ended_.query_.values_max == 0) {
             break;
@@ -99,7 +116,7 @@ void PastScan::skip_to(std::string name) {
 
 ScanProgress PastScan::follow(const StateMachine& machine, std::size_t& work_left) {
     const Index last = ended_.names().has_reserved ? machine.applied_index() : machine.revision();
-    if (Cursor{last} <= ended_.followed) {
+    if (ended_.is_settled() || Cursor{last} <= ended_.followed) {
         return ScanProgress::done;
     }
     // Events from a snapshot don't say since when a value was overdue.
@@ -107,25 +124,34 @@ ScanProgress PastScan::follow(const StateMachine& machine, std::size_t& work_lef
     const bool hides_some =
         ended_.query_.hides_overdue && history.overdue_time_ns(ended_.query_.at_index) != 0;
     if (ended_.followed < (hides_some ? history.oldest_timed().place : history.oldest())) {
+        // Memory may no longer know that the entry left overdue values.
+        ended_.disk_until =
+            ended_.query_.hides_overdue ? history.oldest_timed().place : history.oldest();
         return ScanProgress::needs_disk;
     }
-    std::size_t passed = 0;
-    for (const Event& event : history.events_after(ended_.followed)) {
+    const Cursor end{machine.applied_index()};
+    while (ended_.followed < end && !ended_.is_settled()) {
         if (work_left == 0) {
             return ScanProgress::more;
         }
-        const bool is_in_range = ended_.names().contains(event.name);
-        if (is_in_range) {
-            const Value* const ended = event.ended();
-            ended_.created += ended == nullptr ? 1 : event.prev_value ? 0 : -1;
-            if (ended != nullptr && ended_.wants(event.name, ended->index)) {
-                ended_.keep(event, false);
+        std::size_t work = 0;
+        const History::Batch batch = history.find_after(ended_.followed, ended_.filter(), work);
+        ended_.followed = batch.next.value_or(end);
+        for (const Event* const event : batch.events) {
+            const Value* const ended = event->ended();
+            if (ended_.names().contains(event->name)) {
+                ended_.count(ended != nullptr, ended == nullptr ? 1 : event->prev_value ? 0 : -1);
+            }
+            if (ended != nullptr && ended_.wants(event->name, ended->index)) {
+                ended_.keep(*event, false);
+            }
+            if (--work_left == 0 || ended_.is_settled()) {
+                ended_.followed = Cursor::after(*event);
+                break;
             }
         }
-        work_left -= is_in_range || ++passed % events_per_work_unit == 0 ? 1 : 0;
-        ended_.followed = Cursor::after(event);
+        work_left -= std::min(work_left, work);
     }
-    ended_.followed = {machine.applied_index()};
     return ScanProgress::done;
 }
 
@@ -155,6 +181,7 @@ std::optional<ScanProgress> PastScan::merge(const StateMachine& machine, std::si
             }
         } else if (!ended->second.value.bytes && !query.keys_only) {
             ended_.begin_window(ended->first);  // memory has dropped the bytes
+            ended_.disk_until = {UINT64_MAX};
             return ScanProgress::needs_disk;
         } else {
             EndedValues::Ended taken = ended_.take_first(name);

@@ -45,7 +45,16 @@ class EndedValues {
     bool wants(std::string_view name, Index index) const;
     // Keeps the value that the event ended, which it wants. A copy shares no memory with the state.
     void keep(const Event& event, bool is_copy);
+    // Call this for the events of names() in their order. Those that filter() omits may be missing.
+    void count(bool had_value, int created_count);
+    // The first event of a single name says all about it, so that later ones don't matter.
+    bool is_settled() const { return had_value_.has_value(); }
+    // Whether `created` is still needed.
+    bool is_counting() const { return !count_ && !names().has_reserved; }
+    // The events that it needs now. Valid until the next call.
+    ChangeFilter filter();
 
+    Cursor disk_until;         // from here on, memory had the events when it asked for the disk
     Cursor followed;           // it knows of all events up to here
     std::int64_t created = 0;  // of those in the whole range: creations minus deletions
 
@@ -64,6 +73,10 @@ class EndedValues {
     std::optional<std::string> end_;  // the first name after the window
     std::map<std::string, Ended, std::less<>> values_;
     std::size_t copied_bytes_ = 0;
+    std::optional<bool> had_value_;  // only for a single name
+    std::optional<std::uint64_t> count_;
+    std::string filter_end_;  // a copy, because keep() moves end_
+    NameRange filter_names_;
 };
 
 // On the thread of the state machine.
@@ -83,7 +96,7 @@ class PastScan {
     void skip_to(std::string name);
     // The values in the whole range, with overdue ones. Known from the first value on, and when it
     // is done. Not for ranges with reserved names.
-    std::uint64_t count() const { return count_.value_or(0); }
+    std::uint64_t count() const { return ended_.count_.value_or(0); }
     EndedValues& ended() { return ended_; }
 
  private:
@@ -93,7 +106,6 @@ class PastScan {
                                       const Use& use);
 
     EndedValues ended_;
-    std::optional<std::uint64_t> count_;
     bool is_at_end_ = false;
 };
 

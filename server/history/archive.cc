@@ -33,7 +33,8 @@ std::optional<fsm::Cursor> parse_sealed_name(std::string_view name) {
 }
 
 Archive::Span span_of(const ChangeFile& file, std::uint64_t bytes) {
-    Archive::Span span{file.after(), file.last(), INT64_MAX, std::max(bytes, counted_bytes_min)};
+    Archive::Span span{file.after(), file.last(), INT64_MAX, std::max(bytes, counted_bytes_min),
+                       file.id()};
     for (const auto& section : file.footer().sections()) {
         span.earliest_ns = std::min(span.earliest_ns, section.earliest_ns());
     }
@@ -495,25 +496,32 @@ std::optional<Archive::Span> Archive::span_before(const fsm::Cursor& place) cons
                                                                 : std::nullopt;
 }
 
+IoResult<void> Archive::open_sealed(const Span& span, ReadCache::File& cached) const {
+    if (cached.sealed) {
+        return cached.sealed->reopen(*options_.file.files, path_of(span));
+    }
+    auto file = ChangeFile::open(*options_.file.files, path_of(span));
+    RAFT_RETURN_IF_FAILED(file);
+    cached.sealed = std::move(*file);
+    cached.footer_bytes = cached.sealed->footer_memory_bytes();
+    const bool is_the_same = cached.sealed->footer().disk_id() == options_.file.disk_id &&
+                             cached.sealed->after().place == span.after.place &&
+                             cached.sealed->last().place == span.last.place;
+    return is_the_same ? IoResult<void>() : damage_error();
+}
+
 IoResult<void> Archive::read(const Span& span,
-                             const std::function<IoResult<void>(ChangeFile&)>& use) {
+                             const std::function<IoResult<void>(ChangeFile&, RecordIndex&)>& use) {
     ++progress_;
     const bool is_newest = span.after.place == newest_->after().place;
-    const auto use_sealed = [&]() -> IoResult<void> {
-        const auto file = ChangeFile::open(*options_.file.files, path_of(span));
-        RAFT_RETURN_IF_FAILED(file);
-        const bool is_the_same = (*file)->footer().disk_id() == options_.file.disk_id &&
-                                 (*file)->after().place == span.after.place &&
-                                 (*file)->last().place == span.last.place;
-        return is_the_same ? use(**file) : damage_error();
-    };
-    const auto use_newest = [&]() -> IoResult<void> {
-        RAFT_RETURN_IF_FAILED(newest_->open_for_reading());
-        return use(*newest_);
-    };
-    const IoResult<void> used = is_newest ? use_newest() : use_sealed();
-    newest_->close();
+    ReadCache::File cached = options_.cache->take(span.file_id);
+    IoResult<void> used = is_newest ? newest_->open_for_reading() : open_sealed(span, cached);
+    if (ChangeFile* const file = is_newest ? newest_.get() : cached.sealed.get()) {
+        used = used ? use(*file, cached.records) : used;
+        file->close();
+    }
     if (used) {
+        options_.cache->put(std::move(cached), options_.cache_bytes_max);
         return used;
     }
     const std::string path =

@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "server/history/file_writer.h"
+#include "server/history/read_cache.h"
 #include "server/history/timeline.h"
 
 namespace cairn::history {
@@ -27,6 +28,9 @@ struct ArchiveOptions {
     FileOptions file;
     std::int64_t keep_ns = 0;  // 0: nothing is kept
     std::uint64_t bytes_max = UINT64_MAX;
+    // Copies of the options share the cache, so their archives must be on one thread.
+    std::shared_ptr<ReadCache> cache = std::make_shared<ReadCache>();
+    std::size_t cache_bytes_max = std::size_t{16} << 20;
 };
 
 // Everything that was applied between two places.
@@ -74,6 +78,7 @@ class Archive {
         fsm::TimedCursor last;
         std::int64_t earliest_ns = INT64_MAX;  // of its records
         std::uint64_t bytes = 0;
+        std::uint64_t file_id = 0;  // for the cache
     };
 
     explicit Archive(ArchiveOptions options);
@@ -97,12 +102,14 @@ class Archive {
     std::optional<Span> span_after(const fsm::Cursor& place) const;
     std::optional<Span> span_before(const fsm::Cursor& place) const;
     // Calls `use` with the file. If that fails, the file is gone if it was damaged.
-    IoResult<void> read(const Span& span, const std::function<IoResult<void>(ChangeFile&)>& use);
+    IoResult<void> read(const Span& span,
+                        const std::function<IoResult<void>(ChangeFile&, RecordIndex&)>& use);
 
  private:
     using Writer = std::unique_ptr<FileWriter>;
 
     std::string path_of(const Span& span) const;
+    IoResult<void> open_sealed(const Span& span, ReadCache::File& cached) const;
     void adopt(const std::string& name);
     IoResult<void> write(const Applied& applied);
     // Seals the file if it is full or old, so that `record` begins the next one.

@@ -7,8 +7,9 @@
 namespace cairn::history {
 namespace {
 
-// What one call reads at most, besides the name index of one file.
-constexpr int sections_per_call = 8;
+// A call begins no further section or file after this ChangeFile::read_cost().
+constexpr std::uint64_t read_cost_per_call = std::uint64_t{1} << 20;
+constexpr std::uint64_t file_opening_cost = read_cost_per_call / 32;
 
 bool has_section(SectionMask sections, int number) {
     return ((sections >> static_cast<unsigned>(number)) & 1U) != 0;
@@ -23,24 +24,60 @@ Progress progress_after(const Archive& archive, const Archive::Span& span,
     return archive.span_after(span.after.place) ? Progress::failed : Progress::too_old;
 }
 
-// Passes the events after `place` in these sections to `use`, which returns whether to go on, and
+// Calls `read_file` for the files after `place`, which that moves along, until `has_enough`.
+Progress read_files(Archive& archive, const fsm::Cursor& place, const auto& read_file,
+                    const auto& has_enough) {
+    Progress progress = place < archive.oldest().place ? Progress::too_old : Progress::more;
+    for (std::uint64_t cost = 0; progress == Progress::more && cost < read_cost_per_call;) {
+        const std::optional<Archive::Span> span = archive.span_after(place);
+        if (!span) {
+            return Progress::done;
+        }
+        const IoResult<void> read = archive.read(*span, [&](ChangeFile& file, RecordIndex& index) {
+            const IoResult<void> result = read_file(file, index);
+            cost += file_opening_cost + file.read_cost();
+            return result;
+        });
+        progress =
+            progress_after(archive, *span, read, has_enough() || place >= archive.end().place);
+    }
+    return progress;
+}
+
+// Those of the `allowed` sections that may have events for the filter.
+IoResult<SectionMask> sections_for(ChangeFile& file, RecordIndex& index,
+                                   const fsm::ChangeFilter& filter, SectionMask allowed) {
+    SectionMask found = filter.matches_all() || !index.should_search_names(file) ? all_sections : 0;
+    for (const fsm::NameRange& names : filter.ranges) {
+        if ((allowed & ~found) != 0) {
+            const IoResult<SectionMask> sections = file.sections_with(names);
+            RAFT_RETURN_IF_FAILED(sections);
+            found |= *sections;
+        }
+    }
+    return allowed & found;
+}
+
+// Passes the matching events after `place` to `use`, which returns whether to go on, and
 // moves `place` along.
 template <class Use>
-IoResult<void> read_forward(ChangeFile& file, SectionMask sections, fsm::Cursor& place,
-                            const Use& use) {
-    int sections_left = sections_per_call;
+IoResult<void> read_forward(ChangeFile& file, RecordIndex& index, const fsm::ChangeFilter& filter,
+                            fsm::Cursor& place, const Use& use) {
+    const IoResult<SectionMask> sections = sections_for(file, index, filter, all_sections);
+    RAFT_RETURN_IF_FAILED(sections);
+    const std::uint64_t cost_max = file.read_cost() + read_cost_per_call;
     for (int number = file.section_at(place); number < file.section_count(); ++number) {
-        if (!has_section(sections, number)) {
+        if (!has_section(*sections, number)) {
             continue;
         }
-        if (sections_left-- == 0) {
+        if (file.read_cost() >= cost_max) {
             place = std::max(place, file.before_section(number).place);
             return {};
         }
-        const IoResult<std::vector<Record>> records = file.read_section(number);
+        const IoResult<std::vector<Record>> records = index.read(file, number, filter);
         RAFT_RETURN_IF_FAILED(records);
         for (const Record& record : *records) {
-            if (record.end <= place || !record.is_event()) {
+            if (record.end <= place) {
                 continue;
             }
             const IoResult<bool> goes_on = use(record);
@@ -55,15 +92,9 @@ IoResult<void> read_forward(ChangeFile& file, SectionMask sections, fsm::Cursor&
     return {};
 }
 
-IoResult<void> replay_file(ChangeFile& file, Replay& replay) {
-    const std::string end = replay.is_prefix ? fsm::end_of_prefix(replay.name) : "";
-    const fsm::NameRange names{replay.name, end, true};
-    const IoResult<SectionMask> sections = file.sections_with(names);
-    RAFT_RETURN_IF_FAILED(sections);
-    return read_forward(file, *sections, replay.place, [&](const Record& record) -> IoResult<bool> {
-        if (!names.contains(record.name)) {
-            return true;
-        }
+IoResult<void> replay_file(ChangeFile& file, RecordIndex& index, Replay& replay) {
+    const fsm::NameRange names{replay.names.first, replay.names.end, true};
+    const auto use = [&](const Record& record) -> IoResult<bool> {
         std::optional<fsm::Event> event = event_of(record);
         if (!event) {
             return {boost::system::in_place_error, damage_error()};
@@ -78,7 +109,8 @@ IoResult<void> replay_file(ChangeFile& file, Replay& replay) {
         replay.bytes += event->memory_bytes();
         replay.events.push_back(std::move(*event));
         return replay.events.size() < replay.events_max && replay.bytes < replay.bytes_max;
-    });
+    };
+    return read_forward(file, index, {{&names, 1}}, replay.place, use);
 }
 
 IoResult<void> keep_ended(const Record& record, fsm::EndedValues& ended) {
@@ -100,66 +132,65 @@ IoResult<void> follow_whole_file(ChangeFile& file, fsm::EndedValues& ended) {
                    : record->name == name ? keep_ended(*record, ended)
                                           : damage_error();
         }
+        if (ended.names().is_one() && ended.names().contains(name)) {
+            ended.count(summary.ended_index != 0, summary.created);
+        }
         return kept && !ended.is_after_window(name);
     };
     RAFT_RETURN_IF_FAILED(file.visit_names(ended.first_name(), visit));
     RAFT_RETURN_IF_FAILED(kept);
     const IoResult<std::int64_t> created =
-        ended.names().has_reserved ? 0 : file.created_in(ended.names());  // lists don't count
+        ended.is_counting() && !ended.names().is_one() ? file.created_in(ended.names()) : 0;
     RAFT_RETURN_IF_FAILED(created);
     ended.created += *created;
     ended.followed = file.last().place;
     return {};
 }
 
-IoResult<void> follow_rest_of_file(ChangeFile& file, fsm::EndedValues& ended) {
-    const IoResult<SectionMask> sections = file.sections_with(ended.names());
-    RAFT_RETURN_IF_FAILED(sections);
+IoResult<void> follow_file(ChangeFile& file, RecordIndex& index, fsm::EndedValues& ended) {
+    if (ended.followed == file.after().place && index.should_search_names(file)) {
+        return follow_whole_file(file, ended);
+    }
     const auto use = [&](const Record& record) -> IoResult<bool> {
         if (ended.wants(record.name, record.ended_index)) {
             RAFT_RETURN_IF_FAILED(keep_ended(record, ended));
         }
-        ended.created += ended.names().contains(record.name) ? record.created() : 0;
-        return true;
+        if (ended.names().contains(record.name)) {
+            ended.count(record.ended_index != 0, record.created());
+        }
+        return !ended.is_settled();
     };
-    return read_forward(file, *sections, ended.followed, use);
+    return read_forward(file, index, ended.filter(), ended.followed, use);
 }
 
-IoResult<SectionMask> sections_for(ChangeFile& file, const fsm::ChangeScan& scan) {
+SectionMask sections_by_author_and_time(const ChangeFile& file, const fsm::ChangeScan& scan) {
     SectionMask allowed = scan.by.empty() ? all_sections : file.sections_by(scan.by);
     for (int number = 0; number < file.section_count(); ++number) {
         if (file.footer().sections(number).earliest_ns() > scan.latest_ns) {
             allowed &= ~(SectionMask{1} << static_cast<unsigned>(number));
         }
     }
-    SectionMask found = 0;
-    for (const std::string& prefix : scan.prefixes) {
-        if ((allowed & ~found) != 0) {
-            const IoResult<SectionMask> sections =
-                file.sections_with({prefix, fsm::end_of_prefix(prefix), true});
-            RAFT_RETURN_IF_FAILED(sections);
-            found |= *sections;
-        }
-    }
-    return allowed & found;
+    return allowed;
 }
 
-IoResult<void> scan_file(ChangeFile& file, fsm::ChangeScan& scan) {
-    const IoResult<SectionMask> sections = sections_for(file, scan);
+IoResult<void> scan_file(ChangeFile& file, RecordIndex& index, fsm::ChangeScan& scan) {
+    std::vector<std::string> ends;
+    const std::vector<fsm::NameRange> ranges = fsm::ranges_of_prefixes(scan.prefixes, ends);
+    const IoResult<SectionMask> sections =
+        sections_for(file, index, {ranges}, sections_by_author_and_time(file, scan));
     RAFT_RETURN_IF_FAILED(sections);
-    int sections_left = sections_per_call;
+    const std::uint64_t cost_max = file.read_cost() + read_cost_per_call;
     for (int number = std::min(file.section_at(scan.place), file.section_count() - 1); number >= 0;
          --number) {
-        if (has_section(*sections, number)) {
-            if (sections_left-- == 0) {
+        if (has_section(*sections, number) && file.before_section(number).place < scan.place) {
+            if (file.read_cost() >= cost_max) {
                 return {};
             }
-            const IoResult<std::vector<Record>> records = file.read_section(number);
+            const IoResult<std::vector<Record>> records = index.read(file, number, {ranges});
             RAFT_RETURN_IF_FAILED(records);
             for (auto record = records->rbegin(); record != records->rend() && !scan.is_done();
                  ++record) {
-                if (record->is_event() && record->end <= scan.place &&
-                    scan.wants(record->name, record->by, record->time_ns)) {
+                if (record->end <= scan.place && scan.wants(record->by, record->time_ns)) {
                     std::optional<fsm::Event> event = event_of(*record);
                     if (!event) {
                         return damage_error();
@@ -216,32 +247,23 @@ IoResult<void> copy_records(ChangeFile& file, const fsm::Cursor& after, const fs
 }  // namespace
 
 Progress replay(Archive& archive, Replay& replay) {
-    if (replay.place < archive.oldest().place) {
-        return Progress::too_old;
-    }
-    const std::optional<Archive::Span> span = archive.span_after(replay.place);
-    if (!span) {
-        return Progress::done;
-    }
-    const IoResult<void> read =
-        archive.read(*span, [&](ChangeFile& file) { return replay_file(file, replay); });
-    return progress_after(archive, *span, read,
-                          !replay.events.empty() || replay.place >= archive.end().place);
+    return read_files(
+        archive, replay.place,
+        [&](ChangeFile& file, RecordIndex& index) { return replay_file(file, index, replay); },
+        [&] { return !replay.events.empty(); });
 }
 
 Progress follow(Archive& archive, fsm::EndedValues& ended) {
-    if (ended.followed < archive.oldest().place) {
-        return Progress::too_old;
-    }
-    const std::optional<Archive::Span> span = archive.span_after(ended.followed);
-    if (!span) {
-        return Progress::done;
-    }
-    const IoResult<void> read = archive.read(*span, [&](ChangeFile& file) {
-        return ended.followed == span->after.place ? follow_whole_file(file, ended)
-                                                   : follow_rest_of_file(file, ended);
-    });
-    return progress_after(archive, *span, read, ended.followed >= archive.end().place);
+    // The index of a sealed file is faster than memory, so memory takes over only for the newest.
+    const auto has_enough = [&] {
+        const std::optional<Archive::Span> next = archive.span_after(ended.followed);
+        const bool is_at_newest = !next || next->last.place == archive.end().place;
+        return ended.is_settled() || (is_at_newest && ended.followed >= ended.disk_until);
+    };
+    return read_files(
+        archive, ended.followed,
+        [&](ChangeFile& file, RecordIndex& index) { return follow_file(file, index, ended); },
+        has_enough);
 }
 
 Progress scan_changes(Archive& archive, fsm::ChangeScan& scan) {
@@ -258,8 +280,8 @@ Progress scan_changes(Archive& archive, fsm::ChangeScan& scan) {
         scan.run_out(oldest);
         return Progress::too_old;
     }
-    const IoResult<void> read =
-        archive.read(*span, [&](ChangeFile& file) { return scan_file(file, scan); });
+    const IoResult<void> read = archive.read(
+        *span, [&](ChangeFile& file, RecordIndex& index) { return scan_file(file, index, scan); });
     if (read && scan.place <= oldest.place) {
         scan.run_out(oldest);
     }
@@ -278,8 +300,9 @@ Progress read_part(Archive& archive, const fsm::Cursor& after, const fsm::Cursor
     if (!span) {
         return Progress::too_old;
     }
-    const IoResult<void> read = archive.read(
-        *span, [&](ChangeFile& file) { return copy_records(file, after, until, bytes_max, part); });
+    const IoResult<void> read = archive.read(*span, [&](ChangeFile& file, RecordIndex& /*index*/) {
+        return copy_records(file, after, until, bytes_max, part);
+    });
     if (!read) {
         part.Clear();
     }

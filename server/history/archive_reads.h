@@ -22,8 +22,7 @@ enum class Progress : std::uint8_t {
 
 // The next events for a stream.
 struct Replay {
-    std::string name;
-    bool is_prefix = false;
+    fsm::NameBounds names;
     bool needs_ended_values = true;  // otherwise they are empty
     std::size_t events_max = 1;
     std::size_t bytes_max = 1;  // the last event can exceed it
@@ -33,8 +32,9 @@ struct Replay {
     std::size_t bytes = 0;  // their memory
 };
 
-// These two go on up to the end of the archive, or until they have something to send.
+// Goes on up to the end of the archive, or until it has something to send.
 Progress replay(Archive& archive, Replay& replay);
+// Goes on until memory can take over, or `ended` needs no more.
 Progress follow(Archive& archive, fsm::EndedValues& ended);
 // Goes back in time. Progress::too_old: it has come to the oldest place.
 Progress scan_changes(Archive& archive, fsm::ChangeScan& scan);

@@ -1,6 +1,7 @@
 #include "server/history/change_file.h"
 
 #include <algorithm>
+#include <atomic>
 #include <utility>
 
 #include "raft/base/crc32c.h"
@@ -11,6 +12,14 @@ namespace cairn::history {
 namespace {
 
 using server::v1::HistoryFooter;
+
+// A system call takes about as long as reading this much more.
+constexpr std::uint32_t read_call_bytes = 2048;
+
+std::uint64_t next_file_id() {
+    static std::atomic<std::uint64_t> last_id = 0;
+    return ++last_id;
+}
 
 class SealedFile final : public ChangeFile {
  public:
@@ -40,6 +49,7 @@ IoResult<void> SealedFile::read_footer() {
     }
     const IoResult<std::string_view> trailer = read(*size - trailer_bytes, trailer_bytes);
     RAFT_RETURN_IF_FAILED(trailer);
+    trailer_ = *trailer;
     const auto bytes = raft::get_little_endian<std::uint32_t>(trailer->data());
     const auto crc = raft::get_little_endian<std::uint32_t>(trailer->data() + 4);
     constexpr std::uint64_t footer_bytes_max = std::uint64_t{16} << 20;
@@ -67,10 +77,10 @@ int SealedFile::page_of(std::string_view name) const {
 IoResult<bool> SealedFile::visit_page(int number, const NameVisitor& visit) {
     const HistoryFooter::IndexPage& page = footer_.pages(number);
     std::string bytes;  // its own, because the visitor may read records
-    RAFT_RETURN_IF_FAILED(file_->read_at(page.offset(), page.bytes(), bytes));
+    RAFT_RETURN_IF_FAILED(read_into(bytes, page.offset(), page.bytes()));
     raft::ByteReader checked(bytes);
     const auto crc = checked.number<std::uint32_t>();
-    if (bytes.size() != page.bytes() || crc != raft::crc32c(checked.rest(), page.offset())) {
+    if (crc != raft::crc32c(checked.rest(), page.offset())) {
         return {boost::system::in_place_error, damage_error()};
     }
     for (VarintReader reader(checked.rest()); !reader.rest().empty();) {
@@ -140,6 +150,30 @@ IoResult<std::unique_ptr<ChangeFile>> ChangeFile::open(raft::FileSystem& files,
     return std::unique_ptr<ChangeFile>(std::move(sealed));
 }
 
+ChangeFile::ChangeFile() : id_(next_file_id()) {}
+
+void ChangeFile::close() {
+    file_.reset();
+    std::string().swap(read_bytes_);
+    read_cost_ = 0;
+}
+
+IoResult<void> ChangeFile::reopen(raft::FileSystem& files, const std::string& path) {
+    IoResult<std::unique_ptr<raft::File>> file = files.open(path, raft::FileSystem::OpenMode::read);
+    RAFT_RETURN_IF_FAILED(file);
+    file_ = std::move(*file);
+    const IoResult<std::string_view> trailer = read(file_bytes_ - trailer_.size(), trailer_.size());
+    RAFT_RETURN_IF_FAILED(trailer);
+    return *trailer == trailer_ ? IoResult<void>() : damage_error();
+}
+
+std::size_t ChangeFile::footer_memory_bytes() const {
+    constexpr std::size_t entry_bytes = 112;
+    const int entries = footer_.sections_size() + footer_.pages_size() + footer_.authors_size() +
+                        footer_.clock_steps_size();
+    return footer_.ByteSizeLong() + entry_bytes * static_cast<std::size_t>(entries);
+}
+
 fsm::TimedCursor ChangeFile::before_section(int number) const {
     return number == section_count() ? last() : decode_place(footer_.sections(number).after());
 }
@@ -152,21 +186,59 @@ int ChangeFile::section_at(const fsm::Cursor& place) const {
     return number;
 }
 
-IoResult<std::string_view> ChangeFile::read(std::uint64_t offset, std::uint64_t bytes) {
-    RAFT_RETURN_IF_FAILED(file_->read_at(offset, bytes, read_bytes_));
-    return read_bytes_.size() == bytes ? IoResult<std::string_view>(read_bytes_) : damage_error();
+IoResult<void> ChangeFile::read_into(std::string& out, std::uint64_t offset, std::uint64_t bytes) {
+    read_cost_ += read_call_bytes + bytes;
+    RAFT_RETURN_IF_FAILED(file_->read_at(offset, bytes, out));
+    return out.size() == bytes ? IoResult<void>() : damage_error();
 }
 
-IoResult<std::vector<Record>> ChangeFile::read_section(int number) {
+IoResult<std::string_view> ChangeFile::read(std::uint64_t offset, std::uint64_t bytes) {
+    RAFT_RETURN_IF_FAILED(read_into(read_bytes_, offset, bytes));
+    return std::string_view(read_bytes_);
+}
+
+Extent ChangeFile::section_extent(int number) const {
     const std::uint32_t begin = footer_.sections(number).offset();
     const std::uint32_t end = number + 1 == section_count() ? footer_.records_bytes()
                                                             : footer_.sections(number + 1).offset();
-    IoResult<std::string_view> bytes = read(begin, end - begin);
-    RAFT_RETURN_IF_FAILED(bytes);
+    return {begin, end - begin};
+}
+
+IoResult<std::vector<Record>> ChangeFile::read_section(int number) {
+    const Extent whole = section_extent(number);
+    return read_extents(number, {&whole, 1});
+}
+
+// Puts their bytes into read_bytes_. Neighbors share a system call.
+IoResult<void> ChangeFile::gather(std::span<const Extent> extents) {
+    if (extents.size() == 1) {
+        return read_into(read_bytes_, extents.front().offset, extents.front().bytes);
+    }
+    read_bytes_.clear();
+    for (std::string run; !extents.empty();) {
+        std::size_t count = 1;
+        while (count < extents.size() &&
+               extents[count].offset - extents[count - 1].end() <= read_call_bytes) {
+            ++count;
+        }
+        const std::uint32_t begin = extents.front().offset;
+        RAFT_RETURN_IF_FAILED(read_into(run, begin, extents[count - 1].end() - begin));
+        for (const Extent& extent : extents.first(count)) {
+            read_bytes_.append(run, extent.offset - begin, extent.bytes);
+        }
+        extents = extents.subspan(count);
+    }
+    return {};
+}
+
+IoResult<std::vector<Record>> ChangeFile::read_extents(int number,
+                                                       std::span<const Extent> extents) {
+    RAFT_RETURN_IF_FAILED(gather(extents));
+    std::string_view bytes = read_bytes_;
     std::vector<Record> records;
     const fsm::Cursor limit = before_section(number + 1).place;
-    for (fsm::Cursor place = before_section(number).place; !bytes->empty();) {
-        const std::optional<Record> record = take_record(*bytes);
+    for (fsm::Cursor place = before_section(number).place; !bytes.empty();) {
+        const std::optional<Record> record = take_record(bytes);
         if (!record || record->end <= place || record->end > limit) {
             return damage_error();
         }

@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -40,6 +41,13 @@ struct NameSummary {
     std::int32_t created = 0;    // creations minus deletions; 0 for a reserved name
 };
 
+struct Extent {
+    std::uint32_t offset = 0;
+    std::uint32_t bytes = 0;
+
+    std::uint32_t end() const { return offset + bytes; }
+};
+
 class ChangeFile {
  public:
     // Returns false if no later name is of interest.
@@ -50,7 +58,17 @@ class ChangeFile {
                                                       const std::string& path);
     virtual ~ChangeFile() = default;
 
+    // Releases the descriptor and the buffer.
+    virtual void close();
+    // Opens a sealed one again, without parsing its footer. Any other file there counts as damage.
+    IoResult<void> reopen(raft::FileSystem& files, const std::string& path);
+    // No other object in this process ever has the same.
+    std::uint64_t id() const { return id_; }
+    // The bytes that were read since it was opened, plus a charge for each system call.
+    std::uint64_t read_cost() const { return read_cost_; }
+
     const server::v1::HistoryFooter& footer() const { return footer_; }
+    std::size_t footer_memory_bytes() const;  // roughly
     fsm::TimedCursor after() const { return decode_place(footer_.after()); }
     fsm::TimedCursor last() const { return decode_place(footer_.last()); }
     std::uint64_t file_bytes() const { return file_bytes_; }  // of one that was opened
@@ -59,9 +77,12 @@ class ChangeFile {
     fsm::TimedCursor before_section(int number) const;
     // The last section that begins at or before this place; 0 if there is none.
     int section_at(const fsm::Cursor& place) const;
+    Extent section_extent(int number) const;
 
     // The views are valid until the next read.
     IoResult<std::vector<Record>> read_section(int number);
+    // Reads parts of a section. They are in order, and consist of whole records.
+    IoResult<std::vector<Record>> read_extents(int number, std::span<const Extent> extents);
     IoResult<Record> read_record(std::uint32_t offset);
 
     // Those that have a name of the range. For a range of all names it doesn't check.
@@ -73,12 +94,21 @@ class ChangeFile {
     virtual IoResult<std::int64_t> created_in(const fsm::NameRange& names) = 0;
 
  protected:
+    ChangeFile();
+    IoResult<void> read_into(std::string& out, std::uint64_t offset, std::uint64_t bytes);
     IoResult<std::string_view> read(std::uint64_t offset, std::uint64_t bytes);
 
     std::unique_ptr<raft::File> file_;
     std::uint64_t file_bytes_ = 0;
     server::v1::HistoryFooter footer_;
+    std::string trailer_;  // of one that was opened
+
+ private:
+    IoResult<void> gather(std::span<const Extent> extents);
+
+    const std::uint64_t id_;
     std::string read_bytes_;
+    std::uint64_t read_cost_ = 0;
 };
 
 }  // namespace cairn::history

@@ -135,9 +135,8 @@ IoResult<void> FileWriter::open_for_reading() {
 }
 
 void FileWriter::close() {
-    file_.reset();
+    ChangeFile::close();
     buffer_.shrink_to_fit();
-    std::string().swap(read_bytes_);
 }
 
 IoResult<void> FileWriter::write_buffer(std::size_t bytes_min) {

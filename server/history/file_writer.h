@@ -49,7 +49,7 @@ class FileWriter final : public ChangeFile {
     IoResult<void> flush();
     IoResult<void> open_for_reading();
     // Releases the descriptor and the empty buffers. The next write opens the file again.
-    void close();
+    void close() override;
     // Makes it durable under this name, in the same directory.
     IoResult<void> seal(const std::string& name);
 

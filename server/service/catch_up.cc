@@ -92,6 +92,7 @@ void CatchUp::submit() {
     question_->administrator = owner_.caller().administrator();
     question_->name = request.name;
     question_->prefix = request.prefix;
+    question_->bounds = request.bounds;
     question_->listed = end_.listed;
     question_->cluster = request.parameters.cluster.value_or(0);
     question_->is_first = owner_.state() == Subscription::State::opening;

@@ -63,6 +63,8 @@ struct StreamRequest {
     StreamParameters parameters;
     // Otherwise the values that events from the disk replaced or deleted are empty.
     bool needs_ended_values = true;
+    // If set, the reader ignores the other names under the prefix, so a replay may omit them.
+    std::shared_ptr<const fsm::NameBounds> bounds = {};
 };
 
 }  // namespace cairn::server

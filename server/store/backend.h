@@ -181,6 +181,7 @@ struct StreamOpen final : Request {
 
     std::string name;
     bool prefix = false;
+    std::shared_ptr<const fsm::NameBounds> bounds;  // see StreamRequest
     // Replay after the first `after_position` events of this entry; none: a new stream.
     std::optional<std::uint64_t> after_index;
     std::uint32_t after_position = UINT32_MAX;

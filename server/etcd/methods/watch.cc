@@ -29,8 +29,9 @@ std::string shortened(const std::string& key) {
 
 // As in etcd, no key means the smallest one.
 Watch::Watch(const etcdserverpb::WatchCreateRequest& request)
-    : first_(request.key().empty() ? std::string(1, '\0') : shortened(request.key())),
-      end_(shortened(request.range_end())),
+    : bounds_(std::make_shared<fsm::NameBounds>(
+          request.key().empty() ? std::string(1, '\0') : shortened(request.key()),
+          shortened(request.range_end()))),
       start_revision_(static_cast<fsm::Index>(std::max<std::int64_t>(request.start_revision(), 0))),
       wants_previous_(request.prev_kv()),
       wants_progress_(request.progress_notify()),
@@ -52,7 +53,8 @@ StreamRequest Watch::request(fsm::Index revision, fsm::Index applied_index,
             .cursor = fsm::Cursor{is_past ? start_revision_ - 1 : applied_index},
             .transport = StreamTransport::etcd,
             .parameters = {.is_local = !needs_leader},
-            .needs_ended_values = wants_previous_};
+            .needs_ended_values = wants_previous_,
+            .bounds = bounds_};
 }
 
 void Watch::start(std::unique_ptr<Subscription> subscription, std::function<void()> on_ready) {

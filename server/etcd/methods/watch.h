@@ -40,7 +40,7 @@ class Watch {
 
     explicit Watch(const etcdserverpb::WatchCreateRequest& request);
 
-    fsm::NameRange names() const { return {first_, end_}; }
+    fsm::NameRange names() const { return {bounds_->first, bounds_->end}; }
     // For the subscription. `revision` is that of a state with entry `applied_index`.
     StreamRequest request(fsm::Index revision, fsm::Index applied_index, bool needs_leader) const;
     void start(std::unique_ptr<Subscription> subscription, std::function<void()> on_ready);
@@ -80,8 +80,7 @@ class Watch {
     std::size_t append(const fsm::Event& event, std::string* out) const;
     std::size_t next_fragment_bytes(std::size_t bytes_max) const;
 
-    std::string first_;
-    std::string end_;
+    std::shared_ptr<const fsm::NameBounds> bounds_;
     fsm::Index start_revision_;
     std::unique_ptr<Subscription> subscription_;
     std::unique_ptr<LargeRevision> large_;  // null once its response has begun

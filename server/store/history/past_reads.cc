@@ -234,8 +234,7 @@ Procedure<Failure> read_stream_part(StreamOpen& open, fsm::Index inherited_index
         co_return Failure::dropped;
     }
     const auto replay = std::make_shared<history::Replay>(
-        history::Replay{.name = open.name,
-                        .is_prefix = open.prefix,
+        history::Replay{.names = replayed_names(open),
                         .needs_ended_values = open.needs_ended_values,
                         .events_max = open.items_max,
                         .bytes_max = open.bytes_max,

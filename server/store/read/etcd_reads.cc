@@ -163,12 +163,15 @@ bool EtcdReads::turn(std::int64_t now_ns) {
     if (data == nullptr || reading_.empty()) {
         return false;
     }
-    RangeRead next = std::move(reading_.front());
-    reading_.pop_front();
-    if (next.asked->deadline_ns <= now_ns) {
-        answer(next.asked, Failure::timeout);
-    } else {
-        step(*data, std::move(next));
+    // All of them make a step, so that their jobs for the disk share a wake-up of its thread.
+    for (std::size_t count = reading_.size(); count > 0; --count) {
+        RangeRead next = std::move(reading_.front());
+        reading_.pop_front();
+        if (next.asked->deadline_ns <= now_ns) {
+            answer(next.asked, Failure::timeout);
+        } else {
+            step(*data, std::move(next));
+        }
     }
     return !is_idle();
 }
@@ -186,7 +189,8 @@ void EtcdReads::start_waiting(std::int64_t now_ns) {
     if (may_be_large && has_room()) {
         start_first(*data, waiting_large_, true);
     }
-    if (wants_small && has_room()) {
+    for (std::size_t count = std::min(waiting_.size(), ranges_reading_max);
+         wants_small && count > 0 && has_room(); --count) {
         start_first(*data, waiting_, false);
     }
     // Other stores may wait for what this one can't use.
@@ -212,7 +216,7 @@ void EtcdReads::start_first(const fsm::StateMachine& data, RangeQueue& queue, bo
 }
 
 void EtcdReads::step(const fsm::StateMachine& data, RangeRead range) {
-    std::size_t work_left = later_step_work;
+    std::size_t work_left = later_step_work / (reading_.size() + 1);  // they share the turn
     const bool is_done = range.reader->step(data, work_left);
     const std::size_t bytes = range.reader->held_bytes();
     const bool fits = bytes <= bytes_max_ || bytes - bytes_max_ <= state_.free_bytes();

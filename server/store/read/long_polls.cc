@@ -23,20 +23,13 @@ bool ReadService::look_up(const fsm::StateMachine& data, Asked<Get>& get) const 
     return (found.value ? found.value->index : 0) != get.query.known_index;
 }
 
-// Listing the folder is cheaper than searching many events.
 bool ReadService::may_have_changed(const fsm::StateMachine& data, const Get& folder) {
-    constexpr std::size_t searched_events_max = 20'000;
     const fsm::History& history = data.history();
     const fsm::Cursor place{folder.known_index};
-    if (place.index == 0 || view_.is_foreign(folder.founding_id) ||
-        place.index > state_.summary().applied_index() || place < history.oldest() ||
-        history.size_after(place) > searched_events_max) {
-        return true;
-    }
-    looked_at_ += history.size_after(place) / 10;
-    return std::ranges::any_of(history.events_after(place), [&folder](const fsm::Event& event) {
-        return event.name.starts_with(folder.name);
-    });
+    return place.index == 0 || view_.is_foreign(folder.founding_id) ||
+           place.index > state_.summary().applied_index() || place < history.oldest() ||
+           history.has_event_after(place, {folder.name, fsm::end_of_prefix(folder.name)},
+                                   looked_at_);
 }
 
 // All polled prefixes of a name also begin the last polled prefix that sorts up to that name. So

@@ -10,8 +10,6 @@ namespace cairn::server {
 
 namespace {
 
-constexpr std::size_t passed_events_max = 100'000;  // for one part
-
 bool is_known_unchanged(const fsm::StateMachine& state_machine, fsm::Index inherited_index,
                         const StreamOpen& open) {
     const std::optional<fsm::Value> value =
@@ -22,6 +20,12 @@ bool is_known_unchanged(const fsm::StateMachine& state_machine, fsm::Index inher
 }
 
 }  // namespace
+
+fsm::NameBounds replayed_names(const StreamOpen& open) {
+    return open.bounds
+               ? *open.bounds
+               : fsm::NameBounds{open.name, open.prefix ? fsm::end_of_prefix(open.name) : ""};
+}
 
 std::optional<std::size_t> fill_stream_part(const fsm::StateMachine& state_machine,
                                             fsm::Index inherited_index, bool has_disk,
@@ -38,23 +42,18 @@ std::optional<std::size_t> fill_stream_part(const fsm::StateMachine& state_machi
         open.gap = true;
         open.after_index.reset();
     } else if (open.after_index) {
-        const fsm::History& history = state_machine.history();
-        const fsm::Cursor place{*open.after_index, open.after_position};
-        const std::optional<fsm::Cursor> until = history.place_after(place, passed_events_max);
-        open.gap = !history.replay(place.index, place.position, open.name, open.prefix, open.replay,
-                                   open.items_max, until.value_or(fsm::Cursor{UINT64_MAX}));
+        const auto [first, end] = replayed_names(open);
+        open.gap = !state_machine.history().replay({*open.after_index, open.after_position},
+                                                   {first, end}, open.items_max, open.replay, work);
         if (open.gap && has_disk && !is_known_unchanged(state_machine, inherited_index, open)) {
             open.gap = false;
             return std::nullopt;
         }
-        open.replayed_to = open.gap || open.replay.size() >= open.items_max ? std::nullopt : until;
-        // Passing over an event takes a tenth of the time for a value.
-        work += open.replay.size() + std::min(history.size_after(place), passed_events_max) / 10;
     }
     if (open.gap) {
         open.listed = "";
     }
-    if (!open.listed || open.replay.size() >= open.items_max || open.replayed_to) {
+    if (!open.listed || open.replay.size() >= open.items_max) {
         return work;
     }
     if (open.prefix) {

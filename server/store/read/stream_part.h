@@ -9,6 +9,9 @@
 
 namespace cairn::server {
 
+// The names whose missed events the stream needs.
+fsm::NameBounds replayed_names(const StreamOpen& open);
+
 // Fills in the answer, but for its founding_id, which is set. `inherited_index` is that of the
 // cluster's configuration. Returns its work, in units of the time for one value. With `has_disk`
 // it returns none instead of a gap, if the history on disk may have the events.

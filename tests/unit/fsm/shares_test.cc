@@ -156,13 +156,13 @@ TEST_CASE("idempotency: lower limits are reached step by step") {
 
 TEST_CASE("recent changes: large values of one name cut off only those who follow it") {
     Teams teams;
-    teams.machine.limit_history({.bytes_max = 100'000});
+    teams.machine.limit_history({.bytes_max = 105'000});
     teams.run(light, Operations().put("light/a", 1).put("light/b", 1).put("heavy", 20'000));
     const Index start = teams.machine.applied_index();
     teams.set(light, "light/a", 2);
     for (int i = 0; i < 100; ++i) {
         teams.set(heavy, "heavy", 20'000);
-        REQUIRE(teams.machine.history().bytes() <= 100'000);
+        REQUIRE(teams.machine.history().bytes() <= 105'000);
     }
     const Index end = teams.machine.applied_index();
     std::vector<Event> events;

@@ -515,24 +515,21 @@ TEST_CASE("etcd watch: ids are counted or chosen, and a refused or canceled watc
     CHECK(bench.stream->end()->code != etcd::GrpcCode::ok);
 }
 
-TEST_CASE("etcd watch: a long history of other keys is passed in several parts") {
+TEST_CASE("etcd watch: a long history of other keys needs only one part") {
     WatchBench bench;
-    bench.machine.limit_history({.events_max = 200'000});
     bench.write(txn_of({put_op("a")}));
     const std::string others = etcd_command(many_puts("other", 0, 125));
-    for (int count = 0; count < 799; ++count) {
+    for (int count = 0; count < 99; ++count) {
         bench.apply(others);
     }
-    // The first part ends within this revision, between the two events of the watch.
     TxnRequest last = many_puts("other", 0, 126);
     *last.mutable_success(0) = put_op("a1");
     *last.mutable_success(125) = put_op("a2");
     bench.write(last);
     bench.create(watch_of("a", "b", 2));
     bench.ask_for_progress();
-    CHECK(bench.lines() ==
-          Texts{"0 at 802 created", "0 at 801 +a@2", "0 at 802 +a1@802 +a2@802", "-1 at 802"});
-    CHECK(bench.parts_answered == 2);
+    CHECK(bench.lines() == Texts{"0 at 102 created", "0 at 102 +a@2 +a1@102 +a2@102", "-1 at 102"});
+    CHECK(bench.parts_answered == 1);
 }
 
 }  // namespace cairn::server

@@ -448,8 +448,7 @@ void HistoryModel::check_replay() {
     }
     std::string found;
     for (Cursor place = from; place < Cursor{last_index()};) {
-        history::Replay part{.name = name,
-                             .is_prefix = is_prefix,
+        history::Replay part{.names = {name, is_prefix ? fsm::end_of_prefix(name) : ""},
                              .events_max = 1 + below(50),
                              .bytes_max = 30'000,
                              .place = place};

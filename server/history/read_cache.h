@@ -1,0 +1,73 @@
+// What readers have learned about the files of the history, so that the next readers pay only for
+// the records that they get. It holds no values and no descriptors. For the history thread.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <list>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "fsm/name_index.h"
+#include "server/history/change_file.h"
+
+namespace cairn::history {
+
+// A file's own index leads from names to sections. This one leads on to records, in the sections
+// that are read repeatedly.
+class RecordIndex {
+ public:
+    // Returns the matching events of a section, in order. The views are valid until the next read.
+    IoResult<std::vector<Record>> read(ChangeFile& file, int number,
+                                       const fsm::ChangeFilter& filter);
+    // Whether to search the file's own index. Until the file is sealed, each search passes all its
+    // names, which pays only for the first few readers.
+    bool should_search_names(const ChangeFile& file);
+    std::size_t memory_bytes() const;
+
+ private:
+    struct Row {
+        Extent record;
+        Extent name;  // in Section::names
+    };
+    struct Section {
+        std::string_view name_of(std::size_t row) const {
+            return std::string_view(names).substr(rows[row].name.offset, rows[row].name.bytes);
+        }
+        void build(const std::vector<Record>& records, std::uint32_t offset);
+
+        std::uint32_t bytes = 0;  // the last section of a file can grow
+        int full_reads = 0;
+        std::vector<Row> rows = {};  // the events
+        std::string names = {};
+        fsm::NameIndex index = {};
+    };
+
+    std::vector<Section> sections_;
+    std::size_t name_searches_ = 0;
+};
+
+// One for all stores of a node. It drops the least recently used files, and with them deleted ones.
+class ReadCache {
+ public:
+    struct File {
+        std::uint64_t id = 0;
+        std::unique_ptr<ChangeFile> sealed = {};  // closed; it has the parsed footer
+        std::size_t footer_bytes = 0;
+        RecordIndex records = {};
+    };
+
+    // Takes a file out for one read. It is empty if the cache doesn't have this ChangeFile::id().
+    File take(std::uint64_t id);
+    void put(File file, std::size_t bytes_max);
+    std::size_t memory_bytes() const { return bytes_; }
+
+ private:
+    std::list<File> files_;  // the most recently used one is last
+    std::map<std::uint64_t, std::list<File>::iterator> by_id_;
+    std::size_t bytes_ = 0;
+};
+
+}  // namespace cairn::history
