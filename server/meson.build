@@ -40,6 +40,7 @@ history_sources = files(
   'history/change_file.cc',
   'history/file_writer.cc',
   'history/part_downgrade.cc',
+  'history/read_cache.cc',
   'history/record.cc',
   'history/timeline.cc',
 )

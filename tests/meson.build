@@ -125,6 +125,7 @@ test_files = {
     'unit/server/taking_turns_test.cc',
     'unit/server/gathering_test.cc',
     'unit/server/hand_over_test.cc',
+    'unit/server/history_index_test.cc',
     'unit/server/history_test.cc',
     'unit/server/http_client_test.cc',
     'unit/server/import_test.cc',

@@ -194,7 +194,8 @@ bool Core::needs_ticks_for(NodeId peer) const {
     if (peer == options_.id) {
         return !is_fully_committed() || log_.stable_index() != commit_index_ ||
                has_more_committed() || has_output() || !persisting_.empty() ||
-               pending_reads() != 0 || is_transferring() || must_not_vote();
+               unsaved_checkpoint_ != 0 || pending_reads() != 0 || is_transferring() ||
+               must_not_vote();
     }
     const Progress* const progress = member(peer);
     if (progress == nullptr) {

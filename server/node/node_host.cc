@@ -212,7 +212,7 @@ void NodeHost::tend_stores() {
     eraser_.tick();  // it must see a deleted store before the next line removes it
     stores_.remove_closed(metadata_.snapshot_index(), commits_.saved_tombstones(), steady_ns_);
     follower_.tick();
-    memory_.tick();
+    memory_.tick(steady_ns_);
     commits_.tick(steady_ns_);
     health_.tick(steady_ns_);
     creator_.tick();

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <numeric>
+#include <utility>
 
 #include "server/base/duration.h"
 #include "server/budget/fair_share.h"
@@ -93,7 +94,20 @@ void StoreMemory::evict(std::int64_t steady_ns) {
     });
 }
 
-void StoreMemory::tick() {
+void StoreMemory::tick(std::int64_t steady_ns) {
+    // The list of old entries can name every store, and changes only with a check of the disk.
+    if (steady_ns >= next_release_ns_ || has_old_entries_) {
+        next_release_ns_ = steady_ns + options_.disk.check_interval_ns / 4;
+        release_old_entries();
+    }
+    // The stores are visited once for each step by which their logs have changed.
+    const std::uint64_t step_bytes = options_.snapshots.log_memory_bytes_max / 256;
+    const std::uint64_t log_bytes = state_.used.log_bytes;
+    if (log_bytes <= log_due_bytes() &&
+        std::max(log_bytes, seen_log_bytes_) - std::min(log_bytes, seen_log_bytes_) < step_bytes) {
+        return;
+    }
+    seen_log_bytes_ = log_bytes;
     // The entries before a snapshot spare a member that was away for a moment another one.
     const auto kept = [](const Replica& each) {
         return log_memory_bytes(each.core().log(), 0, each.snapshots().freeable_index());
@@ -110,9 +124,8 @@ void StoreMemory::tick() {
     shorten_logs();
 }
 
-// Each store watches its own log. Together they can still fill the memory, or keep old segments. A
-// single store keeps old segments only for a member, and can free them without a new snapshot.
-void StoreMemory::shorten_logs() {
+// A single store keeps old segments only for a member, and can free them without a new snapshot.
+void StoreMemory::release_old_entries() {
     const bool is_alone = stores_.running().size() == 1;
     const raft::OldEntries old = storage_.old_entries();
     // Snapshots of all the data must not cost more than the log that they free.
@@ -121,7 +134,8 @@ void StoreMemory::shorten_logs() {
         stores_.for_each(
             [&](const Replica& each) { disk_bytes_max += each.snapshots().long_log_bytes(); });
     }
-    if (old.log_bytes > disk_bytes_max) {
+    has_old_entries_ = old.log_bytes > disk_bytes_max;
+    if (has_old_entries_) {
         for (const auto& [group, last_index] : old.last_index) {
             if (Replica* const replica = stores_.replica_of(group)) {
                 SnapshotService& snapshots = replica->snapshots();
@@ -130,8 +144,12 @@ void StoreMemory::shorten_logs() {
             }
         }
     }
-    const std::size_t due_bytes = options_.snapshots.log_memory_bytes_max / 8 * 3;
-    if (is_alone || state_.used.log_bytes <= due_bytes) {
+}
+
+// Each store watches its own log. Together they can still fill the memory.
+void StoreMemory::shorten_logs() {
+    const std::size_t due_bytes = log_due_bytes();
+    if (stores_.running().size() == 1 || state_.used.log_bytes <= due_bytes) {
         return;
     }
     std::vector<std::pair<std::size_t, Replica*>> logs;  // what each could free

@@ -28,13 +28,15 @@ class StoreMemory {
     // After the turns of the stores.
     void turn(std::int64_t steady_ns);
     // With each heartbeat.
-    void tick();
+    void tick(std::int64_t steady_ns);
 
  private:
     template <class SizeOf>
     std::uint64_t level_of(std::uint64_t limit, const SizeOf& size_of) const;
     void evict(std::int64_t steady_ns);
+    void release_old_entries();
     void shorten_logs();
+    std::size_t log_due_bytes() const { return options_.snapshots.log_memory_bytes_max / 8 * 3; }
 
     const StoreSet& stores_;
     const ClusterMetadata& metadata_;
@@ -44,6 +46,9 @@ class StoreMemory {
     fsm::Limits limits_;                             // for all stores together
     std::map<fsm::StoreId, raft::Index> evictions_;  // proposed and not applied
     std::int64_t next_check_ns_ = 0;
+    std::int64_t next_release_ns_ = 0;
+    std::uint64_t seen_log_bytes_ = 0;
+    bool has_old_entries_ = false;
 };
 
 }  // namespace cairn::server

@@ -42,6 +42,7 @@ void fit_transit(std::uint64_t transit_bytes, std::uint64_t value_bytes_max,
 
 void fit_disk(const ServeOptions& options, const MemoryPlan& plan, NodeOptions& node) {
     DiskHistoryOptions& history = node.disk_history;
+    lower(history.archive.cache_bytes_max, plan.memory_bytes / 64);
     std::error_code unknown;
     const std::uint64_t disk_bytes = std::filesystem::space(options.data_dir, unknown).capacity;
     history.archive.keep_ns = options.history_ns;
