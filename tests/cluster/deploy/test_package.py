@@ -270,7 +270,7 @@ def test_release(directory):
     """deploy/release builds each architecture once, and makes the files that the manual lists."""
     skip_with_shared_libraries()
     tree, output, builds = (os.path.join(directory, name) for name in ("tree", "release", "builds"))
-    for folder in ("deploy", "server/docs", "server/client/javascript"):
+    for folder in ("deploy", "server/docs", "server/client/javascript", "server/client/python"):
         shutil.copytree(os.path.join(DEPLOY, "..", folder), os.path.join(tree, folder))
     for name in ("LICENSE", ".gitattributes"):
         shutil.copy(os.path.join(DEPLOY, "..", name), tree)

@@ -17,8 +17,8 @@ from manual_pages import signal_node, wait_for_output
 from program import MissingTool, needs
 
 GUIDES = [f"guides/{name}.md" for name in ("configuration", "service-discovery", "distributed-lock", "leader-election")]
-PYTHON, GO = ([f"{page}#{language}" for page in ("etcd-libraries.md", *GUIDES)] for language in ("Python", "Go"))
-PYTHON.remove("guides/configuration.md#Python")  # it uses HTTP; see test_manual_python.py
+GO = [f"{page}#Go" for page in ("etcd-libraries.md", *GUIDES)]
+PYTHON = ["etcd-libraries.md#Python", "guides/service-discovery.md#Python"]  # test_manual_python.py has the others
 SECURE = ("etcd.md#Turn it on", "etcd.md#TLS, tokens and client certificates")
 TENANTS = "stores.md#A Kubernetes control plane for each tenant"
 DATABASES = ("10.0.0.21", "10.0.0.22")
@@ -56,16 +56,6 @@ def needs_python_library():
 def test_python(etcd_cluster, directory):
     needs_python_library()
     follow_locally(etcd_cluster, directory, PYTHON)
-
-
-@harness.long
-def test_python_waits_for_the_holder(etcd_cluster, directory):
-    needs_python_library()
-    client = etcd_cluster.nodes[0].client()
-    for place, name in ((PYTHON[2], "locks/report"), (PYTHON[3], "scheduler")):
-        client.put(name, "another holder", ttl="4s")
-        follow_locally(etcd_cluster, directory, [PYTHON[0], place])
-        assert client.get(name).status == 404, "it had the value, and has given it up"
 
 
 @harness.nightly("etcd-programs")

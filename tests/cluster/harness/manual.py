@@ -6,7 +6,7 @@
   JSON must have the same members and values, but indexes and ids only need to be consistent within a page.
 - A command takes an index, ETag or cursor from a variable, because these differ between clusters. Only 0 is the same.
 - JavaScript prints what the comments after console.log() say. A block without `import` continues the one before it.
-- So do Python and Go, after print() and Println(). They are in sections of their own, and most need etcd-libraries.md.
+- So do Python and Go, after print() and Println(). They are in sections of their own, and some need etcd-libraries.md.
 - A command that never ends, such as `curl -N`, is ended when it has printed its lines.
 - A command that shows progress, such as `cairn status`, is repeated until it succeeds and prints its lines.
 """

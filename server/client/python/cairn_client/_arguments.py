@@ -1,0 +1,127 @@
+"""Checks arguments, and encodes them for the HTTP API."""
+import base64
+import math
+import re
+from collections.abc import Mapping
+from datetime import datetime, timedelta, timezone
+from typing import Any, Literal
+from urllib.parse import quote_from_bytes
+
+from ._values import Json
+
+Name = str | bytes
+Duration = float | timedelta | str
+Moment = int | datetime | timedelta | str
+Consistency = Literal["linearizable", "lease", "local"]
+
+_UNIT_SECONDS = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400}
+_DURATION_PART = r"(\d+(?:\.\d+)?)([num]s|[smhd])"
+DURATION = re.compile(f"({_DURATION_PART})+")
+_UNFIT_FOR_PATH = re.compile(r"[\x00-\x1f\x7f-\x9f\udc80-\udcff]|(^|/)\.{0,2}(/|$)")
+# The required and the optional keys.
+_OPERATIONS: dict[str, tuple[list[str], list[str]]] = {
+    "put": (["name", "value"], ["ttl", "lease", "keep_expiry", "create", "index"]),
+    "delete": (["name"], ["index"]), "check": (["name", "index"], []), "get": (["name"], [])}
+
+
+def check_type(what: str, given: object, *types: type) -> None:
+    if not isinstance(given, types) or (isinstance(given, bool) and bool not in types):
+        raise TypeError(f"{what} must be {' or '.join(kind.__name__ for kind in types)}, not {type(given).__name__}")
+
+
+def seconds_of(what: str, given: Duration, least: float = 0.001) -> float:
+    check_type(what, given, int, float, timedelta, str)
+    if isinstance(given, str):
+        if not DURATION.fullmatch(given):
+            raise ValueError(f"{what} must be a duration such as '30s', not {given!r}")
+        given = sum(float(count) * _UNIT_SECONDS[unit] for count, unit in re.findall(_DURATION_PART, given))
+    seconds = given.total_seconds() if isinstance(given, timedelta) else given
+    if not least <= seconds < math.inf:
+        raise ValueError(f"{what} must be finite and at least {least}s, not {seconds}s")
+    return seconds
+
+
+def duration_text(seconds: float) -> str:
+    return f"{math.ceil(seconds * 1000)}ms"
+
+
+def moment_text(moment: Moment | None) -> str | None:
+    check_type("a moment", moment, int, datetime, timedelta, str, type(None))
+    if isinstance(moment, datetime):
+        return moment.astimezone(timezone.utc).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+    if isinstance(moment, timedelta):
+        return duration_text(seconds_of("a moment", moment, 0))
+    return None if moment is None else str(moment)
+
+
+def bytes_of(what: str, given: Name) -> bytes:
+    check_type(what, given, str, bytes, bytearray, memoryview)
+    return given.encode(errors="surrogateescape") if isinstance(given, str) else bytes(given)
+
+
+def name_path(route: str, name: Name, is_prefix: bool = False) -> str:
+    """Puts the name in the path if it fits there, because older nodes know only that form."""
+    raw = bytes_of("name", name)
+    whole = raw + b"x" if is_prefix and raw[-1:] != b"." else raw
+    if not whole:
+        raise ValueError("name must not be empty")
+    fits = len(raw) + is_prefix <= 512 and not _UNFIT_FOR_PATH.search(whole.decode(errors="surrogateescape"))
+    return f"/v1/{route}/{'' if fits else '?name='}{quote_from_bytes(raw)}"
+
+
+def with_query(path: str, **parameters: Name | None) -> str:
+    for key, value in parameters.items():
+        if value is not None:
+            path += f"{'&' if '?' in path else '?'}{key}={quote_from_bytes(bytes_of(key, value))}"
+    return path
+
+
+def _index(index: int, least: int = 1) -> int:
+    check_type("index", index, int)
+    if index < least:
+        raise ValueError(f"index must be at least {least}, not {index}; to require a new name, pass create=True")
+    return index
+
+
+def if_match(index: int | None) -> dict[str, str]:
+    return {} if index is None else {"If-Match": f'"{_index(index)}"'}
+
+
+def _member(field: str, given: Name) -> Json:
+    raw = bytes_of(field, given)
+    try:
+        # JSON needs six bytes for a control character, so a large value could exceed the limit for bodies.
+        if not re.search(rb"[\x00-\x08\x0b\x0e-\x1f]", raw):
+            return {field: raw.decode()}
+    except UnicodeDecodeError:
+        pass
+    return {f"{field}_base64": base64.b64encode(raw).decode()}
+
+
+def put_body(value: str | bytes, ttl: Duration | None = None, lease: Name | None = None, keep_expiry: bool = False,
+             create: bool = False) -> Json:
+    body = _member("value", value) | ({} if lease is None else _member("lease", lease))
+    if ttl is not None:
+        body["ttl"] = duration_text(seconds_of("ttl", ttl))
+    for key, flag in (("keep_expiry", keep_expiry), ("create", create)):
+        check_type(key, flag, bool)
+        if flag:
+            body[key] = True
+    return body
+
+
+def encode_operation(operation: Mapping[str, Mapping[str, Any]]) -> Json:
+    check_type("each operation", operation, Mapping)
+    if len(operation) != 1 or not operation.keys() <= _OPERATIONS.keys():
+        raise TypeError(f"an operation has exactly one of the keys {list(_OPERATIONS)}, not {list(operation)}")
+    ((kind, given),) = operation.items()
+    check_type(kind, given, Mapping)
+    fields, (required, optional) = dict(given), _OPERATIONS[kind]
+    if not {*required} <= fields.keys() <= {*required, *optional}:
+        raise TypeError(f"{kind} needs the keys {required} and may have {optional}, but has {list(fields)}")
+    body = _member("name", fields.pop("name"))
+    if kind == "check":
+        body["index"] = _index(fields["index"], 0)
+    elif "index" in fields:
+        body["prev_index"] = _index(fields.pop("index"))
+    return {kind: body | put_body(**fields) if kind == "put" else body}

@@ -1,0 +1,190 @@
+"""The client's methods."""
+import math
+import os
+import re
+import socket
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import AbstractContextManager
+from typing import Any
+
+from ._arguments import (DURATION, Consistency, Duration, Moment, Name, bytes_of, check_type, duration_text,
+                         encode_operation, if_match, moment_text, name_path, put_body, seconds_of, with_query)
+from ._errors import CairnError, is_missing
+from ._folder import Folder, Values
+from ._lock import Lock
+from ._nodes import Nodes, new_key
+from ._settings import File, authorization, default_endpoints, parse_endpoints, tls_context
+from ._stream import Stream
+from ._values import (Change, Json, TransactionResult, Value, Written, change_of, decode, decode_name, result_of,
+                      value_of)
+
+
+class Client:
+    """The result of connect(). Threads and forked processes can share it. `timeout` limits a call with all its retries."""
+
+    def __init__(self, nodes: Nodes) -> None:
+        self._nodes = nodes
+
+    def get(self, name: Name, *, at: Moment | None = None, consistency: Consistency | None = None,
+            timeout: Duration | None = None) -> Value | None:
+        """Returns None if there is no value. `at` reads an earlier moment."""
+        path = with_query(name_path("values", name), at=moment_text(at), consistency=consistency)
+        return self._value("GET", path, timeout, {})
+
+    def set(self, name: Name, value: str | bytes, *, ttl: Duration | None = None, lease: Name | None = None,
+            keep_expiry: bool = False, create: bool = False, index: int | None = None,
+            timeout: Duration | None = None) -> Written:
+        """Raises ConflictError if the value doesn't have `index`, or if it exists although `create` is set."""
+        if create and index is not None:
+            raise ValueError("pass only one of create and index")
+        return self._write(name, put_body(value, ttl, lease, keep_expiry, create), if_match(index), timeout)
+
+    def update(self, name: Name, value: str | bytes, *, ttl: Duration | None = None, lease: Name | None = None,
+               keep_expiry: bool = False, index: int | None = None, timeout: Duration | None = None) -> Written:
+        """Like set(), but raises ConflictError if there is no value."""
+        return self._write(name, put_body(value, ttl, lease, keep_expiry), if_match(index) or {"If-Match": "*"}, timeout)
+
+    def renew(self, name: Name, ttl: Duration, index: int, *, timeout: Duration | None = None) -> None:
+        """Sets the TTL of the value with this index, counted from now. The index stays the same."""
+        check_type("index", index, int)
+        body = {"ttl": duration_text(seconds_of("ttl", ttl))}
+        self._nodes.call("PATCH", name_path("values", name), timeout, body, if_match(index))
+
+    def delete(self, name: Name, *, index: int | None = None, timeout: Duration | None = None) -> Value | None:
+        """Returns the deleted value, or None. Raises ConflictError if the value doesn't have `index`."""
+        return self._value("DELETE", name_path("values", name), timeout, new_key() | if_match(index))
+
+    def delete_prefix(self, prefix: Name, *, timeout: Duration | None = None) -> int:
+        """Deletes all values whose names start with the prefix, and returns their number."""
+        path = with_query("/v1/values", prefix=bytes_of("prefix", prefix))
+        return int(self._nodes.call("DELETE", path, timeout, None, new_key())["deleted"])
+
+    def list(self, prefix: Name = "", *, at: Moment | None = None, consistency: Consistency | None = None,
+             timeout: Duration | None = None) -> Iterator[Value]:
+        """Iterates over the values of one moment, in name order. The timeout applies to each page."""
+        return map(value_of, self._pages(bytes_of("prefix", prefix), moment_text(at), timeout, consistency=consistency))
+
+    def names(self, prefix: Name = "", *, at: Moment | None = None, consistency: Consistency | None = None,
+              timeout: Duration | None = None) -> Iterator[str]:
+        """Like list(), but downloads only the names."""
+        items = self._pages(bytes_of("prefix", prefix), moment_text(at), timeout, consistency=consistency, keys_only="true")
+        return map(decode_name, items)
+
+    def txn(self, operations: Iterable[Mapping[str, Mapping[str, Any]]], *,
+            timeout: Duration | None = None) -> TransactionResult:
+        """Applies all operations at one index, or raises ConflictError with `failed`."""
+        encoded = [encode_operation(operation) for operation in operations]
+        response = self._nodes.call("POST", "/v1/txn", timeout, {"operations": encoded}, new_key())
+        return TransactionResult(response["index"], [*map(result_of, encoded, response["results"])])
+
+    def history(self, name: Name, *, timeout: Duration | None = None) -> Iterator[Change]:
+        """Iterates over the latest versions, newest first. A deletion has the value None."""
+        path = first = name_path("history", name)
+        common = {"type": "value", "name": bytes_of("name", name)}
+        while True:
+            page = self._nodes.call("GET", path, timeout)
+            yield from (change_of(item | common) for item in page["versions"])
+            if "next" not in page:
+                return
+            path = with_query(first, after=str(page["next"]))
+
+    def changes(self, prefix: Name = "", *, since: Moment | None = None, until: Moment | None = None,
+                by: str | None = None, timeout: Duration | None = None) -> Iterator[Change]:
+        """Iterates over past changes, newest first. `by` is the name of a token."""
+        base = with_query("/v1/changes", prefix=bytes_of("prefix", prefix), until=moment_text(until), by=by)
+        began, start, after = time.monotonic(), moment_text(since), None
+        age_seconds = seconds_of("since", start, 0) if start and DURATION.fullmatch(start) else None
+        while True:
+            page = self._nodes.call("GET", with_query(base, since=start, after=after, limit=after and "1000"), timeout)
+            yield from map(change_of, page["changes"])
+            if (after := page.get("next")) is None:
+                return
+            if age_seconds is not None:  # nodes count a duration from each request
+                start = duration_text(age_seconds + time.monotonic() - began)
+
+    def follow(self, prefix: Name, on_change: Callable[[Values], object] | None = None, *,
+               timeout: Duration | None = None) -> Folder:
+        """Loads a folder and keeps it current. Calls on_change(values) now, and from a thread after each change."""
+        return Folder(self._nodes, prefix, on_change, self._nodes.call_seconds(timeout))
+
+    def watch(self, name: Name, *, prefix: bool = False, on_synced: Callable[[], object] | None = None,
+              timeout: Duration | None = None) -> Stream:
+        """Iterates over the current value and its updates. The timeout applies only to the first connection."""
+        return Stream(self._nodes, "watch", name, prefix, None, self._nodes.call_seconds(timeout), on_synced)
+
+    def events(self, name: Name, *, prefix: bool = False, cursor: str | int | None = None,
+               on_synced: Callable[[], object] | None = None, timeout: Duration | None = None) -> Stream:
+        """Iterates over every change after this call, or after `cursor`, which can also be an index."""
+        check_type("cursor", cursor, str, int, type(None))
+        return Stream(self._nodes, "events", name, prefix, moment_text(cursor), self._nodes.call_seconds(timeout), on_synced)
+
+    def lock(self, name: Name, *, ttl: Duration = 15, wait: Duration | None = 0, holder: str | None = None,
+             timeout: Duration | None = None) -> AbstractContextManager[Lock]:
+        """Holds a lock during one `with` block. Raises ConflictError after `wait`; None waits forever."""
+        holder = f"{socket.gethostname()} pid {os.getpid()}" if holder is None else holder
+        return Lock(self._nodes, name, holder, ttl, timeout)._hold(math.inf if wait is None else seconds_of("wait", wait, 0))
+
+    def elect(self, name: Name, candidate: str, *, ttl: Duration = 15,
+              timeout: Duration | None = None) -> AbstractContextManager[Lock]:
+        """Waits until this program is the leader, and leads during one `with` block."""
+        return self.lock(name, ttl=ttl, wait=None, holder=candidate, timeout=timeout)
+
+    def request(self, method: str, path: str, body: Json | bytes | None = None, *,
+                headers: Mapping[str, str] | None = None, timeout: Duration | None = None) -> Any:
+        """Sends any other request, and returns its JSON, its bytes or None. It retries a write only if that is safe."""
+        check_type("body", body, dict, bytes, type(None))
+        fields = {key.title(): value for key, value in (headers or {}).items()}
+        if not re.fullmatch(r"[A-Za-z]+ /[!-~]*", f"{method} {path}"):
+            raise ValueError("pass a method such as 'GET', and a percent-encoded path such as '/v1/cluster'")
+        if not all(re.fullmatch("[A-Za-z0-9_-]+", key) and re.fullmatch("[ -~]*", value) for key, value in fields.items()):
+            raise ValueError("headers must have valid names, and values of printable ASCII")
+        return self._nodes.call(method.upper(), path, timeout, body, fields, raw=True)
+
+    def close(self) -> None:
+        """Ends all calls, streams and folders. Locks become invalid, and are released when their blocks end."""
+        self._nodes.close()
+
+    def __enter__(self) -> "Client":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def __repr__(self) -> str:
+        return f"<cairn_client.Client {','.join(url.geturl() for url in self._nodes.urls)} store={self._nodes.store!r}>"
+
+    def _value(self, method: str, path: str, timeout: Duration | None, headers: dict[str, str]) -> Value | None:
+        try:
+            return value_of(self._nodes.call(method, path, timeout, None, headers))
+        except CairnError as error:
+            if is_missing(error):
+                return None
+            raise
+
+    def _write(self, name: Name, body: Json, condition: dict[str, str], timeout: Duration | None) -> Written:
+        response = self._nodes.call("PUT", name_path("values", name), timeout, body, new_key() | condition)
+        previous = response.get("prev_value")
+        return Written(response["index"], value_of(previous, decode_name(response)) if previous else None)
+
+    def _pages(self, prefix: bytes, at: str | None, timeout: Duration | None, **query: str | None) -> Iterator[Json]:
+        base = with_query("/v1/values", prefix=prefix, limit="1000", **query)
+        page = first = self._nodes.call("GET", with_query(base, at=at), timeout)
+        yield from page["values"]
+        while after := decode(page, "next"):
+            moment = {"at" if at else "at_index": str(first.get("index", at))}  # older nodes know only at_index
+            page = self._nodes.call("GET", with_query(base, after=after, **moment), timeout)
+            yield from page["values"]
+
+
+def connect(endpoints: str | Iterable[str] | None = None, *, token: str | Callable[[], str] | None = None,
+            ca: File | None = None, client_cert: File | None = None, client_key: File | None = None,
+            store: str | None = None, timeout: Duration = 10) -> Client:
+    """Returns a client without contacting a node. Missing arguments come from CAIRN_ENDPOINT, CAIRN_TOKEN and so on."""
+    token = os.environ.get("CAIRN_TOKEN", "") if token is None else token
+    store = os.environ.get("CAIRN_STORE", "") if store is None else store
+    check_type("store", store, str)
+    has_token = callable(token) or bool(authorization(token))
+    urls = parse_endpoints(default_endpoints() if endpoints is None else endpoints, has_token)
+    tls = tls_context(ca, client_cert, client_key) if any(url.scheme == "https" for url in urls) else None
+    return Client(Nodes(urls, tls, token, store or None, seconds_of("timeout", timeout)))

@@ -1,0 +1,170 @@
+"""Locks and leader election, with the same rules and defaults as `cairn lock` and `cairn elect`."""
+import contextlib
+import math
+import os
+import threading
+import time
+from collections.abc import Callable, Iterator
+
+from ._arguments import Duration, Name, bytes_of, if_match, name_path, put_body, seconds_of
+from ._connection import pause
+from ._errors import CairnError, ConflictError, LockLostError, UnavailableError, log
+from ._nodes import Nodes, new_key
+from ._stream import Subscription, stream_path
+from ._values import decode, value_of
+
+_CLEANUP_SECONDS = 0.5  # keeps Ctrl-C prompt
+
+
+def _stopwatch() -> Callable[[], float]:
+    """Counts seconds, also while the machine is suspended. The monotonic clock stops then."""
+    if (boot_clock := getattr(time, "CLOCK_BOOTTIME", None)) is not None:
+        clock, began = int(boot_clock), time.clock_gettime(boot_clock)
+        return lambda: time.clock_gettime(clock) - began
+    steady, wall = time.monotonic(), time.time()
+    return lambda: max(time.monotonic() - steady, time.time() - wall)
+
+
+class Lock:
+    """A held lock, which a background thread renews. `index` is its fencing token."""
+
+    def __init__(self, nodes: Nodes, name: Name, holder: str, ttl: Duration, timeout: Duration | None) -> None:
+        self.name, self.index = name, 0
+        self._nodes, self._path, self._seconds = nodes, name_path("values", name), nodes.call_seconds(timeout)
+        self._ttl_seconds = seconds_of("ttl", ttl, 1)  # a shorter one would be lost with each change of the leader
+        self._holder = bytes_of("holder", holder)
+        self._body = put_body(holder, ttl, create=True)
+        self._pid, self._has_ended = 0, False
+        self._age = _stopwatch()  # since the last successful request was first sent
+        self._undecided_key: dict[str, str] | None = None  # of a request that may have taken the lock
+        self._failure: Exception | None = None
+
+    def is_valid(self) -> bool:
+        """Reads the clock and never waits. It becomes false before the lock can expire, and then stays false."""
+        if self._age() >= self._ttl_seconds * 2 / 3 or self._pid != os.getpid() or self._nodes.is_closed:
+            self._has_ended = True
+        return not self._has_ended
+
+    def wait_lost(self, timeout: Duration | None = None) -> bool:
+        """Sleeps until the lock is no longer valid, and returns True. Returns False after the timeout."""
+        pause(math.inf if timeout is None else seconds_of("timeout", timeout, 0), lambda: not self.is_valid())
+        return not self.is_valid()
+
+    @contextlib.contextmanager
+    def _hold(self, wait_seconds: float) -> Iterator["Lock"]:
+        if self._pid:
+            raise RuntimeError("call lock() or elect() again for each `with` block")
+        self._pid = os.getpid()
+        try:
+            self._acquire(wait_seconds)
+            threading.Thread(target=self._keep, name="cairn-lock", daemon=True).start()
+        except BaseException:
+            self._release(_CLEANUP_SECONDS)
+            raise
+        is_exiting = False
+        try:
+            yield self
+        except BaseException as error:
+            is_exiting = not isinstance(error, Exception)
+            raise
+        finally:
+            was_valid = self.is_valid()
+            seconds = min(self._seconds, self._ttl_seconds) if was_valid and not is_exiting else _CLEANUP_SECONDS
+            if self._pid == os.getpid() and not (self._release(seconds) and was_valid) and not is_exiting:
+                raise LockLostError(f"The lock {self.name!r} was lost. {self._failure or ''}".strip(), code="LOCK_LOST")
+
+    def _acquire(self, wait_seconds: float) -> None:
+        deadline, has_reached_cluster = time.monotonic() + wait_seconds, False
+        while True:
+            try:
+                if self._take():
+                    return
+                continue
+            except ConflictError as error:
+                has_reached_cluster = True
+                if time.monotonic() >= deadline:
+                    error.args = (f"{self.name!r} is locked.",)
+                    raise
+            except CairnError as error:
+                # If all candidates gave up, nobody would lead once the store has space again.
+                may_pass = isinstance(error, UnavailableError) or (error.code == "QUOTA_EXCEEDED" and deadline == math.inf)
+                is_misconfigured = error.reason == "tls_failed" and not has_reached_cluster
+                if not may_pass or is_misconfigured or time.monotonic() >= deadline:
+                    raise
+                log.warning("Still trying to acquire %r: %s", self.name, error)
+                pause(min(1, deadline - time.monotonic()), lambda: self._nodes.is_closed)
+                continue
+            self._wait_until_free(deadline)
+
+    def _take(self) -> bool:
+        """Returns False if the lock expired before the response arrived."""
+        # With a new key, the lock from an attempt with an unknown outcome would block its own holder.
+        if is_first := self._undecided_key is None:
+            self._undecided_key, self._age = new_key(), _stopwatch()
+        try:
+            self.index = self._nodes.call("PUT", self._path, self._seconds, self._body, self._undecided_key)["index"]
+            if self._age() >= self._ttl_seconds / 4:  # a failover has used up part of the TTL
+                self._age = self._renew(min(self._seconds, self._ttl_seconds / 4))
+        except CairnError as error:
+            has_expired = self.index > 0 and error.status in (404, 412)
+            is_refused = error.status == 412 or error.code == "QUOTA_EXCEEDED"
+            if has_expired or is_refused or (is_first and not self.index and error.outcome == "not_applied"):
+                self._undecided_key, self.index = None, 0
+            if not has_expired:
+                raise
+        return self.index > 0
+
+    def _wait_until_free(self, deadline: float) -> None:
+        def is_over() -> bool:
+            return self._nodes.is_closed or time.monotonic() >= deadline
+
+        path = stream_path("watch", self.name, False)
+        try:
+            with contextlib.closing(Subscription(self._nodes, path, self._seconds, is_over)) as subscription:
+                while (message := subscription.read())["type"] != "value" or decode(message) is not None:
+                    continue
+        except CairnError as error:
+            if not is_over() and not isinstance(error, UnavailableError):
+                raise
+            pause(0.1, is_over)  # the next attempt to acquire the lock reports an outage
+
+    def _check_holder(self, seconds: float) -> None:
+        """A recreated cluster may have given the same index to another holder."""
+        if value_of(self._nodes.call("GET", self._path, seconds, cancelled=lambda: False)).data != self._holder:
+            raise ConflictError("It has another holder.", 412, "CONFLICT")
+
+    def _renew(self, seconds: float) -> Callable[[], float]:
+        age = _stopwatch()
+        self._nodes.call("PATCH", self._path, seconds, {"ttl": self._body["ttl"]}, if_match(self.index))
+        self._check_holder(seconds)
+        return age
+
+    def _keep(self) -> None:
+        interval_seconds = self._ttl_seconds / 4
+        while not self.wait_lost(max(interval_seconds - self._age(), interval_seconds / 6)):
+            try:
+                self._age, self._failure = self._renew(interval_seconds), None
+            except Exception as error:  # also from the function that returns the token
+                if not self._has_ended:
+                    log.warning("Can't renew the lock %r: %s", self.name, error)
+                    self._failure = error
+                if isinstance(error, CairnError) and error.status in (404, 412):
+                    self._has_ended = True
+
+    def _release(self, seconds: float) -> bool:
+        """Returns False if the lock was gone. It also works after the client was closed."""
+        self._has_ended = True
+        try:
+            if self._undecided_key and not self.index:
+                # Repeating the request reveals its result, and keeps a delayed copy from taking the lock later.
+                self.index = self._nodes.call("PUT", self._path, seconds, self._body, self._undecided_key,
+                                              cancelled=lambda: False)["index"]
+            if self.index:
+                self._check_holder(seconds)
+                self._nodes.call("DELETE", self._path, seconds, None, new_key() | if_match(self.index),
+                                 cancelled=lambda: False)
+        except CairnError as error:
+            if error.status in (404, 412):
+                return False
+            log.warning("Can't release the lock %r, so it will expire: %s", self.name, error)
+        return True

@@ -1,0 +1,159 @@
+"""Watches and event streams, which continue on another node when theirs fails."""
+import http.client
+import os
+from collections import deque
+from collections.abc import Callable, Iterator
+from urllib.parse import SplitResult
+
+from ._arguments import Name, check_type, name_path, with_query
+from ._connection import FAILURES, Cancelled, Connection, pause, unreachable
+from ._errors import CairnError, UnavailableError, error_of, log
+from ._nodes import Nodes
+from ._values import Change, Json, change_of, parse_json
+
+_EVENT_TYPES = ("created", "updated", "deleted", "gap", "value", "synced")
+
+
+def stream_path(kind: str, name: Name, prefix: bool) -> str:
+    check_type("prefix", prefix, bool)
+    return with_query(name_path(kind, name, prefix), prefix="true" if prefix else None)
+
+
+class Subscription:
+    """The messages of one connection to the first node that accepts it. For one thread at a time."""
+    _response: http.client.HTTPResponse
+
+    def __init__(self, nodes: Nodes, path: str, seconds: float, cancelled: Cancelled, cluster: str = "0") -> None:
+        self._nodes, self._cancelled, self._url = nodes, cancelled, nodes.current
+        self._connection: Connection | None = None
+        self.silence_seconds = 3.0  # three heartbeats
+        path = with_query(path, store=nodes.store)
+
+        def attempt(url: SplitResult, deadline: float) -> Json:
+            try:
+                return self._open(url, with_query(path, heartbeat="1s", cluster=cluster), deadline, 3)
+            except CairnError as error:
+                if error.status != 400:
+                    raise
+            return self._open(url, path, deadline, 20)  # older nodes know neither parameter
+
+        self._first: Json | None = nodes.retry(attempt, seconds, cancelled)
+
+    def _open(self, url: SplitResult, path: str, deadline: float, silence_seconds: float) -> Json:
+        self._url, self.silence_seconds, headers = url, silence_seconds, self._nodes.authorization()
+        try:
+            self._connection = Connection(url, self._nodes.tls, deadline, self._cancelled)
+            self._response = self._connection.send("GET", path, None, headers, deadline, self._cancelled)
+            if self._response.status == 200:
+                first = self._read_line()
+                if first["type"] == "progress" and "cursor=" not in path:  # it only names the cluster
+                    first = {"cluster": first.get("cluster")} | self._read_line()
+                self._connection.allow_silence(silence_seconds)
+                return first
+            error = error_of(self._response.status, self._response.read())
+        except FAILURES as failure:
+            error = unreachable(url, failure)
+        self.close()
+        raise error
+
+    def _read_line(self) -> Json:
+        if not (line := self._response.readline()):
+            raise ConnectionError("the node ended the stream")
+        return parse_json(line)
+
+    def read(self) -> Json:
+        """Raises UnavailableError when the connection fails or is cancelled."""
+        first, self._first = self._first, None
+        try:
+            return first or self._read_line()
+        except FAILURES as failure:
+            error = unreachable(self._url, failure)
+        self.close()
+        if not self._cancelled():
+            self._nodes.leave(self._url)
+        raise error
+
+    def close(self) -> None:
+        if self._connection:
+            self._connection.close()
+
+
+class Stream(Iterator[Change]):
+    """The iterator of watch() and events(). One thread reads it, and any thread may close it."""
+
+    def __init__(self, nodes: Nodes, kind: str, name: Name, prefix: bool, cursor: str | None, seconds: float,
+                 on_synced: Callable[[], object] | None) -> None:
+        self._nodes, self._path, self._seconds = nodes, stream_path(kind, name, prefix), seconds
+        self._is_watch, self._is_prefix, self._on_synced = kind == "watch", prefix, on_synced
+        self._cursor, self._cluster, self._pid = cursor, "0", os.getpid()
+        self._pending: deque[Change] = deque()
+        self._versions: dict[str, int] = {}
+        self._unconfirmed: set[str] = set()  # the names that the node hasn't sent again since a gap
+        self._subscription: Subscription | None = None
+        # The connection must not refer to this object, so that leaving a `for` loop frees both.
+        self._closed = closed = [False]
+        self._is_closed: Cancelled = lambda: closed[0] or nodes.is_closed
+        self._receive()
+
+    def __next__(self) -> Change:
+        while not self._is_closed():
+            if self._pending:
+                if (change := self._pending.popleft()).type != "synced":
+                    return change
+                if self._on_synced:
+                    self._on_synced()
+                continue
+            try:
+                self._receive()
+            except CairnError as error:
+                if self._is_closed():
+                    break
+                if not isinstance(error, UnavailableError):
+                    raise
+                log.warning("Reconnecting %s: %s", self._path, error)
+                pause(1 if error.reason else 0.1, self._is_closed)
+        self.close()
+        raise StopIteration
+
+    def _receive(self) -> None:
+        # After any exception, such as Ctrl-C in the middle of a line, the next call resumes from the cursor.
+        subscription, self._subscription = self._subscription, None
+        if subscription is None or self._pid != os.getpid():
+            if self._is_watch and self._cursor == "0":  # the current values were incomplete
+                self._cursor, self._unconfirmed = None, set(self._versions)
+            path, self._pid = with_query(self._path, cursor=self._cursor), os.getpid()
+            subscription = Subscription(self._nodes, path, self._seconds, self._is_closed, self._cluster)
+        message = subscription.read()
+        if self._is_watch:
+            self._pending.extend(self._updates(message))
+        if message["type"] in (("synced",) if self._is_watch else _EVENT_TYPES):
+            self._pending.append(change_of(message))
+        self._cursor, self._cluster = message.get("cursor", self._cursor), message.get("cluster") or self._cluster
+        self._subscription = subscription
+
+    def _updates(self, message: Json) -> Iterator[Change]:
+        if message["type"] == "gap":
+            self._unconfirmed = set(self._versions)
+        elif message["type"] == "synced":
+            while self._unconfirmed:
+                del self._versions[(name := self._unconfirmed.pop())]
+                yield Change("value", name, None, int(message["cursor"].partition(".")[0]), more=True)
+        elif message["type"] == "value":
+            change = change_of(message | {"more": True} if self._is_prefix and message["cursor"] == "0" else message)
+            self._unconfirmed.discard(change.name)
+            # A recreated cluster may give the same index to other content.
+            version = 0 if change.value is None else hash((change.index, change.value))
+            if self._versions.pop(change.name, None) != version or (self._is_prefix and not change.more):
+                yield change
+            if change.value is not None or not self._is_prefix:
+                self._versions[change.name] = version
+
+    def close(self) -> None:
+        """Ends the iteration."""
+        self._closed[0], self._subscription = True, None
+
+    def __enter__(self) -> "Stream":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()

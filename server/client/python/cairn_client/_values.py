@@ -1,0 +1,102 @@
+"""Results, and how they are decoded from the JSON of the HTTP API."""
+import base64
+import json
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+Json = dict[str, Any]
+
+
+@dataclass(frozen=True, slots=True)
+class Value:
+    """One version of a value. `value` is text, or bytes if it isn't valid UTF-8."""
+    name: str
+    value: str | bytes
+    index: int
+    expire: datetime | None = None
+    lease: str | None = None
+
+    @property
+    def data(self) -> bytes:
+        """The content as bytes, also if it happens to be valid text."""
+        return self.value.encode() if isinstance(self.value, str) else self.value
+
+    @property
+    def text(self) -> str:
+        """The content as text. Raises UnicodeDecodeError for binary content."""
+        return self.value if isinstance(self.value, str) else self.value.decode()
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """An item of watch(), events(), changes() or history(). `more` means that its transaction or folder is incomplete."""
+    type: str
+    name: str
+    value: str | bytes | None
+    index: int
+    previous: Value | None = None
+    expire: datetime | None = None
+    lease: str | None = None
+    expired: bool = False
+    more: bool = False
+    cursor: str | None = None
+    time: datetime | None = None
+    by: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Written:
+    """The result of a write. Only a conditional write has `previous`."""
+    index: int
+    previous: Value | None
+
+
+@dataclass(frozen=True, slots=True)
+class TransactionResult:
+    """`results` has a Value or None for each get, an index for each put, a bool for each delete, and None for checks."""
+    index: int
+    results: list[Any]
+
+
+def parse_json(text: bytes) -> Json:
+    parsed = json.loads(text)
+    if not isinstance(parsed, dict):
+        raise ValueError("expected a JSON object")
+    return parsed
+
+
+def decode(item: Json, field: str = "value") -> str | bytes | None:
+    encoded = item.get(f"{field}_base64")
+    return item.get(field) if encoded is None else base64.b64decode(encoded)
+
+
+def decode_name(item: Json, field: str = "name") -> str:
+    name = decode(item, field) or ""
+    return name if isinstance(name, str) else name.decode(errors="surrogateescape")
+
+
+def _time(text: str | None) -> datetime | None:
+    if text is None:
+        return None
+    whole, _, fraction = text.removesuffix("Z").partition(".")  # Python 3.10 accepts only 3 or 6 digits, and no Z
+    return datetime.fromisoformat(f"{whole}.{fraction[:6]:0<6}+00:00")
+
+
+def value_of(item: Json, name: str = "") -> Value:
+    return Value(name or decode_name(item), decode(item) or "", item["index"], _time(item.get("expire")),
+                 decode_name(item, "lease") or None)
+
+
+def change_of(item: Json) -> Change:
+    name, previous = decode_name(item), item.get("prev_value")
+    return Change(item["type"], name, decode(item), item.get("deleted_index", item.get("index", 0)),
+                  value_of(previous, name) if previous else None, _time(item.get("expire")),
+                  decode_name(item, "lease") or None, item.get("expired", False), item.get("more", False),
+                  item.get("cursor"), _time(item.get("time")), item.get("by"))
+
+
+def result_of(operation: Json, result: Json) -> Value | int | None:
+    if "get" in operation:
+        return None if decode(result) is None else value_of(result, decode_name(operation["get"]))
+    return result.get("deleted" if "delete" in operation else "index")

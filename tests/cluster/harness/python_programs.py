@@ -1,0 +1,57 @@
+"""The Python client of this checkout, in the test's process and in programs of their own."""
+import contextlib
+import os
+import subprocess
+import sys
+import textwrap
+import unittest
+
+import cluster as harness
+from client import wait_until
+
+SOURCE = os.path.join(harness.ROOT, "server", "client", "python")
+sys.path.insert(0, SOURCE)
+import cairn_client  # noqa: E402
+
+_case = unittest.TestCase()
+raises, logs = _case.assertRaises, _case.assertLogs
+
+
+def urls(nodes, scheme="http"):
+    return ",".join(f"{scheme}://{node.host}:{node.http_port}" for node in nodes)
+
+
+def connect(endpoints, **options):
+    """`endpoints` is text or a list of nodes."""
+    defaults = {"token": "", "store": harness.store or "", "timeout": 10 * harness.slowness}
+    return cairn_client.connect(endpoints if isinstance(endpoints, str) else urls(endpoints), **defaults | options)
+
+
+def failure(call, *arguments, **options):
+    with raises(cairn_client.CairnError) as caught:
+        call(*arguments, **options)
+    return caught.exception
+
+
+def eventually(condition):
+    return wait_until(condition, 20 * harness.slowness, f"the condition in line {condition.__code__.co_firstlineno}")
+
+
+@contextlib.contextmanager
+def program(nodes, text, **variables):
+    """Yields a running program that has a client named `cairn`. Its input and output are pipes."""
+    code = "import cairn_client, os, sys\ncairn = cairn_client.connect()\n" + textwrap.dedent(text)
+    path = os.pathsep.join(filter(None, [SOURCE, os.environ.get("PYTHONPATH")]))
+    environment = harness.clean_environment(**{"CAIRN_ENDPOINT": urls(nodes), "PYTHONPATH": path, **variables})
+    with subprocess.Popen(harness.dying_with_parent([sys.executable, "-Buc", code]), env=environment, text=True, cwd="/",
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def output_of(process):
+    output, _ = process.communicate("\n", 30 * harness.slowness)
+    assert process.returncode == 0, (process.returncode, output)
+    return output.splitlines()

@@ -1,0 +1,129 @@
+"""The Python client's calls, arguments, credentials and packages."""
+import filecmp
+import os
+import pathlib
+import pickle
+import shutil
+import subprocess
+import sys
+from datetime import datetime, timedelta, timezone
+from unittest import mock
+
+import cluster as harness
+import stores
+from deployment import make_package
+from python_programs import SOURCE, cairn_client, connect, failure, output_of, program, raises, urls
+
+
+@harness.store_variant
+def test_values_and_conditions(cluster, name):
+    cluster.wait_for_transactions()
+    cairn = connect(cluster.nodes)
+    assert cairn.get(name) is None and cairn.delete(name) is None and failure(cairn.update, name, "x").status == 412
+    index = cairn.set(name, "1", ttl=timedelta(minutes=5)).index
+    cairn.renew(name, "1h30m", index)
+    assert cairn.get(name).expire > datetime.now(timezone.utc) + timedelta(hours=1)
+    cairn.set(f"{name}/tied", "", lease=name)
+    assert cairn.update(f"{name}/tied", "x", keep_expiry=True).previous.value == ""
+    assert cairn.get(f"{name}/tied").lease == name
+    error = pickle.loads(pickle.dumps(failure(cairn.set, name, "2", index=index + 1)))
+    assert (type(error), error.current_index, error.outcome) == (cairn_client.ConflictError, index, "not_applied")
+    assert failure(cairn.txn, [{"delete": {"name": name, "index": index + 1}}]).failed[0]["name"] == name
+    assert cairn.txn([{"delete": {"name": name, "index": index}}, {"get": {"name": name}}]).results == [True, None]
+    assert [(version.name, version.value) for version in cairn.history(name)] == [(name, None), (name, "1")]
+    assert failure(cairn.get, name, at=datetime(2001, 1, 1)).status == 410
+    assert failure(cairn.set, name, b"x" * 30_000_000).status == 413
+    assert failure(cairn.delete_prefix, "").status == 400
+    index = cairn.request("PUT", f"/v1/raw/{name}", b"\xff")["index"]
+    assert cairn.request("GET", f"/v1/raw/{name}") == b"\xff"
+    assert cairn.request("GET", f"/v1/values/{name}?after={index}&wait=10ms") is None
+
+
+def test_any_name_and_bytes(cluster):
+    cairn = connect(cluster.nodes)
+    for name in (b"a/../b", b"app/", b"/x//y", b".", b"id\xff", b"a b+%2F?&#", b"line\n", "größe".encode(), b"n" * 4096):
+        for value in (b"", bytes(range(256)), "\0é".encode()):
+            cairn.set(name, value)
+            found = cairn.get(name)
+            assert (found.name.encode(errors="surrogateescape"), found.data) == (name, value)
+        assert cairn.txn([{"get": {"name": found.name}}]).results == list(cairn.list(name)) == [found]
+        with cairn.watch(name) as watch, cairn.follow(name) as folder:
+            assert next(watch).value == folder.values[""] == found.text
+        assert cairn.delete(found.name) == found
+
+
+@harness.store_variant
+def test_pages_are_of_one_moment(cluster, name):
+    cairn = connect(cluster.nodes)
+    names = [f"{name}/\udcff{number:04}" for number in range(1100)]
+    for start in range(0, len(names), 100):
+        index = cairn.txn({"put": {"name": each, "value": ""}} for each in names[start:start + 100]).index
+    listed = cairn.names(name)
+    first = next(listed)
+    assert cairn.delete_prefix(name) == len(names)
+    assert [first, *listed] == list(cairn.names(name, at=index)) == names
+    for since, count in ((index, 1100), (timedelta(minutes=10), 2200)):
+        assert len(list(cairn.changes(name, since=since))) == count
+
+
+def test_wrong_arguments(cluster, name, directory):
+    cairn = connect(cluster.nodes)
+    for wrong in ({"index": 0}, {"index": True}, {"index": "1"}, {"ttl": 0}, {"ttl": "5"}, {"ttl": float("nan")},
+                  {"value": 7}, {"value": None}, {"name": ""}, {"create": "no"}, {"create": True, "index": 1}):
+        raises((TypeError, ValueError), cairn.set, **{"name": name, "value": "x", **wrong})
+    put = {"name": name, "value": "x"}
+    for wrong in ({"put": put | {"indx": 1}}, {"put": put | {"index": 0}}, {"put": put | {"index": None}}, {"set": put},
+                  {"put": put, "check": {}}, {"check": {"name": name}}, "put"):
+        raises((TypeError, ValueError), cairn.txn, [wrong])
+    raises(TypeError, cairn.delete_prefix, None)
+    assert cairn.get(name) is None
+    for call in (lambda: connect(cluster.nodes, token="secret\nx"), lambda: connect("http://a:secret@127.0.0.1"),
+                 lambda: connect("node.invalid:1", token="secret"),
+                 lambda: cairn.request("GET", "/", headers={"Authorization": "secret\n"})):
+        with raises(ValueError) as caught:
+            call()
+        assert "secret" not in repr(caught.exception)
+    pathlib.Path(directory, "cairn").mkdir()
+    pathlib.Path(directory, "cairn", "contexts.toml").write_text("current = 'prod'\n")
+    for variables in ({"CAIRN_CONTEXT": "prod", "CAIRN_ENDPOINT": urls(cluster.nodes)}, {"XDG_CONFIG_HOME": directory}):
+        with mock.patch.dict(os.environ, variables, clear=True):
+            raises(ValueError, cairn_client.connect)
+
+
+def test_certificates_and_stores(make_cluster, directory):
+    secure = stores.Certified(make_cluster, directory, 1, ["shop"])
+    secure.add_tenant("shop")
+    url, (certificate, key) = urls(secure.cluster.nodes, "https"), secure.files("shop")
+    content = os.urandom(500_000)
+    connect(url, ca=secure.ca, client_cert=certificate, client_key=key).set("a", content)
+    shop, default, missing = (connect(url, ca=secure.ca, token=lambda: secure.token + "\n", store=store)
+                              for store in ("shop", "", "missing"))
+    assert shop.get("a").data == next(shop.watch("a")).value == content and default.get("a") is None
+    assert failure(missing.get, "a").reason == "no_such_store"
+    for untrusting in (connect(url, ca=""), connect(url.replace("127.0.0.1", "localhost"), ca=secure.ca)):
+        error = failure(untrusting.set, "a", "1")
+        assert (error.reason, error.outcome) == ("tls_failed", "not_applied"), error
+
+
+def check_installation(cluster, directory, source):
+    target = os.path.join(directory, "installed")
+    subprocess.run([sys.executable, "-m", "pip", "install", "--quiet", "--no-index", "--no-deps", "--no-build-isolation",
+                    "--no-cache-dir", "--target", target, source], check=True)
+    assert {"py.typed", "LICENSE"} <= {path.name for path in pathlib.Path(target).rglob("*")}
+    with program(cluster.nodes, "print(cairn_client.__path__[0], cairn.get('none'))", PYTHONPATH=target) as process:
+        assert output_of(process) == [f"{target}/cairn_client None"]
+
+
+def test_install_from_wheel(cluster, directory):
+    first, second = (make_package(os.path.join(directory, name), "--format", "wheel") for name in "ab")
+    assert filecmp.cmp(first, second, shallow=False)
+    check_installation(cluster, directory, first)
+
+
+@harness.long
+def test_install_from_git(cluster, directory):
+    shutil.copytree(SOURCE, os.path.join(directory, "server/client/python"), symlinks=True)
+    shutil.copy(os.path.join(harness.ROOT, "LICENSE"), directory)
+    subprocess.run(["sh", "-ec", "git init -q; git add .; git -c user.name=test -c user.email=t@localhost commit -qm all"],
+                   cwd=directory, env=harness.clean_environment(GIT_CONFIG_GLOBAL="/dev/null"), check=True)
+    check_installation(cluster, directory, f"git+file://{directory}#subdirectory=server/client/python")
