@@ -55,7 +55,8 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //      records deleted stores in its identity; configurations list the retired disks; stores can be
 //      suspended and moved (suspension.h)
 //  22  snapshots and backups have named extensions, which a reader may skip or must know
-//      (catalog.h); a move records whether an operator has suspended the store
+//      (catalog.h); a move records whether an operator has suspended the store; the log on disk
+//      has checkpoints (server/store/snapshot/checkpointer.h)
 using Version = std::uint32_t;
 constexpr Version latest_version = 22;
 constexpr Version tokens_version = 4;
@@ -83,6 +84,7 @@ constexpr Version retired_disks_version = 21;
 constexpr Version suspension_version = 21;
 constexpr Version extensions_version = 22;
 constexpr Version suspended_move_version = 22;
+constexpr Version checkpoints_version = 22;
 // The versions up to this one rise as soon as all members support them.
 constexpr Version last_undelayed_version = 20;
 // The format of backups, unless a client asks for another. It stays behind latest_version, so that

@@ -4,13 +4,6 @@
 
 namespace cairn::server {
 
-namespace {
-
-// Earlier releases load all entries after the snapshot into memory, which may not hold them.
-constexpr fsm::Version checkpoints_version = 22;
-
-}  // namespace
-
 double Checkpointer::fill() const {
     return static_cast<double>(replay_bytes_) /
            (log_per_data_ * static_cast<double>(state_.sizes().usage.bytes) + 1);
@@ -22,8 +15,9 @@ bool Checkpointer::is_possible(raft::Index snapshot_index) const {
     // The indexes leap after an inherited state, so a replay couldn't tell that entries are
     // missing.
     const bool has_own_snapshot = snapshot_index > node_.core().configuration().inherited_index;
-    return can_read_log_ && state_.summary().version() >= checkpoints_version && has_own_snapshot &&
-           fill() < fill_max && trimmer_.continues(snapshot_index) &&
+    // Earlier releases load all entries after the snapshot into memory, which may not hold them.
+    return can_read_log_ && state_.summary().version() >= fsm::checkpoints_version &&
+           has_own_snapshot && fill() < fill_max && trimmer_.continues(snapshot_index) &&
            storage_.log_state() == raft::LogState::intact;
 }
 
