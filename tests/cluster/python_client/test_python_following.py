@@ -28,6 +28,19 @@ def test_whole_transactions_and_failing_callback(cluster, name):
     raises(TypeError, operator.setitem, folder.values, "a", "1")
 
 
+def test_a_slash_means_a_folder_and_async_callbacks_are_rejected(cluster, name):
+    async def callback(*_):
+        pass
+
+    with connect(cluster.nodes) as cairn:
+        folder, single = cairn.events(f"{name}/"), cairn.events(f"{name}/", prefix=False)
+        cairn.set(f"{name}/a", "in the folder")
+        cairn.set(f"{name}/", "the name itself")
+        assert [next(folder).value, next(single).value] == ["in the folder", "the name itself"]
+        raises(TypeError, cairn.follow, f"{name}/", callback)
+        raises(TypeError, lambda: cairn.watch(name, on_synced=callback))
+
+
 def test_revoked_token(make_cluster):
     cluster = make_cluster(1)
     cluster.require_tokens()

@@ -1,5 +1,6 @@
 """Checks arguments, and encodes them for the HTTP API."""
 import base64
+import inspect
 import math
 import re
 from collections.abc import Mapping
@@ -29,6 +30,11 @@ def check_type(what: str, given: object, *types: type) -> None:
         raise TypeError(f"{what} must be {' or '.join(kind.__name__ for kind in types)}, not {type(given).__name__}")
 
 
+def check_callback(what: str, given: object) -> None:
+    if inspect.iscoroutinefunction(given):
+        raise TypeError(f"{what} must not be async; pass a function that calls loop.call_soon_threadsafe()")
+
+
 def seconds_of(what: str, given: Duration, least: float = 0.001) -> float:
     check_type(what, given, int, float, timedelta, str)
     if isinstance(given, str):
@@ -46,6 +52,8 @@ def duration_text(seconds: float) -> str:
 
 
 def moment_text(moment: Moment | None) -> str | None:
+    if isinstance(moment, float):
+        raise TypeError("a number means an index; for a Unix time, pass datetime.fromtimestamp(seconds)")
     check_type("a moment", moment, int, datetime, timedelta, str, type(None))
     if isinstance(moment, datetime):
         return moment.astimezone(timezone.utc).strftime("%Y-%m-%dT%H:%M:%S.%fZ")

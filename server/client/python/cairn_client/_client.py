@@ -108,12 +108,12 @@ class Client:
         """Loads a folder and keeps it current. Calls on_change(values) now, and from a thread after each change."""
         return Folder(self._nodes, prefix, on_change, self._nodes.call_seconds(timeout))
 
-    def watch(self, name: Name, *, prefix: bool = False, on_synced: Callable[[], object] | None = None,
+    def watch(self, name: Name, *, prefix: bool | None = None, on_synced: Callable[[], object] | None = None,
               timeout: Duration | None = None) -> Stream:
         """Iterates over the current value and its updates. The timeout applies only to the first connection."""
         return Stream(self._nodes, "watch", name, prefix, None, self._nodes.call_seconds(timeout), on_synced)
 
-    def events(self, name: Name, *, prefix: bool = False, cursor: str | int | None = None,
+    def events(self, name: Name, *, prefix: bool | None = None, cursor: str | int | None = None,
                on_synced: Callable[[], object] | None = None, timeout: Duration | None = None) -> Stream:
         """Iterates over every change after this call, or after `cursor`, which can also be an index."""
         check_type("cursor", cursor, str, int, type(None))

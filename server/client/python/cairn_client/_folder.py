@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Mapping
 from types import MappingProxyType
 
-from ._arguments import Name, bytes_of
+from ._arguments import Name, bytes_of, check_callback
 from ._connection import pause
 from ._errors import CairnError, UnavailableError, log
 from ._nodes import Nodes
@@ -22,7 +22,6 @@ def _restart_in_child() -> None:
     for folder in list(_folders):
         # A callback that forks keeps its thread.
         if folder._thread is not threading.current_thread():
-            folder._current_until = 0
             folder._start(None)
 
 
@@ -38,6 +37,7 @@ class Folder:
     """
 
     def __init__(self, nodes: Nodes, prefix: Name, on_change: Callable[[Values], object] | None, seconds: float) -> None:
+        check_callback("on_change", on_change)
         self.values: Values = MappingProxyType({})
         self._nodes, self._on_change, self._seconds = nodes, on_change, seconds
         self._path, self._prefix = stream_path("watch", prefix, True), bytes_of("prefix", prefix)
@@ -123,6 +123,7 @@ class Folder:
                 self._connection_error = error
                 # Nodes block an address that keeps sending a wrong token.
                 if isinstance(error, CairnError) and error.status == 401 and not self._nodes.rotates_token:
+                    log.error("Stopped following %s, because its token was rejected", self._path)
                     break
                 pause(0.1 if isinstance(error, UnavailableError) and not error.reason else 2, self._is_closed)
         _folders.discard(self)

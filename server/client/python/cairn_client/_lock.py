@@ -83,7 +83,7 @@ class Lock:
             except ConflictError as error:
                 has_reached_cluster = True
                 if time.monotonic() >= deadline:
-                    error.args = (f"{self.name!r} is locked.",)
+                    error.args = (f"{self.name!r} is locked. To wait longer, set `wait`.",)
                     raise
             except CairnError as error:
                 # If all candidates gave up, nobody would lead once the store has space again.

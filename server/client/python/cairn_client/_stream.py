@@ -5,7 +5,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from urllib.parse import SplitResult
 
-from ._arguments import Name, check_type, name_path, with_query
+from ._arguments import Name, bytes_of, check_callback, check_type, name_path, with_query
 from ._connection import FAILURES, Cancelled, Connection, pause, unreachable
 from ._errors import CairnError, UnavailableError, error_of, log
 from ._nodes import Nodes
@@ -81,8 +81,10 @@ class Subscription:
 class Stream(Iterator[Change]):
     """The iterator of watch() and events(). One thread reads it, and any thread may close it."""
 
-    def __init__(self, nodes: Nodes, kind: str, name: Name, prefix: bool, cursor: str | None, seconds: float,
+    def __init__(self, nodes: Nodes, kind: str, name: Name, prefix: bool | None, cursor: str | None, seconds: float,
                  on_synced: Callable[[], object] | None) -> None:
+        check_callback("on_synced", on_synced)
+        prefix = bytes_of("name", name).endswith(b"/") if prefix is None else prefix
         self._nodes, self._path, self._seconds = nodes, stream_path(kind, name, prefix), seconds
         self._is_watch, self._is_prefix, self._on_synced = kind == "watch", prefix, on_synced
         self._cursor, self._cluster, self._pid = cursor, "0", os.getpid()
