@@ -6,6 +6,15 @@
 #include "server/etcd/methods/method_support.h"
 
 namespace cairn::server::etcd {
+namespace {
+
+bool is_learner_in(const ClusterStatus& cluster) {
+    return std::ranges::any_of(cluster.members, [&](const MemberStatus& member) {
+        return member.id == cluster.node && !member.voter;
+    });
+}
+
+}  // namespace
 
 // Clients look for the members before they sign in. Only those with a token see the Raft addresses.
 Awaitable<Reply> member_list(Call& call, std::string_view bytes) {
@@ -53,15 +62,19 @@ Awaitable<Reply> node_status(Call& call, std::string_view bytes) {
     }
     etcdserverpb::StatusResponse response;
     response.set_version(std::string(server_version));
-    response.set_dbsize(static_cast<std::int64_t>(cluster->data.usage.bytes));
+    response.set_storageversion(std::string(cluster_version));
+    response.mutable_downgradeinfo();
+    // Clients divide by both sizes.
+    response.set_dbsize(
+        std::max<std::int64_t>(static_cast<std::int64_t>(cluster->data.usage.bytes), 1));
+    response.set_dbsizequota(
+        static_cast<std::int64_t>(cluster->data.max_bytes.value_or(INT64_MAX)));
     response.set_dbsizeinuse(response.dbsize());
     response.set_leader(cluster->leader);
     response.set_raftindex(cluster->commit_index);
     response.set_raftterm(cluster->term);
     response.set_raftappliedindex(cluster->applied_index);
-    response.set_islearner(std::ranges::any_of(cluster->members, [&](const MemberStatus& member) {
-        return member.id == cluster->node && !member.voter;
-    }));
+    response.set_islearner(is_learner_in(*cluster));
     if (!cluster->ready) {
         response.add_errors(cluster->leader == 0 ? "etcdserver: no leader"
                                                  : "cairn: " + cluster->not_ready_reason);
@@ -107,8 +120,11 @@ Awaitable<Reply> authenticate(Call& call, std::string_view bytes) {
     }
     Caller& caller = call.context.caller;
     caller.identify(request.password(), call.service.view().tokens);
+    // A client that hears of no authentication goes on without a token, also on other nodes.
+    const bool seems_open = caller.state() == Caller::State::anyone;
     const Result<ClusterStatus> cluster =
-        co_await ask(call.service, call.context, GetStatus{{Consistency::local}});
+        co_await ask(call.service, call.context,
+                     GetStatus{{seems_open ? Consistency::linearizable : Consistency::local}});
     if (!cluster && cluster.error().cause == Cause::unauthorized) {
         co_return Reply{{GrpcCode::invalid_argument,
                          "etcdserver: authentication failed, invalid user ID or password"}};
@@ -125,10 +141,14 @@ Awaitable<Reply> authenticate(Call& call, std::string_view bytes) {
     co_return success(call, call.context.receipt.served->revision, response);
 }
 
-Awaitable<std::string> check_health(Call& call, bool is_serializable) {
+Awaitable<std::string> check_health(Call& call, HealthCheck kind) {
+    const bool is_serializable = kind != HealthCheck::linearizable_read;
     CheckHealth check;
     check.read.consistency = is_serializable ? Consistency::local : Consistency::linearizable;
     const Result<ClusterStatus> cluster = co_await call.service.call(call.context, check);
+    if (cluster && kind == HealthCheck::non_learner && is_learner_in(*cluster)) {
+        co_return "not supported for learner";
+    }
     if (!cluster || is_serializable) {
         co_return cluster ? "" : cluster.error().detail;
     }

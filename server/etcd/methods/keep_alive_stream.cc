@@ -88,7 +88,7 @@ Task KeepAliveStream::renew(std::shared_ptr<KeepAliveStream> self, fsm::LeaseId 
         renewal =
             success(call, call.service.view(call.context).revision, response);  // TTL 0 says so
     } else {
-        renewal = failure(call, written.error());
+        renewal = Reply{stream_status_for(written.error(), context.caller)};
     }
     self->announce();
 }

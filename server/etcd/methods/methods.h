@@ -23,10 +23,10 @@ class Message;
 
 namespace cairn::server::etcd {
 
-// Clients choose their features by it. Kubernetes asks for progress from 3.5.13 on, and kubeadm
-// refuses less than 3.5.24. Version 3.6 has other errors in JSON, and more fields in Status.
-inline constexpr std::string_view server_version = "3.5.33";
-inline constexpr std::string_view cluster_version = "3.5.0";
+// Clients choose their features by it. Kubernetes asks for progress from 3.5.13 on, and etcd's Go
+// client can refuse a version that is more than one behind its own.
+inline constexpr std::string_view server_version = "3.7.1";
+inline constexpr std::string_view cluster_version = "3.7.0";
 
 enum class GrpcCode : std::uint8_t {
     ok = 0,
@@ -52,6 +52,8 @@ struct Status {
 
 // etcd's error for a problem of the service.
 Status status_for(const Problem& problem);
+// The same for a stream that is already open.
+Status stream_status_for(const Problem& problem, const Caller& caller);
 
 // The largest request that a method takes; a larger one gets etcd's error.
 std::size_t request_bytes_max(const ServiceOptions& options);
@@ -141,8 +143,12 @@ std::span<const Method> methods();
 // For any other gRPC or JSON path: Unimplemented, with Cairn's way to do that if there is one.
 Status unimplemented(std::string_view path);
 
-// For GET /health: why this node can't serve the API; empty: it can. Needs no token. With
-// `is_serializable` it asks only whether the node runs, as liveness probes do.
-Awaitable<std::string> check_health(Call& call, bool is_serializable);
+enum class HealthCheck : std::uint8_t {
+    serializable_read,  // the node runs
+    linearizable_read,  // it can serve the API
+    non_learner,
+};
+// Returns why the node fails the check, or an empty string. It needs no token.
+Awaitable<std::string> check_health(Call& call, HealthCheck kind);
 
 }  // namespace cairn::server::etcd

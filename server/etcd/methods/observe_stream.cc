@@ -82,7 +82,7 @@ Task ObserveStream::run(std::shared_ptr<ObserveStream> self, std::string prefix)
         if (self->has_read_ && is_temporary(*problem) && !lacks_leader) {
             co_await self->pause_.wait(self->service_->executor());
         } else {
-            self->finish(status_for(*problem, self->context_.caller));
+            self->finish(stream_status_for(*problem, self->context_.caller));
         }
     }
 }

@@ -121,7 +121,16 @@ Status status_for(const Problem& problem, const Caller& caller) {
     // After "invalid auth token", clients sign in and try again, which can't help a certificate.
     if (problem.cause == Cause::unauthorized && caller.state() == Caller::State::unknown &&
         !caller.has_sent_token()) {
-        return {GrpcCode::permission_denied, "cairn: " + problem.detail};
+        return status_for({.cause = Cause::forbidden});
+    }
+    return status_for(problem);
+}
+
+// The stream may have begun before authentication was turned on. Clients sign in and resume only
+// after this code; one that has no password is refused then.
+Status stream_status_for(const Problem& problem, const Caller& caller) {
+    if (problem.cause == Cause::unauthorized && !caller.has_sent_token()) {
+        return {GrpcCode::unavailable, "etcdserver: user name is empty"};
     }
     return status_for(problem);
 }

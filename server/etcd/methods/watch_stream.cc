@@ -216,7 +216,7 @@ void WatchStream::refuse_watch(std::string reason) {
 
 // Clients open the stream again if it ends as unavailable, but give up a watch that is refused.
 void WatchStream::refuse_watch(const Problem& problem) {
-    Status status = status_for(problem, context_.caller);
+    Status status = stream_status_for(problem, context_.caller);
     const std::string_view code = status.code == GrpcCode::permission_denied  ? "PermissionDenied"
                                   : status.code == GrpcCode::unauthenticated  ? "Unauthenticated"
                                   : status.code == GrpcCode::invalid_argument ? "InvalidArgument"
@@ -236,7 +236,7 @@ void WatchStream::refuse_watch(const Problem& problem) {
 Task WatchStream::begin_progress() {
     const Result<fsm::TxnReading> revisions = co_await read_revisions(Consistency::local);
     if (!revisions) {
-        co_return finish(status_for(revisions.error(), context_.caller));
+        co_return finish(stream_status_for(revisions.error(), context_.caller));
     }
     const auto has_started = [&](const auto& entry) {
         return entry.second.watch->start_revision() <= revisions->revision;
@@ -334,7 +334,7 @@ bool WatchStream::serve_watch(WatchId id, std::string& out) {
         }
     }
     if (next == Watch::Next::failed) {
-        Status status = status_for(watch.problem());
+        Status status = stream_status_for(watch.problem(), context_.caller);
         // Clients resume their watches only after this code.
         status.code =
             status.code == GrpcCode::resource_exhausted ? GrpcCode::unavailable : status.code;

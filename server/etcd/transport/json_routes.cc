@@ -5,9 +5,9 @@
 #include <tuple>
 
 #include "server/base/append.h"
-#include "server/base/json_text.h"
 #include "server/base/percent.h"
 #include "server/connections/http/allowed_origins.h"
+#include "server/etcd/transport/probes.h"
 #include "server/etcd/transport/transport.h"
 
 namespace cairn::server::etcd {
@@ -59,17 +59,6 @@ std::optional<GrpcCode> check_json_destination(const ApiOptions& api, const Http
     return std::nullopt;
 }
 
-Task report_health(Call call, std::string_view target, HttpResponse& response) {
-    const std::string query = "&" + std::string(split_target(target).second) + "&";
-    const bool is_serializable = query.find("&serializable=true&") != std::string::npos;
-    const std::string reason = co_await check_health(call, is_serializable);
-    response.status = reason.empty() ? 200 : 503;
-    response.body =
-        reason.empty() ? R"({"health":"true","reason":)" : R"({"health":"false","reason":)";
-    append_json_string(reason, response.body);
-    response.body += "}";
-}
-
 }  // namespace
 
 const Method* route_json(const HttpRequest& http, Context& context) {
@@ -78,7 +67,7 @@ const Method* route_json(const HttpRequest& http, Context& context) {
     context.method = method_names[method_number(http.method)];
     context.route = method != nullptr      ? method->grpc_path
                     : path == version_path ? version_path
-                    : path == health_path  ? health_path
+                    : is_probe_path(path)  ? health_path
                                            : no_route;
     const RequestTrace trace = trace_of(http);
     context.request_id = trace.request_id;
@@ -107,11 +96,11 @@ Awaitable<std::optional<GrpcCode>> answer_without_method(GatewayState& gateway,
     }
     if (context.route == version_path) {
         append_all(response.body, R"({"etcdserver":")", server_version, R"(","etcdcluster":")",
-                   cluster_version, R"("})");
+                   cluster_version, R"(","storage":")", cluster_version, R"("})");
     } else {
         // After its deadline, a probe still gets an answer.
         std::ignore = apply_deadline(deadline_after(json_timeout_of(http)), service, context);
-        co_await report_health({service, context}, http.target, response);
+        co_await answer_probe({service, context}, http.target, response);
     }
     co_return GrpcCode::ok;
 }

@@ -139,7 +139,7 @@ Awaitable<Status> require_token(Service& service, Context& context) {
 Status review_token(const Service& service, Caller& caller) {
     caller.refresh(service.view().tokens);
     const std::optional<Problem> refusal = caller.refusal();
-    return refusal ? status_for(*refusal, caller) : Status();
+    return refusal ? stream_status_for(*refusal, caller) : Status();
 }
 
 int http_status_of(GrpcCode code) {

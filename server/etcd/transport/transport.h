@@ -15,7 +15,7 @@
 namespace cairn::server::etcd {
 
 inline constexpr std::string_view version_path = "/version";
-inline constexpr std::string_view health_path = "/health";
+inline constexpr std::string_view health_path = "/health";  // also the route of other probes
 
 // The largest request of a client without a valid token. The methods that it may call need less.
 inline constexpr std::size_t strangers_request_bytes_max = 4096;

@@ -179,9 +179,10 @@ def test_members_and_status(etcd_cluster):
             members, status = client.call("MemberList")["members"], client.call("Status")
             assert [(member["ID"], member["clientURLs"]) for member in members] == \
                 [(each.id, [f"http://{each.etcd_address}"]) for each in etcd_cluster.nodes]
-            assert (status["header"]["member_id"], status["leader"], status["version"]) == (node.id, leader.id, "3.5.33")
+            assert (status["header"]["member_id"], status["leader"], status["version"]) == (node.id, leader.id, "3.7.1")
             assert list(client.call("Alarm")) == ["header"]
-            assert json.loads(client.request("GET", "/version")[1]) == {"etcdserver": "3.5.33", "etcdcluster": "3.5.0"}
+            assert json.loads(client.request("GET", "/version")[1]) == \
+                {"etcdserver": "3.7.1", "etcdcluster": "3.7.0", "storage": "3.7.0"}
 
 
 def test_other_methods_name_the_way_in_cairn(etcd_cluster):

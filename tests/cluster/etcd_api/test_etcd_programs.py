@@ -33,7 +33,7 @@ def test_etcdctl(make_cluster, directory):
 
     assert [member["clientURLs"][0] for member in json.loads(ctl("member", "list", "-w", "json"))["members"]] == \
         secure.urls.split(",")
-    assert "3.5.33" in ctl("endpoint", "status")
+    assert "3.7.1" in ctl("endpoint", "status")
     ctl("endpoint", "health")
     first = str(json.loads(ctl("put", "/k", "1", "-w", "json"))["header"]["revision"])
     assert ctl("txn", text='value("/k") = "1"\n\nput /k 2\n\nget /k\n\n').split() == ["SUCCESS", "OK"]

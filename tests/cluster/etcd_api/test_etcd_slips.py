@@ -29,14 +29,14 @@ def test_a_node_without_a_leader_is_alive(make_cluster):
         assert client.request("GET", "/health")[0] == 503
 
 
-def test_a_certificate_without_a_token_is_named(make_cluster, directory):
+def test_a_certificate_without_a_token_is_denied(make_cluster, directory):
     secure = Secure(make_cluster, directory)
     certs = f"{directory}/certs"
     assert run("certs", certs, "--client", "nobody").returncode == 0
     secure.tls.load_cert_chain(f"{certs}/clients/nobody.crt", f"{certs}/clients/nobody.key")
     with secure.client(secure.nodes[0]) as client:
         error = etcd.error_of(client.get, "a")
-    assert error.code == etcd.PERMISSION_DENIED and '"nobody"' in error.message and "--certificate" in error.message, error
+    assert error.args == (etcd.PERMISSION_DENIED, "etcdserver: permission denied"), error
 
 
 def test_a_client_certificate_is_for_no_member(directory):

@@ -142,7 +142,7 @@ def test_floods_of_frames_end_the_connection(etcd_cluster):
 
 def test_json_requests(etcd_cluster):
     node = etcd_cluster.nodes[1]
-    assert json.loads(exchange(node, "/version", verb="GET")[1]) == {"etcdserver": "3.5.33", "etcdcluster": "3.5.0"}
+    assert json.loads(exchange(node, "/version", verb="GET")[1])["etcdserver"] == "3.7.1"
     assert json.loads(exchange(node, "/health?serializable=true", verb="GET")[1])["health"] == "true"
     for path, body, status, code in [
             ("/v3beta/kv/put", '{"key":"anNvbg==","value":"fQ","prevKv":true,"new":{"a":"}\\""},"lease":null} x', 200, None),

@@ -27,7 +27,7 @@ BYTES_FIELDS = {"key", "keys", "range_end", "value"}
 NUMBER_FIELDS = {
     "cluster_id", "member_id", "revision", "raft_term", "create_revision", "mod_revision", "version", "lease", "count",
     "deleted", "watch_id", "compact_revision", "ID", "TTL", "grantedTTL", "dbSize", "dbSizeInUse", "leader", "raftIndex",
-    "raftTerm", "raftAppliedIndex"}
+    "raftTerm", "raftAppliedIndex", "dbSizeQuota"}
 (INVALID_ARGUMENT, NOT_FOUND, PERMISSION_DENIED, RESOURCE_EXHAUSTED, FAILED_PRECONDITION, OUT_OF_RANGE, UNIMPLEMENTED,
  UNAVAILABLE, UNAUTHENTICATED) = 3, 5, 7, 8, 9, 11, 12, 14, 16
 

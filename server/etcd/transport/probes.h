@@ -1,0 +1,15 @@
+// etcd's /health, /livez and /readyz. They need no token. For the gateway thread.
+#pragma once
+
+#include <string_view>
+
+#include "server/connections/http/http_response.h"
+#include "server/etcd/methods/methods.h"
+
+namespace cairn::server::etcd {
+
+bool is_probe_path(std::string_view path);
+// `target` has such a path. The arguments must outlive the task.
+Task answer_probe(Call call, std::string_view target, HttpResponse& response);
+
+}  // namespace cairn::server::etcd
