@@ -40,8 +40,7 @@ void ChangeScan::run_out(const TimedCursor& oldest) {
 ScanProgress ChangeScan::step(const History& history, std::size_t& work_left) {
     const TimedCursor& oldest = history.oldest_timed();
     const Cursor floor = std::max(oldest.place, since);
-    std::vector<std::string> ends;
-    const std::vector<NameRange> ranges = ranges_of_prefixes(prefixes, ends);
+    const std::vector<NameRange> names = ranges_of(ranges);
     // The clock may have been set back before `since`.
     const bool may_have_some = oldest.time_ns <= latest_ns || oldest.place <= since;
     while (may_have_some && !has_more && place > floor) {
@@ -49,7 +48,7 @@ ScanProgress ChangeScan::step(const History& history, std::size_t& work_left) {
             return ScanProgress::more;
         }
         std::size_t work = 0;
-        const History::Batch batch = history.find_before(place, {ranges}, latest_ns, work);
+        const History::Batch batch = history.find_before(place, {names}, latest_ns, work);
         for (const Event* const event : batch.events) {
             if (has_more || Cursor::before(*event) < floor) {
                 break;

@@ -17,9 +17,9 @@ namespace cairn::fsm {
 
 struct ChangeScan {
     // What it looks for.
-    std::vector<std::string> prefixes = {""};  // names that start with one of these
-    std::string by = {};                       // the name of a token; empty: anybody
-    std::int64_t latest_ns = INT64_MAX;        // UTC
+    std::vector<NameBounds> ranges = {NameBounds::of_prefix("")};
+    std::string by = {};                 // the name of a token or user; empty: anybody
+    std::int64_t latest_ns = INT64_MAX;  // UTC
     Cursor since = {};
     std::size_t limit = 1;
     bool keys_only = false;  // values may lack their bytes
@@ -32,7 +32,7 @@ struct ChangeScan {
     std::int64_t oldest_ns = 0;
 
     bool is_done() const { return has_more || place <= since; }
-    // For an event under one of the prefixes.
+    // For an event in one of the ranges.
     bool wants(std::string_view author, std::int64_t time_ns) const;
     // Takes the next event that it wants, unless that is before `since`, or the page is full.
     void add(Event event);

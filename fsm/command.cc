@@ -11,6 +11,7 @@
 #include "fsm/etcd/txn.h"
 #include "fsm/state_machine.h"
 #include "fsm/text.h"
+#include "fsm/user_command.h"
 
 namespace cairn::fsm {
 
@@ -295,8 +296,16 @@ bool is_etcd_command(std::string_view command) {
 
 bool changes_tokens(std::string_view command) {
     // The encoders write this field first, so that the others need not be parsed.
-    constexpr char tag = server::v1::Command::kTokensFieldNumber << 3 | 2;
-    return command.starts_with(tag);
+    constexpr char tokens_tag = server::v1::Command::kTokensFieldNumber << 3 | 2;
+    constexpr char users_tag = server::v1::Command::kUsersFieldNumber << 3 | 2;
+    return command.starts_with(tokens_tag) || command.starts_with(users_tag);
+}
+
+bool grows_tokens(std::string_view command) {
+    server::v1::Command parsed;
+    return changes_tokens(command) &&
+           parsed.ParseFromArray(command.data(), static_cast<int>(command.size())) &&
+           (parsed.has_users() ? grows_users(parsed.users()) : parsed.tokens().revoke() == 0);
 }
 
 TokenId token_revoked_by(std::string_view command) {
@@ -321,6 +330,9 @@ bool needs_room(std::string_view command) {
                                return token.kind() ==
                                       static_cast<std::uint32_t>(Token::Kind::token);
                            });
+    }
+    if (parsed.has_users()) {
+        return grows_users(parsed.users());
     }
     if (parsed.has_store()) {
         return parsed.store().has_create();

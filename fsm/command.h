@@ -59,8 +59,10 @@ bool needs_room(std::string_view command);
 // Whether it has an EtcdCommand, as protobuf writes it.
 bool is_etcd_command(std::string_view command);
 
-// Whether it creates or revokes access tokens.
+// Whether it creates or revokes access tokens, or changes users or roles.
 bool changes_tokens(std::string_view command);
+// Whether it is such a command, and makes the table take more memory.
+bool grows_tokens(std::string_view command);
 // The token that it revokes, or 0.
 TokenId token_revoked_by(std::string_view command);
 

@@ -1,5 +1,6 @@
-// Hashes what a move must keep: the values with their revisions and leases, and the tokens that
-// don't expire. Two clusters compare their results, so the hash must not change between releases.
+// Hashes what a move must keep: the values with their revisions and leases, the tokens that
+// don't expire, and the users and roles. Two clusters compare their results, so the hash must not
+// change between releases.
 //
 // For the thread that owns the state machine. The store must stay suspended between the steps.
 #pragma once
@@ -8,6 +9,7 @@
 #include <cstdint>
 #include <string>
 
+#include "cairn/server/v1/command.pb.h"
 #include "fsm/snapshot_format.h"
 #include "fsm/state_machine.h"
 
@@ -33,6 +35,11 @@ class ContentDigest {
                 digest_.add(token->hash);
                 digest_.add(token->certificate);
             }
+        }
+        if (const UserTable& users = machine.tokens()->users(); !users.empty()) {
+            server::v1::UserTable message;
+            users.encode(message);
+            digest_.add(message.SerializeAsString());
         }
         return false;
     }

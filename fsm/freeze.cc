@@ -57,9 +57,10 @@ Freeze Freeze::decode(const server::v1::SnapshotFields& fields) {
     return {fields.successor(), fence, Suspension::decode(fields.suspension())};
 }
 
-// Ids come from hashes of secrets that the nodes draw, so their sum is as good as a hash.
+// Ids come from hashes of secrets that the nodes draw, so their sum is as good as a hash. The
+// revision of the users is 0 if there are none.
 std::uint64_t digest_of_tokens(const TokenTable& tokens) {
-    std::uint64_t sum = 0;
+    std::uint64_t sum = tokens.users().revision();
     for (const Token* const token : tokens.tokens()) {
         sum += token->kind == Token::Kind::token ? token->id : 0;
     }

@@ -11,6 +11,7 @@
 #include "fsm/text.h"
 #include "fsm/token_command.h"
 #include "fsm/transaction.h"
+#include "fsm/user_command.h"
 
 namespace cairn::fsm {
 
@@ -86,14 +87,16 @@ Status check_freeze(const Freeze& freeze, const server::v1::Command& command) {
     const Index reservation = command.tokens().reservation();
     const bool is_from_client = command.has_value() || command.has_tokens() ||
                                 command.has_transaction() || command.has_etcd() ||
-                                command.has_forget();
+                                command.has_forget() || command.has_users();
     if ((freeze.is_frozen() && is_from_client) ||
         (reservation != 0 && reservation <= freeze.fenced_index)) {
         return Status::frozen;
     }
     // An operator may want to lock a client out before resuming. During a move this is refused,
     // because the copy would miss the revocation.
-    const bool is_allowed = command.tokens().revoke() != 0 && !freeze.suspension.is_for_move();
+    const bool is_allowed =
+        (command.tokens().revoke() != 0 || takes_access_away(command.users())) &&
+        !freeze.suspension.is_for_move();
     return freeze.suspension.is_suspended && is_from_client && !is_allowed ? Status::suspended
                                                                            : Status::ok;
 }
@@ -137,6 +140,8 @@ Output StateMachine::Interpreter::run(std::string_view bytes, bool is_awaited) {
             return {};
         case server::v1::Command::kTokens:
             return run(command.tokens());
+        case server::v1::Command::kUsers:
+            return run(command.users());
         case server::v1::Command::kTransaction: {
             const auto write = decode_transaction(command.transaction(), machine_.version_);
             invalid.kind = Output::Kind::transaction;
@@ -231,6 +236,27 @@ Output StateMachine::Interpreter::run(const server::v1::TokenCommand& command) {
     return output;
 }
 
+Output StateMachine::Interpreter::run(const server::v1::UserCommand& command) {
+    // Only a node that has checked the password sends a sign-in.
+    const bool is_sign_in = command.action() == server::v1::UserCommand::SIGN_IN;
+    const Status status = machine_.version_ < users_version ? Status::invalid
+                          : is_sign_in                      ? Status::ok
+                                                            : check_administrator();
+    if (status != Status::ok) {
+        return {.status = status, .kind = Output::Kind::etcd};
+    }
+    const SharedTokens before = machine_.tokens_;
+    server::v1::EtcdOutput output;
+    output.set_refusal(static_cast<std::uint32_t>(
+        run_user_command(command, machine_.applied_index_, machine_.tokens_)));
+    if (machine_.tokens_ != before) {
+        machine_.side_effects_ = SideEffects::command;
+    }
+    return {.kind = Output::Kind::etcd,
+            .index = machine_.revision_,
+            .value = Value{Bytes(output.SerializeAsString()), machine_.applied_index_}};
+}
+
 Output StateMachine::Interpreter::run(const server::v1::EtcdCommand& command, bool is_awaited) {
     if (machine_.version_ < etcd_version) {
         return {.status = Status::invalid, .kind = Output::Kind::etcd};
@@ -290,7 +316,7 @@ Status StateMachine::Interpreter::check_administrator() const {
     if (sender_token_ == nullptr) {
         return machine_.tokens_->trusts(sender_) ? Status::ok : Status::unauthorized;
     }
-    return sender_token_->allows(Access::admin, {}) ? Status::ok : Status::forbidden;
+    return sender_token_->allows(Access::admin) ? Status::ok : Status::forbidden;
 }
 
 Status StateMachine::Interpreter::forget(Index index) {

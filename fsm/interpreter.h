@@ -20,6 +20,7 @@ class StateMachine::Interpreter {
     void set_clock(const server::v1::ClockCommand& command);
     void raise_version(const server::v1::VersionCommand& command);
     Output run(const server::v1::TokenCommand& command);
+    Output run(const server::v1::UserCommand& command);
     Output run(const server::v1::EtcdCommand& command, bool is_awaited);
     Output run(const server::v1::StoreCommand& command);
     Output run(const server::v1::FreezeCommand& command);

@@ -41,14 +41,12 @@ bool LeaseIndex::may_write_tied(const Token& token, std::string_view lease) cons
         return true;
     }
     for (auto next = tied->second.begin(); next != tied->second.end();) {
-        const auto grant = std::ranges::find_if(token.grants, [&](const Grant& each) {
-            return (*next)->name().starts_with(each.prefix) &&
-                   token.allows(Access::write, each.prefix);
-        });
-        if (grant == token.grants.end()) {
+        const std::string_view name = (*next)->name();
+        if (!token.allows({Access::write_only, name})) {
             return false;
         }
-        next = tied->second.upper_bound(*grant);
+        const std::optional<std::string_view> end = token.rights->end_of_writable(name);
+        next = end ? tied->second.lower_bound(*end) : tied->second.end();
     }
     return true;
 }

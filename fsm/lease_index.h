@@ -22,11 +22,7 @@ class LeaseIndex {
     struct NameOrder {
         using is_transparent = void;
         bool operator()(const Stored* a, const Stored* b) const { return a->name() < b->name(); }
-        // A grant is equivalent to the names that it covers.
-        bool operator()(const Grant& a, const Stored* b) const {
-            return a.prefix < b->name().substr(0, a.prefix.size());
-        }
-        bool operator()(const Stored* a, const Grant& b) const { return a->name() < b.prefix; }
+        bool operator()(const Stored* a, std::string_view b) const { return a->name() < b; }
     };
     // By the name of a lease, the values that end with it. No set is empty.
     using Ties = std::map<std::string, std::set<const Stored*, NameOrder>, std::less<>>;

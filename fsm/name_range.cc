@@ -6,13 +6,8 @@
 
 namespace cairn::fsm {
 
-namespace {
-
-constexpr std::string_view after_reserved = ".etcd-leases0";
 static_assert(after_reserved.back() == reserved_prefix.back() + 1 &&
               after_reserved.starts_with(reserved_prefix.substr(0, reserved_prefix.size() - 1)));
-
-}  // namespace
 
 std::string_view NameRange::prefix() const {
     if (is_one() || (!is_open() && end <= first)) {
@@ -67,13 +62,15 @@ std::string end_of_prefix(std::string_view prefix) {
     return end;
 }
 
-std::vector<NameRange> ranges_of_prefixes(const std::vector<std::string>& prefixes,
-                                          std::vector<std::string>& ends) {
-    std::vector<NameRange> ranges(prefixes.size());
-    ends.resize(prefixes.size());
-    for (std::size_t i = 0; i < prefixes.size(); ++i) {
-        ends[i] = end_of_prefix(prefixes[i]);
-        ranges[i] = {prefixes[i], ends[i], true};
+NameBounds NameBounds::of_prefix(std::string_view prefix) {
+    return {std::string(prefix), end_of_prefix(prefix)};
+}
+
+std::vector<NameRange> ranges_of(const std::vector<NameBounds>& bounds) {
+    std::vector<NameRange> ranges;
+    ranges.reserve(bounds.size());
+    for (const auto& [first, end] : bounds) {
+        ranges.push_back({first, end, true});
     }
     return ranges;
 }

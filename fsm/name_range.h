@@ -16,6 +16,7 @@ namespace cairn::fsm {
 
 // The values that are numbered leases (etcd/leases.h) are in no range of the etcd API.
 inline constexpr std::string_view reserved_prefix = ".etcd-leases/";
+inline constexpr std::string_view after_reserved = ".etcd-leases0";
 inline bool is_reserved(std::string_view name) {
     return name.starts_with(reserved_prefix);
 }
@@ -41,8 +42,11 @@ struct NameRange {
 
 // Owns the strings of a NameRange.
 struct NameBounds {
+    static NameBounds of_prefix(std::string_view prefix);
+
     std::string first;
     std::string end;
+    friend bool operator==(const NameBounds&, const NameBounds&) = default;
 };
 
 // A union of ranges, with lookups in logarithmic time. It keeps their views.
@@ -60,9 +64,8 @@ class NameSet {
 // The `end` of the range of all names that start with `prefix`.
 std::string end_of_prefix(std::string_view prefix);
 
-// The ranges of the names that start with these prefixes. They are views of both arguments.
-std::vector<NameRange> ranges_of_prefixes(const std::vector<std::string>& prefixes,
-                                          std::vector<std::string>& ends);
+// Views of the argument, which include the reserved names.
+std::vector<NameRange> ranges_of(const std::vector<NameBounds>& bounds);
 
 // Takes a protobuf message with a key and a range_end.
 NameRange range_of(const auto& message) {

@@ -399,15 +399,18 @@ void SnapshotLoader::on_tokens() {
     const std::string_view bytes = record_.substr(snapshot::tokens_head_bytes);
     std::optional<TokenTable> tokens = TokenTable::decode(bytes);
     const auto fits = [this](const Token* token) {
-        return is_index(token->index) && is_deadline(token->deadline_ns) &&
+        return (token->kind == Token::Kind::user || is_index(token->index)) &&
+               is_deadline(token->deadline_ns) &&
                (token->deadline_ns == 0 || token->deadline_ns > header_.time_ns);
     };
-    if (!tokens || !std::ranges::all_of(tokens->tokens(), fits)) {
+    if (!tokens || !std::ranges::all_of(tokens->tokens(), fits) ||
+        (!only_scans_ && !tokens->users().empty() && header_.version < users_version)) {
         return fail("invalid access tokens");
     }
     digest_.add(bytes);
     if (only_scans_) {
         Scanned& scanned = scanned_.emplace(bytes_taken_, digest_);
+        scanned.tokens_version = tokens->users().empty() ? 0 : users_version;
         for (const Token* const token : tokens->tokens()) {
             scanned.tokens_version = std::max(scanned.tokens_version, version_of_grants(*token));
         }

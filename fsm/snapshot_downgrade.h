@@ -27,8 +27,8 @@ class SnapshotDowngrade {
         std::string store_name;  // the original's, which the head may lack
     };
 
-    // `version` is at least stores_version. The result has a later one if a token or a suspension
-    // needs that.
+    // `version` is at least stores_version. The result has a later one if a token, a user or a
+    // suspension needs that.
     explicit SnapshotDowngrade(Version version) : wanted_(version), version_(version) {}
 
     // Takes the next `piece_bytes` of the original from offset() on, or all that it has left.

@@ -15,7 +15,7 @@ constexpr Output::Kind kind = Output::Kind::tokens;
 constexpr int created_at_once_max = 16;
 
 bool is_admin(const Token* sender) {
-    return sender != nullptr && sender->allows(Access::admin, {});
+    return sender != nullptr && sender->allows(Access::admin);
 }
 
 Status refusal(const Token* sender) {
@@ -42,7 +42,7 @@ const Token* parent_for(const Token& child, const Token* sender, Index index,
     }
     const bool is_sender = parent->id == sender->id;
     if (child.kind == Token::Kind::login) {
-        return is_sender && parent->kind == Token::Kind::token ? parent : nullptr;
+        return is_sender && can_be_parent(parent->kind, child.kind) ? parent : nullptr;
     }
     const bool is_new = parent->index == index;  // created by this command
     return parent->kind == Token::Kind::login && (is_sender || is_new) ? parent : nullptr;
@@ -76,7 +76,7 @@ Output add(Token token, const TokenCommandEntry& entry, const Token* sender, boo
     if (!is_valid_token(token) || version_of_grants(token) > entry.version) {
         return {.status = Status::invalid, .kind = kind};
     }
-    if (table.is_revoked(token.id)) {
+    if (table.is_revoked(token.id) || table.users().has_id(token.id)) {
         return {.status = Status::forbidden, .kind = kind};
     }
     if (const Token* const existing = table.find(token.id)) {
@@ -112,7 +112,7 @@ Output create(const server::v1::TokenCommand& command, const TokenCommandEntry& 
         }
     }
     // The way back in for an operator must not be blocked by too many tokens.
-    const bool is_full = next->size() > tokens_max && !command.by_operator();
+    const bool is_full = next->limited_size() > tokens_max && !command.by_operator();
     if (is_full || !next->can_spare(0)) {
         return {.status = Status::invalid, .kind = kind};
     }
@@ -161,7 +161,8 @@ Output revoke(TokenId id, const TokenCommandEntry& entry, SharedTokens& tokens) 
     if (!tokens->trusts(entry.sender) && !may_revoke(sender, target, *tokens)) {
         return {.status = refusal(sender), .kind = kind};
     }
-    if (target == nullptr) {
+    // Only the commands for users end a user or its password token.
+    if (target == nullptr || target->kind > Token::Kind::session) {
         return {.status = Status::not_found, .kind = kind};
     }
     Output output{.kind = kind, .index = target->index};

@@ -19,29 +19,37 @@ bool is_valid_grant(const Grant& grant) {
            is_storable_prefix(grant.prefix);
 }
 
-bool includes(Access granted, Access wanted) {
-    return granted == wanted || granted == Access::admin ||
-           (granted == Access::backup_all_stores && wanted == Access::backup) ||
-           (granted == Access::write && wanted == Access::read);
+bool is_user_record(const Token& token) {
+    return token.kind == Token::Kind::user || token.kind == Token::Kind::password;
 }
 
-// Sessions and sign-ins have a deadline.
+bool is_login_or_session(const Token& token) {
+    return token.kind == Token::Kind::login || token.kind == Token::Kind::session;
+}
+
+// Sessions and sign-ins have a deadline. Any user but root can lose its rights.
 bool keeps_the_way_in(const Token& token) {
-    return token.kind == Token::Kind::token && token.is_permanent_admin();
+    return token.kind == Token::Kind::user
+               ? token.user->name == root_name
+               : token.kind == Token::Kind::token && token.is_permanent_admin();
 }
 
+// The user table counts the records of its users.
 std::size_t memory_of(const Token& token) {
     constexpr std::size_t index_bytes = 256;
+    if (is_user_record(token)) {
+        return 0;
+    }
     return sizeof token + index_bytes + token.name.size() + 2 * token.certificate.size() +
-           sizeof(Grant) * token.grants.size() + prefix_bytes(token.grants);
+           sizeof(Grant) * token.grants.size() + prefix_bytes(token.grants) +
+           (token.parent == 0 ? token.rights->memory_bytes() : 0);
 }
 
 }  // namespace
 
-bool Token::allows(Access access, std::string_view names) const {
-    return kind != Kind::login && std::ranges::any_of(grants, [&](const Grant& grant) {
-               return includes(grant.access, access) && names.starts_with(grant.prefix);
-           });
+bool Token::is_permanent_admin() const {
+    return deadline_ns == 0 && kind != Kind::login &&
+           std::ranges::count(grants, Access::admin, &Grant::access) > 0;
 }
 
 bool RevokedTokens::contains(TokenId id) const {
@@ -82,9 +90,11 @@ TokenTable TokenTable::for_store(Index index, std::int64_t time_ns, std::int64_t
     TokenTable table = *this;
     table.remove_all();
     table.is_of_store_ = true;
+    table.set_users(users_);
     for (const Token* const each : tokens()) {
         const bool has_expired = each->deadline_ns != 0 && each->deadline_ns <= from_ns;
-        if (each->kind == Token::Kind::token && !has_expired) {
+        if ((each->kind == Token::Kind::token && !has_expired) ||
+            each->kind == Token::Kind::password) {
             Token token = *each;
             token.index = std::min(token.index, index);
             token.is_from_file = false;
@@ -104,6 +114,24 @@ const Token* TokenTable::find_by_certificate(std::string_view common_name) const
     const auto* const found =
         by_certificate_.lower_bound(std::pair(std::string(common_name), TokenId{0}));
     return found == nullptr || found->first != common_name ? nullptr : find(found->second);
+}
+
+const Token* TokenTable::find_user(std::string_view name) const {
+    const User* const user = users_.is_enabled() ? users_.find_user(name) : nullptr;
+    return user == nullptr ? nullptr : find(user->id);
+}
+
+const Token* TokenTable::password_token_of(TokenId user) const {
+    for (const TokenId id : children_of(user)) {
+        if (const Token* const child = find(id); child->kind == Token::Kind::password) {
+            return child;
+        }
+    }
+    return nullptr;
+}
+
+bool TokenTable::has_ordinary_tokens() const {
+    return std::ranges::count(tokens(), Token::Kind::token, &Token::kind) > 0;
 }
 
 TokenId TokenTable::owner_of(TokenId id) const {
@@ -128,9 +156,18 @@ std::int64_t TokenTable::next_deadline_ns() const {
 void TokenTable::insert(Token token) {
     const TokenId id = token.id;
     if (token.parent != 0) {
+        const Token& parent = *find(token.parent);
+        token.rights = parent.rights;
+        token.user = parent.user;
         children_.insert({token.parent, token.index, id});
+    } else {
+        token.rights =
+            token.user ? token.user->rights : std::make_shared<const Rights>(token.grants);
+    }
+    if (is_login_or_session(token)) {
         children_by_age_.insert({token.index, id});
     }
+    user_records_ += is_user_record(token) ? 1 : 0;
     if (token.deadline_ns != 0) {
         deadlines_.insert({token.deadline_ns, id});
     }
@@ -146,8 +183,11 @@ void TokenTable::erase(TokenId id) {
     const Token& token = *find(id);
     if (token.parent != 0) {
         children_.erase(Child(token.parent, token.index, id));
+    }
+    if (is_login_or_session(token)) {
         children_by_age_.erase(std::pair(token.index, id));
     }
+    user_records_ -= is_user_record(token) ? 1 : 0;
     if (token.deadline_ns != 0) {
         deadlines_.erase(std::pair(token.deadline_ns, id));
     }
@@ -172,8 +212,9 @@ std::vector<TokenId> TokenTable::children_of(TokenId parent) const {
 }
 
 void TokenTable::add(Token token) {
-    if (token.parent != 0) {
-        const std::vector<TokenId> siblings = children_of(token.parent);
+    if (is_login_or_session(token)) {
+        std::vector<TokenId> siblings = children_of(token.parent);
+        std::erase_if(siblings, [this](TokenId id) { return !is_login_or_session(*find(id)); });
         if (siblings.size() >= token_children_max) {
             remove(siblings.front());
         }
@@ -193,6 +234,43 @@ void TokenTable::remove(TokenId id) {
     }
 }
 
+void TokenTable::update_user(TokenId id, const std::shared_ptr<const User>& user) {
+    Token token = *find(id);
+    token.user = user;
+    erase(id);
+    insert(std::move(token));
+    for (const TokenId child : children_of(id)) {  // at most four levels deep
+        update_user(child, user);
+    }
+}
+
+void TokenTable::set_users(UserTable users) {
+    const UserTable before = std::exchange(users_, std::move(users));
+    before.for_each_user([&](const std::shared_ptr<const User>& old) {
+        const User* const same = users_.is_enabled() ? users_.find_user(old->name) : nullptr;
+        if (same == nullptr || same->id != old->id) {
+            remove(before.is_enabled() ? old->id : 0);
+        } else if (const Token* const token = same->password_hash != old->password_hash
+                                                  ? password_token_of(old->id)
+                                                  : nullptr) {
+            remove(token->id);
+        }
+    });
+    if (!users_.is_enabled()) {
+        return;
+    }
+    users_.for_each_user([this](const std::shared_ptr<const User>& user) {
+        if (const Token* const record = find(user->id); record == nullptr) {
+            insert({.id = user->id,
+                    .kind = Token::Kind::user,
+                    .name = author_name(user->name),
+                    .user = user});
+        } else if (record->user != user) {
+            update_user(user->id, user);
+        }
+    });
+}
+
 void TokenTable::mark_from_file(TokenId id) {
     Token token = *find(id);
     token.is_from_file = true;
@@ -201,7 +279,7 @@ void TokenTable::mark_from_file(TokenId id) {
 }
 
 void TokenTable::make_room(std::size_t count) {
-    while (size() + count > tokens_max && children_by_age_.size() > 0) {
+    while (limited_size() + count > tokens_max && children_by_age_.size() > 0) {
         remove(children_by_age_.first()->second);
     }
 }
@@ -226,14 +304,20 @@ bool TokenTable::has_valid_parent(const Token& token) const {
     return parent != nullptr && parent->grants == token.grants && parent->name == token.name &&
            parent->index <= token.index &&
            (parent->deadline_ns == 0 || token.deadline_ns <= parent->deadline_ns) &&
-           parent->kind ==
-               (token.kind == Token::Kind::login ? Token::Kind::token : Token::Kind::login);
+           can_be_parent(parent->kind, token.kind) &&
+           (token.kind != Token::Kind::password ||
+            (!parent->user->password_hash.empty() && password_token_of(parent->id) == nullptr));
 }
 
 std::string TokenTable::encode() const {
     server::v1::TokenTable message;
     for (const Token* token : tokens()) {
-        encode_token(*token, *message.add_tokens());
+        if (token->kind != Token::Kind::user) {
+            encode_token(*token, *message.add_tokens());
+        }
+    }
+    if (!users_.empty()) {
+        users_.encode(*message.mutable_users());
     }
     message.mutable_revoked_from_files()->Add(revoked_from_files_.ids().begin(),
                                               revoked_from_files_.ids().end());
@@ -260,30 +344,50 @@ std::optional<TokenTable> TokenTable::decode(std::string_view bytes) {
         table.revoked_others_.ids().size() > revoked_tokens_max) {
         return std::nullopt;
     }
-    for (const server::v1::Token& token : message.tokens()) {
-        Token decoded = decode_token(token);
-        if (!is_valid_token(decoded) || table.find(decoded.id) != nullptr ||
-            table.find_by_certificate(decoded.certificate) != nullptr) {
-            return std::nullopt;
-        }
-        table.insert(std::move(decoded));
+    std::optional<UserTable> users = UserTable::decode(message.users());
+    if (!users) {
+        return std::nullopt;
     }
-    const bool is_complete = (table.empty() || table.can_spare(0)) &&
-                             std::ranges::all_of(table.tokens(), [&table](const Token* token) {
-                                 return table.has_valid_parent(*token);
-                             });
+    table.set_users(std::move(*users));
+    using Kind = Token::Kind;
+    // Parents come first. A token of another kind is left out, and so fails the comparison below.
+    for (const Kind wanted : {Kind::token, Kind::password, Kind::login, Kind::session}) {
+        for (const server::v1::Token& token : message.tokens()) {
+            if (token.kind() != static_cast<std::uint32_t>(wanted)) {
+                continue;
+            }
+            Token decoded = decode_token(token);
+            if (!is_valid_token(decoded) || table.is_id_taken(decoded.id) ||
+                table.find_by_certificate(decoded.certificate) != nullptr ||
+                !table.has_valid_parent(decoded)) {
+                return std::nullopt;
+            }
+            table.insert(std::move(decoded));
+        }
+    }
+    const bool is_complete = !table.requires_credentials() || table.can_spare(0);
     return is_complete && table.encode() == bytes ? std::optional(std::move(table)) : std::nullopt;
+}
+
+bool can_be_parent(Token::Kind parent, Token::Kind child) {
+    using Kind = Token::Kind;
+    return child == Kind::password ? parent == Kind::user
+           : child == Kind::session
+               ? parent == Kind::login
+               : child == Kind::login && parent != Kind::login && parent != Kind::session;
 }
 
 bool is_valid_token(const Token& token) {
     const bool is_child = token.kind != Token::Kind::token;
+    const bool is_password = token.kind == Token::Kind::password;
     return token.hash.size() == token_hash_bytes && token.id == token_id_of(token.hash) &&
-           token.kind <= Token::Kind::session && is_child == (token.parent != 0) &&
+           (token.kind <= Token::Kind::session || is_password) && is_child == (token.parent != 0) &&
            !token.name.empty() && token.name.size() <= token_name_bytes_max &&
-           valid_name(token.name) && !token.grants.empty() &&
+           valid_name(token.name) && (is_child || !token.grants.empty()) &&
            token.grants.size() <= token_grants_max &&
            prefix_bytes(token.grants) <= token_prefix_bytes_max &&
-           token.deadline_ns >= (is_child ? 1 : 0) &&
+           (is_password ? token.deadline_ns == 0 && is_bcrypt_salt(token.salt)
+                        : token.deadline_ns >= (is_child ? 1 : 0) && token.salt.empty()) &&
            token.certificate.size() <= (is_child ? 0 : token_certificate_bytes_max) &&
            is_valid_utf8(token.certificate) && std::ranges::all_of(token.grants, is_valid_grant);
 }
@@ -331,6 +435,7 @@ void encode_token(const Token& token, server::v1::Token& message) {
     message.set_index(token.index);
     message.set_is_from_file(token.is_from_file);
     message.set_certificate(token.certificate);
+    message.set_salt(token.salt);
 }
 
 Token decode_token(const server::v1::Token& message) {
@@ -343,7 +448,8 @@ Token decode_token(const server::v1::Token& message) {
                 .deadline_ns = message.deadline_ns(),
                 .index = message.index(),
                 .is_from_file = message.is_from_file(),
-                .certificate = message.certificate()};
+                .certificate = message.certificate(),
+                .salt = message.salt()};
     for (const server::v1::Grant& grant : message.grants()) {
         token.grants.push_back({grant.prefix(),
                                 static_cast<Access>(std::min(grant.access(), invalid)),

@@ -4,8 +4,8 @@
 // share. The two have most of their memory in common. Deterministic. Only hashes of tokens are
 // stored, so that nobody can log in with a backup.
 //
-// Authentication is on as soon as the table has a token. Then it always has a permanent one for an
-// administrator, so that it can't lock everybody out by itself.
+// Authentication is on as soon as the table has a token, or its users are enabled. Then it always
+// has a permanent token of an administrator or the user root, so that it can't lock everybody out.
 //
 // Other stores than the default one are administered by the cluster's administrators, whom their
 // tables don't know. The gateway checks those, and their commands have no sender.
@@ -21,8 +21,10 @@
 #include <utility>
 #include <vector>
 
+#include "fsm/rights.h"
 #include "fsm/shared_set.h"
 #include "fsm/types.h"
+#include "fsm/users.h"
 
 namespace cairn::server::v1 {
 class Token;
@@ -31,15 +33,12 @@ class TokenTable;
 
 namespace cairn::fsm {
 
-// Identifies a token in commands, logs and lists. Made from its hash; never 0.
-using TokenId = std::uint64_t;
-
 constexpr std::size_t token_hash_bytes = 32;  // SHA-256
 constexpr std::size_t token_name_bytes_max = 100;
 constexpr std::size_t token_certificate_bytes_max = 256;
 constexpr std::size_t token_grants_max = 16;
 constexpr std::size_t token_prefix_bytes_max = 1024;  // of all its grants together
-constexpr std::size_t tokens_max = 10'000;
+constexpr std::size_t tokens_max = 10'000;            // without users and their password tokens
 // Limit for encode(). Operators' tokens may exceed tokens_max.
 constexpr std::size_t token_table_bytes_max = std::size_t{32} << 20;
 // Sessions and sign-ins of one token; the oldest end when there are more.
@@ -48,54 +47,37 @@ constexpr std::size_t token_children_max = 32;
 // Remembered of each kind, see TokenTable::is_revoked().
 constexpr std::size_t revoked_tokens_max = 10'000;
 
-// `write` includes `read`, and `admin` includes all others. `backup` allows downloading backups;
-// since cluster version 9. `backup_all_stores` extends that to every store, if the token is of the
-// default one; since version 18.
-enum class Access : std::uint8_t {
-    read = 1,
-    write = 2,
-    admin = 3,
-    backup = 4,
-    backup_all_stores = 5
-};
-
-// The others are for the whole cluster.
-constexpr bool takes_prefix(Access access) {
-    return access == Access::read || access == Access::write;
-}
-
-// Access to all names that start with `prefix`.
-struct Grant {
-    std::string prefix;
-    Access access = Access::read;
-    // The token can't grow Usage::bytes of the prefix beyond it, whatever its other grants allow.
-    // 0: no limit. Only for Access::write; since cluster version 8.
-    std::uint64_t max_bytes = 0;
-    friend bool operator==(const Grant&, const Grant&) = default;
-};
-
 struct Token {
     enum class Kind : std::uint8_t {
         token = 0,
-        login = 1,    // a browser's cookie, which can only create sessions
-        session = 2,  // works like the token that signed in, for a short time
+        login = 1,     // a browser's cookie, which can only create sessions
+        session = 2,   // works like the token that signed in, for a short time
+        user = 3,      // stands for an enabled user; it has no secret, and isn't stored
+        password = 4,  // what the password of its parent, a user, is exchanged for
     };
 
     TokenId id = 0;
     Kind kind = Kind::token;
-    TokenId parent = 0;  // of a login or session: it ends with this token
+    TokenId parent = 0;  // it ends with this token; 0 for Kind::token and Kind::user
     std::string hash;
-    std::string name;  // for people
-    std::vector<Grant> grants;
+    std::string name;              // for people
+    std::vector<Grant> grants;     // empty if it belongs to a user
     std::int64_t deadline_ns = 0;  // log time; 0: permanent
     Index index = 0;               // log index of the command that created it
     bool is_from_file = false;     // a node has it in --admin-token-file; since cluster version 7
     // Client certificates with this common name have its rights. Empty: none. Since version 10.
     std::string certificate = {};
+    std::string salt = {};  // Kind::password: bcrypt makes the secret of this and the password
 
-    // Whether it may do this with all names that start with `name`. A login may do nothing.
-    bool allows(Access access, std::string_view name) const;
-    bool is_permanent_admin() const { return deadline_ns == 0 && allows(Access::admin, {}); }
+    // The table derives these two. A token shares them with its parent.
+    SharedRights rights = nullptr;
+    std::shared_ptr<const User> user = nullptr;  // null unless it is a user or belongs to one
+
+    // These two are only for the tokens of a table. A login may do nothing.
+    bool allows(const NameUse& use) const { return kind != Kind::login && rights->allows(use); }
+    bool allows(Access access) const { return allows(NameUse::of_prefix(access, {})); }
+    // Whether its own grants say so, which those of a user's tokens never do.
+    bool is_permanent_admin() const;
 };
 
 // The ids of the latest revoked_tokens_max, oldest first.
@@ -118,20 +100,38 @@ class TokenTable {
     const Token* find(TokenId id) const;
     // Null if there is none. No two tokens have the same one.
     const Token* find_by_certificate(std::string_view common_name) const;
-    // The token that `id` is, or has signed in with; 0: none.
+    // Whether a token or a user has it, even a user that isn't enabled.
+    bool is_id_taken(TokenId id) const { return find(id) != nullptr || users_.has_id(id); }
+    // The token or user that `id` is, or has signed in with; 0: none.
     TokenId owner_of(TokenId id) const;
     // In the order of their ids. O(n).
     std::vector<const Token*> tokens() const;
     std::size_t size() const { return tokens_.size(); }
-    bool empty() const { return size() == 0; }
+    // Whether it has no token, no user and no role.
+    bool empty() const { return size() == 0 && users_.empty(); }
+    // Whether it has a token or its users are enabled. For the default store, this protects the
+    // whole cluster.
+    bool requires_credentials() const { return size() > 0; }
+    // Whether there are tokens of Kind::token.
+    bool has_ordinary_tokens() const;
+    // The number that tokens_max limits.
+    std::size_t limited_size() const { return size() - user_records_; }
+    const UserTable& users() const { return users_; }
+    // Null if there is none, or if the users aren't enabled.
+    const Token* find_user(std::string_view name) const;
+    // Null until the user has signed in with its current password.
+    const Token* password_token_of(TokenId user) const;
     // What it takes with its indexes, estimated.
     std::size_t memory_bytes() const {
-        return memory_bytes_ + sizeof(TokenId) * revoked_others_.ids().size();
+        return memory_bytes_ + users_.memory_bytes() +
+               sizeof(TokenId) * revoked_others_.ids().size();
     }
     // Whether it is of another store than the default one.
     bool is_of_store() const { return is_of_store_; }
     // Whether this sender (0: none) may do everything without a token of the table.
-    bool trusts(TokenId sender) const { return is_of_store_ ? sender == 0 : empty(); }
+    bool trusts(TokenId sender) const {
+        return is_of_store_ ? sender == 0 : !requires_credentials();
+    }
     // The next deadline, or 0 if nothing expires.
     std::int64_t next_deadline_ns() const;
 
@@ -150,9 +150,13 @@ class TokenTable {
     void remember_revoked(TokenId id, bool is_from_file);
     // `id` is in the table.
     void mark_from_file(TokenId id);
-    // What was revoked stays revoked. Afterwards it is a table of the default store.
+    // Also ends the tokens of users that are gone, disabled or have another password, and gives
+    // the others their new rights. O(users).
+    void set_users(UserTable users);
+    // Removes the users and roles, too. What was revoked stays revoked. Afterwards it is a table of
+    // the default store.
     void remove_all();
-    // The table of a new store that has these tokens, without their sessions. `index` and
+    // The table of a new store that has these tokens and users, without their sessions. `index` and
     // `time_ns` are those of its first state; `from_ns` is the time of the state that has this
     // table.
     TokenTable for_store(Index index, std::int64_t time_ns, std::int64_t from_ns) const;
@@ -174,7 +178,10 @@ class TokenTable {
     };
     using Child = std::tuple<TokenId, Index, TokenId>;  // its parent, index and id
 
+    // Its parent, if it has one, is in the table.
     void insert(Token token);
+    // Replaces a token and its descendants by copies with the rights of `user`.
+    void update_user(TokenId id, const std::shared_ptr<const User>& user);
     // Only this one, which is in the table.
     void erase(TokenId id);
     // Oldest first.
@@ -187,6 +194,8 @@ class TokenTable {
     SharedSet<Child> children_;
     SharedSet<std::pair<Index, TokenId>> children_by_age_;
     SharedSet<std::pair<std::int64_t, TokenId>> deadlines_;
+    UserTable users_;
+    std::size_t user_records_ = 0;  // of Kind::user and Kind::password
     std::size_t permanent_admins_ = 0;
     std::size_t memory_bytes_ = 0;
     bool is_of_store_ = false;
@@ -200,6 +209,8 @@ using SharedTokens = std::shared_ptr<const TokenTable>;
 // name, valid prefixes, prefixes only for reading and writing, max_bytes only for writing, and a
 // deadline for sessions and sign-ins.
 bool is_valid_token(const Token& token);
+
+bool can_be_parent(Token::Kind parent, Token::Kind child);
 
 // The cluster version that its grants and certificate need; 0: any that has tokens.
 Version version_of_grants(const Token& token);

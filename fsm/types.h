@@ -56,7 +56,7 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //      suspended and moved (suspension.h)
 //  22  snapshots and backups have named extensions, which a reader may skip or must know
 //      (catalog.h); a move records whether an operator has suspended the store; the log on disk
-//      has checkpoints (server/store/snapshot/checkpointer.h)
+//      has checkpoints (server/store/snapshot/checkpointer.h); users and roles (users.h)
 using Version = std::uint32_t;
 constexpr Version latest_version = 22;
 constexpr Version tokens_version = 4;
@@ -85,6 +85,7 @@ constexpr Version suspension_version = 21;
 constexpr Version extensions_version = 22;
 constexpr Version suspended_move_version = 22;
 constexpr Version checkpoints_version = 22;
+constexpr Version users_version = 22;
 // The versions up to this one rise as soon as all members support them.
 constexpr Version last_undelayed_version = 20;
 // The format of backups, unless a client asks for another. It stays behind latest_version, so that
@@ -92,6 +93,9 @@ constexpr Version last_undelayed_version = 20;
 constexpr Version default_backup_version = 20;
 
 using Index = std::uint64_t;
+// Identifies a token or a user in commands, logs and lists; never 0. A token's is made from its
+// hash.
+using TokenId = std::uint64_t;
 
 struct Value {
     Bytes bytes;                   // never null in a stored value
@@ -200,7 +204,32 @@ enum class Refusal : std::uint8_t {
     future_revision,
     too_many_keys,
     result_too_large,
+    // For users and roles, since cluster version 22.
+    no_user_name,
+    no_role_name,
+    auth_name_too_long,
+    no_permission,
+    invalid_management,
+    user_exists,
+    user_not_found,
+    role_exists,
+    role_not_found,
+    role_not_granted,
+    permission_not_granted,
+    no_root_user,
+    no_root_role,
+    too_many_grants,
+    too_many_users,
+    tokens_remain,
+    wrong_password,
+    // Only the service uses these.
+    user_without_password,
+    password_too_long,
+    auth_not_enabled,
+    cluster_is_open,
+    node_needs_credentials,
 };
+constexpr Refusal last_refusal = Refusal::node_needs_credentials;
 
 // What a command did, or an earlier one with the same idempotency key.
 struct Output {

@@ -18,7 +18,10 @@ std::vector<NameUse> uses_of(const Write& write, Version version) {
     const Access to_lease = version >= strict_access_version ? Access::write : Access::read;
     std::vector<NameUse> uses;
     for (const Write::Operation& operation : write.operations) {
-        uses.push_back({operation.writes() ? Access::write : Access::read, operation.name});
+        const Access access = operation.writes() ? Access::write : Access::read;
+        uses.push_back(operation.action == Write::Action::remove_prefix
+                           ? NameUse::of_prefix(access, operation.name)
+                           : NameUse{access, operation.name});
         if (!operation.lease.empty()) {
             uses.push_back({to_lease, operation.lease});
         }
@@ -34,7 +37,7 @@ Status check_rights(const Write& write, TokenId sender, const TokenTable& tokens
     if (token == nullptr) {
         return Status::unauthorized;
     }
-    const auto is_allowed = [token](NameUse use) { return token->allows(use.access, use.name); };
+    const auto is_allowed = [token](const NameUse& use) { return token->allows(use); };
     return std::ranges::all_of(uses_of(write, version), is_allowed) ? Status::ok
                                                                     : Status::forbidden;
 }

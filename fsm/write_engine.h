@@ -114,11 +114,7 @@ struct Write {
     bool sees_overdue = false;
 };
 
-// A right that a write needs.
-struct NameUse {
-    Access access = Access::read;
-    std::string_view name;  // or a prefix
-};
+// The rights that a write needs.
 std::vector<NameUse> uses_of(const Write& write, Version version);
 // Status::ok, unauthorized or forbidden.
 Status check_rights(const Write& write, TokenId sender, const TokenTable& tokens, Version version);

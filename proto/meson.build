@@ -9,6 +9,7 @@ protoc_outputs = ['@BASENAME@.pb.cc', '@BASENAME@.pb.h']
 
 subdir('atomix/multiraft/atomic/value/v1')
 subdir('mvccpb')
+subdir('authpb')
 subdir('etcdserverpb')
 subdir('v3lockpb')
 subdir('v3electionpb')

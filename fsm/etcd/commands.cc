@@ -74,7 +74,7 @@ Status StateMachine::EtcdCommands::run_txn(const etcdserverpb::TxnRequest& txn, 
         fault != Refusal::none) {
         return refuse(fault);
     }
-    const auto is_allowed = [this](NameUse use) { return sender_->allows(use.access, use.name); };
+    const auto is_allowed = [this](const NameUse& use) { return sender_->allows(use); };
     if (sender_ != nullptr && !std::ranges::all_of(uses_of(txn), is_allowed)) {
         return Status::forbidden;
     }
@@ -155,6 +155,10 @@ Status StateMachine::EtcdCommands::grant_lease(LeaseId id, std::int64_t ttl_s) {
             return Status::grant_full;
         }
     }
+    // A lease's author is its owner. As in etcd, those of users have none.
+    if (sender_ != nullptr && sender_->user) {
+        machine_.author_ = nullptr;
+    }
     output_.set_ttl_s(std::max(ttl_s, lease_ttl_s_min));
     const std::string text = std::to_string(output_.ttl_s());
     return carry_out(Write::Operation{.action = Write::Action::put,
@@ -190,7 +194,7 @@ Status StateMachine::EtcdCommands::revoke_lease(LeaseId id) {
 
 // It ends the reads and watches of every user, but frees nothing: the history has its own limits.
 Status StateMachine::EtcdCommands::compact(std::int64_t revision) {
-    if (sender_ != nullptr && !sender_->allows(Access::write, {})) {
+    if (sender_ != nullptr && !sender_->allows(Access::write)) {
         return Status::forbidden;
     }
     if (revision == 0 && machine_.compact_index_ == 0) {

@@ -56,16 +56,16 @@ std::int64_t lease_ttl_ns(std::int64_t ttl_s) {
 }
 
 bool may_grant_leases(const Token* token) {
-    return token == nullptr ||
-           (token->kind != Token::Kind::login && std::ranges::any_of(token->grants, allows_writes));
+    return token == nullptr || (token->kind != Token::Kind::login &&
+                                (token->user || std::ranges::any_of(token->grants, allows_writes)));
 }
 
 bool may_use_lease(const Token* token, const Stored& lease) {
-    if (token == nullptr || token->allows(Access::write, lease.name())) {
+    if (token == nullptr || token->allows({Access::write, lease.name()})) {
         return true;
     }
     const Bytes owner = lease.notes().by;
-    return may_grant_leases(token) && (!owner || *owner == token->name);
+    return may_grant_leases(token) && (!owner || (!token->user && *owner == token->name));
 }
 
 bool may_change_lease(const Token* token, const Stored& lease, bool revokes,
@@ -85,7 +85,7 @@ std::uint64_t leases_max(const Token& token) {
         }
         count += grant.max_bytes / lease_bytes;
     }
-    return count;
+    return token.user ? UINT64_MAX : count;
 }
 
 }  // namespace cairn::fsm

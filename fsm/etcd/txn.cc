@@ -137,21 +137,28 @@ bool has_duplicate(const TxnRequest& txn) {
     return false;
 }
 
+// With prev_kv, a write also returns values.
+Access access_for_write(const auto& request) {
+    return request.prev_kv() ? Access::write : Access::write_only;
+}
+
 void add_uses(const TxnRequest& txn, std::vector<NameUse>& uses) {
     for (const Compare& compare : txn.compare()) {
-        uses.push_back({Access::read, range_of(compare).prefix()});
+        uses.push_back(NameUse::of_range(Access::read, range_of(compare)));
     }
     for (const Branch* const branch : {&txn.success(), &txn.failure()}) {
         for (const RequestOp& operation : *branch) {
             if (operation.has_request_range()) {
-                uses.push_back({Access::read, range_of(operation.request_range()).prefix()});
+                uses.push_back(
+                    NameUse::of_range(Access::read, range_of(operation.request_range())));
             } else if (operation.has_request_put()) {
-                uses.push_back({Access::write, operation.request_put().key()});
+                const etcdserverpb::PutRequest& put = operation.request_put();
+                uses.push_back(NameUse::of_range(access_for_write(put), {put.key()}));
             } else if (operation.has_request_txn()) {
                 add_uses(operation.request_txn(), uses);
             } else {
-                uses.push_back(
-                    {Access::write, range_of(operation.request_delete_range()).prefix()});
+                const etcdserverpb::DeleteRangeRequest& remove = operation.request_delete_range();
+                uses.push_back(NameUse::of_range(access_for_write(remove), range_of(remove)));
             }
         }
     }

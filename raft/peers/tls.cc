@@ -225,7 +225,8 @@ std::string TlsContext::use(const TlsFiles& files) {
         return files.key + ": this isn't the key of the certificate in " + files.certificate;
     }
     ERR_clear_error();
-    if (!files.client_ca.empty() && !accept_clients_of(files.client_ca)) {
+    if (!files.client_ca.empty() &&
+        !accept_clients_of(files.client_ca, files.requires_client_certificate)) {
         return fault_of(files.client_ca, "valid certificate");
     }
     if (files.ca.empty()) {
@@ -243,7 +244,7 @@ std::string TlsContext::use(const TlsFiles& files) {
 }
 
 // With a store of its own, so that this CA has no part in the chain of the server's certificate.
-bool TlsContext::accept_clients_of(const std::string& ca_file) {
+bool TlsContext::accept_clients_of(const std::string& ca_file, bool is_required) {
     const std::unique_ptr<X509_STORE, decltype(&X509_STORE_free)> store(X509_STORE_new(),
                                                                         X509_STORE_free);
     if (!store || X509_STORE_load_file(store.get(), ca_file.c_str()) != 1 ||
@@ -254,7 +255,9 @@ bool TlsContext::accept_clients_of(const std::string& ca_file) {
     STACK_OF(X509_NAME)* const names = SSL_load_client_CA_file(ca_file.c_str());
     SSL_CTX_set_client_CA_list(context_, names);
     X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context_), X509_V_FLAG_PARTIAL_CHAIN);
-    SSL_CTX_set_verify(context_, SSL_VERIFY_PEER, TlsSession::note_fault);
+    SSL_CTX_set_verify(context_,
+                       SSL_VERIFY_PEER | (is_required ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0),
+                       TlsSession::note_fault);
     check_each_connection(context_);
     return names != nullptr;
 }

@@ -29,6 +29,7 @@ struct TlsFiles {
     std::string ca;           // empty: the other side needs no certificate
     // For a server without `ca`: clients may have a certificate, which must be from this CA.
     std::string client_ca = {};
+    bool requires_client_certificate = false;  // only with `client_ca`
 };
 
 // Certificate, key and trusted certificates, ready for use. Immutable, for any thread.
@@ -55,7 +56,7 @@ class TlsContext {
     TlsContext();
     std::string use(const TlsFiles& files);
     // False if the file can't be used.
-    bool accept_clients_of(const std::string& ca_file);
+    bool accept_clients_of(const std::string& ca_file, bool is_required);
 
     SSL_CTX* context_;
     TlsChain chain_;

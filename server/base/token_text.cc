@@ -17,6 +17,7 @@
 namespace cairn::server {
 namespace {
 
+constexpr std::string_view password_token_start = "cairn_user.";
 constexpr std::size_t secret_bytes = 32;
 constexpr std::size_t token_characters_min = 32;
 constexpr std::size_t token_characters_max = 255;
@@ -26,6 +27,15 @@ bool is_token_character(char c) {
            c == '_' || c == '~' || c == '-';
 }
 
+std::string token_text_of(std::string_view start, std::string_view secret) {
+    std::string text(start);
+    append_base64(secret, text);
+    text.pop_back();  // the padding
+    std::ranges::replace(text, '+', '-');
+    std::ranges::replace(text, '/', '_');
+    return text;
+}
+
 }  // namespace
 
 std::string make_token() {
@@ -33,12 +43,23 @@ std::string make_token() {
     if (::getentropy(secret.data(), secret.size()) != 0) {
         throw std::system_error(errno, std::generic_category(), "no random numbers");
     }
-    std::string text = "cairn_";
-    append_base64(secret, text);
-    text.pop_back();  // the padding
-    std::ranges::replace(text, '+', '-');
-    std::ranges::replace(text, '/', '_');
-    return text;
+    return token_text_of("cairn_", secret);
+}
+
+std::string make_password_token(std::string_view key) {
+    return token_text_of(password_token_start, token_hash(key));
+}
+
+bool is_password_token_text(std::string_view text) {
+    return text.starts_with(password_token_start) && is_token_text(text);
+}
+
+bool is_etcd_token_text(std::string_view text) {
+    constexpr std::size_t simple_letters = 16;  // then a dot and an index
+    const bool is_simple =
+        text.size() > simple_letters + 1 && text.find('.') == simple_letters &&
+        text.find_first_not_of("0123456789", simple_letters + 1) == std::string_view::npos;
+    return is_simple || (text.starts_with("eyJ") && std::ranges::count(text, '.') == 2);
 }
 
 std::string token_hash(std::string_view token) {

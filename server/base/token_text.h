@@ -13,6 +13,13 @@ namespace cairn::server {
 // "cairn_" and 43 random characters. Can block until the system has enough entropy.
 std::string make_token();
 
+// The token that a user's password is exchanged for. `key` is what bcrypt has made of the password.
+std::string make_password_token(std::string_view key);
+// Whether make_password_token() could have returned it.
+bool is_password_token_text(std::string_view text);
+// Whether it has the form of a token of etcd: a simple one, or a JWT.
+bool is_etcd_token_text(std::string_view text);
+
 // The SHA-256 digest, 32 bytes. Only this is stored.
 std::string token_hash(std::string_view token);
 

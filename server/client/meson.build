@@ -78,6 +78,7 @@ client_sources = files(
   'session/members.cc',
   'session/rollout.cc',
   'session/session.cc',
+  'session/sign_in.cc',
   'terminal/cluster_text.cc',
   'terminal/output.cc',
   'terminal/text.cc',

@@ -25,6 +25,7 @@ struct ApiOptions {
     std::span<const DashboardFile> dashboard = dashboard_files();
     std::string cluster_name = {};  // empty: none
     bool has_client_ca = false;
+    bool requires_client_cert = false;
     bool has_etcd = false;
 };
 

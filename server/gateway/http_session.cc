@@ -41,9 +41,11 @@ ExcessConnections::Purpose purpose_of(const ApiRequest& request) {
 
 // Whether the caller's token may be newer than this node's state. A health check or a page must not
 // fail because its client happens to have a certificate, and /livez depends on no other node.
+// A sign-in replaces the token.
 bool needs_confirmation(const ApiRequest& request) {
     return request.context.caller.needs_confirmation() &&
-           (request.route == nullptr || request.route->path != "/livez") &&
+           (request.route == nullptr ||
+            (request.route->path != "/livez" && request.route->path != sign_in_path)) &&
            (request.route == nullptr || request.context.caller.has_wrong_store() ||
             !request.route->is_public || request.is_write || credentials_of(request.http));
 }
@@ -129,7 +131,7 @@ Awaitable<std::optional<HttpResponse>> HttpSession::respond() {
     ApiRequest request(http, gateway_->options.api, service, context_, socket_.is_secure());
     const std::optional<Problem> surplus =
         take_slot(context_, [&request] { return purpose_of(request); });
-    bool is_whole = !surplus && may_send_body();
+    bool is_whole = !surplus && may_send_body(request);
     if (is_whole && !reader_.take_arrived_body()) {
         is_whole = co_await reader_.read_body();
         if (!is_whole && !reader_.refusal()) {
@@ -206,11 +208,14 @@ Awaitable<std::optional<HttpResponse>> HttpSession::wait_for_node(const ApiReque
 }
 
 // Strangers can't make this node read large bodies.
-bool HttpSession::may_send_body() const {
+bool HttpSession::may_send_body(const ApiRequest& request) const {
+    constexpr std::size_t sign_in_bytes_max = 4096;
     const RequestHead& head = reader_.head();
     const bool may_be_new = context_.caller.needs_confirmation() && !head.chunked &&
                             head.content_length.value_or(0) <= Worker::small_request_bytes_max;
-    return !head.has_body() || context_.caller.is_admitted() || may_be_new;
+    const bool is_sign_in = request.context.route == sign_in_path && !head.chunked &&
+                            head.content_length.value_or(0) <= sign_in_bytes_max;
+    return !head.has_body() || context_.caller.is_admitted() || may_be_new || is_sign_in;
 }
 
 // Notices that the client of a long poll has disconnected, since nothing is read meanwhile. If the

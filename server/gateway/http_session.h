@@ -30,7 +30,7 @@ class HttpSession : public HttpConnection, public std::enable_shared_from_this<H
 
     // Answers a request whose head has come. None if the client is gone before the rest.
     Awaitable<std::optional<HttpResponse>> respond();
-    bool may_send_body() const;
+    bool may_send_body(const ApiRequest& request) const;
     Awaitable<HttpResponse> refuse_body(ApiRequest& request);
     // For room to work on a large body, and for the cluster's word on an unknown token. Returns the
     // response if the request can't go on.

@@ -174,8 +174,7 @@ SectionMask sections_by_author_and_time(const ChangeFile& file, const fsm::Chang
 }
 
 IoResult<void> scan_file(ChangeFile& file, RecordIndex& index, fsm::ChangeScan& scan) {
-    std::vector<std::string> ends;
-    const std::vector<fsm::NameRange> ranges = fsm::ranges_of_prefixes(scan.prefixes, ends);
+    const std::vector<fsm::NameRange> ranges = fsm::ranges_of(scan.ranges);
     const IoResult<SectionMask> sections =
         sections_for(file, index, {ranges}, sections_by_author_and_time(file, scan));
     RAFT_RETURN_IF_FAILED(sections);

@@ -44,11 +44,12 @@ void downgrade_command(fsm::Version version, const fsm::TokenTable& tokens, fsm:
 
 // Returns false if `version` can't express the side effects.
 bool append_downgraded_effects(fsm::Version version, const fsm::TokenTable& tokens,
-                               const Record& record, std::string& out) {
+                               bool keeps_users, const Record& record, std::string& out) {
     server::v1::SideEffects effects;
     server::v1::Command command;
     if (!effects.ParseFromString(std::string(record.body)) ||
-        !command.ParseFromString(effects.command()) || fsm::Redo::version_of(command) <= version) {
+        !command.ParseFromString(effects.command()) || fsm::Redo::version_of(command) <= version ||
+        (keeps_users && command.has_users())) {
         out += record.bytes;
         return true;
     }
@@ -89,7 +90,7 @@ bool append_downgraded_events(fsm::Version version, std::span<const Record> reco
 }  // namespace
 
 bool downgrade_part(fsm::Version version, const fsm::TokenTable& tokens,
-                    server::v1::HistoryPart& part) {
+                    server::v1::HistoryPart& part, bool keeps_users) {
     const std::string original = std::exchange(*part.mutable_records(), {});
     std::string_view rest = original;
     fsm::TimedCursor reached;
@@ -102,7 +103,8 @@ bool downgrade_part(fsm::Version version, const fsm::TokenTable& tokens,
             }
         }
         std::string entry;
-        if ((!first.is_event() && !append_downgraded_effects(version, tokens, first, entry)) ||
+        if ((!first.is_event() &&
+             !append_downgraded_effects(version, tokens, keeps_users, first, entry)) ||
             !append_downgraded_events(version, events, entry)) {
             encode_place(reached, *part.mutable_last());
             return reached.place.index != 0;

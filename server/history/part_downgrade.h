@@ -11,7 +11,8 @@ namespace cairn::history {
 //
 // The part is cut before the first entry that this version can't express. Returns false if that
 // leaves nothing: the client can get past that entry only with a new full backup.
+// With `keeps_users`, the commands for users stay, although they need a later version.
 [[nodiscard]] bool downgrade_part(fsm::Version version, const fsm::TokenTable& tokens,
-                                  server::v1::HistoryPart& part);
+                                  server::v1::HistoryPart& part, bool keeps_users = false);
 
 }  // namespace cairn::history

@@ -5,6 +5,27 @@
 #include "raft/core/invariant.h"
 
 namespace cairn::server {
+namespace {
+
+// Whether the command can keep somebody from other stores. `known` may be null, or out of date.
+bool may_lock_out(const v1::Command& command, const fsm::TokenTable* known) {
+    if (command.has_users()) {
+        const v1::UserCommand::Action action = command.users().action();
+        return action == v1::UserCommand::ENABLE || action == v1::UserCommand::DISABLE ||
+               action == v1::UserCommand::REMOVE_USER || action == v1::UserCommand::SET_PASSWORD ||
+               (action == v1::UserCommand::REVOKE_ROLE && command.users().role() == fsm::root_name);
+    }
+    if (command.tokens().revoke() == 0) {
+        return command.sender() == 0;  // the first token locks out everybody else
+    }
+    // A token that this node lacks may be anybody's. A login has the rights of its sessions.
+    const fsm::Token* const revoked =
+        known != nullptr ? known->find(command.tokens().revoke()) : nullptr;
+    return revoked == nullptr || revoked->user ||
+           revoked->rights->allows(fsm::NameUse::of_prefix(fsm::Access::backup_all_stores, {}));
+}
+
+}  // namespace
 
 bool ClusterAccess::admits(fsm::TokenId administrator) {
     // The time of the last turn would be wrong after a pause of the process.
@@ -55,14 +76,7 @@ Procedure<bool> ClusterAccess::run(Asked<Write>& asked) {
     const bool is_valid = command.ParseFromString(asked.query.command);
     RAFT_ASSERT(is_valid);
     const v1::TokenCommand& change = command.tokens();
-    const fsm::SharedTokens known = node_.metadata.tokens().visible();
-    const fsm::Token* const revoked = known ? known->find(change.revoke()) : nullptr;
-    // The first token locks out everybody else. A token that this node lacks may be anybody's.
-    const bool locks_out =
-        change.revoke() == 0
-            ? command.sender() == 0
-            : revoked == nullptr || revoked->allows(fsm::Access::backup_all_stores, {}) ||
-                  std::ranges::count(revoked->grants, fsm::Access::admin, &fsm::Grant::access) > 0;
+    const bool locks_out = may_lock_out(command, node_.metadata.tokens().visible().get());
     const bool binds = change.create_size() == 1 && !change.create(0).certificate().empty();
     if (!co_await (binds ? bind(asked, command) : pass_on(asked, command))) {
         co_return false;

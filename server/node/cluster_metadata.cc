@@ -46,6 +46,7 @@ StoreSetup ClusterMetadata::setup_of(fsm::StoreId store, const raft::CoreOptions
     setup.replica.lineage = {.founding_id = random.next() | 1U};
     setup.replica.operator_token.reset();
     setup.replica.needs_tokens = false;
+    setup.replica.accepts_plain_peers = false;
     setup.replica.disk_history.idle_interval_ns = 10 * ns_per_s;
     return setup;
 }

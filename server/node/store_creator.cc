@@ -293,7 +293,7 @@ Procedure<bool> StoreCreator::reserve_tokens(Creation& creation) {
     const fsm::SharedTokens tokens = node_.stores.replica_of(creation.entry.id)->summary().tokens();
     // The reservation keeps all others waiting, so it doesn't get the time of a restore.
     const std::int64_t deadline_ns = node_.procedures.now_ns() + 15 * ns_per_s;
-    co_return !creation.query.keeps_tokens || tokens->empty() ||
+    co_return !creation.query.keeps_tokens || !tokens->requires_credentials() ||
         (co_await node_.catalog.reserve(creation, {creation.entry.id, {}}, deadline_ns) &&
          co_await node_.catalog.confirm_tokens(creation, deadline_ns) &&
          may_keep(creation, *tokens));
@@ -420,12 +420,14 @@ bool StoreCreator::fits_disks(Creation& creation, std::uint64_t needed_bytes) co
 
 // A token or certificate must lead to one store.
 bool StoreCreator::may_keep(Creation& creation, const fsm::TokenTable& tokens) const {
-    if (!tokens.empty() && node_.metadata.tokens().may_administrate(0)) {
+    if (tokens.requires_credentials() && node_.metadata.tokens().may_administrate(0)) {
         return creation.refuse({StoreRefusal::changed,
                                 "The backup's tokens can't be kept, because this cluster has none; "
                                 "create a token for an administrator first."});
     }
-    const std::vector<const fsm::Token*> kept = tokens.tokens();
+    std::vector<const fsm::Token*> kept = tokens.tokens();
+    std::erase_if(kept,
+                  [](const fsm::Token* token) { return token->kind == fsm::Token::Kind::user; });
     const auto has_any = [&](const HostedStore* store) {
         const fsm::TokenTable& others = *store->replica()->summary().tokens();
         return store->visible && store->id() != creation.entry.replaces &&

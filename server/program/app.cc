@@ -212,6 +212,7 @@ RaftThreadOptions App::raft_options() {
     raft.replica.operator_token = security_.operator_token();
     raft.replica.needs_tokens =
         !options_.insecure && (options_.is_exposed() || security_.operator_token());
+    raft.replica.accepts_plain_peers = options_.insecure || !security_.members();
     raft.replica.random_seed = random_number();
     raft.replica.snapshot_files.sync = !options_.unsafe_no_fsync;
     raft.replica.disk.stall_ns =
@@ -227,6 +228,8 @@ ServiceOptions App::service_options() const {
     service.default_timeout_ms = options_.default_timeout_ms;
     service.lease_reads = options_.lease_reads;
     service.audit_log = security_.audit_log();
+    service.may_run_open =
+        !security_.operator_token() && (options_.insecure || !options_.is_exposed());
     set_client_limits(options_, limits_, service);
     return service;
 }
@@ -249,6 +252,7 @@ GatewayOptions App::gateway_options() const {
     gateway.tls = security_.clients();
     gateway.api.cluster_name = options_.cluster_name;
     gateway.api.has_client_ca = !options_.client_ca.empty();
+    gateway.api.requires_client_cert = options_.require_client_cert;
     gateway.api.has_etcd = options_.etcd.has_value();
     gateway.api.allowed_hosts = allowed_hosts(node_data_.advertised_address(options_));
     gateway.api.origins = {options_.allowed_origins, &view_.http_addresses};

@@ -51,10 +51,15 @@ class ClusterSearch {
         const auto ca_time = std::filesystem::last_write_time(options_.peer_ca, missing);
         if (std::exchange(ca_time_, ca_time) != ca_time || (token && *token != token_)) {
             token_ = token ? *token : token_;
+            // The members are likely to have the same setting, and others may refuse this
+            // certificate.
+            const bool needs_certificate = options_.require_client_cert;
             client_ = HttpClient({.token = token_,
                                   .ca = options_.peer_ca,
                                   .ca_option = "--peer-ca",
-                                  .trusts_system = true});
+                                  .trusts_system = true,
+                                  .certificate = needs_certificate ? options_.peer_cert : "",
+                                  .key = needs_certificate ? options_.peer_key : ""});
         }
         std::string error = token ? "" : "--admin-token-file: " + token.error().text;
         Presence presence = life_.presence();

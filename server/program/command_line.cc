@@ -148,8 +148,8 @@ void add_restore(CLI::App& app, CommandLineResult& result) {
                "1=HOST:PORT,2=HOST:PORT,…")
         .excludes(&raft);
     restore.add_flag("--keep-tokens", options.keep_tokens,
-                     "Keep the access tokens of the backup. Without this, clients need none\n"
-                     "until you create the first token");
+                     "Keep the access tokens, users and roles of the backup. Without this,\n"
+                     "clients need no credentials until you create the first token");
     restore.callback([&result, &options] {
         result.action = Action::restore;
         if (options.founders.empty()) {

@@ -164,7 +164,7 @@ bool NodeData::may_have_tokens() const {
     // A node that joined, or lost its disk, has yet to get its data from the others.
     const bool is_empty =
         data_.metadata().state.applied_index() == 0 && data_.metadata().log.start.entries.empty();
-    return !data_.metadata().state.tokens()->empty() ||
+    return data_.metadata().state.tokens()->requires_credentials() ||
            (is_empty && (identity().joined || identity().replaced_disk_id != 0)) ||
            std::ranges::any_of(data_.metadata().log.start.entries, [](const raft::Entry& entry) {
                return fsm::changes_tokens(entry.payload.view());

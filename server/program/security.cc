@@ -36,9 +36,10 @@ fsm::Token administrator(const std::string& text) {
 
 std::optional<StartRefusal> NodeSecurity::load(const ServeOptions& options) {
     std::optional<StartRefusal> refusal;
-    clients_ =
-        load_identity(options.client_ca.empty() ? "--tls-cert" : "--tls-cert and --client-ca",
-                      {options.tls_cert, options.tls_key, "", options.client_ca}, refusal);
+    clients_ = load_identity(
+        options.client_ca.empty() ? "--tls-cert" : "--tls-cert and --client-ca",
+        {options.tls_cert, options.tls_key, "", options.client_ca, options.require_client_cert},
+        refusal);
     members_ = load_identity("--peer-cert", {options.peer_cert, options.peer_key, options.peer_ca},
                              refusal);
     refusal = refusal ? refusal : load_token(options);
@@ -57,6 +58,11 @@ std::optional<StartRefusal> NodeSecurity::load_token(const ServeOptions& options
         const ParseResult<std::string> text = read_token_file(options.admin_token_file);
         if (!text) {
             return StartRefusal{2, "--admin-token-file: " + text.error().text};
+        }
+        if (is_password_token_text(*text)) {
+            return StartRefusal{2,
+                                "--admin-token-file: this is the token of a user's password, which "
+                                "ends with that password; use one from cairn token create --admin"};
         }
         operator_token_ = administrator(*text);
     }

@@ -11,6 +11,7 @@
 // the gateway thread. None of them waits.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -90,17 +91,12 @@ struct Claim {
         backup,          // also a token for backups; is audited
         cluster_backup,  // a token that may back up all stores
     };
-    struct Use {
-        fsm::Access access = fsm::Access::read;
-        std::string_view name;  // in the call
-        bool is_prefix = false;
-    };
 
     Who who = Who::token;
     // It is audited, and its problems say whether it was applied. The state machine or the leader
     // checks the rights again, so that a node that is behind can't accept what it should not.
     bool is_change = false;
-    boost::container::small_vector<Use, 1> uses = {};
+    boost::container::small_vector<fsm::NameUse, 1> uses = {};  // views of the call
     // For the audit log.
     std::string name = {};
     boost::container::small_vector<AuditedOperation, 1> operations = {};
@@ -109,12 +105,32 @@ struct Claim {
     std::optional<fsm::StoreId> store = {};  // none: the caller's
 };
 
+inline fsm::NameUse use_of(fsm::Access access, std::string_view name, bool is_prefix) {
+    return is_prefix ? fsm::NameUse::of_prefix(access, name) : fsm::NameUse{access, name};
+}
+
+// For the audit log: the first name that a call writes, or else the first that it reads.
+inline std::string_view main_name_of(const Claim& claim) {
+    const auto written = std::ranges::find_if(
+        claim.uses, [](const fsm::NameUse& use) { return use.access != fsm::Access::read; });
+    return claim.uses.empty()
+               ? std::string_view()
+               : (written != claim.uses.end() ? *written : claim.uses.front()).common_prefix();
+}
+
 // The defaults for the functions of a call.
 
 // The size of what query_of() has to go through.
 template <class Call>
 std::size_t bytes_of(const Call& /*call*/) {
     return 0;
+}
+
+// Whether query_of() leaves out what the caller may not read, so that a user's rights must be
+// current.
+template <class Call>
+bool needs_current_rights(const Call& /*call*/) {
+    return false;
 }
 
 // For the audit log.

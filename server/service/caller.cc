@@ -1,6 +1,7 @@
 #include "server/service/caller.h"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include <openssl/crypto.h>
@@ -45,7 +46,7 @@ void Caller::look_up(const TokenView& tokens, bool has_same_credentials) {
     const std::shared_ptr<const VisibleStore> home =
         has_same_credentials && home_ != nullptr ? access_->find(home_->name) : nullptr;
     if (home && home->tokens == home_->tokens && access_->cluster_tokens &&
-        !access_->cluster_tokens->empty()) {
+        access_->cluster_tokens->requires_credentials()) {
         home_ = home.get();
         state_ = State::known;
     } else {
@@ -62,7 +63,8 @@ void Caller::look_up(const TokenView& tokens, bool has_same_credentials) {
 void Caller::authenticate() {
     token_ = nullptr;
     home_ = nullptr;
-    if (const fsm::SharedTokens& tokens = access_->cluster_tokens; !tokens || tokens->empty()) {
+    if (const fsm::SharedTokens& tokens = access_->cluster_tokens;
+        !tokens || !tokens->requires_credentials()) {
         state_ = tokens ? State::anyone : State::unready;
         return;
     }
@@ -70,15 +72,31 @@ void Caller::authenticate() {
         state_ = State::missing;
         return;
     }
-    const fsm::Token* const sent = credentials_ ? find(*credentials_) : nullptr;
-    const auto [token, store] = find_in_stores(*access_, [&](const fsm::TokenTable& table) {
-        return !credentials_     ? table.find_by_certificate(certificate_)
-               : sent != nullptr ? table.find(sent->id)
-                                 : nullptr;
-    });
-    token_ = token != nullptr && token->kind != fsm::Token::Kind::login ? token : nullptr;
+    if (!credentials_) {
+        authenticate_by_certificate();
+    } else if (const fsm::Token* const sent = find(*credentials_);
+               sent != nullptr && sent->kind != fsm::Token::Kind::login) {
+        token_ = sent;
+        home_ = &home_of(*sent);
+    }
     state_ = token_ != nullptr ? State::known : State::unknown;
-    home_ = token_ != nullptr ? store : nullptr;
+}
+
+void Caller::authenticate_by_certificate() {
+    std::tie(token_, home_) = find_in_stores(*access_, [this](const fsm::TokenTable& table) {
+        return table.find_by_certificate(certificate_);
+    });
+    // A store whose tokens this node lacks may have a token for the name, with fewer rights.
+    if (token_ == nullptr && !is_forwarded_ && !lacks_tokens(*access_)) {
+        const VisibleStore* const store = access_->find(fsm::default_store_name).get();
+        token_ = store->tokens->find_user(certificate_);
+        home_ = token_ != nullptr ? store : nullptr;
+    }
+}
+
+bool Caller::has_sent_sign_in_token() const {
+    return credentials_ &&
+           (is_password_token_text(*credentials_) || is_etcd_token_text(*credentials_));
 }
 
 void Caller::find_store() {
@@ -131,7 +149,10 @@ const fsm::Token* Caller::find(std::string_view secret) const {
 }
 
 const VisibleStore& Caller::home_of(const fsm::Token& token) const {
-    const auto find_it = [&token](const fsm::TokenTable& table) { return table.find(token.id); };
+    // Users of two stores can have the same id, if they came from one backup.
+    const auto find_it = [&token](const fsm::TokenTable& table) {
+        return table.find(token.id) == &token ? &token : nullptr;
+    };
     return *find_in_stores(*access_, find_it).second;
 }
 

@@ -1,7 +1,7 @@
 // Who sends a request, according to the tokens as this node knows them.
 //
-// For the gateway thread. A token never gets other rights: once it is revoked or has expired, it is
-// gone.
+// For the gateway thread. The rights of a user can change at any refresh(). Those of other tokens
+// don't: once one is revoked or has expired, it is gone.
 #pragma once
 
 #include <cstdint>
@@ -45,6 +45,13 @@ class Caller {
         certificate_ = std::move(common_name);
         version_ = 0;
     }
+    // Whether the request of the next identify() says that a proxy has forwarded it. Then the
+    // certificate is the proxy's, and names no user.
+    void set_forwarded(bool is_forwarded) {
+        if (std::exchange(is_forwarded_, is_forwarded) != is_forwarded) {
+            version_ = 0;
+        }
+    }
     // Looks its token up again if the tokens have changed. It never moves to another store.
     void refresh(const TokenView& tokens) {
         if (tokens.version() != version_) {
@@ -54,14 +61,21 @@ class Caller {
 
     bool is_same_as(const Caller& other) const {
         return credentials_ == other.credentials_ && certificate_ == other.certificate_ &&
-               chosen_ == other.chosen_ && store_id() == other.store_id();
+               is_forwarded_ == other.is_forwarded_ && chosen_ == other.chosen_ &&
+               store_id() == other.store_id();
     }
     State state() const { return state_; }
     bool has_sent_token() const { return credentials_.has_value(); }
+    // Whether it has sent a token that came from a password, here or in etcd. If that isn't valid,
+    // the client has to sign in again.
+    bool has_sent_sign_in_token() const;
+    // Null unless it is a user, or has a token of one. Valid like token().
+    const fsm::User* as_user() const { return token_ != nullptr ? token_->user.get() : nullptr; }
     bool is_admitted() const { return state_ <= State::known; }
-    // Its token or store may be newer than this node's state.
+    // Its token, its store or its role root may be newer than this node's state.
     bool needs_confirmation() const {
-        return state_ == State::unknown || state_ == State::no_store;
+        return state_ == State::unknown || state_ == State::no_store ||
+               (state_ == State::other_store && as_user() != nullptr && !is_tenant());
     }
     // This node can't tell whether it is admitted, because it lacks the tokens of some store.
     bool is_undecided() const;
@@ -72,9 +86,9 @@ class Caller {
         return state_ == State::unknown && credentials_ && is_void(*credentials_);
     }
     bool has_wrong_store() const { return state_ >= State::no_store; }
-    bool is_cluster_administrator() const { return !is_tenant() && allows(fsm::Access::admin, {}); }
+    bool is_cluster_administrator() const { return !is_tenant() && allows(fsm::Access::admin); }
     bool may_back_up_all_stores() const {
-        return !is_tenant() && allows(fsm::Access::backup_all_stores, {});
+        return !is_tenant() && allows(fsm::Access::backup_all_stores);
     }
     // Its token is of another store than the default one.
     bool is_tenant() const { return home_ != nullptr && home_->view->id != fsm::default_store_id; }
@@ -98,21 +112,23 @@ class Caller {
     // A caller that was never admitted to a store gets its responses from `default`.
     const VisibleStore& store() const { return *store_; }
     const AccessState& access() const { return *access_; }
-    // The store that has this token or login, which must be from token() or find_login().
+    // The store that has this token or login, which must be from token(), owner() or find_login().
     const VisibleStore& home_of(const fsm::Token& token) const;
 
     // Why it isn't admitted; none if it is.
     std::optional<Problem> refusal() const;
-    bool allows(fsm::Access access, std::string_view name) const {
-        return state_ == State::anyone || (state_ == State::known && token_->allows(access, name));
+    bool allows(const fsm::NameUse& use) const {
+        return state_ == State::anyone || (state_ == State::known && token_->allows(use));
     }
+    // For all names.
+    bool allows(fsm::Access access) const { return allows(fsm::NameUse::of_prefix(access, {})); }
 
     // The tokens that these return are valid until the next identify() or refresh().
 
     // Null unless its token is valid.
     const fsm::Token* token() const { return token_; }
     fsm::TokenId id() const { return token_ == nullptr ? 0 : token_->id; }
-    // For a session of the dashboard, the token that signed in; otherwise token().
+    // The token or user that has signed in for token(); otherwise token().
     const fsm::Token* owner() const;
     // For whom it takes the node's limited resources: owner(), or without tokens the client's
     // address. All that lack a valid token are one user. A visitor adds the id of the store, so
@@ -124,6 +140,7 @@ class Caller {
  private:
     void look_up(const TokenView& tokens, bool has_same_credentials);
     void authenticate();
+    void authenticate_by_certificate();
     void find_store();
     void set_store(std::shared_ptr<const VisibleStore> store);
     // It is malformed or revoked.
@@ -142,6 +159,7 @@ class Caller {
     const fsm::Token* token_ = nullptr;       // in home_
     std::optional<std::string> credentials_;  // as sent
     std::string certificate_;                 // empty: none
+    bool is_forwarded_ = false;
 };
 
 }  // namespace cairn::server

@@ -24,8 +24,8 @@ void count_names(const Claim& claim, BusyNames& names, Period now, fsm::StoreId 
     if (!claim.operations.empty()) {
         return;
     }
-    for (const Claim::Use& use : claim.uses) {
-        names.count(use.name, claim.is_change, now, store);
+    for (const fsm::NameUse& use : claim.uses) {
+        names.count(use.common_prefix(), claim.is_change, now, store);
         if (claim.is_change) {
             break;  // a second name is the value's lease
         }
@@ -45,7 +45,7 @@ void count_request(Context& context, const Claim& claim, int status, BusyNames& 
         activity.refused.add(1, now);
         return;
     }
-    const auto is_read = [](const Claim::Use& use) { return use.access == fsm::Access::read; };
+    const auto is_read = [](const fsm::NameUse& use) { return use.access == fsm::Access::read; };
     const bool only_reads = !claim.uses.empty() && std::ranges::all_of(claim.uses, is_read);
     // Without a token, a client can only renew or end its own sign-in.
     const bool may_write = context.account->user != unauthenticated_user;

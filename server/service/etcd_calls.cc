@@ -13,27 +13,11 @@
 namespace cairn::server {
 namespace {
 
-// The front end has the texts.
-Problem refused(fsm::Refusal refusal) {
-    using fsm::Refusal;
-    const bool is_missing =
-        refusal == Refusal::key_not_found || refusal == Refusal::lease_not_found;
-    const Cause cause = refusal <= Refusal::writes_and_reads_past ? Cause::invalid
-                        : is_missing                              ? Cause::not_found
-                        : refusal == Refusal::compacted           ? Cause::too_old
-                        : refusal == Refusal::result_too_large    ? Cause::too_large
-                                                                  : Cause::conflict;
-    return {.cause = cause, .detail = "The request was refused.", .refusal = refusal};
-}
-
 void add_txn(const etcdserverpb::TxnRequest& txn, Claim& claim) {
     for (const fsm::NameUse& use : fsm::uses_of(txn)) {
-        claim.uses.push_back({use.access, use.name});
+        claim.uses.push_back(use);
     }
-    if (!claim.uses.empty()) {
-        // The first name that it writes, if there is one.
-        claim.name = std::ranges::max_element(claim.uses, {}, &Claim::Use::access)->name;
-    }
+    claim.name = main_name_of(claim);
 }
 
 void add_operation(const etcdserverpb::RequestOp& operation, Claim& claim) {
@@ -78,6 +62,18 @@ void add_operations_that_ran(const etcdserverpb::TxnRequest& txn, std::string_vi
 
 }  // namespace
 
+Problem refused(fsm::Refusal refusal) {
+    using fsm::Refusal;
+    const bool is_missing =
+        refusal == Refusal::key_not_found || refusal == Refusal::lease_not_found;
+    const Cause cause = refusal <= Refusal::writes_and_reads_past ? Cause::invalid
+                        : is_missing                              ? Cause::not_found
+                        : refusal == Refusal::compacted           ? Cause::too_old
+                        : refusal == Refusal::result_too_large    ? Cause::too_large
+                                                                  : Cause::conflict;
+    return {.cause = cause, .detail = "The request was refused.", .refusal = refusal};
+}
+
 std::shared_ptr<v1::Command> make_command() {
     const auto owner = std::make_shared<fsm::ArenaMessage<v1::Command, 576>>();
     return {owner, &owner->get()};
@@ -119,7 +115,7 @@ Claim claim_of(const WriteEtcd& call) {
         fsm::for_each_request_op(command.txn(),
                                  [&claim](const auto& each) { add_operation(each, claim); });
     } else if (command.has_compact()) {
-        claim.uses.push_back({fsm::Access::write, {}, true});
+        claim.uses.push_back(fsm::NameUse::of_prefix(fsm::Access::write, {}));
         claim.name = std::to_string(command.compact());
     } else if (command.command_case() != v1::EtcdCommand::COMMAND_NOT_SET) {
         claim.who = Claim::Who::writer;  // the state machine knows whose lease it is
@@ -149,7 +145,10 @@ void amend_claim(const WriteEtcd& call, const EtcdWritten& written, Claim& claim
 
 Result<EtcdWritten> result_of(const WriteEtcd& /*call*/, Write::Answer& answer,
                               const Context& /*context*/) {
-    const fsm::Output& output = answer.output;
+    return etcd_result_of(answer.output);
+}
+
+Result<EtcdWritten> etcd_result_of(const fsm::Output& output) {
     if (output.kind != fsm::Output::Kind::etcd || !output.value) {
         return problem_of(output, {});
     }
@@ -157,7 +156,7 @@ Result<EtcdWritten> result_of(const WriteEtcd& /*call*/, Write::Answer& answer,
     const std::uint64_t refusal =
         fsm::find_field(bytes, v1::EtcdOutput::kRefusalFieldNumber).varint;
     if (refusal != 0) {
-        const bool is_known = refusal <= static_cast<std::uint64_t>(fsm::Refusal::result_too_large);
+        const bool is_known = refusal <= static_cast<std::uint64_t>(fsm::last_refusal);
         return is_known ? refused(static_cast<fsm::Refusal>(refusal)) : problem_of(output, {});
     }
     const std::uint64_t ttl_s = fsm::find_field(bytes, v1::EtcdOutput::kTtlSFieldNumber).varint;

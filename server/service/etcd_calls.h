@@ -33,6 +33,11 @@ struct EtcdWritten {
     fsm::Bytes output = {};
 };
 
+// The front end has the texts.
+Problem refused(fsm::Refusal refusal);
+// For the output of a command that returns an EtcdOutput.
+Result<EtcdWritten> etcd_result_of(const fsm::Output& output);
+
 std::size_t bytes_of(const WriteEtcd& call);
 Result<Write> query_of(WriteEtcd& call, const Terms& terms);
 Claim claim_of(const WriteEtcd& call);

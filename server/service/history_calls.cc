@@ -8,20 +8,12 @@
 namespace cairn::server {
 namespace {
 
-std::vector<std::string> readable_prefixes(const Caller& caller, const std::string& prefix) {
-    if (caller.allows(fsm::Access::read, prefix)) {
-        return {prefix};
+std::vector<fsm::NameBounds> readable_ranges(const Caller& caller, const std::string& prefix) {
+    if (caller.allows(fsm::NameUse::of_prefix(fsm::Access::read, prefix))) {
+        return {fsm::NameBounds::of_prefix(prefix)};
     }
-    std::vector<std::string> prefixes;
-    if (const fsm::Token* const token = caller.token()) {
-        for (const fsm::Grant& grant : token->grants) {
-            if (grant.prefix.starts_with(prefix) &&
-                token->allows(fsm::Access::read, grant.prefix)) {
-                prefixes.push_back(grant.prefix);
-            }
-        }
-    }
-    return prefixes;
+    return caller.token() != nullptr ? caller.token()->rights->readable_under(prefix)
+                                     : std::vector<fsm::NameBounds>();
 }
 
 bool is_one_entry(const ListChanges& query) {
@@ -31,12 +23,16 @@ bool is_one_entry(const ListChanges& query) {
 
 }  // namespace
 
+bool needs_current_rights(const FindChanges& call) {
+    return call.query.read.consistency != Consistency::local;
+}
+
 Result<ListChanges> query_of(FindChanges& call, const Terms& terms) {
     ListChanges query = call.query;
-    query.prefixes = readable_prefixes(terms.caller, call.prefix);
-    call.is_permitted = !query.prefixes.empty();
-    if (is_one_entry(query)) {
-        query.prefixes = {call.prefix};
+    query.ranges = readable_ranges(terms.caller, call.prefix);
+    call.is_permitted = !query.ranges.empty();
+    if (is_one_entry(query) || !call.is_permitted) {
+        query.ranges = {fsm::NameBounds::of_prefix(call.prefix)};
     }
     return query;
 }
@@ -44,7 +40,7 @@ Result<ListChanges> query_of(FindChanges& call, const Terms& terms) {
 Claim claim_of(const FindChanges& call) {
     Claim claim{.name = call.prefix};
     if (!call.is_permitted) {
-        claim.uses.push_back({fsm::Access::read, call.prefix, true});
+        claim.uses.push_back(fsm::NameUse::of_prefix(fsm::Access::read, call.prefix));
     }
     return claim;
 }
@@ -52,7 +48,7 @@ Claim claim_of(const FindChanges& call) {
 Result<ListChanges::Answer> result_of(const FindChanges& call, ListChanges::Answer& answer,
                                       const Context& context) {
     std::erase_if(answer.changes, [&](const fsm::Event& event) {
-        const bool is_hidden = !context.caller.allows(fsm::Access::read, event.name);
+        const bool is_hidden = !context.caller.allows({fsm::Access::read, event.name});
         answer.hidden += is_hidden && !event.expired ? 1 : 0;
         return is_hidden;
     });
@@ -85,7 +81,7 @@ Result<fsm::Index> result_of(const Forget& call, Write::Answer& answer,
 }
 
 Result<ReadHistory> query_of(FollowHistory& call, const Terms& /*terms*/) {
-    return ReadHistory{call.after, call.read, call.version_max};
+    return ReadHistory{call.after, call.read, call.version_max, call.reads_users};
 }
 
 Claim claim_of(const FollowHistory& call) {

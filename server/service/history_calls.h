@@ -12,10 +12,11 @@ namespace cairn::server {
 // transaction would be wrong.
 struct FindChanges {
     std::string prefix;
-    ListChanges query;          // without prefixes
+    ListChanges query;          // without ranges
     bool is_permitted = false;  // set by query_of()
 };
 
+bool needs_current_rights(const FindChanges& call);
 Result<ListChanges> query_of(FindChanges& call, const Terms& terms);
 Claim claim_of(const FindChanges& call);
 Result<ListChanges::Answer> result_of(const FindChanges& call, ListChanges::Answer& answer,

@@ -22,16 +22,23 @@ class RateLimit {
     // Counts one; false if there were too many.
     bool admits(std::uint64_t address, TimePoint now) {
         const std::lock_guard lock(mutex_);
-        // Few addresses share a place, and nobody can choose which.
-        Place& place = places_[((address ^ secret_) * 0x9e3779b97f4a7c15U) >> 52U];
-        const std::chrono::duration<double> passed = now - place.counted_at;
-        place.count = std::max(0.0, place.count - passed.count() * per_second_);
-        place.counted_at = now;
-        if (place.count >= burst_) {
+        double& count = count_of(address, now);
+        if (count >= burst_) {
             return false;
         }
-        ++place.count;
+        ++count;
         return true;
+    }
+    // Whether admits() would fail. It counts nothing.
+    bool is_reached(std::uint64_t address, TimePoint now) {
+        const std::lock_guard lock(mutex_);
+        return count_of(address, now) >= burst_;
+    }
+    // Takes back one that admits() has counted.
+    void refund(std::uint64_t address, TimePoint now) {
+        const std::lock_guard lock(mutex_);
+        double& count = count_of(address, now);
+        count = std::max(0.0, count - 1);
     }
 
  private:
@@ -39,6 +46,15 @@ class RateLimit {
         double count = 0;
         TimePoint counted_at{};
     };
+
+    double& count_of(std::uint64_t address, TimePoint now) {
+        // Few addresses share a place, and nobody can choose which.
+        Place& place = places_[((address ^ secret_) * 0x9e3779b97f4a7c15U) >> 52U];
+        const std::chrono::duration<double> passed = now - place.counted_at;
+        place.count = std::max(0.0, place.count - passed.count() * per_second_);
+        place.counted_at = now;
+        return place.count;
+    }
 
     const double burst_;
     const double per_second_;

@@ -30,12 +30,14 @@ std::string readable_prefixes_text(const fsm::Token& token) {
                         : "It can read names that start with " + list + ".";
 }
 
-Problem forbidden_use(const fsm::Token& token, const Claim::Use& use) {
+Problem forbidden_use(const fsm::Token& token, const fsm::NameUse& use) {
     const bool is_read = use.access == fsm::Access::read;
+    const bool is_prefix = use.extent == fsm::NameUse::Extent::prefix;
     std::string detail =
-        std::string("Your token doesn't allow ") + (is_read ? "reading " : "writing ") +
-        (use.is_prefix ? "all names that start with " : "") + shown(use.name) + ".";
-    if (is_read && use.is_prefix) {
+        std::string(token.user ? "Your roles don't allow " : "Your token doesn't allow ") +
+        (is_read ? "reading " : "writing ") + (is_prefix ? "all names that start with " : "") +
+        shown(use.common_prefix()) + ".";
+    if (is_read && is_prefix && !token.user) {
         detail += " " + readable_prefixes_text(token);
     }
     return {Cause::forbidden, std::move(detail)};
@@ -76,6 +78,7 @@ Service::Service(const Executor& executor, Backend& backend, const ServiceOption
       has_charges_(executor),
       hubs_(backend, options.streams, *options_.pool, charges_, statistics_->streams),
       worker_(executor),
+      passwords_(executor, options.passwords),
       sweep_timer_(executor) {}
 
 Task Service::sweep(std::shared_ptr<Service> self) {
@@ -93,12 +96,14 @@ Task Service::sweep(std::shared_ptr<Service> self) {
         }
         if (const std::uint64_t tokens = service.view_.tokens.version();
             std::exchange(reviewed_tokens, tokens) != tokens) {
-            service.end_polls(Failure::none, [&service](Caller& caller) {
+            service.end_polls(Failure::none, [&service](Caller& caller, const Get& poll) {
                 caller.refresh(service.view_.tokens);
-                return !caller.is_admitted();  // then conclude() refuses it
+                // Then conclude() refuses it.
+                return !caller.allows(use_of(fsm::Access::read, poll.name, poll.is_prefix));
             });
-            service.end_polls(Failure::suspended,
-                              [](Caller& caller) { return caller.store().is_suspended; });
+            service.end_polls(Failure::suspended, [](Caller& caller, const Get& /*poll*/) {
+                return caller.store().is_suspended;
+            });
         }
         service.sweep_timer_.expires_at(std::min(sweep_at, now + service.hubs_.beat_interval()));
         co_await service.sweep_timer_.async_wait(as_value);
@@ -141,7 +146,7 @@ std::optional<Problem> Service::authorize(Context& context, const Claim& claim) 
                        "Your token doesn't allow backups of all stores; create one with cairn "
                        "token create NAME --backup --all-stores."};
     }
-    if (claim.who == Claim::Who::administrator && !caller.allows(fsm::Access::admin, {})) {
+    if (claim.who == Claim::Who::administrator && !caller.allows(fsm::Access::admin)) {
         return Problem{Cause::forbidden, "Only tokens of administrators allow this."};
     }
     if (claim.who == Claim::Who::cluster && !caller.is_cluster_administrator()) {
@@ -150,15 +155,15 @@ std::optional<Problem> Service::authorize(Context& context, const Claim& claim) 
                            ? "Only tokens of the cluster's administrators allow this."
                            : "Only tokens of administrators allow this."};
     }
-    if (claim.who == Claim::Who::backup && !caller.allows(fsm::Access::backup, {})) {
+    if (claim.who == Claim::Who::backup && !caller.allows(fsm::Access::backup)) {
         return Problem{Cause::forbidden,
                        "Only tokens of administrators and tokens for backups allow this."};
     }
     if (claim.who == Claim::Who::writer && !fsm::may_grant_leases(caller.token())) {
         return Problem{Cause::forbidden, "Your token doesn't allow writing."};
     }
-    for (const Claim::Use& use : claim.uses) {
-        if (!caller.allows(use.access, use.name)) {
+    for (const fsm::NameUse& use : claim.uses) {
+        if (!caller.allows(use)) {
             return forbidden_use(*caller.token(), use);
         }
     }
@@ -173,6 +178,13 @@ std::optional<Problem> Service::admit(Context& context, const Claim& claim) cons
         return problem_of(Failure::draining, {}, view_.leader.load(), claim.is_change);
     }
     return auditor_.refusal(claim);
+}
+
+Awaitable<std::optional<Problem>> Service::readmit(Context& context, const Claim& claim) {
+    const Caller& caller = context.caller;
+    std::optional<Problem> problem = co_await confirm_tokens(
+        context, caller.is_tenant() ? caller.store_id() : fsm::default_store_id);
+    co_return problem ? std::move(problem) : admit(context, claim);
 }
 
 void Service::complete_write(Write& write, const Context& context, const Claim& claim,
@@ -279,9 +291,12 @@ Awaitable<Result<std::unique_ptr<Subscription>>> Service::subscribe(Context& con
     if (!is_name(request.name, request.prefix)) {
         co_return invalid(name_rule);
     }
-    const Claim claim{.uses = {{fsm::Access::read, request.name, request.prefix}},
-                      .name = request.name};
-    if (std::optional<Problem> refusal = admit(context, claim)) {
+    const Claim claim{.uses = {request.needed_right()}, .name = request.name};
+    std::optional<Problem> refusal = admit(context, claim);
+    if (may_be_outdated(refusal, context.caller)) {
+        refusal = co_await readmit(context, claim);
+    }
+    if (refusal) {
         std::optional<Problem> unaudited =
             co_await settle(context, claim.name, status_of(refusal->cause), false);
         co_return std::move(unaudited ? *unaudited : *refusal);
@@ -306,7 +321,12 @@ Awaitable<Result<std::unique_ptr<Subscription>>> Service::subscribe(Context& con
 
 Awaitable<Result<ClientReport>> Service::report_clients(Context& context) {
     context.receipt = {};
-    if (std::optional<Problem> refusal = authorize(context, {.who = Claim::Who::administrator})) {
+    const Claim claim{.who = Claim::Who::administrator};
+    std::optional<Problem> refusal = authorize(context, claim);
+    if (may_be_outdated(refusal, context.caller)) {
+        refusal = co_await readmit(context, claim);
+    }
+    if (refusal) {
         std::optional<Problem> unaudited =
             co_await settle(context, {}, status_of(refusal->cause), false);
         co_return std::move(unaudited ? *unaudited : *refusal);
@@ -325,7 +345,7 @@ Awaitable<std::optional<Problem>> Service::confirm(Context& context) {
         co_return problem_of(Failure::draining, {}, view_.leader.load(), false);
     }
     const auto asked = std::make_shared<Asked<ConfirmTokens>>(
-        ConfirmTokens{.of_all_stores = caller.state() != Caller::State::no_store});
+        ConfirmTokens{.of_all_stores = !caller.has_wrong_store()});
     NodeWait wait(executor_, context, asked);
     submit(asked, wait);
     co_await wait.done.wait();
@@ -345,9 +365,30 @@ Awaitable<std::optional<Problem>> Service::confirm(Context& context) {
     co_return caller.has_wrong_store() ? std::nullopt : count_wrong_token(context);
 }
 
+Awaitable<std::optional<Problem>> Service::confirm_tokens(Context& context, fsm::StoreId store,
+                                                          ConfirmTokens query) {
+    if (is_stopped_) {
+        co_return problem_of(Failure::draining, {}, view_.leader.load(), false);
+    }
+    const auto asked = std::make_shared<Asked<ConfirmTokens>>(query);
+    asked->store = store;
+    NodeWait wait(executor_, context, asked);
+    submit(asked, wait);
+    co_await wait.done.wait();
+    context.caller.refresh(view_.tokens);
+    if (!wait.is_answered) {
+        co_return problem_of(Failure::draining, {}, view_.leader.load(), false);
+    }
+    co_return asked->failure == Failure::none
+        ? std::nullopt
+        : std::optional(problem_of(asked->failure, asked->error, view_.leader.load(), false));
+}
+
+// Clients sign in again only if they are told that their token is invalid.
 std::optional<Problem> Service::count_wrong_token(const Context& context) const {
     statistics_->wrong_tokens.add();
-    if (options_.wrong_tokens->admits(context.address_key, std::chrono::steady_clock::now())) {
+    if (context.caller.has_sent_sign_in_token() ||
+        options_.wrong_tokens->admits(context.address_key, std::chrono::steady_clock::now())) {
         return std::nullopt;
     }
     Problem problem =
@@ -373,10 +414,10 @@ void Service::end_poll(NodeWait& wait, Failure failure) {
     }
 }
 
-void Service::end_polls(Failure failure, const std::function<bool(Caller&)>& is_ended) {
+void Service::end_polls(Failure failure, const std::function<bool(Caller&, const Get&)>& is_ended) {
     for (auto next = waits_.begin(); next != waits_.end();) {
         NodeWait& wait = *next++;  // the answer takes it out of the list, perhaps at once
-        if (wait.poll && is_ended(wait.context.caller)) {
+        if (wait.poll && is_ended(wait.context.caller, wait.poll->query)) {
             end_poll(wait, failure);
         }
     }
@@ -391,7 +432,7 @@ void Service::cancel(Context& context) {
 
 void Service::drain() {
     is_draining_ = true;
-    end_polls(Failure::draining, [](Caller& /*caller*/) { return true; });
+    end_polls(Failure::draining, [](Caller& /*caller*/, const Get& /*poll*/) { return true; });
 }
 
 void Service::stop() {
@@ -409,6 +450,7 @@ void Service::stop() {
     charges_.cancel_all();
     has_charges_.notify();
     worker_.stop();
+    passwords_.stop();
     sweep_timer_.cancel();
 }
 

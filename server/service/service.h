@@ -23,6 +23,7 @@
 #include "server/service/auditor.h"
 #include "server/service/call.h"
 #include "server/service/client_report.h"
+#include "server/service/passwords/password_hasher.h"
 #include "server/service/rate_limit.h"
 #include "server/service/stream_hub.h"
 #include "server/service/stream_hubs.h"
@@ -45,6 +46,9 @@ struct ServiceOptions {
     // Of all services that have copies of these options. Valid tokens always work, so that a broken
     // program can't lock out others behind the same proxy.
     std::shared_ptr<RateLimit> wrong_tokens = std::make_shared<RateLimit>(20, 1);
+    std::shared_ptr<PasswordGuard> passwords = std::make_shared<PasswordGuard>();  // likewise
+    // Whether the node would serve clients if the cluster required no credentials.
+    bool may_run_open = true;
     int sweep_interval_ms = 250;  // how soon long polls and streams notice that a token is gone
     std::shared_ptr<Pool> pool = std::make_shared<Pool>();  // of all services with such copies, too
     std::shared_ptr<AllBusyNames> busy_names = std::make_shared<AllBusyNames>();  // likewise
@@ -83,8 +87,8 @@ class Service : public std::enable_shared_from_this<Service> {
                                           const ServiceOptions& options);
     Service(const Executor& executor, Backend& backend, const ServiceOptions& options);
 
-    // Makes one of the calls of value_calls.h, etcd_calls.h, token_calls.h and cluster_calls.h, and
-    // fills in context.receipt.
+    // Makes one of the calls of value_calls.h, etcd_calls.h, token_calls.h, user_calls.h and
+    // cluster_calls.h, and fills in context.receipt.
     template <class Call>
     Awaitable<ResultOf<Call>> call(Context& context, Call call);
 
@@ -113,6 +117,10 @@ class Service : public std::enable_shared_from_this<Service> {
     // if its address has sent too many wrong ones.
     Awaitable<std::optional<Problem>> confirm(Context& context);
 
+    // Makes sure that the node's tokens and users are current, and refreshes the caller.
+    Awaitable<std::optional<Problem>> confirm_tokens(Context& context, fsm::StoreId store,
+                                                     ConfirmTokens query = {});
+
     // For a request that the front end answers without a call, unless context.receipt is settled.
     // Returns a problem to answer with instead if its line is due and can't be written.
     Awaitable<std::optional<Problem>> settle(Context& context, std::string_view name, int status,
@@ -135,6 +143,7 @@ class Service : public std::enable_shared_from_this<Service> {
     const StoreView& view(const Context& context) const { return *context.caller.store().view; }
     const Executor& executor() const { return executor_; }
     Worker& worker() { return worker_; }
+    PasswordHasher& passwords() { return passwords_; }
     const std::shared_ptr<GatewayStatistics>& statistics() const { return statistics_; }
     // See StreamHub::require_leader().
     void require_leader(const Context& context, NeedsLeader& stream) {
@@ -155,6 +164,12 @@ class Service : public std::enable_shared_from_this<Service> {
     std::optional<Problem> authorize(Context& context, const Claim& claim) const;
     // Also checks that the call can be audited, and that the node is still there.
     std::optional<Problem> admit(Context& context, const Claim& claim) const;
+    // A user may have got the right that this node has refused, and the node may not know yet.
+    static bool may_be_outdated(const std::optional<Problem>& refusal, const Caller& caller) {
+        return refusal && refusal->cause == Cause::forbidden && caller.as_user() != nullptr;
+    }
+    // Confirms the rights of a user, and then does admit().
+    Awaitable<std::optional<Problem>> readmit(Context& context, const Claim& claim);
     template <class Query>
     void complete(Query& query, const Context& context, const Claim& claim) const;
     void complete_write(Write& write, const Context& context, const Claim& claim,
@@ -176,7 +191,7 @@ class Service : public std::enable_shared_from_this<Service> {
     std::optional<Problem> conclude(NodeWait& wait, const Claim& claim) const;
     Problem with_reached_limit(Problem problem, const Context& context) const;
     void end_poll(NodeWait& wait, Failure failure);
-    void end_polls(Failure failure, const std::function<bool(Caller&)>& is_ended);
+    void end_polls(Failure failure, const std::function<bool(Caller&, const Get&)>& is_ended);
 
     Executor executor_;
     Backend& backend_;
@@ -189,6 +204,7 @@ class Service : public std::enable_shared_from_this<Service> {
     Event has_charges_;  // that wait
     StreamHubs hubs_;
     Worker worker_;
+    PasswordHasher passwords_;
     Timer sweep_timer_;
     AutoUnlinkList<NodeWait> waits_;
     bool is_draining_ = false;
@@ -200,6 +216,10 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
     using Query = QueryOf<Call>;
     context.receipt = {};
     context.caller.refresh(view_.tokens);
+    std::optional<Problem> problem;
+    if (needs_current_rights(call) && context.caller.as_user() != nullptr) {
+        problem = co_await confirm_tokens(context, context.caller.store_id());
+    }
     const auto make_query = [&] {
         return query_of(call, {context.caller, options_.max_value_bytes});
     };
@@ -209,7 +229,12 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
         query = co_await worker_.run(true, make_query);
     }
     Claim claim = claim_of(call);
-    std::optional<Problem> problem = query ? admit(context, claim) : query.error();
+    if (!problem) {
+        problem = query ? admit(context, claim) : query.error();
+    }
+    if (query && may_be_outdated(problem, context.caller)) {
+        problem = co_await readmit(context, claim);
+    }
 
     AskedPointer<Query> asked;
     if (!problem) {

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "fsm/history.h"
+#include "fsm/rights.h"
 #include "server/observe/gateway_statistics.h"
 
 namespace cairn::server {
@@ -53,6 +54,13 @@ struct StreamParameters {
 };
 
 struct StreamRequest {
+    // The right that it needs. The result is a view of the request.
+    fsm::NameUse needed_right() const {
+        return bounds   ? fsm::NameUse::of_range(fsm::Access::read, {bounds->first, bounds->end})
+               : prefix ? fsm::NameUse::of_prefix(fsm::Access::read, name)
+                        : fsm::NameUse{fsm::Access::read, name};
+    }
+
     StreamKind kind = StreamKind::watch;
     std::string name;
     bool prefix = false;
@@ -63,7 +71,8 @@ struct StreamRequest {
     StreamParameters parameters;
     // Otherwise the values that events from the disk replaced or deleted are empty.
     bool needs_ended_values = true;
-    // If set, the reader ignores the other names under the prefix, so a replay may omit them.
+    // If set, the reader must ignore the other names under the prefix, and all reserved ones. It
+    // needs no right for those, and a replay may omit them.
     std::shared_ptr<const fsm::NameBounds> bounds = {};
 };
 

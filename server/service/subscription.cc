@@ -321,8 +321,9 @@ void Subscription::beat(const Beat& beat) {
 
 void Subscription::check_access() {
     caller_->refresh(hub_->view_.tokens);
-    if (!caller_->allows(fsm::Access::read, request_.name) &&
+    if (!caller_->allows(request_.needed_right()) &&
         (state_ != State::failed || failure_ != Failure::none)) {
+        has_lost_right_ = caller_->is_admitted();
         end(State::failed, Failure::none);
     } else if (state_ == State::open && caller_->store().is_suspended) {
         end(State::failed, Failure::suspended);
@@ -340,6 +341,9 @@ void Subscription::end(State state, Failure failure) {
 
 Problem Subscription::problem() const {
     if (failure_ == Failure::none) {
+        if (has_lost_right_) {
+            return {Cause::forbidden, "Your roles no longer allow reading this."};
+        }
         // The node may have learned the tokens since it ended the subscription.
         return caller_->refusal().value_or(unknown_store_tokens());
     }

@@ -10,8 +10,8 @@
 // At the end the client has the state at one index: that of the message `synced` that follows.
 //
 // `progress` also says that the node is in touch with its cluster (server/store/read/freshness.h).
-// If it is cut off, the subscription fails, unless it is local. It also fails when its token is
-// gone.
+// If it is cut off, the subscription fails, unless it is local. It also fails when its token or
+// its right to read is gone.
 #pragma once
 
 #include <chrono>
@@ -59,7 +59,9 @@ class Subscription : public AutoUnlinkHook {
     const SharedAccount& account() const { return charge_.account(); }
     // Why it has failed.
     Problem problem() const;
-    Failure failure() const { return failure_; }  // none if its token is gone
+    Failure failure() const { return failure_; }  // none if its token or its right is gone
+    // Whether it has failed because its user, who is still admitted, may no longer read its names.
+    bool has_lost_right() const { return has_lost_right_; }
 
     // With a format: the next message to send; null if there is none now. After null, on_ready
     // announces more.
@@ -158,7 +160,7 @@ class Subscription : public AutoUnlinkHook {
     void fall_behind(const fsm::Cursor& place);
     void leave_topic();
     void end(State state, Failure failure);
-    // Fails, without another message, if its token is gone.
+    // Fails, without another message, if its token or its right is gone.
     void check_access();
     // Sends a progress message if the stream has been quiet for long enough.
     void beat(const Beat& beat);
@@ -183,6 +185,7 @@ class Subscription : public AutoUnlinkHook {
     std::chrono::steady_clock::time_point quiet_since_{};
     State state_ = State::opening;
     Failure failure_ = Failure::none;
+    bool has_lost_right_ = false;
     bool was_opened_ = false;
     bool is_active_ = true;  // since the last beat
     bool owes_progress_ = false;

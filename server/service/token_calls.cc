@@ -59,7 +59,7 @@ std::optional<Problem> refusal_by_stores(const fsm::Token& token, const Caller& 
             "A token for backups of all stores must be created in the default store, and can have "
             "no other grant.");
     }
-    if (token.certificate.empty() || !caller.allows(fsm::Access::admin, {})) {
+    if (token.certificate.empty() || !caller.allows(fsm::Access::admin)) {
         return std::nullopt;
     }
     if (caller.is_tenant()) {
@@ -190,7 +190,8 @@ Result<Write> query_of(SignIn& call, const Terms& terms) {
                        .parent = parent->id,
                        .name = parent->name,
                        .grants = parent->grants,
-                       .deadline_ns = session_ttl_ns};
+                       .deadline_ns = session_ttl_ns,
+                       .user = parent->user};
     const VisibleStore& home = caller.home_of(*parent);
     call.store = home.view->id;
     call.created.store = home.name;

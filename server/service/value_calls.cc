@@ -15,11 +15,13 @@ namespace {
 static_assert(duration_max_ns == fsm::ttl_ns_max, "a ttl that is accepted must not fail to apply");
 
 Claim read_claim(std::string_view name, bool is_prefix) {
-    return {.uses = {{fsm::Access::read, name, is_prefix}}, .name = std::string(name)};
+    return {.uses = {use_of(fsm::Access::read, name, is_prefix)}, .name = std::string(name)};
 }
 
-Claim write_claim(std::string_view name) {
-    return {.is_change = true, .uses = {{fsm::Access::write, name}}, .name = std::string(name)};
+Claim write_claim(std::string_view name, bool is_prefix = false) {
+    return {.is_change = true,
+            .uses = {use_of(fsm::Access::write, name, is_prefix)},
+            .name = std::string(name)};
 }
 
 void set_ttl(std::int64_t ttl_ns, google::protobuf::Duration& message) {
@@ -241,7 +243,7 @@ Result<Write> query_of(DeletePrefix& remove, const Terms& terms) {
 }
 
 Claim claim_of(const DeletePrefix& remove) {
-    return write_claim(remove.prefix);
+    return write_claim(remove.prefix, true);
 }
 
 Result<Deleted> result_of(const DeletePrefix& remove, Write::Answer& answer,
@@ -269,15 +271,12 @@ Claim claim_of(const Transact& call) {
         return claim;  // it is invalid
     }
     for (const fsm::NameUse& use : fsm::uses_of(call.transaction)) {
-        claim.uses.push_back({use.access, use.name});
+        claim.uses.push_back(use);
     }
     for (const v1::TransactionOperation& operation : call.transaction.operations()) {
         claim.operations.push_back(audited(operation));
     }
-    if (!claim.uses.empty()) {
-        // The first name that it writes, if there is one.
-        claim.name = std::ranges::max_element(claim.uses, {}, &Claim::Use::access)->name;
-    }
+    claim.name = main_name_of(claim);
     return claim;
 }
 

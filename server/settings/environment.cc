@@ -18,11 +18,11 @@ constexpr std::string_view variable_prefix = "CAIRN_";
 constexpr std::size_t variable_name_bytes_max = 100;
 
 std::set<std::string> known_variables(const CLI::App& program) {
-    // The token has no option. The others are for the commands of `lock` and `watch --exec`, and
-    // for deploy/up.
-    std::set<std::string> known = {"CAIRN_TOKEN",    "CAIRN_LOCK_INDEX", "CAIRN_NAME",
-                                   "CAIRN_INDEX",    "CAIRN_DELETED",    "CAIRN_PARENT",
-                                   "CAIRN_STATE_DIR"};
+    // The token and the password have no option. The others are for the commands of `lock` and
+    // `watch --exec`, and for deploy/up.
+    std::set<std::string> known = {"CAIRN_TOKEN",     "CAIRN_LOCK_INDEX", "CAIRN_NAME",
+                                   "CAIRN_INDEX",     "CAIRN_DELETED",    "CAIRN_PARENT",
+                                   "CAIRN_STATE_DIR", "CAIRN_PASSWORD"};
     for (const CLI::App* command : program.get_subcommands([](const CLI::App*) { return true; })) {
         for (const CLI::Option* option : command->get_options()) {
             known.insert(variable_of(*option));

@@ -175,7 +175,11 @@ void add_security_options(CLI::App& app, ServeOptions& options) {
     add(app, "client-ca", "FILE", options.client_ca, parse_path,
         "Certificate of a CA that signs the certificates of clients. One\n"
         "that sends no token gets the rights of the token for its common\n"
-        "name; see cairn token create --certificate");
+        "name (see cairn token create --certificate), or else those of the\n"
+        "user with that name");
+    add_switch(app, "require-client-cert", options.require_client_cert,
+               "Refuse connections to --http and --etcd that have no certificate\n"
+               "of --client-ca, even if they have a token or a password");
     add(app, "peer-cert", "FILE", options.peer_cert, parse_path,
         "Certificate for connections between members, with the host of\n"
         "--raft. --raft then accepts only members with a certificate of\n"
@@ -297,6 +301,9 @@ void add_client_options(CLI::App& app, ServeOptions& options) {
 std::string security_objection(const ServeOptions& options) {
     if (options.tls_cert.empty() != options.tls_key.empty()) {
         return "--tls-cert and --tls-key: set both or neither";
+    }
+    if (options.require_client_cert && options.client_ca.empty()) {
+        return "--require-client-cert: set --client-ca, too";
     }
     if (!options.client_ca.empty() && options.tls_cert.empty()) {
         return "--client-ca: set --tls-cert and --tls-key, too";

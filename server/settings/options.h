@@ -45,7 +45,8 @@ struct ServeOptions {
     std::string peer_cert;
     std::string peer_key;
     std::string peer_ca;
-    std::string client_ca;         // a PEM file, only with tls_cert; empty: none
+    std::string client_ca;  // a PEM file, only with tls_cert; empty: none
+    bool require_client_cert = false;
     std::string admin_token_file;  // see read_token_file(); empty: none
     std::string audit_log;         // a file; empty: none
     bool insecure = false;

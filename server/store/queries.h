@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "fsm/list.h"
+#include "fsm/name_range.h"
 #include "fsm/tokens.h"
 #include "fsm/types.h"
 #include "server/base/moment.h"
@@ -106,7 +107,7 @@ struct ListVersions {
 // The changes after one moment and up to another, newest first. Served::index is that of `until`.
 // It fails with Failure::too_old if one of them is before the history.
 struct ListChanges {
-    std::vector<std::string> prefixes = {};  // of their names
+    std::vector<fsm::NameBounds> ranges = {};  // of their names
     ReadOptions read = {};
     std::optional<Moment> since = {};
     std::optional<Moment> until = {};
@@ -287,7 +288,9 @@ struct Download {
 
 struct CreateBackup {
     ReadOptions read;
-    fsm::Version version_max = fsm::latest_version;  // the newest format that the client reads
+    fsm::Version version_max = fsm::latest_version;  // the format that the client wants
+    // Users make a backup newer than that. The service refuses it then, unless this is set.
+    bool reads_users = true;
 
     using Answer = std::shared_ptr<const Download>;  // not null
 };
@@ -297,7 +300,8 @@ struct CreateBackup {
 struct ReadHistory {
     fsm::Cursor after;
     ReadOptions read;
-    fsm::Version version_max = fsm::latest_version;  // as in CreateBackup
+    fsm::Version version_max = fsm::latest_version;  // both as in CreateBackup
+    bool reads_users = true;
 
     struct Answer {
         std::string message;  // a HistoryPart

@@ -66,7 +66,7 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
                   {surroundings.hand_over_pause_ns, options.reads.hold_ns}, request_turn_,
                   procedures_),
       tokens_(node_.core(), state_, options.operator_token, options.needs_tokens,
-              std::bind_front(&Replica::submit, this)),
+              options.accepts_plain_peers, std::bind_front(&Replica::submit, this)),
       steady_ns_(clock_.steady_ns()) {
     procedures_.set_time(steady_ns_);
     adopt_state(*state_.data());
@@ -140,8 +140,7 @@ void Replica::start(AskedPointer<Write> write) {
 
 // Whatever the tenants hold, the cluster's administrators must be able to sign in.
 bool Replica::has_memory_for(const Write& write) const {
-    return !fsm::changes_tokens(write.command) || !summary().tokens()->is_of_store() ||
-           fsm::token_revoked_by(write.command) != 0 ||
+    return !summary().tokens()->is_of_store() || !fsm::grows_tokens(write.command) ||
            is_fair_share(reported_.token_bytes, host_.used.token_bytes, 0, options_.token_bytes_max,
                          3);
 }

@@ -67,6 +67,7 @@ struct ReplicaOptions {
     std::optional<fsm::Token> operator_token;
     // Nobody is served before the cluster has a token.
     bool needs_tokens = false;
+    bool accepts_plain_peers = false;  // then enabling the users gets a warning
     // Asks for a turn after this time at the latest. Without it, rounds begin without gathering.
     std::function<void(std::int64_t delay_ns)> request_turn_in;
     fsm::Version supported_version = fsm::latest_version;  // less only in tests

@@ -29,13 +29,15 @@ raft::Index last_change_of_tokens(const raft::Log& log) {
 
 TokenKeeper::TokenKeeper(const raft::Core& core, const StoreState& state,
                          std::optional<fsm::Token> operator_token, bool needs_tokens,
+                         bool accepts_plain_peers,
                          std::function<void(AnyRequest, ReplyChannel&)> submit)
     : core_(core),
       state_(state),
       operator_token_(std::move(operator_token)),
       needs_tokens_(needs_tokens),
       submit_(std::move(submit)),
-      needed_index_(core.needs_copy() ? UINT64_MAX : last_change_of_tokens(core.log())) {
+      needed_index_(core.needs_copy() ? UINT64_MAX : last_change_of_tokens(core.log())),
+      owes_peer_warning_(accepts_plain_peers) {
     on_applied();
 }
 
@@ -59,10 +61,17 @@ void TokenKeeper::on_applied(std::string_view command) {
     static const fsm::SharedTokens unknown;
     const fsm::SharedTokens& tokens = state_.summary().tokens();
     // After a restore without tokens, a revoked one in the file must not leave the cluster open.
-    const bool is_open = tokens->empty() && (needs_tokens_ || is_operator_token_revoked());
+    const bool is_open =
+        !tokens->requires_credentials() && (needs_tokens_ || is_operator_token_revoked());
     const fsm::SharedTokens& visible = are_known() && !is_open ? tokens : unknown;
     if (visible != visible_) {  // saves counting references for each entry
         visible_ = visible;
+        if (visible && visible->users().is_enabled() && std::exchange(owes_peer_warning_, false)) {
+            spdlog::warn(
+                "authentication is enabled, but --raft accepts connections without TLS: anybody "
+                "who reaches that port can read and change all data; set --peer-cert, --peer-key "
+                "and --peer-ca, and remove --insecure");
+        }
     }
 }
 
@@ -106,7 +115,7 @@ void TokenKeeper::maybe_create_operator_token(std::int64_t steady_ns) {
 bool TokenKeeper::allows(fsm::TokenId sender, fsm::Access access) const {
     const fsm::TokenTable& tokens = *state_.summary().tokens();
     const fsm::Token* const token = tokens.find(sender);
-    return tokens.trusts(sender) || (token != nullptr && token->allows(access, {}));
+    return tokens.trusts(sender) || (token != nullptr && token->allows(access));
 }
 
 }  // namespace cairn::server

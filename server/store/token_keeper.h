@@ -17,10 +17,10 @@ namespace cairn::server {
 
 class TokenKeeper {
  public:
-    // `submit` passes a request to the replica. See ReplicaOptions for the two before it.
+    // `submit` passes a request to the replica. See ReplicaOptions for the three before it.
     TokenKeeper(const raft::Core& core, const StoreState& state,
                 std::optional<fsm::Token> operator_token, bool needs_tokens,
-                std::function<void(AnyRequest, ReplyChannel&)> submit);
+                bool accepts_plain_peers, std::function<void(AnyRequest, ReplyChannel&)> submit);
 
     // After each entry, with its payload, and after a snapshot was installed.
     void on_applied(std::string_view command = {});
@@ -50,6 +50,7 @@ class TokenKeeper {
     fsm::SharedTokens visible_;
     fsm::Index needed_index_;
     fsm::Index changed_index_ = 0;
+    bool owes_peer_warning_;
     bool is_confirming_ = false;
     bool is_creating_token_ = false;
     bool has_reported_revocation_ = false;

@@ -61,7 +61,7 @@ class BoltWriter {
  public:
     explicit BoltWriter(raft::File& file) : file_(file) {}
 
-    // A key has 1 to 24 bytes.
+    // A key has 1 to 32,768 bytes.
     void add(std::string key, std::string value);
     // Makes a bucket of the keys that were added since the last one.
     void end_bucket(std::string name);

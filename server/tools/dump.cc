@@ -1,6 +1,8 @@
 #include "server/tools/dump.h"
 
+#include <algorithm>
 #include <array>
+#include <cctype>
 #include <optional>
 #include <utility>
 
@@ -88,6 +90,23 @@ void describe_token_command(const v1::TokenCommand& command, Json& json) {
         if (token.deadline_ns != 0) {
             described["ttl"] =
                 token.deadline_ns > 0 ? format_duration(token.deadline_ns) : "invalid";
+        }
+    }
+}
+
+// It leaves out hashes and salts.
+void describe_user_command(const v1::UserCommand& command, Json& json) {
+    std::string action = v1::UserCommand::Action_Name(command.action());
+    std::ranges::transform(action, action.begin(),
+                           [](unsigned char c) { return static_cast<char>(std::tolower(c)); });
+    json["does"] = "change_users";
+    json["action"] = action;
+    for (const auto& [key, text] : {std::pair("user", &command.user()),
+                                    {"role", &command.role()},
+                                    {"key", &command.permission().key()},
+                                    {"range_end", &command.permission().range_end()}}) {
+        if (!text->empty()) {
+            describe_text(key, *text, json);
         }
     }
 }
@@ -243,6 +262,9 @@ void describe_command(std::string_view bytes, bool with_values, Json& json) {
         json["up_to_index"] = command.forget();
         return;
     }
+    if (command.has_users()) {
+        return describe_user_command(command.users(), json);
+    }
     if (command.has_tokens()) {
         describe_token_command(command.tokens(), json);
         return;
@@ -311,7 +333,7 @@ void describe_text(const std::string& key, std::string_view text, Json& json) {
 }
 
 void describe_token(const fsm::Token& token, Json& json) {
-    constexpr std::array kinds{"token", "login", "session"};
+    constexpr std::array kinds{"token", "login", "session", "user", "password"};
     constexpr std::array accesses{"none", "read", "write", "admin", "backup"};
     const auto name_of = [](const auto& names, auto number) {
         const auto place = static_cast<std::size_t>(number);

@@ -296,6 +296,9 @@ bool Dump::show_catalog(const fsm::Catalog& catalog) {
 bool Dump::show_tokens(const fsm::TokenTable& tokens) {
     for (const fsm::Token* each : tokens.tokens()) {
         const fsm::Token& token = *each;
+        if (token.kind == fsm::Token::Kind::user) {
+            continue;
+        }
         Json json{{"record", "access token"}};
         describe_token(token, json);
         json["index"] = token.index;
@@ -305,6 +308,22 @@ bool Dump::show_tokens(const fsm::TokenTable& tokens) {
         if (!show_counted(json)) {
             return false;
         }
+    }
+    bool goes_on = true;
+    tokens.users().for_each_user([&](const auto& user) {
+        goes_on = goes_on && show_counted({{"record", "user"},
+                                           {"id", hexadecimal(user->id)},
+                                           {"name", user->name},
+                                           {"roles", user->roles},
+                                           {"enabled", tokens.users().is_enabled()}});
+    });
+    tokens.users().for_each_role([&](const auto& role) {
+        goes_on = goes_on && show_counted({{"record", "role"},
+                                           {"name", role->name},
+                                           {"permissions", role->grants.size()}});
+    });
+    if (!goes_on) {
+        return false;
     }
     for (const auto* const revoked : {&tokens.revoked_from_files(), &tokens.revoked_others()}) {
         for (const fsm::TokenId id : revoked->ids()) {

@@ -31,21 +31,6 @@ bool EtcdKey::has_possible_revisions(fsm::Index revision) const {
            std::cmp_less_equal(mod_revision, revision) && version >= 1;
 }
 
-std::string lost_users_warning(std::vector<std::string> names) {
-    constexpr std::size_t names_max = 50;
-    std::ranges::sort(names);
-    std::string list = names.empty() ? "see etcdctl user list" : "";
-    for (std::size_t i = 0; i < std::min(names.size(), names_max); ++i) {
-        list += (i == 0 ? "" : ", ") + in_quotes(names[i]);
-    }
-    return fmt::format(
-        "etcd's users and their roles are left out: {}{}. A cluster without tokens serves "
-        "everybody, so "
-        "start the nodes with --admin-token-file, and replace each user with cairn token create",
-        list,
-        names.size() > names_max ? fmt::format(" and {} more", names.size() - names_max) : "");
-}
-
 std::string EtcdImport::begin(std::int64_t revision) {
     constexpr std::int64_t log_time_ns = 1;
     // Indexes have to fit into a number in JSON.

@@ -31,9 +31,6 @@ struct EtcdKey {
     fsm::LeaseId lease = 0;
 };
 
-// Returns the warning that etcd's users are left out. `names` is empty if they are unknown.
-std::string lost_users_warning(std::vector<std::string> names);
-
 struct EtcdImport {
     // Call this first. The revision becomes the applied index.
     std::string begin(std::int64_t revision);

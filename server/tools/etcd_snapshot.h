@@ -4,6 +4,7 @@
 //     key     revision -> mvccpb.KeyValue, for each change that hasn't been compacted
 //     lease   id -> a protobuf message with the id (field 1) and the granted TTL in seconds (2)
 //     meta    "finishedCompactRev", "scheduledCompactRev" -> revision
+//     auth, authRoles, authUsers: see etcd_users.h
 //
 // A revision is its number, '_', the position in its transaction, and 't' for a deletion. Numbers
 // and ids have 8 bytes, big-endian.
@@ -18,6 +19,7 @@
 
 #include "raft/disk/file_system.h"
 #include "server/tools/etcd_import.h"
+#include "server/tools/etcd_users.h"
 
 namespace cairn::server {
 
@@ -34,7 +36,8 @@ struct EtcdSnapshotSummary {
 };
 
 struct ReadEtcdSnapshot {
-    fsm::StateMachine state;
+    fsm::StateMachine state;  // without the users
+    EtcdUsers users;
     EtcdSnapshotSummary summary;
     std::string error;       // if not empty, the above are incomplete; can contain any bytes
     bool is_damaged = true;  // the error is the file's fault, and not one of Cairn's limits

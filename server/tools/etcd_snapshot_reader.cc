@@ -51,7 +51,6 @@ class EtcdSnapshotReader {
     std::string read_lease(std::string_view id, std::string_view message);
     std::string read_change(std::string_view revision_bytes, std::string_view message);
     std::string begin_once(std::int64_t last_revision);
-    std::string warn_of_users(BoltReader& database);
     std::string import_batch();
     std::string import_if_newest(EtcdKey key);
 
@@ -100,20 +99,7 @@ std::string EtcdSnapshotReader::read(BoltReader& database) {
     result_.summary.leases = import_.leases;
     result_.summary.revision = import_.machine.applied_index();
     result_.state = std::move(import_.machine);
-    return database.has_bucket("authUsers") ? warn_of_users(database) : "";
-}
-
-std::string EtcdSnapshotReader::warn_of_users(BoltReader& database) {
-    std::vector<std::string> users;
-    std::string error =
-        database.read_backward("authUsers", [&users](std::string_view name, std::string_view) {
-            users.emplace_back(name);
-            return std::string();
-        });
-    if (!users.empty()) {
-        result_.summary.warnings.push_back(lost_users_warning(std::move(users)));
-    }
-    return error;
+    return read_etcd_users(database, result_.users);
 }
 
 std::string EtcdSnapshotReader::read_meta(std::string_view name, std::string_view value) {

@@ -166,9 +166,9 @@ raft::IoResult<EtcdSnapshotSummary> EtcdSnapshotWriter::write() {
     EtcdSnapshotSummary summary;
     summary.revision = state_.applied_index() + etcd_revision_bump;
     collect();
-    for (const char* const empty : {"alarm", "auth", "authRoles", "authUsers", "cluster"}) {
-        database_.end_bucket(empty);
-    }
+    database_.end_bucket("alarm");
+    write_etcd_users(state_.tokens()->users(), database_);
+    database_.end_bucket("cluster");
     write_keys();
     write_leases();
     database_.end_bucket("members");

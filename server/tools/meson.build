@@ -7,6 +7,7 @@ tools_sources = files(
   'etcd_key_batch.cc',
   'etcd_snapshot_reader.cc',
   'etcd_snapshot_writer.cc',
+  'etcd_users.cc',
   'external_command.cc',
   'piped_file.cc',
   'private_directory.cc',

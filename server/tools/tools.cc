@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "fsm/state_editor.h"
+#include "raft/base/crc32c.h"
 #include "raft/disk/data_directory.h"
 #include "raft/disk/shared_lock.h"
 #include "server/backup/backup_report.h"
@@ -105,6 +106,7 @@ void read_etcd_file(raft::FileSystem& files, const std::string& name, const std:
     source.backup =
         LoadedSnapshot{std::move(meta), {}, read.summary.file_bytes, std::move(read.state)};
     source.etcd = std::move(read.summary);
+    source.etcd_users = std::move(read.users);
 }
 
 std::string prefix_refusal(const std::string& file) {
@@ -164,8 +166,18 @@ int verify_backup(const VerifyOptions& options, const std::shared_ptr<RemoteBack
     }
     const std::vector<std::string> others =
         backup ? store_names(*backup->state.catalog()) : std::vector<std::string>();
+    const EtcdUsers& etcd_users = source.etcd_users;
+    if (!etcd_users.fault.empty()) {
+        print_refusal("warning: --keep-tokens can't restore its users: " + etcd_users.fault);
+    }
+    const std::size_t users =
+        etcd_users.user_names.size() + (backup ? backup->state.tokens()->users().user_count() : 0);
     if (!options.json) {
         print(source.text);
+        if (users > 0) {
+            print(fmt::format("It has {} user{}, which a restore keeps only with --keep-tokens.\n",
+                              users, users == 1 ? "" : "s"));
+        }
         if (!others.empty()) {
             print(fmt::format("It has only the default store; also verify the backups of {}.\n",
                               fmt::join(others, ", ")));
@@ -186,6 +198,9 @@ int verify_backup(const VerifyOptions& options, const std::shared_ptr<RemoteBack
         }
         report["index"] = backup->meta.last_included_index;
         describe_usage(backup->state, report);
+        if (users > 0) {
+            report["users"] = users;
+        }
         if (!others.empty()) {
             report["other_stores"] = others;
         }
@@ -273,18 +288,44 @@ std::string other_nodes_text(const RestoreOptions& options, const RestoreSource&
                        to ? "with --to " + to->text() : "without --to");
 }
 
-// Returns how many tokens the other stores had.
-std::ptrdiff_t restore_store_tokens(RestoreSource& source, bool keeps_tokens) {
-    std::ptrdiff_t count = 0;
-    for (auto& [id, store] : source.stores) {
-        count += count_access_tokens(store.state);
+// Keeps or removes the tokens, users and roles of all stores. Returns what to tell the operator.
+std::string restore_access(RestoreSource& source, bool keeps_tokens) {
+    std::ptrdiff_t tokens = 0;
+    std::size_t users = 0;
+    std::size_t roles = 0;
+    const auto restore = [&](fsm::StateMachine& state, bool is_store) {
+        tokens += count_access_tokens(state);
+        users += state.tokens()->users().user_count();
+        roles += state.tokens()->users().role_count();
         if (!keeps_tokens) {
-            fsm::StateEditor(store.state).remove_tokens();
-            fsm::StateEditor(store.state).set_tokens(store.state.tokens()->for_store(0, 0, 0));
+            fsm::StateEditor(state).remove_tokens();
         }
-        warn_of_revived_tokens(store.state);
+        if (!keeps_tokens && is_store) {
+            fsm::StateEditor(state).set_tokens(state.tokens()->for_store(0, 0, 0));
+        }
+        warn_of_revived_tokens(state);
+    };
+    for (auto& [id, store] : source.stores) {
+        restore(store.state, true);
     }
-    return count;
+    source.backup->content = content_with_stores(source.backup->content, source.stores);
+    restore(source.backup->state, false);
+    std::string text;
+    if (tokens > 0) {
+        text = keeps_tokens
+                   ? fmt::format("Access tokens kept: {}.\n", tokens)
+                   : "The access tokens of the backup were not restored: until you create the "
+                     "first token, clients need none.\n";
+    }
+    if (users + roles > 0) {
+        const bool is_protected = source.backup->state.tokens()->requires_credentials();
+        text += keeps_tokens
+                    ? fmt::format("Users kept: {}. Roles kept: {}. Authentication is {}.\n", users,
+                                  roles, is_protected ? "on" : "off")
+                    : "The users and roles of the backup were not restored, so clients need no "
+                      "password. To keep them, restore with --keep-tokens.\n";
+    }
+    return text;
 }
 
 // Only the catalog has the quotas, and knows which files are those of deleted stores.
@@ -339,6 +380,30 @@ ParseResult<std::string> parse_key_prefix(const std::string& text) {
         return parse_error("the prefix is empty; leave out the option to restore all keys");
     }
     return text;
+}
+
+std::string take_etcd_users(RestoreSource& source, bool keeps_tokens, const std::string& prefix) {
+    const EtcdUsers& users = source.etcd_users;
+    if (users.user_names.empty() && users.table.empty() && users.fault.empty()) {
+        return {};
+    }
+    if (!keeps_tokens || !prefix.empty()) {
+        print_refusal("warning: " +
+                      lost_users_warning(users.user_names, prefix.empty()
+                                                               ? "add --keep-tokens to restore them"
+                                                               : "--prefix can't carry them"));
+        return {};
+    }
+    if (!users.fault.empty()) {
+        return "--keep-tokens: " + users.fault;
+    }
+    fsm::TokenTable tokens;
+    tokens.set_users(users.table);
+    // Nodes that have restored different users must get different cluster ids.
+    source.backup->content.crc = raft::crc32c(tokens.encode());
+    fsm::StateEditor(source.backup->state).raise_to_latest_version();
+    fsm::StateEditor(source.backup->state).set_tokens(std::move(tokens));
+    return {};
 }
 
 void warn_of_revived_tokens(const fsm::StateMachine& state) {
@@ -470,6 +535,9 @@ int run_restore(const RestoreOptions& options) {
     if (!backup) {
         return print_refusal(source.error, source.is_damaged ? 1 : 2);
     }
+    if (error = take_etcd_users(source, options.keep_tokens, options.prefix); !error.empty()) {
+        return print_refusal(error);
+    }
     if (options.keep_tokens && backup->state.tokens()->is_of_store()) {
         return print_refusal(
             "--keep-tokens: this is the backup of a store, whose tokens can't be those of a "
@@ -479,13 +547,7 @@ int run_restore(const RestoreOptions& options) {
     if (source.is_continuous) {
         text += other_nodes_text(options, source);
     }
-    const std::ptrdiff_t token_count =
-        count_access_tokens(backup->state) + restore_store_tokens(source, options.keep_tokens);
-    backup->content = content_with_stores(backup->content, source.stores);
-    if (!options.keep_tokens) {
-        fsm::StateEditor(backup->state).remove_tokens();
-    }
-    warn_of_revived_tokens(backup->state);
+    const std::string access_text = restore_access(source, options.keep_tokens);
     text += fmt::format(
         "Restored as node {} of the new cluster {:016x} ({}). New writes get higher indexes than "
         "any before.\n",
@@ -500,12 +562,7 @@ int run_restore(const RestoreOptions& options) {
     text += fmt::format(
         "The data takes {} ({} bytes); it can grow up to the new cluster's --max-data-bytes.\n",
         byte_size_text(data_bytes), data_bytes);
-    if (token_count > 0) {
-        text += options.keep_tokens
-                    ? fmt::format("Access tokens kept: {}.\n", token_count)
-                    : "The access tokens of the backup were not restored: until you create the "
-                      "first token, clients need none.\n";
-    }
+    text += access_text;
     text += source.has_all_stores ? "" : left_stores_text(*backup->state.catalog(), options);
     error = fill_restore_target(*directory, [&](const std::string& path) {
         return restore_backup(files, path, *std::move(backup), options.id, options.founders,
@@ -548,9 +605,12 @@ int run_convert(const ConvertOptions& options) {
         summary->warnings.emplace_back(
             "the backup has no store name, so Cairn couldn't check --from");
     }
-    if (count_access_tokens(state) > 0 || state.tokens()->is_of_store()) {
+    const bool has_users = state.tokens()->users().is_enabled();
+    if (count_access_tokens(state) > 0 || (state.tokens()->is_of_store() && !has_users)) {
         summary->warnings.emplace_back(
-            "etcd can't hold access tokens; protect it with client certificates or users");
+            has_users
+                ? "etcd can't hold access tokens; give their programs users"
+                : "etcd can't hold access tokens; protect it with client certificates or users");
     }
     if (const auto others = store_names(*state.catalog());
         !others.empty() && options.store.empty()) {

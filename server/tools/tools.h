@@ -57,6 +57,7 @@ struct RestoreSource : RestoredCluster {
     bool is_continuous = false;
     bool has_one_history = false;  // the directory has a single generation of a single store
     std::optional<EtcdSnapshotSummary> etcd;  // set if the file is a snapshot of etcd
+    EtcdUsers etcd_users;                     // not in the state; see take_etcd_users()
     std::shared_ptr<raft::FileSystem> files;  // has the file if it came from a pipe or a remote
     std::string text;                         // lines that say what was read
 };
@@ -68,6 +69,10 @@ struct RestoreSource : RestoredCluster {
 // `prefix`. Prints warnings.
 RestoreSource read_restore_source(const std::string& file, const std::optional<Moment>& to,
                                   const std::string& store, const std::string& prefix = "");
+
+// Puts the users of an etcd snapshot into the state, or prints a warning that they are left out.
+// Returns an error, or an empty string. Does nothing for other backups.
+std::string take_etcd_users(RestoreSource& source, bool keeps_tokens, const std::string& prefix);
 
 // Prints a warning for each token whose time has passed since the backup ended. Dropping them by
 // this machine's clock would give the nodes of a cluster different states.

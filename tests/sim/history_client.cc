@@ -171,11 +171,12 @@ void HistoryClient::check_values(const std::vector<fsm::ListItem>& items, const 
 // ---- changes
 
 void HistoryClient::list_changes() {
-    static const std::vector<std::vector<std::string>> prefixes{
-        {""}, {"even/"}, {own_folder}, {"odd/", own_folder}};
+    constexpr auto under = fsm::NameBounds::of_prefix;
+    static const std::vector<std::vector<fsm::NameBounds>> prefixes{
+        {under("")}, {under("even/")}, {under(own_folder)}, {under("odd/"), under(own_folder)}};
     const raft::Index one = any_moment();
     const raft::Index other = any_moment();
-    server::ListChanges query{.prefixes = random_.pick(prefixes),
+    server::ListChanges query{.ranges = random_.pick(prefixes),
                               .until = server::Moment{std::max(one, other)},
                               .by = random_.chance(1000) ? operator_token().name : "",
                               .limit = random_.near(random_.chance(5000) ? 2 : 20)};
@@ -221,8 +222,10 @@ std::size_t HistoryClient::check_page(const server::Asked<server::ListChanges>& 
     const auto take = [&]() -> const fsm::Event* {
         while (end > first) {
             const fsm::Event& event = events[--end];
-            const auto has = [&event](const auto& each) { return event.name.starts_with(each); };
-            if (std::ranges::any_of(query.prefixes, has) &&
+            const auto has = [&event](const auto& each) {
+                return event.name.starts_with(each.first);
+            };
+            if (std::ranges::any_of(query.ranges, has) &&
                 (query.by.empty() || query.by == event.by.or_empty())) {
                 return &event;
             }

@@ -26,7 +26,7 @@ std::vector<std::string> names_in(const server::v1::Command& command) {
         names.push_back(command.value().name());
     }
     for (const fsm::NameUse& use : fsm::uses_of(command.etcd().txn())) {
-        names.emplace_back(use.name);
+        names.emplace_back(use.common_prefix());
     }
     for (const auto& operation : command.transaction().transaction().operations()) {
         const auto* const reflection = operation.GetReflection();

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "server/base/printable.h"
+#include "server/base/token_text.h"
 #include "server/client/api/call.h"
 #include "server/client/api/reason.h"
 
@@ -147,6 +148,35 @@ bool TokenList::read(const Json& json) {
 
 HttpQuestion ListTokens::http() const {
     return {.target = "/v1/tokens"};
+}
+
+bool PasswordToken::read(const Json& json) {
+    token = string_of(json, "token");
+    return server::is_token_text(token);
+}
+
+HttpQuestion Authenticate::http() const {
+    return json_request("POST", "/v1/authenticate", {{"name", name}, {"password", password}});
+}
+
+// An older node doesn't know the path, or doesn't read the body of a client without a token.
+void Authenticate::explain(Asked& asked) {
+    const Reason reason = problem_reason(asked.reply);
+    if (reason == Reason::invalid_password) {
+        asked.verdict.reason = "The user name or the password is wrong.";
+    } else if (reason == Reason::no_such_path || reason == Reason::token_required) {
+        mark_too_old(asked, "sign in with a password");
+    }
+}
+
+bool UserList::read(const Json& json) {
+    is_enabled = member_of(json, "enabled") == true;
+    return member_of(json, "users").is_array();
+}
+
+void add_backup_format(fsm::Version version, HttpQuestion& question) {
+    question.headers.emplace_back("Cairn-Max-Version", std::to_string(version));
+    question.headers.emplace_back("Cairn-Reads", "users");
 }
 
 bool StoreList::read(const Json& json) {

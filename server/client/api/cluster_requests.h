@@ -136,6 +136,38 @@ struct ListTokens {
     server::HttpQuestion http() const;
 };
 
+struct PasswordToken {
+    std::string token;
+
+    bool read(const Json& json);
+};
+
+// It fails with 409 if the cluster needs no credentials.
+struct Authenticate {
+    using Result = PasswordToken;
+    static constexpr Repeat repeat = Repeat::harmless;
+
+    std::string name;
+    std::string password;
+
+    server::HttpQuestion http() const;
+    static void explain(Asked& asked);
+};
+
+struct UserList {
+    bool is_enabled = false;
+
+    bool read(const Json& json);
+};
+
+// Nodes without users respond with 404.
+struct ListUsers {
+    using Result = UserList;
+    static constexpr Repeat repeat = Repeat::harmless;
+
+    static server::HttpQuestion http() { return {.target = "/v1/users"}; }
+};
+
 struct StoreList {
     Json stores;
 
@@ -230,6 +262,10 @@ struct ConfirmBackups {
 
     server::HttpQuestion http() const;
 };
+
+// Asks for this format, so that earlier releases can restore the backup. A store with users has a
+// later one.
+void add_backup_format(fsm::Version version, server::HttpQuestion& question);
 
 // The response is streamed, so this is for download_backup() instead of call().
 struct GetBackup {

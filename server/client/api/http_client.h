@@ -83,6 +83,7 @@ class HttpClient {
     explicit HttpClient(HttpAccess access = {}) : access_(std::move(access)) {}
 
     void choose_store(std::string name) { access_.store = std::move(name); }
+    void set_token(std::string token) { access_.token = std::move(token); }
 
     // With a sink, the body of a 200 goes there, however long it is. The token goes to `endpoint`,
     // so that must be an address that the user or the cluster named. Redirects aren't followed.

@@ -16,6 +16,7 @@
 #include "server/client/api/http_client.h"
 #include "server/client/session/session.h"
 #include "server/client/terminal/output.h"
+#include "server/tools/etcd_users.h"
 
 namespace cairn::client {
 namespace {
@@ -130,7 +131,9 @@ void EtcdSource::warn_of_users() {
         users.push_back(user.is_string() ? user.get<std::string>() : "");
     }
     if (!users.empty() || !token_.empty()) {
-        complain("warning: " + server::lost_users_warning(std::move(users)));
+        complain("warning: " +
+                 server::lost_users_warning(std::move(users),
+                                            "--from-etcd can't carry them, but a snapshot can"));
     }
 }
 

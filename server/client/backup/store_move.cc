@@ -219,9 +219,11 @@ class StoreMover {
         std::vector<std::string> missing;
         for (const auto& [key, flag] : {std::pair("has_etcd", "--etcd"),
                                         {"has_client_ca", "--client-ca"},
+                                        {"requires_client_cert", "--require-client-cert"},
                                         {"max_value_bytes", "--max-value-bytes"},
                                         {"max_txn_ops", "--max-txn-ops"}}) {
-            if (const Json& needed = member_of(has, key); member_of(gets, key) < needed) {
+            if (const Json& needed = member_of(has, key);
+                needed != false && member_of(gets, key) < needed) {
                 missing.push_back(flag + (needed.is_number()
                                               ? fmt::format(" {} (it has {})", needed.dump(),
                                                             number_of(gets, key))
@@ -249,6 +251,15 @@ class StoreMover {
         return problem_reason(list.asked.reply) == Reason::no_such_store || check(side, list.asked);
     }
 
+    // Sets `is_protected` if the cluster's users are enabled.
+    bool check_users(const Side& side, bool& is_protected) {
+        Endpoints endpoints = side.session.endpoints;
+        endpoints.client().choose_store(std::string(fsm::default_store_name));
+        const auto users = call(endpoints, ListUsers());
+        is_protected = is_protected || users->is_enabled;
+        return users.asked.reply.status == 404 || check(side, users.asked);
+    }
+
     // The restore checks the same again, under a reservation.
     bool check_tokens() {
         std::set<std::string> own;
@@ -260,7 +271,13 @@ class StoreMover {
             !list_credentials(target_, cluster, taken)) {
             return false;
         }
-        if (taken.empty() && !source_administrators.empty()) {
+        bool is_source_protected = !source_administrators.empty();
+        bool is_target_protected = !taken.empty();
+        if (!check_users(source_, is_source_protected) ||
+            !check_users(target_, is_target_protected)) {
+            return false;
+        }
+        if (is_source_protected && !is_target_protected) {
             return refuse(
                 "the target has no tokens, so anybody could use the store there; create a token "
                 "for its administrator first");

@@ -58,6 +58,11 @@ server::ParseResult<std::unique_ptr<raft::File>> open_backup(const StoreRestoreO
         if (!options.from_store.empty()) {
             return server::parse_error("--from: a snapshot of etcd has no stores; use --prefix");
         }
+        if (std::string error =
+                server::take_etcd_users(source, options.request.keep_tokens, options.prefix);
+            !error.empty()) {
+            return server::parse_error(std::move(error));
+        }
         std::fputs(source.text.c_str(), stderr);
         return make_backup(source.backup->state, source.backup->meta.cluster_id, "");
     }
@@ -74,6 +79,10 @@ server::ParseResult<std::unique_ptr<raft::File>> open_backup(const StoreRestoreO
     fsm::StateMachine& state = source.backup->state;
     if (options.request.keep_tokens) {
         server::warn_of_revived_tokens(state);
+    } else if (!state.tokens()->users().empty() && !options.request.replace) {
+        complain(
+            "warning: the backup's users and roles are left out; add --keep-tokens to restore "
+            "them");
     }
     if (const auto names = server::store_names(*state.catalog());
         !names.empty() && !source.has_all_stores) {

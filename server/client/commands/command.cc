@@ -13,6 +13,7 @@
 #include "server/client/commands/connection_flags.h"
 #include "server/client/processes/stop_signals.h"
 #include "server/client/session/inherited.h"
+#include "server/client/session/sign_in.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {
@@ -48,6 +49,13 @@ void ClusterCommand::prepare(CLI::App& app, const server::Environment& environme
         !warning.empty()) {
         messages_.push_back(std::move(warning));
     }
+    if (connection_.password.empty()) {
+        connection_.password = server::variable_text(environment, "CAIRN_PASSWORD");
+    }
+    if (is_curl_ && !connection_.user.empty()) {
+        throw CLI::ValidationError(
+            "--curl", "can't show a command that signs in first; use a token instead of --user");
+    }
 }
 
 int ClusterCommand::execute() {
@@ -67,6 +75,9 @@ int ClusterCommand::execute() {
     pass_on_connection(connection_);
     Session session{
         connection_, {connection_.endpoints, connection_.timeout, *std::move(access)}, is_json_};
+    if (const int status = sign_in(session); status != exit_done) {
+        return status;
+    }
     if (writes() && !connection_.context.empty()) {
         complain(server::printable("context " + connection_.context + ", store " +
                                    written_store(session)));

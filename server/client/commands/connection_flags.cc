@@ -8,6 +8,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "fsm/text.h"
 #include "server/base/endpoint.h"
 #include "server/base/parse_result.h"
 #include "server/base/printable.h"
@@ -74,7 +75,8 @@ void apply_context(const Context& context, const CLI::App& command, Connection& 
         connection.ca = context.ca;
     }
     // A node prefers a token to a certificate, so the context's token would overrule that flag.
-    if (connection.token_file.empty() && connection.certificate.empty()) {
+    if (connection.token_file.empty() && connection.certificate.empty() &&
+        connection.user.empty()) {
         connection.token_file = context.token_file;
     }
     if (connection.certificate.empty() && connection.key.empty()) {
@@ -92,8 +94,11 @@ std::string connection_words(const CLI::App& command, const std::string& context
     for (const char* name : std::span(connection_options).subspan(1)) {
         const CLI::Option* const option = command.get_option_no_throw(name);
         if (option != nullptr && option->count() > 0) {
-            words += fmt::format(" {} {}", name,
-                                 server::shell_word(CLI::detail::join(option->results(), ",")));
+            const std::string text = CLI::detail::join(option->results(), ",");
+            const bool has_password = std::string_view(name) == "--user";
+            words += fmt::format(
+                " {} {}", name,
+                server::shell_word(has_password ? text.substr(0, text.find(':')) : text));
         }
     }
     return words;
@@ -123,6 +128,7 @@ void borrow_settings(const std::string& name, const Context& settings, CLI::App&
     fill("--ca", settings.ca);
     fill("--store", settings.store);
     fill("--token-file", connection.has_credentials() ? "" : settings.token_file);
+    fill("--user", connection.has_credentials() ? "" : settings.user);
     if (connection.certificate.empty() && connection.key.empty()) {
         fill("--client-cert", settings.certificate);
         fill("--client-key", settings.key);
@@ -212,6 +218,19 @@ void add_connection_flags(CLI::App& command, Connection& connection, bool choose
     add_option(command, "--token-file", "FILE", connection.token_file, parse_credentials_path,
                "File with the access token. The environment variable CAIRN_TOKEN\n"
                "can contain the token itself");
+    const auto parse_user =
+        [&connection](const std::string& text) -> server::ParseResult<std::string> {
+        const std::size_t colon = text.find(':');
+        if (colon == 0 || text.empty() || !fsm::is_valid_utf8(text)) {
+            return server::parse_error("must be NAME or NAME:PASSWORD, in UTF-8");
+        }
+        connection.password = colon == std::string::npos ? "" : text.substr(colon + 1);
+        return server::ParseResult<std::string>(text.substr(0, colon));
+    };
+    add_option(command, "--user", "NAME", connection.user, parse_user,
+               "Sign in as this user instead. The password comes from the variable\n"
+               "CAIRN_PASSWORD, or the terminal. NAME:PASSWORD also works, but\n"
+               "everybody on the machine can read it");
     if (chooses_store) {
         add_option(command, "--store", "STORE-NAME", connection.store, parse_store_name,
                    "Store to use\n[CAIRN_STORE, default that of the token, or the default store]");
@@ -250,7 +269,7 @@ std::string resolve_connection(CLI::App& command, const server::Environment& env
         command.get_option_no_throw("--store") != nullptr) {
         return "ignoring CAIRN_STORE, because a context is named; use --store";
     }
-    if (command.count("--context") + command.count("--token-file") +
+    if (command.count("--context") + command.count("--token-file") + command.count("--user") +
             command.count("--client-cert") ==
         0) {
         connection.ignored_variable = ignored_credentials(environment, connection);

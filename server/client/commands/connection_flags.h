@@ -9,7 +9,8 @@ namespace cairn::client {
 
 // These options take a value, and choose the cluster, the store or the credentials.
 inline constexpr const char* connection_options[] = {
-    "--context", "--endpoint", "--ca", "--client-cert", "--client-key", "--token-file", "--store"};
+    "--context",    "--endpoint",   "--ca",   "--client-cert",
+    "--client-key", "--token-file", "--user", "--store"};
 
 void add_connection_flags(CLI::App& command, Connection& connection, bool chooses_store);
 

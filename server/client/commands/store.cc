@@ -286,8 +286,9 @@ class RestoreStoreCommand final : public StoreCommand {
             "--replace", options_.request.replace,
             "Replace the store if it exists. It keeps its tokens and its quota.\nThe backup of "
             "another store or cluster gets a warning, and at a\nterminal a question");
-        CLI::Option* const keep = app.add_flag("--keep-tokens", options_.request.keep_tokens,
-                                               "Give the store the access tokens of the backup");
+        CLI::Option* const keep =
+            app.add_flag("--keep-tokens", options_.request.keep_tokens,
+                         "Give the store the access tokens, users and roles of the backup");
         add_option(app, "--from-etcd", "URL", options_.from_etcd, server::parse_endpoint,
                    "Copy the keys and leases of this etcd instead. Uses --ca,\n"
                    "--client-cert, --client-key and ETCDCTL_USER=NAME:PASSWORD")

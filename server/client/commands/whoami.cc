@@ -16,11 +16,13 @@ std::string identity_text(const Json& identity) {
                   {"endpoint", shown(identity, "endpoint")},
                   {"cluster", cluster_label(identity)},
                   {"store", shown(identity, "store")},
-                  {"token", token.is_null() ? "none"
-                                            : shown(token, "name") + ", id " + shown(token, "id") +
-                                                  (expire.empty() ? "" : ", expires " + expire)},
+                  {token.contains("roles") ? "user" : "token",
+                   token.is_null() ? "none"
+                                   : shown(token, "name") + ", id " + shown(token, "id") +
+                                         (expire.empty() ? "" : ", expires " + expire)},
                   {"access", token.is_null() ? "everything, because no token is required"
-                                             : access_text(token)}});
+                             : member_of(token, "grants").empty() ? "nothing"
+                                                                  : access_text(token)}});
 }
 
 class WhoamiCommand final : public ClusterCommand {

@@ -202,7 +202,7 @@ void Import::check_entries(const Plan& plan, Target& target) {
         }
         // Mostly the totals show that the rest passes.
         return plan.totals().largest_value_bytes > *max_bytes ||
-               !limits.may_write(plan.totals().common_prefix);
+               !limits.may_write(plan.totals().common_prefix, true);
     });
     if (refusal && options_.json) {
         print(json_line(refusal->reply.body));

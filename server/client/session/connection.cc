@@ -19,8 +19,14 @@ server::ParseResult<server::HttpAccess> Connection::access() const {
         return server::parse_error(
             "--client-key: needs --client-cert, the certificate that it belongs to");
     }
-    server::HttpAccess found{
-        .token = token, .ca = ca, .certificate = certificate, .key = key, .store = store};
+    if (!user.empty() && !token_file.empty()) {
+        return server::parse_error("--user: give only one of --user and --token-file");
+    }
+    server::HttpAccess found{.token = user.empty() ? token : "",
+                             .ca = ca,
+                             .certificate = certificate,
+                             .key = key,
+                             .store = store};
     if (!token_file.empty()) {
         server::ParseResult<std::string> read = server::read_token_file(token_file);
         if (!read) {
@@ -28,9 +34,10 @@ server::ParseResult<server::HttpAccess> Connection::access() const {
         }
         found.token = *std::move(read);
     }
-    if (!found.token.empty() && !ambiguous_endpoint.empty()) {
+    if ((!found.token.empty() || !user.empty()) && !ambiguous_endpoint.empty()) {
         return server::parse_error("--endpoint: write https:// before " + ambiguous_endpoint +
-                                   ", or http:// to send the token without encryption");
+                                   ", or http:// to send the " +
+                                   (user.empty() ? "token" : "password") + " without encryption");
     }
     return found;
 }

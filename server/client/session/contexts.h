@@ -19,6 +19,7 @@ struct Context {
     std::string key;
     std::string token_file;
     std::string store;
+    std::string user = {};  // only from a parent command; it is never saved
 };
 
 struct Contexts {

@@ -42,12 +42,13 @@ void pass_on_connection(const Connection& connection) {
     }
     json["ignored"] = connection.ignored_variable;
     json["store"] = connection.store;
+    json["user"] = connection.user;
     set_bytes(json, "ca", lasting_path(connection.ca));
     set_bytes(json, "certificate", lasting_path(connection.certificate));
     set_bytes(json, "key", lasting_path(connection.key));
     set_bytes(json, "token_file", lasting_path(connection.token_file));
-    const bool uses_token_variable =
-        !connection.token.empty() && lasting_path(connection.token_file).empty();
+    const bool uses_token_variable = !connection.token.empty() && connection.user.empty() &&
+                                     lasting_path(connection.token_file).empty();
     const server::Environment environment = server::process_environment();
     for (const std::string name : weighed_variables) {
         if (environment.contains(name) && (name != "CAIRN_TOKEN" || !uses_token_variable)) {
@@ -66,7 +67,8 @@ std::optional<ParentConnection> find_parent(const server::Environment& environme
                              .certificate = name_of(json, "certificate"),
                              .key = name_of(json, "key"),
                              .token_file = name_of(json, "token_file"),
-                             .store = string_of(json, "store")},
+                             .store = string_of(json, "store"),
+                             .user = string_of(json, "user")},
                             environment};
     for (const Json& endpoint : member_of(json, "endpoints")) {
         if (endpoint.is_string() && server::parse_endpoint(endpoint.get<std::string>())) {

@@ -310,6 +310,11 @@ std::string access_text(const Json& token) {
         const std::optional<std::string> prefix = bytes_of(grant, "prefix");
         access += (access.empty() ? "" : ", ") + shown(grant, "access") +
                   (prefix ? " " + server::in_quotes(*prefix) : "");
+        for (const std::string key : {"name", "from", "to"}) {  // the ranges of a user
+            if (const std::optional<std::string> name = bytes_of(grant, key)) {
+                access += " " + key + " " + server::in_quotes(*name);
+            }
+        }
         if (const std::uint64_t max_bytes = number_of(grant, "max_bytes"); max_bytes != 0) {
             access += " up to " + server::byte_size_text(max_bytes);
         }

@@ -25,14 +25,24 @@ Asked foreseen_error(unsigned status, const std::string& detail, Json problem) {
     return asked;
 }
 
-// Whether a grant covers all names that start with `prefix`.
-bool token_grants(const Json& token, std::string_view access, std::string_view prefix) {
+bool grant_covers(const Json& grant, std::string_view name, bool is_prefix) {
+    if (const std::optional<std::string> only = bytes_of(grant, "name")) {
+        return !is_prefix && name == *only;
+    }
+    const std::optional<std::string> end = bytes_of(grant, "to");
+    return name.starts_with(name_of(grant, "prefix")) && name >= name_of(grant, "from") &&
+           (!end || (name < *end && !(is_prefix && end->starts_with(name))));
+}
+
+// Whether a grant covers the name, or all names that start with it.
+bool token_grants(const Json& token, std::string_view access, std::string_view name,
+                  bool is_prefix = true) {
     return !token.contains("grants") ||
            std::ranges::any_of(token["grants"], [&](const Json& grant) {
                const std::string given = string_of(grant, "access");
                return (given == access || given == "admin" ||
                        (given == "write" && access == "read")) &&
-                      prefix.starts_with(name_of(grant, "prefix"));
+                      grant_covers(grant, name, is_prefix);
            });
 }
 
@@ -59,8 +69,8 @@ WriteLimits::WriteLimits(Endpoints& endpoints)
     }
 }
 
-bool WriteLimits::may_write(std::string_view name) const {
-    return token_grants(token_, "write", name);
+bool WriteLimits::may_write(std::string_view name, bool is_prefix) const {
+    return token_grants(token_, "write", name, is_prefix);
 }
 
 std::optional<std::size_t> WriteLimits::max_value_bytes(const std::string& name,

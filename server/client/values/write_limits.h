@@ -40,7 +40,7 @@ class WriteLimits {
     explicit WriteLimits(Endpoints& endpoints);
 
     const NodeClock& clock() const { return clock_; }
-    bool may_write(std::string_view name) const;
+    bool may_write(std::string_view name, bool is_prefix = false) const;
 
     // Returns none if an older node accepts `needed_bytes`. Such a node is sent a write of `name`
     // whose condition can't hold. Throws RequestFailure.

@@ -1,5 +1,8 @@
 #include "server/connections/http/credentials.h"
 
+#include <algorithm>
+#include <array>
+
 #include "server/base/percent.h"
 #include "server/connections/http/allowed_origins.h"
 
@@ -92,7 +95,19 @@ std::string login_cookie_name(const HttpRequest& request, const Caller& caller) 
     return std::string(login_cookie) + "_" + std::string(port);
 }
 
+bool is_proxy_header(std::string_view name) {
+    constexpr auto names =
+        std::to_array<std::string_view>({"forwarded", "via", "x-forwarded-for", "x-forwarded-host",
+                                         "x-forwarded-proto", "x-real-ip", "grpcgateway-accept"});
+    return std::ranges::any_of(
+        names, [name](std::string_view each) { return equal_ignoring_case(name, each); });
+}
+
 void ClientCertificate::apply(const HttpRequest& request, Caller& caller) {
+    if (!common_name_.empty()) {
+        caller.set_forwarded(std::ranges::any_of(
+            request.headers, [](const auto& header) { return is_proxy_header(header.first); }));
+    }
     const bool counts = !common_name_.empty() && origin_allowed(request, {});
     if (std::exchange(is_applied_, counts) != counts) {
         caller.set_certificate(counts ? common_name_ : std::string());

@@ -36,6 +36,9 @@ std::vector<LoginCookie> login_cookies_of(const HttpRequest& request);
 // Returns the name under which a new login replaces that of the caller's cluster, and no other.
 std::string login_cookie_name(const HttpRequest& request, const Caller& caller);
 
+// Whether proxies add a header with this name to the requests that they forward.
+bool is_proxy_header(std::string_view name);
+
 // The certificate of a connection. A browser presents it for whatever page makes the request, like
 // a cookie. So it counts only for requests of programs, and of this node's own pages.
 class ClientCertificate {

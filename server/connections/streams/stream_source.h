@@ -24,6 +24,7 @@ struct CloseReason {
 };
 
 inline const CloseReason lost_access{close_code::policy, "the token was revoked or has expired"};
+inline const CloseReason lost_right{close_code::policy, "your roles no longer allow reading this"};
 inline const CloseReason undecided_access{
     close_code::try_again_later, "this node doesn't know the access tokens yet; reconnect"};
 inline const CloseReason lost_store{close_code::try_again_later,

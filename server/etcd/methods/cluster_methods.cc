@@ -1,4 +1,4 @@
-// What Cairn has of the services Cluster, Maintenance and Auth.
+// What Cairn has of the services Cluster and Maintenance.
 #include <algorithm>
 #include <string>
 #include <utility>
@@ -109,36 +109,6 @@ Awaitable<Reply> defragment(Call& call, std::string_view bytes) {
     }
     co_return success(call, call.context.receipt.served->revision,
                       etcdserverpb::DefragmentResponse());
-}
-
-// The password is a token, which the client then sends with each call.
-Awaitable<Reply> authenticate(Call& call, std::string_view bytes) {
-    etcdserverpb::AuthenticateRequest request;
-    Status status = co_await parse(call, bytes, request);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
-    }
-    Caller& caller = call.context.caller;
-    caller.identify(request.password(), call.service.view().tokens);
-    // A client that hears of no authentication goes on without a token, also on other nodes.
-    const bool seems_open = caller.state() == Caller::State::anyone;
-    const Result<ClusterStatus> cluster =
-        co_await ask(call.service, call.context,
-                     GetStatus{{seems_open ? Consistency::linearizable : Consistency::local}});
-    if (!cluster && cluster.error().cause == Cause::unauthorized) {
-        co_return Reply{{GrpcCode::invalid_argument,
-                         "etcdserver: authentication failed, invalid user ID or password"}};
-    }
-    if (!cluster) {
-        co_return failure(call, cluster.error());
-    }
-    if (caller.state() == Caller::State::anyone) {
-        co_return Reply{
-            {GrpcCode::failed_precondition, "etcdserver: authentication is not enabled"}};
-    }
-    etcdserverpb::AuthenticateResponse response;
-    response.set_token(request.password());
-    co_return success(call, call.context.receipt.served->revision, response);
 }
 
 Awaitable<std::string> check_health(Call& call, HealthCheck kind) {

@@ -81,7 +81,6 @@ Awaitable<Reply> member_list(Call& call, std::string_view bytes);
 Awaitable<Reply> node_status(Call& call, std::string_view bytes);
 Awaitable<Reply> alarm(Call& call, std::string_view bytes);
 Awaitable<Reply> defragment(Call& call, std::string_view bytes);
-Awaitable<Reply> authenticate(Call& call, std::string_view bytes);
 
 std::shared_ptr<Stream> open_snapshot(const Call& call, std::shared_ptr<Service> service);
 

@@ -5,6 +5,7 @@
 #include <iterator>
 #include <vector>
 
+#include "server/etcd/methods/auth_methods.h"
 #include "server/etcd/methods/lock_methods.h"
 #include "server/etcd/methods/method_support.h"
 
@@ -41,9 +42,7 @@ std::vector<Method> list_methods() {
         method<StatusRequest, StatusResponse>("/etcdserverpb.Maintenance/Status",
                                               "/maintenance/status", node_status),
         method<AlarmRequest, AlarmResponse>("/etcdserverpb.Maintenance/Alarm", "/maintenance/alarm",
-                                            alarm),
-        method<AuthenticateRequest, AuthenticateResponse>("/etcdserverpb.Auth/Authenticate",
-                                                          "/auth/authenticate", authenticate)};
+                                            alarm)};
     all.push_back(method<DefragmentRequest, DefragmentResponse>(
         "/etcdserverpb.Maintenance/Defragment", "/maintenance/defragment", defragment));
     all.push_back(method<SnapshotRequest, SnapshotResponse>(
@@ -66,6 +65,7 @@ std::vector<Method> list_methods() {
             "/etcdserverpb.Lease/LeaseLeases", path, list_leases));
     }
     std::ranges::copy(lock_methods(), std::back_inserter(all));
+    std::ranges::copy(auth_methods(), std::back_inserter(all));
     return all;
 }
 

@@ -48,9 +48,39 @@ constexpr Error refusal_errors[] = {
      "a part of the memory for other txns and sorted ranges, 2 GB for a range); use a limit, "
      "smaller ranges or "
      "no prev_kv"},
+    {GrpcCode::invalid_argument, "etcdserver: user name is empty"},
+    {GrpcCode::invalid_argument, "etcdserver: role name is empty"},
+    {GrpcCode::invalid_argument, "cairn: the name of a user or role can have at most 256 bytes"},
+    {GrpcCode::invalid_argument, "etcdserver: permission not given"},
+    {GrpcCode::invalid_argument, "etcdserver: invalid auth management"},
+    {GrpcCode::failed_precondition, "etcdserver: user name already exists"},
+    {GrpcCode::failed_precondition, "etcdserver: user name not found"},
+    {GrpcCode::failed_precondition, "etcdserver: role name already exists"},
+    {GrpcCode::failed_precondition, "etcdserver: role name not found"},
+    {GrpcCode::failed_precondition, "etcdserver: role is not granted to the user"},
+    {GrpcCode::failed_precondition, "etcdserver: permission is not granted to the role"},
+    {GrpcCode::failed_precondition, "etcdserver: root user does not exist"},
+    {GrpcCode::failed_precondition, "etcdserver: root user does not have root role"},
+    {GrpcCode::failed_precondition,
+     "cairn: a role, or all roles of a user together, can have at most 1000 permissions; use wider "
+     "ranges"},
+    {GrpcCode::failed_precondition,
+     "cairn: a store can have at most 10000 users, and 32 MiB of users and roles; delete some"},
+    {GrpcCode::failed_precondition,
+     "cairn: authentication can be disabled only in the default store, and only while no store has "
+     "an access token and no other store has authentication enabled; see cairn token list"},
+    {GrpcCode::invalid_argument, "etcdserver: authentication failed, invalid user ID or password"},
+    {GrpcCode::unknown, "auth: authentication failed, password was given for no password user"},
+    {GrpcCode::unknown, "bcrypt: password length exceeds 72 bytes"},
+    {GrpcCode::failed_precondition, "etcdserver: authentication is not enabled"},
+    {GrpcCode::failed_precondition,
+     "cairn: everybody can use every store of this cluster; enable authentication in the default "
+     "store first"},
+    {GrpcCode::failed_precondition,
+     "cairn: this node serves nobody without authentication; first restart the nodes without "
+     "--admin-token-file, and with --insecure if other machines can reach them"},
 };
-static_assert(std::size(refusal_errors) ==
-              static_cast<std::size_t>(fsm::Refusal::result_too_large) + 1);
+static_assert(std::size(refusal_errors) == static_cast<std::size_t>(fsm::last_refusal) + 1);
 
 // Without a text if etcd has no such error.
 Error error_for(const Problem& problem) {
@@ -97,7 +127,6 @@ struct Hint {
 
 // The first that matches counts.
 constexpr auto hints = std::to_array<Hint>({
-    {"auth", "Cairn has tokens instead of users and roles: see cairn token --help"},
     {"member", "change the members with cairn serve --join and cairn members"},
     {"hash", "cairn verify checks a node's data"},
     {"alarm", "Cairn has no alarms: writes work again as soon as there is room"},
@@ -115,7 +144,11 @@ Status status_for(const Problem& problem) {
 }
 
 Status status_for(const Problem& problem, const Caller& caller) {
-    if (problem.cause == Cause::unauthorized && caller.state() == Caller::State::missing) {
+    // A node that is behind can take the cluster for open until the leader refuses its write.
+    const bool lacks_credentials =
+        caller.state() == Caller::State::missing ||
+        (caller.state() == Caller::State::anyone && !caller.has_sent_token());
+    if (problem.cause == Cause::unauthorized && lacks_credentials) {
         return {GrpcCode::invalid_argument, "etcdserver: user name is empty"};
     }
     // After "invalid auth token", clients sign in and try again, which can't help a certificate.
@@ -126,13 +159,17 @@ Status status_for(const Problem& problem, const Caller& caller) {
     return status_for(problem);
 }
 
-// The stream may have begun before authentication was turned on. Clients sign in and resume only
-// after this code; one that has no password is refused then.
+// The stream may have begun before authentication was turned on, or before the password changed.
+// Clients sign in and resume only after this code; one that has no valid password is refused then.
 Status stream_status_for(const Problem& problem, const Caller& caller) {
     if (problem.cause == Cause::unauthorized && !caller.has_sent_token()) {
         return {GrpcCode::unavailable, "etcdserver: user name is empty"};
     }
-    return status_for(problem);
+    Status status = status_for(problem);
+    if (problem.cause == Cause::unauthorized && caller.has_sent_sign_in_token()) {
+        status.code = GrpcCode::unavailable;
+    }
+    return status;
 }
 
 Status unimplemented(std::string_view path) {

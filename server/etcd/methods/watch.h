@@ -53,6 +53,7 @@ class Watch {
     // `response` has its id and header.
     void append_piece(etcdserverpb::WatchResponse response, Rest& rest, std::string& out);
     Problem problem() const { return subscription_->problem(); }
+    bool has_lost_right() const { return subscription_->has_lost_right(); }
 
     // The interval for progress messages is over. Returns whether it should be polled for one.
     bool end_interval();

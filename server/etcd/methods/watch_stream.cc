@@ -333,6 +333,15 @@ bool WatchStream::serve_watch(WatchId id, std::string& out) {
             ready_.push_back(id);
         }
     }
+    if (next == Watch::Next::failed && watch.has_lost_right()) {
+        WatchResponse response = response_for(id);
+        response.set_canceled(true);
+        response.set_cancel_reason("rpc error: code = PermissionDenied desc = " +
+                                   status_for(watch.problem()).message);
+        response.AppendToString(&out);
+        watches_.erase(found);
+        return true;
+    }
     if (next == Watch::Next::failed) {
         Status status = stream_status_for(watch.problem(), context_.caller);
         // Clients resume their watches only after this code.

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "server/connections/http/credentials.h"
 #include "server/connections/http/request_trace.h"
 #include "server/etcd/transport/transport.h"
 
@@ -49,6 +50,8 @@ void GrpcHead::take(std::string_view name, std::string_view value) {
         request_id = value;
     } else if (name == "traceparent") {
         trace_id = trace_id_of(value);
+    } else {
+        is_forwarded = is_forwarded || is_proxy_header(name);
     }
 }
 

@@ -48,6 +48,7 @@ class GrpcHead {
     std::optional<std::string> store;
     std::optional<std::chrono::nanoseconds> timeout;
     bool needs_leader = false;
+    bool is_forwarded = false;  // by a proxy
     std::string request_id;
     std::string trace_id;
 

@@ -491,6 +491,7 @@ void GrpcSession::write_output() {
 Status GrpcSession::admit(const GrpcHead& head, Context& context, std::optional<Charge>& charge) {
     const Service& service = *gateway_->service;
     context_.caller.choose_store(head.store);
+    context_.caller.set_forwarded(head.is_forwarded);
     context_.caller.identify(token_in(head.token), service.view().tokens);
     context.caller = context_.caller;
     context.address = context_.address;

@@ -15,9 +15,28 @@ namespace {
 
 // Its failures get a line in the audit log.
 bool is_changing_method(const Method& method) {
-    constexpr auto names = std::to_array<std::string_view>(
-        {"/Put", "/DeleteRange", "/Txn", "/Compact", "/LeaseGrant", "/LeaseRevoke", "/Lock",
-         "/Unlock", "/Campaign", "/Proclaim", "/Resign"});
+    constexpr auto names = std::to_array<std::string_view>({"/Put",
+                                                            "/DeleteRange",
+                                                            "/Txn",
+                                                            "/Compact",
+                                                            "/LeaseGrant",
+                                                            "/LeaseRevoke",
+                                                            "/Lock",
+                                                            "/Unlock",
+                                                            "/Campaign",
+                                                            "/Proclaim",
+                                                            "/Resign",
+                                                            "/AuthEnable",
+                                                            "/AuthDisable",
+                                                            "/UserAdd",
+                                                            "/UserDelete",
+                                                            "/UserChangePassword",
+                                                            "/UserGrantRole",
+                                                            "/UserRevokeRole",
+                                                            "/RoleAdd",
+                                                            "/RoleDelete",
+                                                            "/RoleGrantPermission",
+                                                            "/RoleRevokePermission"});
     return std::ranges::any_of(
         names, [&](std::string_view name) { return method.grpc_path.ends_with(name); });
 }

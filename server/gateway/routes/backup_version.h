@@ -32,4 +32,11 @@ inline Result<fsm::Version> backup_version_for(const ApiRequest& request) {
                : fsm::default_backup_version;
 }
 
+// Whether the client can get users, which need a later version than it may have asked for. Other
+// programs than cairn only store the file, and send none of these headers.
+inline bool reads_users(const ApiRequest& request, fsm::Version version) {
+    return version >= fsm::users_version || request.http.header("Cairn-Reads") == "users" ||
+           (request.http.header("Cairn-Max-Version").empty() && !is_old_command_line(request));
+}
+
 }  // namespace cairn::server

@@ -59,6 +59,7 @@ Awaitable<HttpResponse> get_cluster(ApiRequest& request) {
     json["max_value_bytes"] = request.service.options().max_value_bytes;
     json["max_txn_ops"] = request.service.options().max_txn_ops;
     json["has_client_ca"] = request.options.has_client_ca;
+    json["requires_client_cert"] = request.options.requires_client_cert;
     json["has_etcd"] = request.options.has_etcd ||
                        std::ranges::any_of(status->members, [&](const MemberStatus& member) {
                            return member.id != status->node && !member.etcd_url.empty();
@@ -270,8 +271,8 @@ Awaitable<HttpResponse> get_backup(ApiRequest& request) {
     if (!version) {
         co_return version.error();
     }
-    const Result<CreateBackup::Answer> backup =
-        co_await request.call(CreateBackup{request.parameters.read, *version});
+    const Result<CreateBackup::Answer> backup = co_await request.call(
+        CreateBackup{request.parameters.read, *version, reads_users(request, *version)});
     if (!backup) {
         co_return backup.error();
     }

@@ -79,7 +79,7 @@ Awaitable<HttpResponse> post_forget(ApiRequest& request) {
         co_return before.error();
     }
     Forget forget{before->index};
-    if (before->utc_ns && request.context.caller.allows(fsm::Access::admin, {})) {
+    if (before->utc_ns && request.context.caller.allows(fsm::Access::admin)) {
         FindChanges find{
             "", {.until = *before, .limit = 1, .keys_only = true, .needs_exact_until = true}};
         const Result<ListChanges::Answer> found = co_await request.call(std::move(find));
@@ -106,7 +106,8 @@ Awaitable<HttpResponse> get_history_part(ApiRequest& request) {
         co_return version.error();
     }
     Context& context = request.context;
-    FollowHistory follow{{*request.parameters.cursor, request.parameters.read, *version},
+    FollowHistory follow{{*request.parameters.cursor, request.parameters.read, *version,
+                          reads_users(request, *version)},
                          context.following == context.user()};
     Result<ReadHistory::Answer> part = co_await request.call(follow);
     if (!part) {

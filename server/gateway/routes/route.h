@@ -25,6 +25,8 @@ namespace cairn::server {
 
 inline constexpr std::string_view json_type = "application/json";
 inline constexpr std::string_view protobuf_type = "application/x-protobuf";
+// The only route whose body a client without a token can send.
+inline constexpr std::string_view sign_in_path = "/v1/authenticate";
 
 struct ApiRequest;
 
@@ -54,6 +56,7 @@ std::span<const Route> cluster_routes();
 std::span<const Route> store_routes();
 std::span<const Route> client_routes();
 std::span<const Route> token_routes();
+std::span<const Route> user_routes();
 std::span<const Route> dashboard_routes();
 
 // When a route gets it, the general checks have passed, and the inputs that the route supports are

@@ -1,6 +1,5 @@
 // The routes for access tokens, and for the dashboard's sessions.
 #include <algorithm>
-#include <array>
 #include <charconv>
 #include <string>
 #include <utility>
@@ -9,8 +8,6 @@
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 
-#include "fsm/text.h"
-#include "server/base/base64.h"
 #include "server/base/byte_size.h"
 #include "server/base/clock.h"
 #include "server/base/duration.h"
@@ -19,6 +16,7 @@
 #include "server/connections/http/credentials.h"
 #include "server/connections/http/json_body.h"
 #include "server/connections/http/json_errors.h"
+#include "server/gateway/formats/grant_json.h"
 #include "server/gateway/routes/route.h"
 #include "server/service/cluster_calls.h"
 #include "server/service/token_calls.h"
@@ -31,29 +29,6 @@ using fsm::Access;
 
 // Twice what a token with the most grants needs.
 constexpr std::size_t token_json_values_max = 2 * (5 + 4 * fsm::token_grants_max);
-
-// In the order of Access, from 1.
-constexpr auto access_names =
-    std::to_array<std::string_view>({"read", "write", "admin", "backup", "backup_all_stores"});
-
-Json grants_json(const fsm::Token& token) {
-    Json grants = Json::array();
-    for (const fsm::Grant& grant : token.grants) {
-        Json& json = grants.emplace_back();
-        if (!fsm::is_valid_utf8(grant.prefix)) {
-            std::string base64;
-            append_base64(grant.prefix, base64);
-            json["prefix_base64"] = std::move(base64);
-        } else if (fsm::takes_prefix(grant.access)) {
-            json["prefix"] = grant.prefix;
-        }
-        json["access"] = access_names.at(static_cast<std::size_t>(grant.access) - 1);
-        if (grant.max_bytes != 0) {
-            json["max_bytes"] = grant.max_bytes;
-        }
-    }
-    return grants;
-}
 
 HttpResponse token_response(int status, const Json& json) {
     HttpResponse response(json.dump(-1, ' ', false, Json::error_handler_t::replace));
@@ -90,7 +65,7 @@ std::string take_grant(nlohmann::json& json, fsm::Token& token) {
     }
     const auto* const access =
         std::ranges::find(access_names, json["access"].get_ref<const std::string&>());
-    if (access == access_names.end()) {
+    if (access == access_names.end() || *access == "write_only") {  // only roles have that
         return rule;
     }
     fsm::Grant grant{{}, static_cast<Access>(access - access_names.begin() + 1)};
@@ -186,10 +161,8 @@ Awaitable<HttpResponse> post_token(ApiRequest& request) {
         co_return created.error();
     }
     const fsm::Token& token = created->token;
-    Json json = {{"id", hexadecimal(token.id)},
-                 {"token", created->secret},
-                 {"name", token.name},
-                 {"grants", grants_json(token)}};
+    Json json = {{"id", hexadecimal(token.id)}, {"token", created->secret}};
+    add_rights_json(token, json);
     if (!token.certificate.empty()) {
         json["certificate"] = token.certificate;
     }
@@ -200,10 +173,9 @@ Awaitable<HttpResponse> post_token(ApiRequest& request) {
 }
 
 Json token_json(const fsm::Token& token, std::int64_t utc_offset_ns) {
-    Json json = {{"id", hexadecimal(token.id)},
-                 {"name", token.name},
-                 {"grants", grants_json(token)},
-                 {"index", token.index}};
+    Json json = {{"id", hexadecimal(token.id)}};
+    add_rights_json(token, json);
+    json["index"] = token.index;
     if (!token.certificate.empty()) {
         json["certificate"] = token.certificate;
     }
@@ -294,9 +266,8 @@ Awaitable<HttpResponse> post_session(ApiRequest& request) {
     }
     const auto& [secret, token] = created->session;
     Json json = {{"token", secret},
-                 {"expire", rfc3339_text(system_clock().utc_ns() + session_ttl_ns)},
-                 {"name", token.name},
-                 {"grants", grants_json(token)}};
+                 {"expire", rfc3339_text(system_clock().utc_ns() + session_ttl_ns)}};
+    add_rights_json(token, json);
     if (created->store != fsm::default_store_name) {
         json["store"] = created->store;
     }

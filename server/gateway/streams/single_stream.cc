@@ -30,6 +30,9 @@ std::optional<CloseReason> SingleStream::end_reason() const {
     if (!subscription_->caller().is_admitted()) {
         return subscription_->caller().has_wrong_store() ? lost_store : lost_access;
     }
+    if (subscription_->has_lost_right()) {
+        return lost_right;
+    }
     std::string text = subscription_->failure() == Failure::no_leader
                            ? "this node has no leader; reconnect to another"
                        : subscription_->failure() == Failure::suspended

@@ -141,7 +141,7 @@ Procedure<Failure> read_changes_page(Asked<ListChanges>& list, fsm::Index since,
     const fsm::Cursor until{list.served.index};
     const fsm::Cursor first = std::min(until, query.after.value_or(until));
     const auto scan = std::make_shared<fsm::ChangeScan>(
-        fsm::ChangeScan{.prefixes = query.prefixes,
+        fsm::ChangeScan{.ranges = query.ranges,
                         .by = query.by,
                         .since = {since},
                         .limit = query.limit,
@@ -204,7 +204,7 @@ Procedure<Failure> read_backup_part(Asked<ReadHistory>& read, std::uint64_t foun
             history::read_part(archive, query.after, archive.end().place, part_bytes, part);
         if (progress != Progress::done ||
             (query.version_max < fsm::latest_version &&
-             !history::downgrade_part(query.version_max, *tokens, part))) {
+             !history::downgrade_part(query.version_max, *tokens, part, query.reads_users))) {
             return progress;
         }
         part.set_is_newest(history::decode_place(part.last()).place >= fsm::Cursor{served.index});

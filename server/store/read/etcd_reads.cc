@@ -35,7 +35,7 @@ void add_tied_names(const fsm::StateMachine& state, const GetLease& query,
     const fsm::Token* const sender = state.tokens()->find(query.sender);
     found.names = state.leases().tied_names(fsm::lease_name(query.id));
     std::erase_if(found.names, [sender](const std::string& name) {
-        return sender != nullptr && !sender->allows(fsm::Access::read, name);
+        return sender != nullptr && !sender->allows({fsm::Access::read, name});
     });
     for (const std::string& name : found.names) {
         found.name_bytes += name.size();

@@ -188,7 +188,6 @@ def test_members_and_status(etcd_cluster):
 def test_other_methods_name_the_way_in_cairn(etcd_cluster):
     with etcd.client(etcd_cluster.nodes[0], Grpc) as grpc, etcd.client(etcd_cluster.nodes[0]) as gateway:
         for method, path, hint in (("Cluster/MemberAdd", "cluster/member/add", "cairn members"),
-                                   ("Auth/UserAdd", "auth/user/add", "cairn token"),
                                    ("Maintenance/HashKV", "maintenance/hashkv", "cairn verify")):
             for error in (error_of(grpc.request, f"/etcdserverpb.{method}"), error_of(gateway.call, path)):
                 assert error.code == etcd.UNIMPLEMENTED and hint in error.message, (method, error)

@@ -152,7 +152,7 @@ def test_json_requests(etcd_cluster):
             ("/v3/kv/range", '{"key":"%"}', 400, 3), ("/v3/kv/txn", '{"success":[{"request_txn":' * 5000, 400, 3),
             ("/v3/watch", "{} x", 400, 3), ("/v3/watch", "{}" * 1001, 400, 3),
             ("/v3/kv/put", '{"key":"anNvbg==","value":"%s"}' % ("A" * 2200000), 400, 3),
-            ("/v3/lease/revoke", '{"ID":4}', 404, 5), ("/v3/auth/enable", "{}", 501, 12), ("/v1/values", "", 404, 5)]:
+            ("/v3/lease/revoke", '{"ID":4}', 404, 5), ("/v3/cluster/member/add", "{}", 501, 12), ("/v1/values", "", 404, 5)]:
         got, text = exchange(node, path, body)
         answer = json.loads(text)
         assert (got, answer.get("code")) == (status, code), (path, body[:80], text)
@@ -256,7 +256,7 @@ def test_json_over_http2(etcd_cluster, name):
         for verb, path, body in (("GET", "/version", ""), ("HEAD", "/version", ""), ("GET", "/health?serializable=true", ""),
                                  ("GET", "/metrics", ""), ("GET", "/v3/kv/put", ""), ("OPTIONS", "/v3/kv/put", ""),
                                  ("POST", "/v3/kv/range", "{"), ("POST", "/v3/kv/range", ""), ("POST", "/v3/watch", "x"),
-                                 ("POST", "/v3/auth/enable", "")):
+                                 ("POST", "/v3/cluster/member/add", "")):
             assert answer(path, body, **{":method": verb}) == exchange(node, path, body, verb=verb), (verb, path)
         for headers in ({"origin": "https://other.example"}, {"sec-fetch-site": "cross-site"}, {":authority": "a.test"}):
             assert answer("/v3/kv/deleterange", key, **headers)[0] == 403

@@ -373,9 +373,10 @@ TEST_CASE("tokens: a table that no state machine writes isn't decoded") {
 
 TEST_CASE("tokens: a grant for backups allows nothing else, and needs its cluster version") {
     const Token for_backups = token(2, {{"", Access::backup}});
-    CHECK(for_backups.allows(Access::backup, ""));
-    CHECK(token(1).allows(Access::backup, ""));
-    CHECK_FALSE(token(3, {{"", Access::write}}).allows(Access::backup, ""));
+    const NameUse backup = NameUse::of_prefix(Access::backup, "");
+    CHECK(Rights(for_backups.grants).allows(backup));
+    CHECK(Rights(token(1).grants).allows(backup));
+    CHECK_FALSE(Rights(token(3, {{"", Access::write}}).grants).allows(backup));
     CHECK_FALSE(is_valid_token(token(3, {{"app/", Access::backup}})));
 
     Machine earlier(backup_access_version - 1);

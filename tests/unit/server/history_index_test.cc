@@ -94,7 +94,8 @@ class IndexedPast {
     }
 
     void check_changes() {
-        fsm::ChangeScan scan{.prefixes = {any_prefix(), any_prefix()},
+        fsm::ChangeScan scan{.ranges = {fsm::NameBounds::of_prefix(any_prefix()),
+                                        fsm::NameBounds::of_prefix(any_prefix())},
                              .latest_ns = below(2) == 0 ? INT64_MAX : any_event().time_ns,
                              .since = {any_event().at_index / 2},
                              .limit = 1 + below(300),
@@ -104,8 +105,8 @@ class IndexedPast {
              ++event) {
             const Cursor place = Cursor::before(*event);
             if (place < scan.place && place >= scan.since && event->time_ns <= scan.latest_ns &&
-                (event->name.starts_with(scan.prefixes[0]) ||
-                 event->name.starts_with(scan.prefixes[1]))) {
+                (event->name.starts_with(scan.ranges[0].first) ||
+                 event->name.starts_with(scan.ranges[1].first))) {
                 expected.push_back(place);
             }
         }

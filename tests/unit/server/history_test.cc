@@ -466,18 +466,19 @@ void HistoryModel::check_replay() {
 }
 
 void HistoryModel::check_changes() {
-    fsm::ChangeScan scan{.prefixes = {any_folder(), any_name()},
+    fsm::ChangeScan scan{.ranges = {fsm::NameBounds::of_prefix(any_folder()),
+                                    fsm::NameBounds::of_prefix(any_name())},
                          .by = below(2) == 0 ? "" : "token 3",
                          .since = {any_index()},
                          .limit = 1 + below(40),
                          .place = {last_index()}};
     scan.latest_ns = below(2) == 0 ? INT64_MAX : offset_ns + log_[any_index()].stamp_ns;
-    INFO("changes of ", scan.prefixes[0], " since ", scan.since.index, " of ", last_index());
+    INFO("changes of ", scan.ranges[0].first, " since ", scan.since.index, " of ", last_index());
     std::string expected;
     for (auto event = events_.rbegin();
          event != events_.rend() && event->at_index > scan.since.index; ++event) {
-        if ((event->name.starts_with(scan.prefixes[0]) ||
-             event->name.starts_with(scan.prefixes[1])) &&
+        if ((event->name.starts_with(scan.ranges[0].first) ||
+             event->name.starts_with(scan.ranges[1].first)) &&
             (scan.by.empty() || event->by.or_empty() == scan.by) &&
             event->time_ns <= scan.latest_ns) {
             expected += text_of(*event);

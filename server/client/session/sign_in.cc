@@ -1,0 +1,60 @@
+#include "server/client/session/sign_in.h"
+
+#include <optional>
+#include <string>
+#include <utility>
+
+#include <fcntl.h>
+#include <openssl/evp.h>
+#include <unistd.h>
+
+#include "fsm/text.h"
+#include "server/base/printable.h"
+#include "server/client/api/cluster_requests.h"
+#include "server/client/api/reason.h"
+#include "server/client/files/descriptor.h"
+#include "server/client/terminal/output.h"
+
+namespace cairn::client {
+namespace {
+
+// Returns an empty string if there is no terminal. Standard input may be the command's value.
+std::string ask_for_password(const std::string& user) {
+    constexpr int typed_bytes_max = 1024;
+    std::string password(typed_bytes_max, '\0');
+    const std::string prompt = "Password of " + server::printable(user) + ": ";
+    if (!Descriptor(::open("/dev/tty", O_RDWR | O_CLOEXEC)).is_open() ||
+        EVP_read_pw_string(password.data(), typed_bytes_max - 1, prompt.c_str(), 0) != 0) {
+        return {};
+    }
+    password.resize(password.find('\0'));
+    return password;
+}
+
+}  // namespace
+
+int sign_in(Session& session) {
+    const Connection& connection = session.connection;
+    if (connection.user.empty()) {
+        return exit_done;
+    }
+    const Authenticate request{connection.user, connection.password.empty()
+                                                    ? ask_for_password(connection.user)
+                                                    : connection.password};
+    if (request.password.empty() || !fsm::is_valid_utf8(request.password)) {
+        complain("--user: needs a password in UTF-8; set CAIRN_PASSWORD");
+        return exit_usage;
+    }
+    // Retries would only prolong the wait after too many wrong passwords.
+    const auto is_throttled = [](const Asked& asked) { return asked.reply.status == 429; };
+    auto found = call(session.endpoints, request, {.is_last = is_throttled});
+    if (found) {
+        session.endpoints.client().set_token(std::move(found->token));
+    }
+    // Like etcdctl, it goes on if the cluster needs no credentials.
+    return found || problem_reason(found.asked.reply) == Reason::wrong_state
+               ? exit_done
+               : fail(session, found.asked);
+}
+
+}  // namespace cairn::client

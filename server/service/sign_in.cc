@@ -1,0 +1,231 @@
+#include "server/service/sign_in.h"
+
+#include <algorithm>
+#include <chrono>
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "server/base/token_text.h"
+#include "server/service/user_calls.h"
+
+namespace cairn::server {
+namespace {
+
+Problem wrong_password(fsm::Refusal refusal = fsm::Refusal::wrong_password) {
+    return {.cause = Cause::unauthorized,
+            .detail = "The user name or the password is wrong.",
+            .reason = Reason::invalid_password,
+            .refusal = refusal};
+}
+
+// The steps of sign_in().
+class PasswordSignIn {
+ public:
+    PasswordSignIn(Service& service, Context& context, std::string name, std::string password)
+        : service_(service),
+          context_(context),
+          caller_(context.caller),
+          name_(std::move(name)),
+          password_(std::move(password)) {}
+
+    Awaitable<Result<std::string>> run();
+    // The name for the audit log. It is empty for an unknown one, which may be a mistyped password.
+    std::string_view audited_name() const { return is_name_known_ ? name_ : std::string_view(); }
+
+ private:
+    // These two return none if the password is no valid token.
+    std::optional<Result<std::string>> result_for_token() const;
+    Awaitable<std::optional<Result<std::string>>> try_new_token();
+    Awaitable<std::optional<Problem>> confirm_users();
+    PasswordAttempt make_attempt();
+    // Returns none if the password or its token has changed meanwhile.
+    Awaitable<std::optional<Result<std::string>>> try_password();
+    Awaitable<Problem> problem_for(PasswordVerdict::Kind verdict);
+
+    Service& service_;
+    Context& context_;
+    Caller& caller_;
+    const std::string name_;
+    const std::string password_;
+    std::string signed_in_hash_;  // the hash of the valid token that came with the request, if any
+    bool is_name_known_ = false;
+    bool takes_password_ = true;
+};
+
+Awaitable<Result<std::string>> PasswordSignIn::run() {
+    caller_.refresh(service_.view().tokens);
+    signed_in_hash_ = caller_.token() != nullptr ? caller_.token()->hash : "";
+    caller_.identify(password_, service_.view().tokens);
+    constexpr int rounds_max = 3;
+    for (int round = 0; round < rounds_max; ++round) {
+        if (caller_.token() != nullptr) {
+            co_return *result_for_token();
+        }
+        // An old password must fail on every node. And a client that hears of no authentication
+        // goes on without a token, also on other nodes.
+        if (std::optional<Problem> problem = co_await confirm_users()) {
+            co_return std::move(*problem);
+        }
+        std::optional<Result<std::string>> result = result_for_token();
+        if (!result) {
+            result = co_await try_password();
+        }
+        if (result && !*result && caller_.needs_confirmation()) {
+            std::optional<Result<std::string>> as_token = co_await try_new_token();
+            co_return std::move(as_token ? *as_token : *result);
+        }
+        if (result) {
+            co_return std::move(*result);
+        }
+    }
+    co_return passing(Cause::unavailable, "The password is being changed; retry.");
+}
+
+std::optional<Result<std::string>> PasswordSignIn::result_for_token() const {
+    if (caller_.state() == Caller::State::unknown) {
+        return std::nullopt;
+    }
+    if (std::optional<Problem> refusal = caller_.refusal()) {
+        return std::move(*refusal);
+    }
+    if (caller_.state() == Caller::State::anyone) {
+        return Problem{
+            .cause = Cause::conflict,
+            .detail = "This cluster needs no credentials, so there is nothing to sign in to.",
+            .refusal = fsm::Refusal::auth_not_enabled};
+    }
+    return password_;
+}
+
+bool has_enabled_users(const AccessState& access) {
+    return std::ranges::any_of(access.stores, [](const auto& store) {
+        return store->tokens && store->tokens->users().is_enabled();
+    });
+}
+
+// This asks every store, so it comes last. In a cluster without users, it limits wrong attempts.
+Awaitable<std::optional<Result<std::string>>> PasswordSignIn::try_new_token() {
+    const bool has_users = has_enabled_users(caller_.access());
+    if (has_users && !is_token_text(password_)) {
+        co_return std::nullopt;
+    }
+    std::optional<Problem> problem = co_await service_.confirm(context_);
+    if (problem && !(has_users && problem->cause == Cause::too_many_attempts)) {
+        co_return std::move(*problem);
+    }
+    co_return result_for_token();
+}
+
+Awaitable<std::optional<Problem>> PasswordSignIn::confirm_users() {
+    std::optional<Problem> problem =
+        co_await service_.confirm_tokens(context_, fsm::default_store_id);
+    const std::shared_ptr<const VisibleStore> chosen =
+        caller_.access().find(caller_.chosen_store().value_or(""));
+    if (!problem && chosen && chosen->view->id != fsm::default_store_id) {
+        problem = co_await service_.confirm_tokens(context_, chosen->view->id);
+    }
+    co_return problem;
+}
+
+PasswordAttempt PasswordSignIn::make_attempt() {
+    const auto find_in = [this](const std::shared_ptr<const VisibleStore>& store) {
+        return store && store->tokens ? store->tokens->find_user(name_) : nullptr;
+    };
+    const std::shared_ptr<const VisibleStore> cluster =
+        caller_.access().find(fsm::default_store_name);
+    std::shared_ptr<const VisibleStore> store =
+        caller_.chosen_store() ? caller_.access().find(*caller_.chosen_store()) : cluster;
+    if (const fsm::Token* const administrator = find_in(cluster);
+        find_in(store) == nullptr && administrator != nullptr &&
+        administrator->allows(fsm::Access::admin)) {
+        store = cluster;
+    }
+    PasswordAttempt attempt{.name = name_,
+                            .password = password_,
+                            .address_key = context_.address_key,
+                            .deadline = std::chrono::steady_clock::now() +
+                                        std::chrono::milliseconds(service_.timeout_ms(context_))};
+    const fsm::Token* const owner = find_in(store);
+    is_name_known_ = owner != nullptr;
+    if (owner == nullptr) {
+        return attempt;
+    }
+    takes_password_ = owner->user->takes_password;
+    attempt.store = store->view->id;
+    attempt.user = owner->id;
+    attempt.password_hash = owner->user->password_hash;
+    attempt.users_revision = store->tokens->users().revision();
+    if (const fsm::Token* const token = store->tokens->password_token_of(owner->id)) {
+        attempt.is_signed_in = token->hash == signed_in_hash_;
+        attempt.token_salt = token->salt;
+        attempt.token_hash = token->hash;
+    }
+    return attempt;
+}
+
+Awaitable<std::optional<Result<std::string>>> PasswordSignIn::try_password() {
+    if (!has_enabled_users(caller_.access())) {
+        co_return wrong_password();
+    }
+    const PasswordAttempt attempt = make_attempt();
+    PasswordVerdict verdict = co_await service_.passwords().check(attempt);
+    if (verdict.kind != PasswordVerdict::Kind::right) {
+        co_return co_await problem_for(verdict.kind);
+    }
+    if (attempt.token_salt.empty()) {
+        WriteUsers write{.sign_in_store = attempt.store};
+        write.command.set_action(v1::UserCommand::SIGN_IN);
+        write.command.set_user(name_);
+        write.command.set_password_hash(attempt.password_hash);
+        write.command.set_token_hash(token_hash(verdict.token));
+        write.command.set_salt(verdict.salt);
+        const Result<EtcdWritten> written = co_await service_.call(context_, std::move(write));
+        if (!written && written.error().refusal == fsm::Refusal::wrong_password) {
+            co_return std::nullopt;
+        }
+        if (!written) {
+            co_return written.error();
+        }
+    }
+    co_return std::move(verdict.token);
+}
+
+Awaitable<Problem> PasswordSignIn::problem_for(PasswordVerdict::Kind verdict) {
+    if (verdict != PasswordVerdict::Kind::wrong && verdict != PasswordVerdict::Kind::throttled) {
+        co_return hashing_problem(verdict);
+    }
+    service_.statistics()->wrong_tokens.add();
+    if (verdict == PasswordVerdict::Kind::wrong) {
+        co_return wrong_password(takes_password_ ? fsm::Refusal::wrong_password
+                                                 : fsm::Refusal::user_without_password);
+    }
+    // A client that retries at once would otherwise keep the gateway busy.
+    Timer pause(service_.executor(), std::chrono::milliseconds(250));
+    co_await pause.async_wait(as_value);
+    Problem problem =
+        passing(Cause::too_many_attempts, "There were too many wrong passwords from your address.");
+    problem.retry_after_s = 5;
+    co_return problem;
+}
+
+}  // namespace
+
+Awaitable<Result<std::string>> sign_in(Service& service, Context& context, std::string name,
+                                       std::string password) {
+    context.receipt = {};
+    PasswordSignIn steps(service, context, std::move(name), std::move(password));
+    Result<std::string> token = co_await steps.run();
+    if (token) {
+        context.caller.identify(*token,
+                                service.view().tokens);  // for the response's store, and for logs
+    }
+    const int status = token ? 200 : status_of(token.error().cause);
+    if (std::optional<Problem> unaudited =
+            co_await service.settle(context, steps.audited_name(), status, false)) {
+        co_return std::move(*unaudited);
+    }
+    co_return token;
+}
+
+}  // namespace cairn::server

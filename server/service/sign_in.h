@@ -1,0 +1,19 @@
+// Exchanges a name and a password for a token. For the gateway thread.
+#pragma once
+
+#include <string>
+
+#include "server/service/service.h"
+
+namespace cairn::server {
+
+// Returns the user's password token, or `password` itself if that is a valid token. The name is
+// looked up in the caller's chosen store, or in `default` if it has chosen none. An administrator
+// of `default` can choose any store that doesn't have the same name.
+//
+// It replaces the context's credentials, and fills in its receipt. A wrong name or password is
+// Cause::unauthorized, and an open cluster has Refusal::auth_not_enabled.
+Awaitable<Result<std::string>> sign_in(Service& service, Context& context, std::string name,
+                                       std::string password);
+
+}  // namespace cairn::server

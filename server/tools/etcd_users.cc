@@ -1,0 +1,152 @@
+#include "server/tools/etcd_users.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include <boost/endian/conversion.hpp>
+#include <spdlog/fmt/fmt.h>
+
+#include "authpb/auth.pb.h"
+#include "fsm/tokens.h"
+#include "server/base/printable.h"
+#include "server/base/token_text.h"
+
+namespace cairn::server {
+namespace {
+
+std::string_view text_of_user_refusal(fsm::Refusal refusal) {
+    switch (refusal) {
+        case fsm::Refusal::too_many_grants:
+            return "has more than 1000 permissions; replace some by wider ranges in etcd";
+        case fsm::Refusal::too_many_users:
+            return "is beyond the limit of 10000 users and 32 MiB; delete some in etcd";
+        default:
+            return "has a name that isn't 1 to 256 bytes of UTF-8; replace it in etcd";
+    }
+}
+
+// Adds the records to EtcdUsers until one doesn't fit.
+class EtcdUserReader {
+ public:
+    explicit EtcdUserReader(EtcdUsers& users) : users_(users) {}
+
+    void take_flag(std::string_view key, std::string_view value) {
+        is_enabled_ = is_enabled_ || (key == "authEnabled" && value == "\1");
+    }
+
+    void take_role(std::string_view name, std::string_view bytes) {
+        authpb::Role message;
+        std::optional<fsm::Role> role =
+            message.ParseFromString(std::string(bytes)) ? fsm::decode_role(message) : std::nullopt;
+        if (!role || role->name != name) {
+            fail("role", name,
+                 "has a permission with an empty range, an unknown type or a key of more than 4096 "
+                 "bytes; revoke that in etcd");
+        } else if (users_.fault.empty()) {
+            check("role", name, users_.table.put_role(std::move(*role)));
+        }
+    }
+
+    void take_user(std::string_view name, std::string_view bytes) {
+        users_.user_names.emplace_back(name);
+        // Every node that restores the file must choose the same id.
+        const fsm::TokenId id = fsm::token_id_of(token_hash(fmt::format("etcd user {}", bytes)));
+        authpb::User message;
+        std::optional<fsm::User> user = message.ParseFromString(std::string(bytes))
+                                            ? fsm::decode_user(message, id)
+                                            : std::nullopt;
+        if (!user || user->name != name || users_.table.has_id(id)) {
+            fail("user", name,
+                 "has no bcrypt hash with a cost of at most 14; set its password again in etcd, "
+                 "with a lower --bcrypt-cost");
+        } else if (users_.fault.empty()) {
+            check("user", name, users_.table.put_user(std::move(*user)));
+        }
+    }
+
+    void finish() {
+        users_.table.set_revision(1);
+        if (users_.table.set_enabled(is_enabled_) != fsm::Refusal::none) {
+            fail("user", fsm::root_name,
+                 "is missing or lacks the role root, although authentication is enabled");
+        }
+    }
+
+ private:
+    void fail(std::string_view kind, std::string_view name, std::string_view why) {
+        if (users_.fault.empty()) {
+            users_.fault = fmt::format("the {} {} {}", kind, in_quotes(name), why);
+        }
+    }
+
+    void check(std::string_view kind, std::string_view name, fsm::Refusal refusal) {
+        if (refusal != fsm::Refusal::none) {
+            fail(kind, name, text_of_user_refusal(refusal));
+        }
+    }
+
+    EtcdUsers& users_;
+    bool is_enabled_ = false;
+};
+
+}  // namespace
+
+std::string read_etcd_users(BoltReader& database, EtcdUsers& users) {
+    EtcdUserReader reader(users);
+    for (const auto& [bucket, take] : {std::pair{"auth", &EtcdUserReader::take_flag},
+                                       std::pair{"authRoles", &EtcdUserReader::take_role},
+                                       std::pair{"authUsers", &EtcdUserReader::take_user}}) {
+        const auto visit = [&reader, member = take](std::string_view key, std::string_view value) {
+            (reader.*member)(key, value);
+            return std::string();
+        };
+        if (std::string error =
+                database.has_bucket(bucket) ? database.read_backward(bucket, visit) : "";
+            !error.empty()) {
+            return error;
+        }
+    }
+    reader.finish();
+    return {};
+}
+
+void write_etcd_users(const fsm::UserTable& users, BoltWriter& database) {
+    if (!users.empty()) {
+        const auto revision =
+            boost::endian::native_to_big(std::max<std::uint64_t>(users.revision(), 1));
+        database.add("authEnabled", std::string(1, users.is_enabled() ? '\1' : '\0'));
+        database.add("authRevision",
+                     std::string(reinterpret_cast<const char*>(&revision), sizeof revision));
+    }
+    database.end_bucket("auth");
+    users.for_each_role([&database](const auto& role) {
+        authpb::Role message;
+        fsm::encode_role(*role, message);
+        database.add(role->name, message.SerializeAsString());
+    });
+    database.end_bucket("authRoles");
+    users.for_each_user([&database](const auto& user) {
+        authpb::User message;
+        fsm::encode_user(*user, message);
+        database.add(user->name, message.SerializeAsString());
+    });
+    database.end_bucket("authUsers");
+}
+
+std::string lost_users_warning(std::vector<std::string> names, std::string_view why) {
+    constexpr std::size_t names_max = 50;
+    std::ranges::sort(names);
+    std::string list = names.empty() ? "see etcdctl user list" : "";
+    for (std::size_t i = 0; i < std::min(names.size(), names_max); ++i) {
+        list += (i == 0 ? "" : ", ") + in_quotes(names[i]);
+    }
+    return fmt::format(
+        "etcd's users and their roles are left out ({}): {}{}. A cluster without users and tokens "
+        "serves everybody, so add the users again with etcdctl, or start the nodes with "
+        "--admin-token-file and use cairn token create",
+        why, list,
+        names.size() > names_max ? fmt::format(" and {} more", names.size() - names_max) : "");
+}
+
+}  // namespace cairn::server

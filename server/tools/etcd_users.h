@@ -1,0 +1,34 @@
+// Reads and writes the users in a snapshot of etcd (etcd_snapshot.h). They are in three buckets:
+//
+//     auth        "authEnabled" -> one byte, 1 or 0; "authRevision" -> 8 bytes, big-endian
+//     authRoles   name -> authpb.Role
+//     authUsers   name -> authpb.User
+//
+// Any thread; blocks.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "fsm/users.h"
+#include "server/tools/bolt_file.h"
+
+namespace cairn::server {
+
+struct EtcdUsers {
+    fsm::UserTable table;
+    std::vector<std::string> user_names;  // all of them, even after a fault
+    // The first thing that Cairn can't hold, and what to do about it. Then the table is incomplete.
+    std::string fault;
+};
+
+// Returns why the file is damaged, or an empty string. The result depends only on the file.
+std::string read_etcd_users(BoltReader& database, EtcdUsers& users);
+// Writes the three buckets.
+void write_etcd_users(const fsm::UserTable& users, BoltWriter& database);
+
+// Returns the warning that etcd's users are left out. `names` is empty if they are unknown.
+std::string lost_users_warning(std::vector<std::string> names, std::string_view why);
+
+}  // namespace cairn::server
