@@ -22,12 +22,19 @@ METHODS = {
     "LeaseRevoke": ("Lease", "lease/revoke"), "LeaseKeepAlive": ("Lease", "lease/keepalive"),
     "LeaseTimeToLive": ("Lease", "lease/timetolive"), "LeaseLeases": ("Lease", "lease/leases"),
     "MemberList": ("Cluster", "cluster/member/list"), "Status": ("Maintenance", "maintenance/status"),
-    "Alarm": ("Maintenance", "maintenance/alarm"), "Authenticate": ("Auth", "auth/authenticate")}
+    "Alarm": ("Maintenance", "maintenance/alarm"), "Authenticate": ("Auth", "auth/authenticate"),
+    "AuthEnable": ("Auth", "auth/enable"), "AuthDisable": ("Auth", "auth/disable"), "AuthStatus": ("Auth", "auth/status"),
+    "UserAdd": ("Auth", "auth/user/add"), "UserGet": ("Auth", "auth/user/get"), "UserList": ("Auth", "auth/user/list"),
+    "UserDelete": ("Auth", "auth/user/delete"), "UserChangePassword": ("Auth", "auth/user/changepw"),
+    "UserGrantRole": ("Auth", "auth/user/grant"), "UserRevokeRole": ("Auth", "auth/user/revoke"),
+    "RoleAdd": ("Auth", "auth/role/add"), "RoleGet": ("Auth", "auth/role/get"), "RoleList": ("Auth", "auth/role/list"),
+    "RoleDelete": ("Auth", "auth/role/delete"), "RoleGrantPermission": ("Auth", "auth/role/grant"),
+    "RoleRevokePermission": ("Auth", "auth/role/revoke")}
 BYTES_FIELDS = {"key", "keys", "range_end", "value"}
 NUMBER_FIELDS = {
     "cluster_id", "member_id", "revision", "raft_term", "create_revision", "mod_revision", "version", "lease", "count",
     "deleted", "watch_id", "compact_revision", "ID", "TTL", "grantedTTL", "dbSize", "dbSizeInUse", "leader", "raftIndex",
-    "raftTerm", "raftAppliedIndex", "dbSizeQuota"}
+    "raftTerm", "raftAppliedIndex", "dbSizeQuota", "authRevision"}
 (INVALID_ARGUMENT, NOT_FOUND, PERMISSION_DENIED, RESOURCE_EXHAUSTED, FAILED_PRECONDITION, OUT_OF_RANGE, UNIMPLEMENTED,
  UNAVAILABLE, UNAUTHENTICATED) = 3, 5, 7, 8, 9, 11, 12, 14, 16
 

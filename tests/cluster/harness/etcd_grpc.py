@@ -31,6 +31,10 @@ def _factory():
 def message_type(method, suffix):
     name = {"Compact": "Compaction"}.get(method, method) + suffix
     name = {"RangeStreamRequest": "RangeRequest"}.get(name, name)
+    if method.startswith(("User", "Role")):
+        name = f"Auth{name}"
+    if name.startswith("Auth") and suffix == "Response" and not method.endswith(("Authenticate", "Status", "Get", "List")):
+        name = "AuthChangeResponse"
     return _factory().GetPrototype(_factory().pool.FindMessageTypeByName(f"etcdserverpb.{name}"))
 
 
