@@ -104,3 +104,18 @@ def outcome(call, *arguments, **fields):
     except etcd.Error as error:
         return error.args
     return None
+
+
+def root_of(cluster):
+    """Root's etcd client for a cluster that the tests of a file share. The first call enables authentication."""
+    return etcd.client(cluster.nodes[0]) if cluster.token else protect(cluster)
+
+
+def watch_refusal(client, **fields):
+    """None if the watch is created, or else the text of the error or of its cancellation."""
+    try:
+        with client.stream("Watch", {"create_request": fields}) as stream:
+            message = stream.receive()
+    except etcd.Error as error:
+        return error.message
+    return message["cancel_reason"] if message.get("canceled") else None
