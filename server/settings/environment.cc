@@ -22,7 +22,7 @@ std::set<std::string> known_variables(const CLI::App& program) {
     // `watch --exec`, and for deploy/up.
     std::set<std::string> known = {"CAIRN_TOKEN",     "CAIRN_LOCK_INDEX", "CAIRN_NAME",
                                    "CAIRN_INDEX",     "CAIRN_DELETED",    "CAIRN_PARENT",
-                                   "CAIRN_STATE_DIR", "CAIRN_PASSWORD"};
+                                   "CAIRN_STATE_DIR", "CAIRN_PASSWORD",   "CAIRN_PARENT_TOKEN"};
     for (const CLI::App* command : program.get_subcommands([](const CLI::App*) { return true; })) {
         for (const CLI::Option* option : command->get_options()) {
             known.insert(variable_of(*option));

@@ -243,6 +243,9 @@ std::string resolve_connection(CLI::App& command, const server::Environment& env
         parent && !names_other_cluster(command, *parent, connection)) {
         apply_variables(command, parent->variables, connection);
         connection.ignored_variable = connection.has_credentials() ? "" : parent->ignored_variable;
+        if (!connection.has_credentials()) {
+            connection.user_token = server::variable_text(environment, parent_token_variable);
+        }
         borrow_settings(parent->context_name, parent->settings, command, connection);
         return check_ignored_variable(connection, writes);
     }

@@ -15,14 +15,15 @@ struct Connection {
     std::vector<server::Endpoint> endpoints{{{"127.0.0.1", 8080}}};
     // An endpoint on another machine without http:// or https://, or empty. No token is sent then.
     std::string ambiguous_endpoint;
-    std::string ca;             // PEM file with trusted CAs; empty: those of the system
-    std::string certificate;    // PEM file with a client certificate; empty: none
-    std::string key;            // PEM file with its key; empty: it is in `certificate`
-    std::string token_file;     // if not empty, instead of `token`
-    std::string token;          // empty: none
-    std::string user = {};      // if not empty, its password is exchanged for the token
-    std::string password = {};  // empty: it is asked for at the terminal
-    std::string store = {};     // empty: that of the token, or the default one
+    std::string ca;               // PEM file with trusted CAs; empty: those of the system
+    std::string certificate;      // PEM file with a client certificate; empty: none
+    std::string key;              // PEM file with its key; empty: it is in `certificate`
+    std::string token_file;       // if not empty, instead of `token`
+    std::string token;            // empty: none
+    std::string user = {};        // if not empty, its password is exchanged for the token
+    std::string password = {};    // empty: it is asked for at the terminal
+    std::string user_token = {};  // a parent command has signed in as the user; empty: none has
+    std::string store = {};       // empty: that of the token, or the default one
     std::chrono::milliseconds timeout{10'000};  // for all attempts together
     bool has_timeout = false;                   // the user has set `timeout`
 

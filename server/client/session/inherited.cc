@@ -34,6 +34,9 @@ void pass_on_connection(const Connection& connection) {
         connection.context) {
         ::unsetenv("CAIRN_CONTEXT");
     }
+    if (connection.user.empty()) {
+        ::unsetenv(parent_token_variable);
+    }
     Json json = with_bytes("context", connection.context);
     for (const server::Endpoint& endpoint : connection.endpoints) {
         const bool is_plain = !endpoint.tls && connection.ambiguous_endpoint.empty();
@@ -56,6 +59,10 @@ void pass_on_connection(const Connection& connection) {
         }
     }
     ::setenv(parent_variable, json.dump().c_str(), 1);
+}
+
+void pass_on_user_token(const std::string& token) {
+    ::setenv(parent_token_variable, token.c_str(), 1);
 }
 
 std::optional<ParentConnection> find_parent(const server::Environment& environment) {

@@ -14,6 +14,8 @@
 namespace cairn::client {
 
 inline constexpr const char* parent_variable = "CAIRN_PARENT";
+// The token that the parent got for its user.
+inline constexpr const char* parent_token_variable = "CAIRN_PARENT_TOKEN";
 
 struct ParentConnection {
     std::string context_name;      // empty: none
@@ -25,6 +27,9 @@ struct ParentConnection {
 
 // Changes the environment of this process. The variable holds no secret.
 void pass_on_connection(const Connection& connection);
+
+// Lets children act as the user without its password, which may have been typed.
+void pass_on_user_token(const std::string& token);
 
 // Returns none if no `cairn` has started this one.
 std::optional<ParentConnection> find_parent(const server::Environment& environment);

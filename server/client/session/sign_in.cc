@@ -13,6 +13,7 @@
 #include "server/client/api/cluster_requests.h"
 #include "server/client/api/reason.h"
 #include "server/client/files/descriptor.h"
+#include "server/client/session/inherited.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {
@@ -38,6 +39,10 @@ int sign_in(Session& session) {
     if (connection.user.empty()) {
         return exit_done;
     }
+    if (!connection.user_token.empty()) {
+        session.endpoints.client().set_token(connection.user_token);
+        return exit_done;
+    }
     const Authenticate request{connection.user, connection.password.empty()
                                                     ? ask_for_password(connection.user)
                                                     : connection.password};
@@ -49,12 +54,19 @@ int sign_in(Session& session) {
     const auto is_throttled = [](const Asked& asked) { return asked.reply.status == 429; };
     auto found = call(session.endpoints, request, {.is_last = is_throttled});
     if (found) {
+        pass_on_user_token(found->token);
         session.endpoints.client().set_token(std::move(found->token));
+        return exit_done;
     }
-    // Like etcdctl, it goes on if the cluster needs no credentials.
-    return found || problem_reason(found.asked.reply) == Reason::wrong_state
-               ? exit_done
-               : fail(session, found.asked);
+    if (problem_reason(found.asked.reply) != Reason::wrong_state) {
+        return fail(session, found.asked);
+    }
+    // Like etcdctl, it goes on if the cluster needs no credentials. So do its children.
+    Connection anonymous = connection;
+    anonymous.user.clear();
+    anonymous.token.clear();
+    pass_on_connection(anonymous);
+    return exit_done;
 }
 
 }  // namespace cairn::client
