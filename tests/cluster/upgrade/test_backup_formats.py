@@ -7,6 +7,7 @@ import stores
 from backups import new_cluster
 from cluster_backups import cairn, new_store
 from recordings import VERSIONS, recorded, values_of
+from sample_users import connect, protect
 from stores import expect
 
 OLD_COMMAND_LINE = "?timeout=30s"  # without a User-Agent
@@ -71,3 +72,38 @@ def test_the_oldest_format_keeps_the_name_of_its_store(make_cluster, directory):
     assert blue.contents() == {"name": "blue"}
     assert cairn(cluster, *replace, "red", file).stderr == "" and blue.contents() == {"name": "red"}
     assert "couldn't check" in cairn(cluster, *replace, "blue", recorded("14", "store-backup")).stderr
+
+
+def test_a_client_that_cannot_read_users_is_told_to_upgrade(make_cluster):
+    cluster = make_cluster(1, etcd=True)
+    node = cluster.nodes[0]
+    index = node.client().put("before", "still open").json["index"]
+    old_clients = ((OLD_COMMAND_LINE, {}), (OLD_COMMAND_LINE, {"Cairn-Max-Version": "20"}),
+                   (OLD_COMMAND_LINE, {"Cairn-Max-Version": "21"}))
+    new_clients = (("?timeout=9s", {"User-Agent": "curl"}), (OLD_COMMAND_LINE, {"Cairn-Max-Version": "22"}),
+                   (OLD_COMMAND_LINE, {"Cairn-Max-Version": "20", "Cairn-Reads": "users"}))
+    client = protect(cluster).nodes[0].client()
+    client.put("after", "protected")
+    for query, headers in old_clients:
+        assert "upgrade" in expect(client.request("GET", f"/v1/cluster/backup{query}", headers=headers), 409).json["detail"]
+        cut = expect(client.request("GET", f"/v1/cluster/history{query}&after={index - 1}", headers=headers), 200).body
+        assert b"still open" in cut and b"root" not in cut and b"protected" not in cut
+        refusal = expect(client.request("GET", f"/v1/cluster/history{query}&after={index}", headers=headers), 410)
+        assert "Upgrade" in refusal.json["detail"]
+    for query, headers in new_clients:
+        body, version = download(client, query, headers)
+        assert version == 22 and b"root" in body
+        part = expect(client.request("GET", f"/v1/cluster/history{query}&after={index}", headers=headers), 200).body
+        assert b"root" in part and b"protected" in part
+    expect(stores.StoreClient(node, None).request("GET", f"/v1/cluster/backup{OLD_COMMAND_LINE}"), 401)
+    assert download(new_store(cluster, "shop").client(), "", {"Cairn-Max-Version": "20"})[1] == 20
+
+
+def test_a_single_role_needs_a_newer_format(make_cluster):
+    node = make_cluster(1, etcd=True).nodes[0]
+    old = {"Cairn-Max-Version": "20"}
+    with connect(node) as client:
+        client.call("auth/role/add", name="app")
+        expect(node.client().request("GET", "/v1/cluster/backup", headers=old), 409)
+        client.call("auth/role/delete", role="app")
+    assert download(node.client(), "", old)[1] == 20

@@ -2,15 +2,19 @@
 import os
 import pathlib
 import random
+import subprocess
 import unittest
 
 import cluster as harness
+import etcd
 import kube_cluster
 import kube_release
 import stores
-from cluster_backups import cairn, following, new_store, restore, wait_saved
+from backups import files_in, span
+from cluster_backups import cairn, environment_of, following, new_store, restore, wait_saved
 from old_release import cluster_version_of
 from recordings import VERSIONS, values_of
+from sample_users import add_samples, check_samples, connect, restore_nodes
 from stores import Store, eventually, expect
 
 
@@ -219,3 +223,59 @@ def test_chart_goes_up_and_back(directory):
 
 
 test_chart_goes_up_and_back.deadline_seconds = 1200
+
+
+@harness.with_old_release
+def test_an_old_client_never_saves_a_protected_cluster_as_an_open_one(make_cluster, directory):
+    old, cluster = old_program(14), make_cluster(1, etcd=True).require_tokens()
+    node, path, file = cluster.nodes[0], pathlib.Path(directory, "continuous"), pathlib.Path(directory, "full")
+    node.client().put("before", "the first user")
+    follow = [old, "backup", "--follow", str(path), "--endpoint", f"{node.host}:{node.http_port}"]
+    with open(f"{path}.log", "w+b") as log, subprocess.Popen(
+            harness.dying_with_parent(follow), env=environment_of(cluster), stdout=log, stderr=log) as follower:
+        try:
+            eventually(lambda: any(path.glob("*.backup")), "the backup begins before the first user")
+            with connect(node, cluster.token) as client:
+                add_samples(client)
+            node.client().put("after", "the first user")
+            eventually(lambda: "upgrade" in pathlib.Path(log.name).read_text().lower(), "the follower is told to upgrade")
+        finally:
+            follower.terminate()
+    assert list(restore(make_cluster, cluster, path, "--keep-tokens").nodes[0].values()) == ["before"]
+    refused = cairn(cluster, "backup", file, program=old, status=None)
+    assert refused.returncode and "upgrade" in refused.stderr and not file.exists(), refused
+
+    with following(cluster, path):  # today's command continues the directory
+        index = node.client().put("later", "").json["index"]
+        eventually(lambda: any(span(each)[1] >= index for each in files_in(path)), "the backup has caught up")
+    cairn(cluster, "backup", file)
+    for source in (file, path):
+        copy = make_cluster(1, start=False, etcd=True)
+        restore_nodes(copy, source, "--keep-tokens")
+        check_samples(copy.nodes[0])
+        target = pathlib.Path(directory, f"{source.name}-data")
+        refused = cairn(cluster, "restore", source, "--data-dir", target, "--keep-tokens", program=old, status=None)
+        assert refused.returncode and not any(target.glob("*")), refused
+
+
+@harness.with_old_release
+def test_users_wait_for_the_last_old_node(make_cluster):
+    def upgrade(node):
+        node.terminate()
+        node.program, node.etcd_port = harness.binary, harness.free_port()
+        node.start()
+        cluster.wait_ready()
+
+    old = old_program(14)
+    if cluster_version_of(old) >= 22:
+        raise unittest.SkipTest("the old release has the cluster version of users")
+    cluster = old_cluster(make_cluster, old)
+    first, second, last = cluster.nodes
+    upgrade(first)
+    upgrade(second)
+    with connect(first, cluster.token) as client:
+        assert "cairn upgrade finish" in etcd.error_of(add_samples, client).message
+        upgrade(last)
+        cairn(cluster, "upgrade", "finish")
+        add_samples(client)
+    check_samples(last)

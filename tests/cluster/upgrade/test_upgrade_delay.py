@@ -1,23 +1,26 @@
 """The cluster version rises only after --upgrade-delay, or by `cairn upgrade finish`."""
 import datetime
+import functools
 import os
 import pathlib
 import time
 
 import cluster as harness
+import etcd
 import stores
 from backups import new_cluster, recover
 from cluster_backups import cairn
 from program import refused, run
 from recordings import VERSIONS, recorded, recorded_token, unpack
+from sample_users import add_samples, add_user, check_has_no_users, check_samples
 from stores import eventually, expect
 
 OLD, NEW = 20, int(VERSIONS[-1])
 
 
-def upgraded_cluster(make_cluster):
+def upgraded_cluster(make_cluster, serves_etcd=False):
     """Three nodes of this program, with the data and the cluster version of the earlier release."""
-    cluster = make_cluster(3, ["--rejoin"], start=False)
+    cluster = make_cluster(3, ["--rejoin"], start=False, etcd=serves_etcd)
     first = cluster.nodes[0]
     unpack(recorded(str(OLD), "node-1.tar.xz"), first.data_dir)
     first.data_dir = os.path.join(first.data_dir, "data")
@@ -73,6 +76,30 @@ def test_an_operator_finishes_the_upgrade(make_cluster):
         node.wait_for_log(f"store tenant: the cluster version is now {NEW}")
     assert f"none in progress; cluster version {NEW}" in cairn(cluster, "status").stdout
     cairn(cluster, "store", "restore", "newer", file)
+
+
+def test_users_wait_for_the_upgrade(make_cluster):
+    def check_is_refused(node, method):
+        with etcd.client(node) as client:
+            error = etcd.error_of(client.call, method, name="early", **({"password": "x"} if "user" in method else {}))
+        assert error.code == etcd.UNAVAILABLE and "cairn upgrade finish" in error.message, error
+
+    cluster = upgraded_cluster(make_cluster, serves_etcd=True)
+    newer, file = make_cluster(1, etcd=True), pathlib.Path(cluster.directory, "newer")
+    with etcd.client(newer.nodes[0]) as client:
+        add_user(client, "alice", None)
+    cairn(newer, "backup", file)
+    assert "cairn upgrade finish" in cairn(cluster, "store", "restore", "newer", file, "--keep-tokens", status=None).stderr
+    # Each request waits some seconds for the version, so they run at the same time.
+    for finish in [harness.in_background(functools.partial(check_is_refused, node, method))
+                   for node in cluster.nodes for method in ("auth/user/add", "auth/role/add")]:
+        finish()
+    check_has_no_users(cluster.nodes[0], cluster.token)
+    assert versions(cluster) == {OLD} and "newer" not in stores.listed(stores.admin(cluster))
+    cairn(cluster, "upgrade", "finish")
+    with etcd.client(cluster.nodes[0]) as client:
+        add_samples(client)
+    check_samples(cluster.nodes[1])
 
 
 def test_the_longest_delay_counts(make_cluster):
