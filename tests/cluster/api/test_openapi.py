@@ -14,7 +14,8 @@ VALUES = {  # for each parameter, a value that is always right
     "keys_only": "true", "cursor": "1", "wait": "1s", "at_index": "1", "heartbeat": "1s", "cluster": "0",
     "only": "expiring,leases", "lease": "a", "store": "default", "force": "true", "offset": "1",
 }
-REFUSED = ("createToken", "createStore", "updateStore", "uploadPiece")  # with 409, so that the cluster stays as it is
+# With 409, so that the cluster stays as it is.
+REFUSED = ("createToken", "createStore", "updateStore", "uploadPiece", "authenticate")
 
 
 def document(node):
@@ -92,7 +93,7 @@ def requests(cluster, name):
         "createToken": (b'{"name":"x","grants":[{"access":"admin"}],"ttl":"1s"}', as_json, ""),
         "forget": (b'{"before":0}', as_json, ""), "getHistoryPart": (None, {}, "?after=0"),
         "confirmBackups": (b'{"ages_ms":{}}', as_json, ""),
-        "revokeToken": (None, {}, "0123456789abcdef"),
+        "revokeToken": (None, {}, "0123456789abcdef"), "authenticate": (b'{"name":"x","password":"y"}', as_json, ""),
         "createStore": (b'{"name":"default"}', as_json, ""), "updateStore": (b'{"max_bytes":1000}', as_json, "default"),
         "getStore": (None, {}, "default"),
         "deleteStore": (None, {}, "default"), "uploadPiece": (b"x", {}, "0123456789abcdef?offset=1"),
@@ -206,10 +207,16 @@ def max_version(cluster, _operation, path, _right, _name):
         assert ask(cluster.leader(), "GET", target, None, {"Cairn-Max-Version": version}).status == status
 
 
+def cairn_reads(cluster, _operation, path, _right, _name):
+    """Without users it changes nothing. test_backup_formats.py has a store with users."""
+    target = path + ("?after=1" if path.endswith("history") else "")
+    assert ask(cluster.leader(), "GET", target, None, {"Cairn-Max-Version": "14", "Cairn-Reads": "users"}).status == 200
+
+
 def test_headers_of_the_document_are_understood(cluster, name):
     understood = {"If-Match": if_match, "If-None-Match": if_none_match, "Idempotency-Key": idempotency_key,
                   "Last-Event-ID": last_event_id, "Cairn-Store": cairn_store, "Cairn-Max-Version": max_version,
-                  "Cairn-Prefix": cairn_prefix}
+                  "Cairn-Prefix": cairn_prefix, "Cairn-Reads": cairn_reads}
     right = requests(cluster, name)
     seen = set()
     for path, method, operation in operations(document(cluster.leader())):

@@ -42,6 +42,16 @@ def test_try_it(etcd_cluster, directory):
     follow_locally(etcd_cluster, directory, ["etcd.md#Try it", "etcd.md#JSON gateway"], PATH=path)
 
 
+@manual.covers("users.md")
+def test_users(make_cluster, directory):
+    """It has its own cluster, because it turns authentication on."""
+    cluster = make_cluster(etcd=True)
+    os.symlink(harness.binary, os.path.join(directory, "cairn"))
+    path = f"{directory}:{os.path.dirname(etcd.program('etcdctl'))}:{os.environ['PATH']}"
+    follow_locally(cluster, directory, ["users.md"], PATH=path, CAIRN_ENDPOINT=f"127.0.0.1:{cluster.nodes[0].http_port}")
+    assert cluster.nodes[0].client().request("GET", "/v1/raw/?name=/app/color").body == b"blue"
+
+
 @manual.covers("etcd-locks.md")
 def test_locks(etcd_cluster, directory):
     follow_locally(etcd_cluster, directory, ["etcd-locks.md"])

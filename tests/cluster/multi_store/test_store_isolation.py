@@ -23,7 +23,7 @@ STORE_ROUTES = (
     ("POST", "/v1/txn", {"operations": [{"get": {"name": "k"}}]}), ("GET", "/v1/usage", None), ("GET", "/v1/watch/k", None),
     ("GET", "/v1/events/k", None), ("GET", "/v1/cluster", None), ("GET", "/v1/clients", None), ("GET", "/metrics", None),
     ("GET", "/v1/cluster/backup", None), ("GET", "/v1/cluster/history?after=1", None), ("GET", "/v1/tokens", None),
-    ("POST", "/v1/cluster/snapshot", None), ("POST", "/v1/cluster/forget", {"before": "1s"}),
+    ("POST", "/v1/cluster/snapshot", None), ("POST", "/v1/cluster/forget", {"before": "1s"}), ("GET", "/v1/users", None),
     ("POST", "/v1/tokens", ADMIN_TOKEN), ("DELETE", "/v1/tokens/0123456789abcdef", None), ("POST", "/v1/session", None))
 
 
