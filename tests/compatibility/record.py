@@ -9,7 +9,8 @@ own on the loopback network, because their data directories know them. "token" i
 them can be read. Since version 8 the cluster has a limit for its data, and "limited-token" has a grant with max_bytes.
 Since version 9 there is "backup-token", which can only download backups. Since version 10, "etcd.json" has the keys
 under "/" at several revisions, and one token has a certificate. Since version 14 there are stores: "stores.json" has
-the token and the values of each, and "store-backup" is that of "tenant".
+the token and the values of each, and "store-backup" is that of "tenant". Since version 22, "users.json" has the users
+and roles of `default` and "tenant", with the passwords and tokens of those that have signed in.
 """
 import argparse
 import json
@@ -26,6 +27,7 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.join(os.path.dirname(HERE), "cluster", "harness"))
 import cluster as harness  # noqa: E402  pylint: disable=wrong-import-position
 import etcd  # noqa: E402  pylint: disable=wrong-import-position
+import sample_users  # noqa: E402  pylint: disable=wrong-import-position
 import stores  # noqa: E402  pylint: disable=wrong-import-position
 from client import bearer  # noqa: E402  pylint: disable=wrong-import-position
 
@@ -166,6 +168,44 @@ def write_to_stores(cluster, directory):
     return tenant, restored
 
 
+def write_users(cluster):
+    """Returns the sign-ins."""
+    node, sign_ins = cluster.leader(), []
+    for store in ("default", "tenant"):
+        with sample_users.connect(node, cluster.token, store) as client:
+            sample_users.add_samples(client)
+        sign_ins.append(sign_in(node, store, "alice", sample_users.PASSWORDS["alice"]))
+    return sign_ins
+
+
+def change_users(cluster):
+    """Uses the commands that write_users() doesn't, except for AuthDisable, which a token rules out. Returns the sign-ins."""
+    node = cluster.leader()
+    with etcd.client(node) as client:
+        sample_users.add_role(client, "brief", {"key": "/revoked"})
+        sample_users.add_user(client, "deleted", None, "brief")
+        client.call("auth/user/grant", user="bob", role="brief")
+        client.call("auth/role/revoke", role="brief", key="/revoked")
+        client.call("auth/user/revoke", name="certified", role="app")
+        client.call("auth/role/delete", role="brief")
+        client.call("auth/user/delete", name="deleted")
+        client.call("auth/user/changepw", name="bob", password="changed")
+    return [sign_in(node, "default", "bob", "changed")]
+
+
+def sign_in(node, store, name, password):
+    return {"store": store, "name": name, "password": password, "token": sample_users.sign_in(node, name, password, store)}
+
+
+def record_users(cluster, sign_ins, directory):
+    node = cluster.leader()
+    for each in sign_ins:
+        each["grants"] = stores.StoreClient(node, each["token"]).request("GET", "/v1/whoami").json["token"]["grants"]
+    listed = {store: sample_users.listed_users(node, cluster.token, store) for store in ("default", "tenant")}
+    with open(os.path.join(directory, "users.json"), "w", encoding="utf-8") as file:
+        json.dump({"stores": listed, "sign_ins": sign_ins}, file, indent=1)
+
+
 def record_stores(made, directory):
     known = {store.name: {"token": store.token, "values": store.contents()} for store in made}
     with open(os.path.join(directory, "stores.json"), "w", encoding="utf-8") as file:
@@ -192,6 +232,7 @@ def main():
         with etcd.client(cluster.leader()) as etcd_client:
             etcd_client.call("Compact", revision=revisions[1])
         made = write_to_stores(cluster, arguments.directory)
+        sign_ins = write_users(cluster)
         client = cluster.leader().client()
         # A small `default` would get a snapshot instead of a tombstone.
         for number in range(64):
@@ -208,12 +249,14 @@ def main():
         stores.create(cluster, "empty")
         stores.create(cluster, "tombstone").delete()
         revisions += write_with_etcd(cluster.leader(), b"/log/")
+        sign_ins += change_users(cluster)
         # These two are in the log as well. A node that applies it must refuse them again.
         assert client.put("team/large", "x" * GRANT_BYTES_MAX, headers=bearer(limited)).status == 507
         assert client.put("large", "x" * DATA_BYTES_MAX).status == 507
         cluster.wait_caught_up()
         record_etcd_reads(cluster.leader(), revisions, arguments.directory)
         record_stores(made, arguments.directory)
+        record_users(cluster, sign_ins, arguments.directory)
         values = client.request("GET", "/v1/values?limit=1000").json["values"]
         with open(os.path.join(arguments.directory, "values.json"), "w", encoding="utf-8") as file:
             json.dump(values, file, indent=1)

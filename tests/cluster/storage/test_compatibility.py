@@ -13,6 +13,7 @@ from backups import recover
 from client import bearer, wait_until
 from membership import start_all, stop, wait_founded
 from recordings import VERSIONS, recorded, recorded_token, recorded_values, unpack, values_of
+from sample_users import listed_users, restore_nodes, sign_in
 
 PORT = 7080
 assert VERSIONS
@@ -96,6 +97,17 @@ def check_stores(cluster, version):
     assert stores.Store(cluster, "deleted").contents() == known["restored"]["values"]
 
 
+def check_users(node, version, store_names=("default", "tenant")):
+    with open(recorded(version, "users.json"), encoding="utf-8") as file:
+        known = json.load(file)
+    for store in store_names:
+        assert listed_users(node, recorded_token(version), store) == known["stores"][store]
+    for user in (each for each in known["sign_ins"] if each["store"] in store_names):
+        identity = stores.expect(stores.StoreClient(node, user["token"]).request("GET", "/v1/whoami"), 200).json
+        assert (identity["token"]["name"], identity["token"]["grants"]) == (user["name"], user["grants"]), identity
+        assert sign_in(node, user["name"], user["password"], user["store"]) == user["token"]
+
+
 def check_data_directories(make_cluster, versions):
     for version in versions:
         cluster = open_recorded(make_cluster, version, serves_etcd=True)
@@ -109,6 +121,9 @@ def check_data_directories(make_cluster, versions):
         check_etcd_api(cluster, version)
         if int(version) >= 14:
             check_stores(cluster, version)
+        if int(version) >= 22:
+            for node in cluster.nodes:
+                check_users(node, version)
         client = cluster.leader().client()
         again = client.put("once", "first", headers={"Idempotency-Key": "recorded"})
         assert again.headers["Idempotency-Replayed"] == "true", again
@@ -198,6 +213,13 @@ def test_a_backup(make_cluster):
         node.start("--raft", node.raft_address, told_the_cluster=False)
         cluster.wait_ready()
         assert values_of(node) == recorded_values(version)
+
+
+def test_the_users_of_a_backup(make_cluster):
+    for version in VERSIONS[VERSIONS.index("22"):]:
+        cluster = make_cluster(1, start=False, etcd=True)
+        restore_nodes(cluster, recorded(version, "backup"), "--keep-tokens")
+        check_users(cluster.nodes[0], version, ["default"])
 
 
 def test_what_a_peer_sent(make_cluster):
