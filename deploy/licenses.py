@@ -1,4 +1,4 @@
-"""The licenses of the libraries that are linked into the program, which must accompany every copy of it."""
+"""The licenses of the libraries in the program and in the image, which must accompany every copy of them."""
 import json
 import os
 
@@ -18,6 +18,13 @@ INTRODUCTION = """\
 Cairn contains the following libraries. It also contains parts of Boost (Boost
 Software License 1.0) and of GCC's libstdc++ and libgcc (GPL 3 with the GCC
 Runtime Library Exception), whose licenses ask for no notice in programs.
+"""
+SHARED_LIBRARIES = """\
+The shared libraries in this image are unchanged files of the packages below.
+`apt-get source PACKAGE` gets their source, and /usr/share/doc/PACKAGE/copyright
+has their licenses. glibc and libxcrypt are under the GNU Lesser General Public
+License, whose text is in /usr/share/common-licenses/LGPL-2.1.
+
 """
 
 
@@ -41,6 +48,15 @@ def dashboard_licenses(program: str) -> dict[str, str]:
         raise SystemExit(f"can't pack {program} without the dashboard's licenses: {error.filename} is missing") from error
     return {path.removeprefix("node_modules/"): os.path.join(work, path, "LICENSE")
             for path, package in packages.items() if path and not package.get("dev")}
+
+
+def shared_library_licenses(packages: list[str]) -> dict[str, bytes]:
+    """The files, by their paths without the first slash, for an image with the libraries of these Debian packages."""
+    files = {"usr/share/doc/cairn/shared-libraries": (SHARED_LIBRARIES + "".join(f"{name}\n" for name in packages)).encode()}
+    for path in ("usr/share/common-licenses/LGPL-2.1", *(f"usr/share/doc/{name}/copyright" for name in packages)):
+        with open(f"/{path}", "rb") as file:
+            files[path] = file.read()
+    return files
 
 
 def third_party_licenses(program: str) -> bytes:

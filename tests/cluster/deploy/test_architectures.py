@@ -6,7 +6,8 @@ import shlex
 import subprocess
 
 import cluster as harness
-from deployment import DEPLOY, skip_with_shared_libraries
+from deployment import DEPLOY, skip_with_shared_libraries, unpack_archive
+from sample_users import protect
 
 OTHER = "amd64" if platform.machine() == "aarch64" else "arm64"
 
@@ -52,3 +53,25 @@ def test_mixed_cluster(make_cluster, directory):
 
 
 test_mixed_cluster.deadline_seconds = 3600  # it builds the program
+
+
+@harness.nightly("packages")
+def test_a_password_works_in_the_other_image(make_cluster, directory):
+    skip_with_shared_libraries()
+    emulated_program(directory)
+    archive, program = os.path.join(directory, "image.tar"), os.path.join(harness.ROOT, f"build-{OTHER}", "server", "cairn")
+    subprocess.run([os.path.join(DEPLOY, "image"), "--program", program, "--architecture", OTHER, archive],
+                   stdout=subprocess.DEVNULL, check=True)
+    root, _ = unpack_archive(archive, directory)
+    assert glob.glob("**/libcrypt.so.1", root_dir=root, recursive=True)
+    cluster = make_cluster(1, start=False, etcd=True)
+    node = cluster.nodes[0]
+    node.run(["qemu-aarch64" if OTHER == "arm64" else "qemu-x86_64", "-L", root, f"{root}/usr/bin/cairn", "serve",
+              "--data-dir", node.data_dir, "--http", f"{node.host}:{node.http_port}", "--raft", node.raft_address,
+              "--etcd", node.etcd_address], harness.clean_environment())
+    cluster.wait_ready(timeout=60)
+    cluster.wait_for_etcd()
+    assert protect(cluster).nodes[0].client().request("GET", "/v1/whoami").json["token"]["name"] == "root"
+
+
+test_a_password_works_in_the_other_image.deadline_seconds = 3600

@@ -2,6 +2,7 @@
 import http.client
 import json
 import os
+import pathlib
 import ssl
 import subprocess
 import unittest
@@ -13,6 +14,7 @@ from client import wait_until
 from deployment import CLONE_NEWNET, CLONE_NEWNS, DEPLOY, check, libc, unpack_image
 from network import write_hosts
 from program import run
+from sample_users import protect
 
 MS_RDONLY, MS_REMOUNT, MS_BIND, MS_REC, MS_PRIVATE = 1, 32, 4096, 16384, 1 << 18
 USER = 65532
@@ -137,6 +139,22 @@ class Kubernetes:
     def wait_connected(self, nodes):
         for node in nodes:
             wait_until(lambda: self.is_connected(node), 20 * harness.slowness, f"node {node.id} is connected to all members")
+
+
+def test_a_password_works_in_the_image(make_cluster, directory):
+    if os.geteuid() != 0:
+        raise unittest.SkipTest("chroot needs root")
+    root, image = unpack_image(directory)
+    for path, text in (("doc/libcrypt1/copyright", "libxcrypt"), ("doc/cairn/shared-libraries", "\nlibcrypt1\n"),
+                       ("common-licenses/LGPL-2.1", "GNU LESSER GENERAL PUBLIC LICENSE")):
+        assert text in pathlib.Path(root, "usr/share", path).read_text(encoding="utf-8"), path
+    cluster = make_cluster(1, start=False, etcd=True)
+    node = cluster.nodes[0]
+    node.run(["/usr/sbin/chroot", root, *image["Entrypoint"], *image["Cmd"], "--http", f"{node.host}:{node.http_port}",
+              "--raft", node.raft_address, "--etcd", node.etcd_address], dict(each.split("=", 1) for each in image["Env"]))
+    cluster.wait_ready()
+    cluster.wait_for_etcd()
+    assert protect(cluster).nodes[0].client().request("GET", "/v1/whoami").json["token"]["name"] == "root"
 
 
 def test_pods_that_change_their_addresses(make_cluster, directory):

@@ -151,6 +151,8 @@ def test_package(directory):
     """Installed, upgraded while it runs, removed, purged."""
     package = make_package_twice(directory)
     old = with_version(package, "0.0.1", os.path.join(directory, "old"))
+    depends = subprocess.run(["dpkg-deb", "--field", package, "Depends"], capture_output=True, text=True, check=True).stdout
+    assert "libcrypt1" in depends.strip().split(", "), "passwords need it, but it isn't among the linked libraries"
     pages = glob.glob(os.path.join(directory, "old/usr/share/man/man1/*"))
     manual = subprocess.run(["zcat", *pages], capture_output=True, text=True, check=True).stdout
     for wanted in (r"cairn\-serve \- Run a node", r"\fB\-\-max\-connections\-per\-address N\fR", r"\fB\-\-learner\fR"):

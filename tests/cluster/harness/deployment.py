@@ -79,6 +79,11 @@ def unpack_image(directory):
     if harness.is_long_run:
         scripts.run("image", again)
         assert filecmp.cmp(archive, again, shallow=False), "the image isn't reproducible"
+    return unpack_archive(archive, directory)
+
+
+def unpack_archive(archive, directory):
+    """The same for an image that deploy/image has made."""
     with tarfile.open(archive) as image:
         def blob(part):
             content = image.extractfile("blobs/" + part["digest"].replace(":", "/")).read()

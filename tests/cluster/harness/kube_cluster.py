@@ -43,7 +43,8 @@ def kubernetes_program(name):
 
 def write_images(folder, old_binary):
     """Debian's programs replace the images of BusyBox, rclone and `pause`."""
-    with mock.patch.dict(sys.modules, licenses=mock.Mock(third_party_licenses=lambda _: b"")):
+    no_licenses = mock.Mock(third_party_licenses=lambda _: b"", shared_library_licenses=lambda _: {})
+    with mock.patch.dict(sys.modules, licenses=no_licenses):
         image = runpy.run_path(f"{DEPLOY}/image")
     tools = image["Tar"]()
     for path in ("bin/busybox", "usr/local/bin/rclone"):
