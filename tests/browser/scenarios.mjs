@@ -49,6 +49,7 @@ import "./scenarios_readme.mjs";
 import "./scenarios_security.mjs";
 import "./scenarios_stores.mjs";
 import "./scenarios_streams.mjs";
+import "./scenarios_users.mjs";
 import "./scenarios_values.mjs";
 import "./units.mjs";
 import "./units_cluster.mjs";

@@ -6,13 +6,14 @@
 import { withToken } from "cairn-client/attempt";
 import { connect } from "cairn-client/client";
 import { CairnError, errorOf, hasReason, hasStatus } from "cairn-client/error";
+import { parseJson } from "cairn-client/names";
 import { Nodes } from "cairn-client/nodes";
 import { inStore, withQuery } from "cairn-client/requests";
 import { isNodeReady, memberBase, type Cluster } from "./api";
 import { noteServerTime } from "./clock";
 import { isSilent } from "./members";
 import { fetchThere, openSocket, watchPolicy } from "./reach";
-import { fetchNode, keepStore, renewOrStrand, session, sessionToken } from "./session";
+import { fetchNode, keepStore, renewOrStrand, session, sessionToken, signIn, updateRights, type Session } from "./session";
 import { Store } from "../base/store";
 import { chosen_store, nameStore } from "../base/place";
 import { setFallback } from "../base/reload";
@@ -42,6 +43,7 @@ const poll_interval_ms = 1000;
 const slow_poll_interval_ms = 2000;
 const poll_timeout_ms = 1500;
 const others_interval_ms = 10_000;
+const rights_interval_ms = 10_000;
 const known_members_key = "cairn-members";
 
 export const connection = new Store<ConnectionState>({
@@ -79,12 +81,33 @@ function openWatchedSocket(url: string, protocols: string[]): WebSocket {
   return socket;
 }
 
+let rights_read_ms = 0;
+
+/** Call this after a 403: a user's roles may have changed. The next poll reads them. */
+export function suspectRights(): void {
+  rights_read_ms = 0;
+}
+
+/** No stream reports that a user has gained a right, so the page polls for it. */
+async function readRights(base: string): Promise<void> {
+  const own = session.get().session;
+  if (!own?.roles || Date.now() - rights_read_ms < rights_interval_ms) return;
+  rights_read_ms = Date.now();
+  const response = await fetchWithin(`${base}/v1/whoami`, poll_timeout_ms);
+  if (!response.ok) return;
+  const { token } = parseJson(await response.text()) as { token?: Session };
+  // Without a token, authentication was disabled.
+  if (token) updateRights(own.token, token);
+  else await signIn();
+}
+
 /** Counts the changes that this page has made. Lists show those at once, even while they hold others back. */
 export const own_writes = new Store(0);
 
 async function fetchCounted(url: string, init: RequestInit): Promise<Response> {
   const response = await fetchThere(url, init);
   noteServerTime(response);
+  if (response.status === 403) suspectRights();
   if (response.ok && (init.method ?? "GET") !== "GET") own_writes.set(own_writes.get() + 1);
   return response;
 }
@@ -280,6 +303,8 @@ async function poll(): Promise<void> {
   // It may have ended while a node still answered.
   if (isSignedOut()) connection.update({ status: "signed-out" });
   const { status, cluster } = connection.get();
+  // A failed reading is repeated later.
+  if (status === "connected") await readRights(connection.get().base).catch(() => {});
   if (status === "connected" && cluster && Date.now() - others_asked_ms >= others_interval_ms) await askOthers(cluster);
 }
 

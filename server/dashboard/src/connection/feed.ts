@@ -5,7 +5,7 @@ import { hasStatus } from "cairn-client/error";
 import type { StreamOptions } from "cairn-client/opening";
 import type { Change } from "cairn-client/stream";
 import { problemText, type Cluster } from "./api";
-import { cairn, connection } from "./connection";
+import { cairn, connection, suspectRights } from "./connection";
 import { mayRead } from "./rights";
 import { session, signedIn } from "./session";
 import { Store, useStore } from "../base/store";
@@ -77,12 +77,14 @@ export class Feed<Item> {
 
   /**
    * `open` is a stream of the client for all names that start with the prefix. Its signal aborts when nobody sees the
-   * feed. It is called again when somebody does, and has to make up for what it missed.
+   * feed. It is called again when somebody does, and has to make up for what it missed. A stream of one name needs
+   * another `mayOpen`.
    */
   constructor(
     private readonly prefix: string,
     private readonly open: (options: FeedOptions) => AsyncIterable<Item>,
     private readonly take: (item: Item) => void,
+    private readonly mayOpen = mayRead,
   ) {
     this.unsubscribe = session.subscribe(() => {
       if (this.state.get().status === "forbidden") this.reopen();
@@ -129,7 +131,7 @@ export class Feed<Item> {
   private async run(running: AbortController): Promise<void> {
     const { signal } = running;
     let end: Partial<FeedState> = { status: "forbidden" };
-    if (mayRead(session.get().session?.grants ?? null, this.prefix)) {
+    if (this.mayOpen(session.get().session?.grants ?? null, this.prefix)) {
       this.show("connecting");
       const options = { prefix: true, signal, onConnection: (failure: unknown) => this.follow(failure) };
       try {
@@ -139,7 +141,8 @@ export class Feed<Item> {
           this.draw();
         }
       } catch (error) {
-        if (!hasStatus(error, 403)) end = { status: "broken", problem: problemText(error) };
+        if (hasStatus(error, 403)) suspectRights();
+        else end = { status: "broken", problem: problemText(error) };
       }
     }
     if (signal.aborted) return;

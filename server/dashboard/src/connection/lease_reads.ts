@@ -6,7 +6,7 @@ import type { Expiry, JsonBytes } from "cairn-client/values";
 import { useEffect, useState } from "preact/hooks";
 import { Allowance } from "../base/allowance";
 import { cairn, connection } from "./connection";
-import { readablePrefixes } from "./rights";
+import { mayRead, mayReadName, readablePrefixes } from "./rights";
 import { session } from "./session";
 
 /** A value in a list. The members after `index` need `details`. */
@@ -47,6 +47,12 @@ export async function readPage(query: Query, signal?: AbortSignal): Promise<Page
 /** The prefixes that the token can read. */
 export function readableRoots(): string[] {
   return readablePrefixes(session.get().session?.grants ?? null);
+}
+
+/** Whether the session can read this name, but no list that has it. */
+export function isUnlisted(name: string): boolean {
+  const grants = session.get().session?.grants ?? null;
+  return mayReadName(grants, name) && !mayRead(grants, name);
 }
 
 /** In the order of the nodes. */

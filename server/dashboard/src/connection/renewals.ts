@@ -2,8 +2,8 @@
 import { hasStatus } from "cairn-client/error";
 import { useEffect, useState } from "preact/hooks";
 import { serverNow } from "./clock";
-import { connection } from "./connection";
-import { Pace, readFirstNames, repeat, retry_after_ms, sortedNames } from "./lease_reads";
+import { cairn, connection } from "./connection";
+import { isUnlisted, Pace, readFirstNames, repeat, retry_after_ms, sortedNames } from "./lease_reads";
 
 export interface Deadline {
   /** Missing: it is gone or permanent, or wasn't read yet. */
@@ -52,6 +52,11 @@ async function readDue(signal: AbortSignal): Promise<number> {
   const news = names.map((name) => followed.get(name)?.news);
   try {
     const asked_at_ms = serverNow();
+    if (isUnlisted(first[0])) {
+      const value = await cairn.get(first[0], { signal, timeout: "5s" });
+      note(first[1], value?.expire, asked_at_ms);
+      return pace.waitAfter(value?.value.length ?? 0, 0);
+    }
     const { values, covered, bytes } = await readFirstNames(names, is_older ? {} : { only: "expiring" }, signal);
     for (const [i, name] of names.slice(0, covered).entries()) {
       const entry = followed.get(name);

@@ -4,6 +4,7 @@
 // that node share the token.
 import { errorOf, hasStatus } from "cairn-client/error";
 import { parseJson } from "cairn-client/names";
+import { inStore, jsonRequest } from "cairn-client/requests";
 import type { Cluster, NewToken } from "./api";
 import { chosen_store, isBusy, landOn, reloadWithoutStore } from "../base/place";
 import { fetchThere } from "./reach";
@@ -14,6 +15,8 @@ export interface Session {
   token: string;
   name: string;
   grants: Grant[];
+  /** Only a user has roles. Its grants can change during the session. */
+  roles?: string[];
   /** The only store that the token can use. Missing: it is a token of the default store. */
   store?: string;
   since_ms: number;
@@ -54,6 +57,25 @@ let channel: BroadcastChannel | null = null;
 /** What the token of this session allows. */
 export function useGrants(): Grants {
   return useStore(session).session?.grants ?? null;
+}
+
+/** The word for what gives this person their rights, as in "Your token can't…". */
+export function credentialWord(): string {
+  return session.get().session?.roles ? "account" : "token";
+}
+
+type Rights = Pick<Session, "grants" | "roles">;
+
+function rightsOf({ grants, roles }: Rights): Rights {
+  return { grants: roles ? grants.map((grant) => ({ ...grant, of_user: true })) : grants, roles };
+}
+
+/** Takes the rights that a node reported for the session's token `used`. */
+export function updateRights(used: string, reported: Rights): void {
+  const current = session.get().session;
+  if (current?.token !== used) return;
+  const next = { ...current, ...rightsOf(reported) };
+  if (JSON.stringify(next) !== JSON.stringify(current)) session.update({ session: next });
 }
 
 /** Members and stores are managed by administrators of the default store. */
@@ -101,7 +123,7 @@ function begin(next: Session): void {
     return;
   }
   const is_team = next.store !== undefined || !mayAdminister(next.grants);
-  if (is_team && readablePrefixes(next.grants).length > 0) landOn("values");
+  if (is_team && (next.roles || readablePrefixes(next.grants).length > 0)) landOn("values");
   renew_at_ms = next.since_ms + (next.provisional ? retry_after_ms : renew_after_ms + Math.random() * renew_spread_ms);
   session.set({ status: "active", session: next, failure: null });
 }
@@ -137,9 +159,19 @@ export async function signIn(token?: string): Promise<void> {
     return;
   }
   if (!response.ok) throw await errorOf(response);
-  const next = { ...(parseJson(await response.text()) as Session), since_ms: Date.now() };
+  const made = parseJson(await response.text()) as Session;
+  const next = { ...made, ...rightsOf(made), since_ms: Date.now() };
   begin(next);
   channel?.postMessage(next);
+}
+
+/** Exchanges a user's password for its token. Undefined: authentication is off. */
+export async function userToken(name: string, password: string, store: string | undefined): Promise<string | undefined> {
+  const { path, headers, body } = jsonRequest("POST", `/v1/authenticate?timeout=${answer_max_ms - 1000}ms`, { name, password });
+  const response = await fetchThere(location.origin + inStore(path, store), { ...requestOwn("POST", undefined), headers, body });
+  if (response.status === 409) return undefined;
+  if (!response.ok) throw await errorOf(response);
+  return ((await response.json()) as { token: string }).token;
 }
 
 /** Whoever is refused while `work` runs waits for it. */

@@ -6,6 +6,8 @@ import type { Value } from "cairn-client/values";
 import { problemText } from "../connection/api";
 import { cairn, connection } from "../connection/connection";
 import { Feed } from "../connection/feed";
+import { mayReadName } from "../connection/rights";
+import { credentialWord } from "../connection/session";
 import { useStore } from "../base/store";
 
 export class ValueFeed {
@@ -25,6 +27,7 @@ export class ValueFeed {
         this.read_error = null;
         this.value = value === null ? null : { ...rest, value };
       },
+      mayReadName,
     );
     const read = () => {
       const is_cut_off = connection.get().cluster?.ready === false || this.feed.state.get().status === "broken";
@@ -40,7 +43,7 @@ export class ValueFeed {
 
   /** Why the value isn't known, or no longer followed; empty: nothing is wrong. */
   get failure(): string {
-    if (this.feed.state.get().status === "forbidden") return "Your token can't read this value.";
+    if (this.feed.state.get().status === "forbidden") return `Your ${credentialWord()} can't read this value.`;
     if (this.value !== undefined) return "";
     if (connection.get().status === "signed-out") return "You are signed out. Sign in to see this value.";
     return this.read_error === null ? "" : problemText(this.read_error);

@@ -4,8 +4,8 @@ import type { Bytes, Value } from "cairn-client/values";
 import { visibleName } from "../base/bytes";
 import { Question } from "../parts/dialog";
 import { useLacksLeader, waiting_text } from "../connection/leader";
-import { mayWrite, writablePrefixes } from "../connection/rights";
-import { useGrants } from "../connection/session";
+import { allowingGrants, mayWrite, scopeText, writablePrefixes } from "../connection/rights";
+import { credentialWord, useGrants } from "../connection/session";
 import { useStore } from "../base/store";
 import { checkContent, type Finding } from "./content_check";
 import { ContentField } from "./content_field";
@@ -180,10 +180,14 @@ function NameField({ edit }: { edit: ValueEdit }) {
 
 /** Why nothing can be saved. */
 function Refusal({ is_new }: { is_new: boolean }) {
-  const prefixes = writablePrefixes(useGrants()).map(visibleName).join(" or ");
+  const grants = useGrants();
+  const writable = allowingGrants(grants, true);
+  const has_only_prefixes = writable.every(({ prefix }) => prefix !== undefined);
+  const names = has_only_prefixes ? `names that start with ${writablePrefixes(grants).join(" or ")}` : writable.map(scopeText).join(" or ");
+  const ability = !is_new ? "can't change this value" : writable.length === 0 ? "can't create values" : `can create ${visibleName(names)}`;
   return (
     <p class="note" role="status">
-      {is_new ? `Your token can create names that start with ${prefixes}.` : "Your token can't change this value."}
+      Your {credentialWord()} {ability}.
     </p>
   );
 }

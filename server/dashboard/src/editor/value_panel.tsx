@@ -19,7 +19,7 @@ import { LeaseFacts } from "../leases/lease_facts";
 import { Menu } from "../parts/menu";
 import { closeValue, openValue, useQuestionOnLeaving, type Place } from "../base/place";
 import { mayWrite } from "../connection/rights";
-import { useGrants } from "../connection/session";
+import { credentialWord, useGrants } from "../connection/session";
 import { SidePanel } from "../parts/side_panel";
 import { useStore } from "../base/store";
 import { tell } from "../parts/toast";
@@ -223,7 +223,7 @@ function OpenValue({ name, version: wanted, takes_focus, live, failure }: OpenPr
   // Of a value that is gone one wants to see what it was.
   const shown = wanted ?? (!live && !edit.is_dirty && newest ? newest.index : null);
   const version = history.versions.find(({ index }) => index === shown);
-  const fixed = !may_write ? "Your token can't change this value." : edit.is_dirty ? "Save your changes first." : null;
+  const fixed = !may_write ? `Your ${credentialWord()} can't change this value.` : edit.is_dirty ? "Save your changes first." : null;
   const copyPut = () => {
     const request = edit.saveRequest();
     if (request) void copyAndTell(curlLine(base, request));

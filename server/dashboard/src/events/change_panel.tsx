@@ -4,7 +4,7 @@ import type { PastChange } from "cairn-client/changes";
 import { visibleName } from "../base/bytes";
 import { counted } from "../base/format";
 import { mayRead, mayWrite, readablePrefixes, type Grants } from "../connection/rights";
-import { useGrants } from "../connection/session";
+import { credentialWord, useGrants } from "../connection/session";
 import { DifferenceList, type NamedDifference } from "../past/difference_list";
 import { timeText } from "../past/moments";
 import { ReadFailure } from "../past/read_failure";
@@ -29,7 +29,7 @@ function differenceOf(change: PastChange): NamedDifference {
 function undoObstacle({ changes, hidden }: LogEntry, grants: Grants): string {
   if (hidden > 0) return hiddenRefusal(hidden);
   if (changes.every(({ expired }) => expired)) return "An expiry can't be undone.";
-  return changes.some(({ name }) => mayWrite(grants, name)) ? "" : "Your token can't change these values.";
+  return changes.some(({ name }) => mayWrite(grants, name)) ? "" : `Your ${credentialWord()} can't change these values.`;
 }
 
 /** The folder with all names of the entry, or else what the token can read around `name`. */
@@ -82,7 +82,7 @@ export function ChangePanel({ index, name }: { index: number; name: string }) {
         <EntryView entry={entry} name={name} />
       ) : (
         <div class="panel-body">
-          {read.error !== undefined ? <ReadFailure {...read} /> : <p class="note">{entry ? "No value that your token can read changed at this index." : "Loading…"}</p>}
+          {read.error !== undefined ? <ReadFailure {...read} /> : <p class="note">{entry ? `No value that your ${credentialWord()} can read changed at this index.` : "Loading…"}</p>}
         </div>
       )}
     </SidePanel>

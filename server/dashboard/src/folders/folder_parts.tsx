@@ -5,7 +5,7 @@ import { sizeText, visibleName } from "../base/bytes";
 import { useStore } from "../base/store";
 import { tokensRequest, type Token } from "../connection/api";
 import { cairn, connection } from "../connection/connection";
-import { mayAdminister, mayRead, mayWrite, mayWriteBelow } from "../connection/rights";
+import { mayAdminister, mayRead, mayWriteAll, mayWriteBelow } from "../connection/rights";
 import { session } from "../connection/session";
 import type { MenuItem } from "../parts/menu";
 import { tell } from "../parts/toast";
@@ -91,7 +91,7 @@ export function useFolderActions(prefix: string): { items: MenuItem[]; dialog: C
     ...(mayRead(grants, prefix) ? [item(prefix ? "Export folder…" : "Export all values…", "ExportDialog")] : []),
     ...(mayWriteBelow(grants, prefix) ? [item("Import…", "ImportDialog")] : []),
     // Without the slash, "app" would include "app2/".
-    ...(prefix.endsWith("/") && mayWrite(grants, prefix) ? [item("Delete folder…", "DeleteDialog", true)] : []),
+    ...(prefix.endsWith("/") && mayWriteAll(grants, prefix) ? [item("Delete folder…", "DeleteDialog", true)] : []),
   ];
   return { items, dialog: opened && <opened.Shown prefix={opened.prefix} onClose={() => setOpened(null)} /> };
 }

@@ -33,9 +33,10 @@ export function LeaseName({ lease, href }: { lease: string; href: string }) {
 }
 
 export function LeaseFacts({ value: { name, index, expire, lease } }: { value: Value }) {
+  const is_counted = mayRead(useGrants(), name) && lease === undefined;
   // A lease can't have a lease itself. If the reading fails, the count is left out: deleting has its own check.
-  const { result } = usePolled(`${lease === undefined} ${name}`, interval_ms, async (signal) =>
-    lease === undefined ? readDetails(name, { keys_only: "true" }, signal) : { found: undefined, bytes: 0 },
+  const { result } = usePolled(`${is_counted} ${name}`, interval_ms, async (signal) =>
+    is_counted ? readDetails(name, { keys_only: "true" }, signal) : { found: undefined, bytes: 0 },
   );
   const tied = result?.found?.tied;
   return (

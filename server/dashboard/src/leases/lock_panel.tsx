@@ -8,7 +8,7 @@ import { useNow } from "../base/store";
 import { problemText } from "../connection/api";
 import { serverNow } from "../connection/clock";
 import { mayRead, mayWrite } from "../connection/rights";
-import { useGrants } from "../connection/session";
+import { credentialWord, useGrants } from "../connection/session";
 import { Countdown } from "../parts/countdown";
 import { SidePanel } from "../parts/side_panel";
 import { closeValue, formatPlace, type Place } from "../base/place";
@@ -146,7 +146,7 @@ export function LockPanel({ place, name }: { place: Place; name: string }) {
   return (
     <SidePanel title={visibleName(name)} heading={visibleName(name)} onClose={closeValue}>
       <div class="panel-body lock">
-        {hasStatus(error, 403) ? <p class="bad" role="status">Your token can't read this value.</p> : <Failure error={error} />}
+        {hasStatus(error, 403) ? <p class="bad" role="status">Your {credentialWord()} can't read this value.</p> : <Failure error={error} />}
         {!row && error === undefined && (
           <p class="note" role="status">{is_read ? "It was released, or has expired." : "Loading…"}</p>
         )}

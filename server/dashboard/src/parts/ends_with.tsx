@@ -5,6 +5,7 @@ import { visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
 import { problemText } from "../connection/api";
 import { readableRoots, readFirstNames, readPage, sortedNames, usePolled, type ListedValue } from "../connection/lease_reads";
+import { credentialWord } from "../connection/session";
 import "./ends_with.css";
 
 export interface TiedValues {
@@ -32,8 +33,8 @@ export function restText(total: number, { values, is_all }: TiedValues): string 
   const is_limited = !readableRoots().includes("");
   if (rest <= 0 || (is_all && !is_limited)) return "";
   const amount = values.length > 0 ? `and ${count(rest)} more` : counted(rest, "value");
-  if (is_all) return `${amount} that your token can't read`;
-  return is_limited ? `${amount}, which may include values that your token can't read` : amount;
+  if (is_all) return `${amount} that your ${credentialWord()} can't read`;
+  return is_limited ? `${amount}, which may include values that your ${credentialWord()} can't read` : amount;
 }
 
 type DeletionTarget = { names: readonly string[]; prefix?: undefined } | { prefix: string; names?: undefined };
@@ -103,7 +104,8 @@ export function EndsWith(props: DeletionTarget & { onShown?(): void }) {
   useEffect(() => void (is_shown && onShown?.()), [is_shown]);
   const them = names?.length === 1 ? "it" : "them";
   if (error !== undefined) {
-    const reason = hasStatus(error, 400) ? "This node's version can't list them." : `Listing them failed: ${problemText(error)}`;
+    const obstacle = hasStatus(error, 400) ? "This node's version" : hasStatus(error, 403) && `Your ${credentialWord()}`;
+    const reason = obstacle ? `${obstacle} can't list them.` : `Listing them failed: ${problemText(error)}`;
     return <p class="warn ends-with">Any values that are tied to {them} are deleted, too. {reason}</p>;
   }
   if (!result) return <p class="note ends-with">Looking for tied values…</p>;

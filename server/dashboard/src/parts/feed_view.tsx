@@ -5,9 +5,9 @@ import { visibleName } from "../base/bytes";
 import { connection } from "../connection/connection";
 import type { FeedState } from "../connection/feed";
 import { useKey } from "../base/keys";
-import { filterBy, formatPlace, type Place } from "../base/place";
-import { readablePrefixes } from "../connection/rights";
-import { useGrants } from "../connection/session";
+import { filterBy, formatPlace, goTo, type Place } from "../base/place";
+import { grantText, mayRead, mayReadName, readablePrefixes, unlistedGrants } from "../connection/rights";
+import { credentialWord, useGrants } from "../connection/session";
 import { Sign } from "./sign";
 import { useStore } from "../base/store";
 import { search_limit_text } from "../base/value_rows";
@@ -165,20 +165,54 @@ export function FeedNote({ state, pace, children }: NoteProps) {
   );
 }
 
-/** In place of a list that the token can't read. */
-export function ReadablePrefixes({ place }: { place: Place }) {
-  const prefixes = readablePrefixes(useGrants());
+/** A range can't be listed as a whole, so the person types a name or a prefix in it. */
+function RangeForm() {
+  const grants = useGrants();
+  const [typed, setTyped] = useState("");
+  const may_open = typed !== "" && mayReadName(grants, typed);
+  const open = (event: Event) => {
+    event.preventDefault();
+    goTo({ view: "values", at: "", name: typed, version: null });
+  };
   return (
-    <div class="empty">
-      <p>
-        {place.prefix ? `Your token can't read names that start with ${visibleName(place.prefix)}. ` : ""}
-        {prefixes.length === 0 ? "Your token can't read any values." : "Choose a prefix that your token can read:"}
-      </p>
+    <form class="bar range-form" onSubmit={open}>
+      <input aria-label="Name or prefix" placeholder="Name or prefix" spellcheck={false} value={typed} onInput={(event) => setTyped(event.currentTarget.value)} />
+      <button type="submit" disabled={!may_open}>
+        Open value
+      </button>
+      <button type="button" disabled={!mayRead(grants, typed)} onClick={() => goTo({ prefix: typed })}>
+        List prefix
+      </button>
+    </form>
+  );
+}
+
+/** In place of a list that the token or the user can't read. */
+export function ReadablePrefixes({ place }: { place: Place }) {
+  const grants = useGrants();
+  const [prefixes, unlisted, word] = [readablePrefixes(grants), unlistedGrants(grants), credentialWord()];
+  const refused = place.prefix ? `names that start with ${visibleName(place.prefix)}` : "";
+  return (
+    <div class="empty readable">
+      {unlisted.length > 0 ? (
+        <p>Your account can't list all {refused || "names"}. It can read these:</p>
+      ) : (
+        <p>
+          {refused && `Your ${word} can't read ${refused}. `}
+          {prefixes.length === 0 ? `Your ${word} can't read any values.` : `Choose a prefix that your ${word} can read:`}
+        </p>
+      )}
       {prefixes.map((prefix) => (
         <p key={prefix}>
           <a href={formatPlace({ ...place, prefix, name: null })}>{visibleName(prefix)}</a>
         </p>
       ))}
+      {unlisted.map((grant) => {
+        const { name } = grant;
+        const text = visibleName(grantText(grant));
+        return <p key={text}>{name ? <a href={formatPlace({ view: "values", prefix: place.prefix, name })}>{text}</a> : text}</p>;
+      })}
+      {unlisted.some(({ name }) => name === undefined) && <RangeForm />}
     </div>
   );
 }

@@ -8,7 +8,7 @@ import { commonFolder } from "./timeline";
 import { BatchWriter, changedText } from "../folders/batch_writer";
 import { readCapacities, shortageOf } from "../folders/write_checks";
 import { operations_max, readNames } from "../folders/transactions";
-import { readFirstNames, sortedNames } from "../connection/lease_reads";
+import { isUnlisted, readFirstNames, sortedNames } from "../connection/lease_reads";
 import { held_bytes_max, held_values_max, readChanges, type LogEntry } from "./reading";
 import { deletedNames, footprintOfStep, hiddenRefusal, isOverride, isTemporaryChange, omissionOfChange, planOf, revertSteps, too_large, transactionsOf, undoSteps, type Plan, type Step, type StoredValue } from "./restore_plan";
 
@@ -81,6 +81,9 @@ async function readFolder(prefix: string, at: number | undefined, signal: AbortS
 }
 
 async function completePlan(steps: Step[], signal: AbortSignal): Promise<Plan> {
+  if (deletedNames(steps).some(isUnlisted)) {
+    return { steps, refusal: "Your account can't check whether other values are tied to what this deletes. Open the value and delete it there." };
+  }
   const plan = planOf(steps, await readLeases(deletedNames(steps), signal), session.get().session?.grants ?? null);
   if (plan.refusal) return plan;
   const batches = transactionsOf(plan.steps).map((batch) => batch.map(footprintOfStep));

@@ -1,13 +1,13 @@
-// Signing in with an access token, who is signed in, and signing out.
-import { useState } from "preact/hooks";
-import { CairnError, hasReason } from "cairn-client/error";
+// Signing in with an access token or a password, who is signed in, and signing out.
+import { useEffect, useRef, useState } from "preact/hooks";
+import { CairnError, hasReason, hasStatus } from "cairn-client/error";
 import { memberBase, problemText } from "../connection/api";
 import { visibleName } from "../base/bytes";
 import { connection } from "../connection/connection";
 import { Confirm, Dialog } from "../parts/dialog";
 import { clock, counted } from "../base/format";
 import { grantsText } from "../connection/rights";
-import { session, session_ms, signIn, signOut } from "../connection/session";
+import { currentStore, session, session_ms, signIn, signOut, userToken } from "../connection/session";
 import { useStore } from "../base/store";
 
 /** Why it didn't work. */
@@ -19,30 +19,35 @@ function signInProblem(error: unknown, host: string): string {
   return `Too many attempts. Try again in ${retryAfter ? counted(retryAfter, "second") : "a minute"}.`;
 }
 
-function SignInForm() {
-  const [busy, setBusy] = useState(false);
-  const [problem, setProblem] = useState("");
-  const submit = async (form: HTMLFormElement) => {
-    const token = String(new FormData(form).get("token")).trim();
-    // A header can't hold anything else.
-    if (!/^[\x21-\x7e]+$/.test(token)) return setProblem(token ? "This is not a token." : "Enter a token.");
-    setBusy(true);
-    setProblem("");
-    try {
-      await signIn(token);
-    } catch (error) {
-      setProblem(signInProblem(error, location.host));
-    }
-    return setBusy(false);
-  };
+/** Returns what went wrong, or an empty string. */
+async function submitToken(fields: FormData): Promise<string> {
+  const token = String(fields.get("token")).trim();
+  // A header can't hold anything else.
+  if (!/^[\x21-\x7e]+$/.test(token)) return token ? "This is not a token." : "Enter a token.";
+  await signIn(token);
+  return "";
+}
+
+/** Returns what went wrong, or an empty string. The password is only ever in its field and in this request. */
+async function submitPassword(fields: FormData): Promise<string> {
+  const [name = "", password = "", store = ""] = ["username", "password", "store"].map((key) => String(fields.get(key)));
+  if (!name || !password) return "Enter a user name and a password.";
+  let token: string | undefined;
+  try {
+    token = await userToken(name, password, store.trim() || undefined);
+  } catch (error) {
+    if (hasReason(error, "invalid_password")) return "The user name, the password or the store is wrong.";
+    // An older node asks for a token even on a route that it doesn't have.
+    if (hasReason(error, "no_such_store") || !hasStatus(error, 401, 404)) throw error;
+    return "This node's version doesn't support passwords. Sign in with a token, or upgrade the node.";
+  }
+  await signIn(token);
+  return "";
+}
+
+function TokenFields({ is_invalid }: { is_invalid: boolean }) {
   return (
-    <form
-      class="sign-in"
-      onSubmit={(event) => {
-        event.preventDefault();
-        void submit(event.currentTarget);
-      }}
-    >
+    <>
       {/* Password managers save a token under a name. */}
       <input name="username" autocomplete="username" value="cairn" readOnly hidden />
       <label>
@@ -52,16 +57,75 @@ function SignInForm() {
           type="password"
           autocomplete="current-password"
           spellcheck={false}
-          aria-invalid={problem !== ""}
+          aria-invalid={is_invalid}
           aria-describedby="sign-in-problem"
           autofocus
         />
       </label>
+    </>
+  );
+}
+
+function PasswordFields({ is_invalid }: { is_invalid: boolean }) {
+  const last = session.get().session;
+  const plain = { autocapitalize: "off", spellcheck: false } as const;
+  return (
+    <>
+      <label>
+        User name
+        <input name="username" autocomplete="username" defaultValue={last?.roles ? last.name : ""} {...plain} />
+      </label>
+      <label>
+        Password
+        <input name="password" type="password" autocomplete="current-password" aria-invalid={is_invalid} aria-describedby="sign-in-problem" />
+      </label>
+      <label>
+        Store of the user
+        <input name="store" autocomplete="off" placeholder="default" defaultValue={currentStore()} {...plain} />
+      </label>
+    </>
+  );
+}
+
+function SignInForm() {
+  const [by_password, setByPassword] = useState(session.get().session?.roles !== undefined);
+  const [busy, setBusy] = useState(false);
+  const [problem, setProblem] = useState("");
+  const element = useRef<HTMLFormElement>(null);
+  useEffect(() => element.current?.querySelector<HTMLElement>("label input")?.focus(), [by_password]);
+  const submit = async (form: HTMLFormElement) => {
+    setBusy(true);
+    setProblem("");
+    const attempt = (by_password ? submitPassword : submitToken)(new FormData(form));
+    setProblem(await attempt.catch((error: unknown) => signInProblem(error, location.host)));
+    setBusy(false);
+  };
+  const toggle = () => {
+    setProblem("");
+    setByPassword(!by_password);
+  };
+  const Fields = by_password ? PasswordFields : TokenFields;
+  return (
+    <form
+      class="sign-in"
+      method="post"
+      // Password managers look at a form when it appears.
+      key={by_password}
+      ref={element}
+      onSubmit={(event) => {
+        event.preventDefault();
+        void submit(event.currentTarget);
+      }}
+    >
+      <Fields is_invalid={problem !== ""} />
       <p id="sign-in-problem" class="bad" role="status">
         {problem}
       </p>
       <button type="submit" class="primary" disabled={busy}>
         {busy ? "Signing in…" : "Sign in"}
+      </button>
+      <button type="button" class="quiet" disabled={busy} onClick={toggle}>
+        {by_password ? "Use a token instead" : "Use a password instead"}
       </button>
     </form>
   );
@@ -74,7 +138,7 @@ export function SignInPage() {
       <img src="/dashboard/icon.svg" alt="" width="40" height="40" />
       <h2>Sign in to this cluster</h2>
       <p class="mono">{location.host}</p>
-      <p class="note">You need an access token. An administrator can create one for you.</p>
+      <p class="note">An administrator can create an access token for you. If you have a user name, you can use its password instead.</p>
       <SignInForm />
     </section>
   );
@@ -92,7 +156,7 @@ function SignInAgain() {
       {open && (
         <Dialog title="Sign in" scope="none" onClose={() => setOpen(false)}>
           <p>
-            {last ? "Your session has ended." : "This cluster now requires an access token."} What you typed on this page
+            {last ? "Your session has ended." : "This cluster now requires you to sign in."} What you typed on this page
             is kept.
           </p>
           <SignInForm />

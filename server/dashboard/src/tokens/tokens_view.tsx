@@ -16,7 +16,8 @@ import { session, useGrants } from "../connection/session";
 import { Sign } from "../parts/sign";
 import { useStore } from "../base/store";
 import { VirtualList, type Column } from "../parts/virtual_list";
-import { useCreateRequest } from "../base/place";
+import { useUsers, UsersPanel, type Users } from "./users_panel";
+import { place, useCreateRequest } from "../base/place";
 
 const columns: Column[] = [
   { cell: "cell-name", heading: "Name" },
@@ -80,7 +81,7 @@ function TokenDialog({ token, onClose }: { token: Token; onClose(): void }) {
       </dl>
       <p>
         If you revoke it, its requests get status 401 on every node at once, and its streams end.
-        {own?.name === token.name && " If you are signed in with it, you are signed out."}
+        {own?.name === token.name && !own.roles && " If you are signed in with it, you are signed out."}
       </p>
       <CopyButton text={() => curlLine(base, request)} />
     </Confirm>
@@ -153,12 +154,11 @@ function AuthenticationOff({ onCreate }: { onCreate(): void }) {
   );
 }
 
-export function TokensView() {
+function TokensPanel({ users }: { users: Users | null }) {
   const { status } = useStore(session);
-  const managed = mayAdminister(useGrants());
   const [asked, setAsked] = useState<"first" | "another" | Token | null>(null);
   const [search, setSearch] = useState("");
-  const [{ tokens, at_ms, problem }, reload] = useTokens(status === "active" && managed);
+  const [{ tokens, at_ms, problem }, reload] = useTokens(status === "active");
   useCreateRequest(() => setAsked(status === "open" ? "first" : "another"));
   const wanted = search.toLowerCase();
   const shown = useMemo(
@@ -169,7 +169,6 @@ export function TokensView() {
     setAsked(null);
     if (session.get().status === "active") reload();
   };
-  if (!managed) return <p class="empty">Only administrators can see and create tokens.</p>;
   return (
     <section aria-label="Tokens">
       {status === "open" ? (
@@ -199,10 +198,37 @@ export function TokensView() {
           </div>
           {shown.length > 0 && <TokenList tokens={shown} onOpen={setAsked} />}
           {shown.length === 0 && tokens.length > 0 && <p class="empty">No tokens match your search.</p>}
+          {at_ms > 0 && tokens.length === 0 && users?.enabled && <p class="empty">No tokens yet. Authentication is on, and users sign in with their passwords.</p>}
         </>
       )}
       {(asked === "first" || asked === "another") && <CreateTokenDialog first={asked === "first"} onClose={close} />}
       {asked !== null && typeof asked === "object" && <TokenDialog token={asked} onClose={close} />}
     </section>
+  );
+}
+
+const tabs = ["Tokens", "Users", "Roles"] as const;
+
+export function TokensView() {
+  const managed = mayAdminister(useGrants());
+  const [users, reload] = useUsers(managed);
+  const [tab, setTab] = useState<(typeof tabs)[number]>("Tokens");
+  // The palette asks for the dialog of TokensPanel.
+  const { name } = useStore(place);
+  useEffect(() => void (name === "" && setTab("Tokens")), [name]);
+  if (!managed) return <p class="empty">Only administrators can see and create tokens.</p>;
+  return (
+    <div class="access-view">
+      {users && (
+        <div class="choice" role="group" aria-label="Show">
+          {tabs.map((each) => (
+            <button key={each} type="button" aria-pressed={each === tab} onClick={() => setTab(each)}>
+              {each}
+            </button>
+          ))}
+        </div>
+      )}
+      {users && tab !== "Tokens" ? <UsersPanel key={tab} kind={tab} users={users} onRefresh={reload} /> : <TokensPanel users={users} />}
+    </div>
   );
 }
