@@ -76,9 +76,10 @@ TEST_CASE("access: without a token, only what is public answers") {
             open.insert(method + " " + std::string(route.path));
         }
     }
-    CHECK(open == std::set<std::string>{"POST /v1/session", "DELETE /v1/session", "GET /livez",
-                                        "GET /readyz", "GET /openapi.json", "GET /",
-                                        "GET /dashboard/{file}", "GET /cairn.js", "GET *"});
+    CHECK(open == std::set<std::string>{"POST /v1/session", "DELETE /v1/session",
+                                        "POST /v1/authenticate", "GET /livez", "GET /readyz",
+                                        "GET /openapi.json", "GET /", "GET /dashboard/{file}",
+                                        "GET /cairn.js", "GET *"});
 }
 
 // A route that is missing here fails: it must be decided who may use it.
@@ -145,6 +146,26 @@ TEST_CASE("access: what each route requires") {
     }
     CHECK(cluster.status(any, "GET", "/v1/changes?prefix=a") == 403);
     CHECK(cluster.status(reader, "GET", "/v1/changes?prefix=a") == 200);
+}
+
+TEST_CASE("access: anybody can try to sign in, and only administrators list the users") {
+    Guarded cluster;
+    const std::string writer =
+        cluster.create(R"({"name":"w","grants":[{"prefix":"","access":"write"}]})");
+    CHECK(cluster.status("", "GET", "/v1/users") == 401);
+    CHECK(cluster.status(writer, "GET", "/v1/users") == 403);
+    CHECK(cluster.status(cluster.admin, "GET", "/v1/users") == 200);
+
+    const auto sign_in = [&cluster](const std::string& authorization, const std::string& password) {
+        const nlohmann::json body{{"name", "root"}, {"password", password}};
+        return cluster.status(authorization, "POST", "/v1/authenticate", body.dump());
+    };
+    CHECK(sign_in("", "wrong") == 401);
+    CHECK(sign_in(cluster.admin, "wrong") == 401);
+    const std::string token = writer.substr(writer.find(' ') + 1);
+    REQUIRE(sign_in("", token) == 200);
+    CHECK(cluster.api.json().at("token") == token);
+    CHECK(cluster.api.header("Cache-Control") == "no-store");
 }
 
 TEST_CASE("access: rights are for the name as it is stored, however it is written") {

@@ -102,6 +102,7 @@ std::vector<Example> examples() {
             {"peer-ca", "ca.crt", "'ca.crt'"},
             {"admin-token-file", "admin.token", "'admin.token'"},
             {"audit-log", "audit.log", "'audit.log'"},
+            {"require-client-cert", "true", "true"},
             {"insecure", "true", "true"},
             {"heartbeat-ms", "20", "20"},
             {"election-timeout-ms", "999", "999"},
@@ -149,7 +150,7 @@ ServeOptions expected_of_examples() {
     options.peer_ca = "ca.crt";
     options.admin_token_file = "admin.token";
     options.audit_log = "audit.log";
-    options.insecure = true;
+    options.insecure = options.require_client_cert = true;
     options.heartbeat_ms = 20;
     options.election_timeout_ms = 999;
     options.snapshot_entries = 10;
@@ -169,8 +170,7 @@ ServeOptions expected_of_examples() {
     options.default_timeout_ms = 60000;
     options.allowed_hosts = {"a.example", "[::2]"};
     options.allowed_origins = {"https://a.example"};
-    options.lease_reads = true;
-    options.unsafe_no_fsync = true;
+    options.lease_reads = options.unsafe_no_fsync = true;
     options.access_log = "/tmp/a.log";
     options.log_level = "debug";
     options.log_format = "json";
