@@ -35,9 +35,17 @@ fsm::TokenId operator_in(fsm::StoreId store) {
 }
 
 Administrator::Administrator(Surroundings surroundings, Nodes& nodes)
-    : world_(surroundings), nodes_(nodes), random_(world_.random.stream("administrator")) {}
+    : world_(surroundings),
+      nodes_(nodes),
+      random_(world_.random.stream("administrator")),
+      users_(surroundings, nodes) {}
 
 void Administrator::start() {
+    act_later();
+    users_.start();
+}
+
+void Administrator::act_later() {
     if (world_.swarm.tokens_every_ns != 0) {
         world_.queue.after(random_.around(world_.swarm.tokens_every_ns), [this] { act(); });
     }
@@ -73,12 +81,15 @@ void Administrator::act() {
     }
     fsm::append_sender(operator_in(world_.store()), change.command);
     (void)node.submit(make_asked(std::move(change), world_.store()));
-    start();
+    act_later();
 }
 
 fsm::TokenId Administrator::pick(Random& random) const {
     if (world_.swarm.tokens_every_ns == 0) {
         return 0;
+    }
+    if (const fsm::TokenId user = users_.pick(random); user != 0 && random.chance(6000)) {
+        return user;
     }
     return created_.empty() || random.chance(6000) ? operator_in(world_.store())
                                                    : random.pick(created_);

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "tests/sim/clients.h"
+#include "tests/sim/user_administrator.h"
 
 namespace cairn::sim {
 
@@ -21,16 +22,21 @@ class Administrator {
     Administrator(Surroundings surroundings, Nodes& nodes);
 
     void start();
-    void finish() { finishing_ = true; }
-    // For the next request of a client: the operator's token or one of the others.
+    void finish() {
+        finishing_ = true;
+        users_.finish();
+    }
+    // For the next request of a client: the operator's token, one of the others, or a user's.
     fsm::TokenId pick(Random& random) const;
 
  private:
+    void act_later();
     void act();
 
     Surroundings world_;
     Nodes& nodes_;
     Random random_;
+    UserAdministrator users_;
     std::vector<fsm::TokenId> created_;
     bool finishing_ = false;
 };

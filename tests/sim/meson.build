@@ -35,16 +35,19 @@ sim_library = static_library(
     'reading_check.cc',
     'reference.cc',
     'reference_origin.cc',
+    'reference_users.cc',
     'store.cc',
     'store_operator.cc',
     'swarm.cc',
     'transport.cc',
+    'user_administrator.cc',
+    'user_model.cc',
     'watchers.cc',
     'world.cc',
   ),
   implicit_include_directories: false,
   # It compiles faster this way, and runs as fast: most of the time is spent in the program's own code.
-  override_options: ['optimization=1', 'unity_size=40'],
+  override_options: ['optimization=1', 'unity_size=50'],
   dependencies: [server, checkers],
 )
 sim = declare_dependency(link_with: sim_library, dependencies: [server, checkers])

@@ -172,6 +172,9 @@ fsm::Version SimNode::supported_version() const {
         !is_old) {
         return fsm::latest_version;
     }
+    if (world_.swarm.has_users() && random.stream("users").chance(6000)) {
+        return fsm::users_version - 1;
+    }
     static const std::vector<fsm::Version> older{1,
                                                  fsm::limits_version - 1,
                                                  fsm::etcd_version - 1,

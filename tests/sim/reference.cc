@@ -126,6 +126,9 @@ void Reference::apply(const raft::Entry& entry, std::int64_t now_ns, raft::Term 
     if (version_before == fsm::limits_version - 1 && machine_.version() >= fsm::limits_version) {
         trace_.sometimes("upgraded to a version with limits");
     }
+    if (version_before == fsm::users_version - 1 && machine_.version() >= fsm::users_version) {
+        trace_.sometimes("upgraded to a version with users");
+    }
     if (entry.kind == raft::EntryKind::configuration) {
         require(raft::decode_configuration(entry.payload.view(), configuration_),
                 "a configuration that can't be read was committed at ", entry.index);
@@ -193,7 +196,7 @@ void Reference::check_against_model(const raft::Entry& entry, const fsm::Output&
             &etcd.emplace(etcd_.predict(parsed.etcd(), entry.index, entry.stamp_ns));
     }
     const std::string expected = model_.apply(entry.index, entry.stamp_ns, command, circumstances);
-    const bool is_about_tokens = output.kind == fsm::Output::Kind::tokens;
+    const bool is_about_tokens = output.kind == fsm::Output::Kind::tokens || parsed.has_users();
     // StoreOperator checks the answers about stores.
     require(
         is_about_tokens || parsed.has_store() || parsed.has_freeze() || text(output) == expected,
@@ -262,6 +265,9 @@ fsm::test::Circumstances Reference::circumstances_of(std::string_view command,
         circumstances.token_name = right.name;
         circumstances.grant_prefix = right.prefix;
         circumstances.grant_bytes_max = right.max_bytes == 0 ? fsm::Limits::none : right.max_bytes;
+    } else if (const auto* const owner = users_.current().owner_of(parsed.sender())) {
+        circumstances.token_id = owner->second.id;
+        circumstances.token_name = owner->first;
     }
     return circumstances;
 }
@@ -336,6 +342,9 @@ void Reference::take_command(const raft::Entry& entry, const fsm::Output& output
     if (command.has_tokens() && output.status == fsm::Status::ok) {
         take_tokens(command.tokens(), entry);
     }
+    if (command.has_users()) {
+        take_users(command, output);
+    }
     if (command.has_evict()) {
         trace_.sometimes("store gave way to others");
     }
@@ -399,7 +408,8 @@ void Reference::check_freeze(const server::v1::Command& command, const fsm::Outp
 
 void Reference::check_suspension(const server::v1::Command& command, const fsm::Output& output) {
     const bool is_write = command.has_value() || command.has_transaction() || command.has_etcd() ||
-                          command.has_forget() || command.tokens().create_size() > 0;
+                          command.has_forget() || command.tokens().create_size() > 0 ||
+                          is_stopped_by_suspension(command.users());
     const bool must_refuse = is_suspended() && is_write && output.status != fsm::Status::frozen;
     require(must_refuse == (output.status == fsm::Status::suspended), "entry ", last_index(),
             must_refuse ? " passes a suspension" : " is refused without a suspension");
@@ -449,7 +459,7 @@ fsm::Status Reference::access_at(const server::v1::Command& command, raft::Index
     }
     const auto found = rights_.find(command.sender());
     if (found == rights_.end()) {
-        return fsm::Status::unauthorized;
+        return users_.at(index).access_of(command);
     }
     const Right& right = found->second;
     if (index < right.created_at || index >= right.revoked_at ||
@@ -469,7 +479,9 @@ void Reference::check_access(const server::v1::Command& command, const raft::Ent
     require((is_refused(output) ? output.status : fsm::Status::ok) == expected, "the write at ",
             entry.index, " with token ", command.sender(), " ended with status ",
             static_cast<int>(output.status));
-    if (expected != fsm::Status::ok) {
+    if (users_.has_had(command.sender())) {
+        count_write_of_user(command, expected);
+    } else if (expected != fsm::Status::ok) {
         trace_.sometimes("write refused, token");
     }
 }

@@ -23,6 +23,7 @@
 #include "raft/core/types.h"
 #include "tests/checker/idempotency_check.h"
 #include "tests/sim/trace.h"
+#include "tests/sim/user_model.h"
 #include "tests/support/etcd_model.h"
 #include "tests/support/value_model.h"
 
@@ -84,7 +85,8 @@ class Reference {
     raft::Index last_index() const { return machine_.applied_index(); }
     // The last entry up to `index`.
     const Committed& at(raft::Index index) const;
-    bool has_had_token(fsm::TokenId id) const { return rights_.contains(id); }
+    bool has_had_token(fsm::TokenId id) const { return rights_.contains(id) || users_.has_had(id); }
+    const UserModel& users() const { return users_; }
     // While it isn't 0, every write of a client must be refused; see fsm::Freeze.
     fsm::StoreId successor() const { return successor_; }
     bool is_suspended() const { return !log_.empty() && log_.back().is_suspended; }
@@ -152,6 +154,10 @@ class Reference {
     void append_origin(const raft::Entry& entry, const fsm::SharedTokens& tokens, bool is_inherited,
                        bool starts_suspended);
     void advance_to(raft::Index index);
+    // In reference_users.cc.
+    void take_users(const server::v1::Command& command, const fsm::Output& output);
+    void count_write_of_user(const server::v1::Command& command, fsm::Status access) const;
+    static bool is_stopped_by_suspension(const server::v1::UserCommand& command);
 
     void apply(const raft::Entry& entry, std::int64_t now_ns, raft::Term seen_term);
     void check_against_model(const raft::Entry& entry, const fsm::Output& output,
@@ -191,6 +197,7 @@ class Reference {
     std::map<std::string, std::vector<Version>> versions_;
     std::vector<checker::KeyedCommand> keyed_;
     std::map<fsm::TokenId, Right> rights_;
+    UserModel users_;
     fsm::StoreId successor_ = 0;
     raft::Index fenced_index_ = 0;
     raft::Index first_token_at_ = UINT64_MAX;

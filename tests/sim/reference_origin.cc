@@ -51,7 +51,14 @@ void Reference::append_origin(const raft::Entry& entry, const fsm::SharedTokens&
     rights_.clear();
     successor_ = 0;
     fenced_index_ = 0;
+    users_.begin(*tokens, entry.index);
+    if (tokens->users().is_enabled()) {
+        trace_.sometimes("store began with users");
+    }
     for (const fsm::Token* const token : tokens->tokens()) {
+        if (token->user) {
+            continue;
+        }
         rights_[token->id] = {.name = token->name,
                               .prefix = token->grants.at(0).prefix,
                               .max_bytes = token->grants.at(0).max_bytes,

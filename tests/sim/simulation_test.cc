@@ -222,6 +222,36 @@ TEST_CASE("sim: the etcd API's transactions, ranges, leases and progress hold un
     }
 }
 
+TEST_CASE("sim: no write of a user passes after its right was taken away, under all faults") {
+    Overrides overrides;
+    overrides.change_swarm = [](Swarm& swarm) {
+        swarm.tokens_every_ns = 3 * second;
+        swarm.users_every_ns = 50 * ms;
+        swarm.weight_transaction = swarm.weight_etcd = 40;
+        swarm.think_ns = 20 * ms;
+        swarm.faults_until_ns = 12 * second;
+    };
+    std::map<std::string, std::uint64_t> seen;
+    for (std::uint64_t seed = 1; seed <= 30; ++seed) {
+        CAPTURE(seed);
+        const Report report = run(seed, overrides);
+        CHECK(report.violation == "");
+        for (const auto& [what, times] : report.counters) {
+            seen[what] += times;
+        }
+    }
+    CHECK(seen["user's write accepted"] >= 500);
+    CHECK(seen["user's write refused, right just lost"] >= 50);
+    CHECK(seen["user's write refused, token just ended"] >= 5);
+    for (const std::string what :
+         {"user command refused", "user command refused, no administrator",
+          "user command refused, cluster version", "upgraded to a version with users",
+          "store began with users", "snapshot installed"}) {
+        CAPTURE(what);
+        CHECK(seen.contains(what));
+    }
+}
+
 TEST_CASE("sim: a disk that reports what it has not written is found out") {
     Overrides overrides;
     overrides.change_swarm = only_power_losses;

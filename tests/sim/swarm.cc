@@ -214,6 +214,9 @@ Swarm Swarm::of(std::uint64_t seed) {
     Random tokens = random.stream("tokens");
     static const std::vector<std::int64_t> changes{100 * ms, 500 * ms, 3 * second};
     swarm.tokens_every_ns = tokens.chance(5000) ? tokens.pick(changes) : 0;
+    Random users = random.stream("users");
+    static const std::vector<std::int64_t> user_changes{30 * ms, 100 * ms, 300 * ms};
+    swarm.users_every_ns = users.chance(6000) ? users.pick(user_changes) : 0;
     Random checkpoints = random.stream("checkpoints");
     static const std::vector<std::size_t> checkpoint_sizes{0, 0, 500, 3000};
     swarm.checkpoint_bytes = checkpoints.pick(checkpoint_sizes);

@@ -117,6 +117,7 @@ struct Swarm {
     std::int64_t transfer_every_ns = 0;
     std::int64_t take_snapshot_every_ns = 0;
     std::int64_t tokens_every_ns = 0;  // changes of access tokens; 0: authentication is off
+    std::int64_t users_every_ns = 0;   // changes of users and roles, in runs with tokens
     bool uses_history = false;         // see history_client.h
     bool forgets = false;              // then no node begins with an older program
 
@@ -132,6 +133,7 @@ struct Swarm {
     std::uint64_t outcome_bytes = 0;
     std::uint64_t grant_bytes = 0;  // the same for max_bytes, which half of the tokens have
 
+    bool has_users() const { return tokens_every_ns != 0 && users_every_ns != 0; }
     // No command is larger: values, a few names with their ranges, a key.
     std::size_t command_bytes_max() const { return value_bytes_max + 800; }
     // A transaction of the etcd API can return all names with each of its 6 operations.
