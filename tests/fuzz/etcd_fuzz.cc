@@ -108,6 +108,53 @@ char number_of(std::string_view json_path) {
     return static_cast<char>(etcd::find_json_method(json_path) - etcd::methods().data());
 }
 
+std::string first_byte(Mode mode) {
+    return {static_cast<char>(mode)};
+}
+
+// Takes paths and JSON bodies. Returns all of them as the input of frames_for().
+std::string add_seeds(const std::vector<std::pair<std::string, std::string>>& requests,
+                      std::vector<std::string>& seeds) {
+    std::string calls;
+    std::string http = "GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n";
+    for (const auto& [path, body] : requests) {
+        seeds.push_back(first_byte(Mode::json) + number_of(path) + body);
+        const std::string message =
+            etcd::parse_json_requests(*etcd::find_json_method(path), body).messages.at(0);
+        calls += std::string{number_of(path), static_cast<char>(message.size())} + message;
+        http += "POST " + path +
+                " HTTP/1.1\r\nHost: localhost\r\nContent-Length: " + std::to_string(body.size()) +
+                "\r\n\r\n" + body;
+        seeds.push_back(first_byte(Mode::calls) + calls);
+        seeds.push_back(first_byte(Mode::bytes) + http);
+    }
+    return calls;
+}
+
+// Each builds on those before it. They have no passwords, because a hash takes 85 ms.
+void add_auth_seeds(std::vector<std::string>& seeds) {
+    const std::vector<std::pair<std::string, std::string>> requests = {
+        {"/v3/auth/user/add", R"({"name":"root","options":{"no_password":true}})"},
+        {"/v3/auth/role/add", R"({"name":"r"})"},
+        {"/v3/auth/role/grant",
+         R"({"name":"r","perm":{"permType":"WRITE","key":"YQ==","range_end":"Yg=="}})"},
+        {"/v3/auth/user/grant", R"({"user":"root","role":"r"})"},
+        {"/v3/auth/user/changepw", R"({"name":"root","hashedPassword":"JDJhJDA0JA=="})"},
+        {"/v3/auth/user/get", R"({"name":"root"})"},
+        {"/v3/auth/user/list", "{}"},
+        {"/v3/auth/role/get", R"({"role":"r"})"},
+        {"/v3/auth/role/list", "{}"},
+        {"/v3/auth/role/revoke", R"({"role":"r","key":"YQ==","range_end":"Yg=="})"},
+        {"/v3/auth/user/revoke", R"({"name":"root","role":"r"})"},
+        {"/v3/auth/role/delete", R"({"role":"r"})"},
+        {"/v3/auth/user/delete", R"({"name":"a"})"},
+        {"/v3/auth/disable", "{}"},
+        {"/v3/auth/user/grant", R"({"user":"root","role":"root"})"},
+        {"/v3/auth/enable", "{}"},
+        {"/v3/auth/status", "{}"}};
+    add_seeds(requests, seeds);
+}
+
 }  // namespace
 
 void run_input(std::string_view input) {
@@ -138,26 +185,14 @@ std::vector<std::string> seed_inputs() {
         {"/v3/cluster/member/list", "{}"},
         {"/v3/auth/authenticate", R"({"name":"a","password":"b"})"},
         {"/v3/watch", R"({"create_request":{"key":"YQ==","start_revision":1}})"}};
-    const auto begin = [](Mode mode) { return std::string(1, static_cast<char>(mode)); };
     std::vector<std::string> seeds;
-    std::string calls;
-    std::string http = "GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n";
-    for (const auto& [path, body] : requests) {
-        seeds.push_back(begin(Mode::json) + number_of(path) + body);
-        const std::string message =
-            etcd::parse_json_requests(*etcd::find_json_method(path), body).messages.at(0);
-        calls += std::string{number_of(path), static_cast<char>(message.size())} + message;
-        http += "POST " + path +
-                " HTTP/1.1\r\nHost: localhost\r\nContent-Length: " + std::to_string(body.size()) +
-                "\r\n\r\n" + body;
-        seeds.push_back(begin(Mode::calls) + calls);
-        seeds.push_back(begin(Mode::bytes) + http);
-    }
+    const std::string calls = add_seeds(requests, seeds);
     const std::string controls = frame(6, 0, 0, "12345678") +
                                  frame(8, 0, 0, std::string_view("\0\0\1\0", 4)) +
                                  frame(3, 0, 21, std::string_view("\0\0\0\10", 4)) +
                                  frame(4, 0, 0, std::string_view("\0\4\0\0\0\1", 6));
-    seeds.push_back(begin(Mode::bytes) + frames_for(Fields(calls)) + controls);
+    seeds.push_back(first_byte(Mode::bytes) + frames_for(Fields(calls)) + controls);
+    add_auth_seeds(seeds);
     return seeds;
 }
 

@@ -103,13 +103,17 @@ if compiler.get_id() == 'clang' and get_option('b_sanitize') == 'none'
 
   fuzz_etcd_snapshot = static_library(
     'fuzz_etcd_snapshot',
+    '../../raft/base/private_file.cc',
     '../../server/base/backup_trailer.cc',
+    '../../server/base/base64.cc',
     '../../server/base/printable.cc',
+    '../../server/base/token_text.cc',
     '../../server/tools/bolt_file.cc',
     '../../server/tools/etcd_import.cc',
     '../../server/tools/etcd_key_batch.cc',
     '../../server/tools/etcd_snapshot_reader.cc',
     '../../server/tools/etcd_snapshot_writer.cc',
+    '../../server/tools/etcd_users.cc',
     '../../server/backup/file_sha256.cc',
     include_directories: root_include,
     implicit_include_directories: false,
