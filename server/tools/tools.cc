@@ -1,9 +1,6 @@
 #include "server/tools/tools.h"
 
-#include <algorithm>
-#include <cerrno>
 #include <cstdio>
-#include <cstring>
 #include <filesystem>
 #include <memory>
 #include <optional>
@@ -14,14 +11,12 @@
 #include <unistd.h>
 
 #include "fsm/state_editor.h"
-#include "raft/base/crc32c.h"
 #include "raft/disk/data_directory.h"
 #include "raft/disk/shared_lock.h"
 #include "server/backup/backup_report.h"
 #include "server/backup/point_in_time.h"
 #include "server/backup/stores.h"
 #include "server/base/byte_size.h"
-#include "server/base/clock.h"
 #include "server/base/printable.h"
 #include "server/base/progress_line.h"
 #include "server/base/random_number.h"
@@ -29,134 +24,13 @@
 #include "server/tools/piped_file.h"
 #include "server/tools/remote_backup.h"
 #include "server/tools/restore.h"
+#include "server/tools/restore_source.h"
 #include "server/tools/restore_target.h"
+#include "server/tools/tool_output.h"
 #include "server/tools/verify.h"
 
 namespace cairn::server {
 namespace {
-
-int print_refusal(const std::string& reason, int status = 2) {
-    std::fprintf(stderr, "cairn: %s\n", printable(reason).c_str());
-    return status;
-}
-
-void print(const std::string& text) {
-    std::fwrite(text.data(), 1, text.size(), stdout);
-}
-
-// Flushes standard output. Returns `status`, or a failure if the output couldn't be written.
-int finish(int status) {
-    if (std::fflush(stdout) != 0 || std::ferror(stdout) != 0) {
-        return print_refusal(std::string("can't write to standard output: ") +
-                             std::strerror(errno));
-    }
-    return status;
-}
-
-// Returns why the file can't be read, or an empty string. The content isn't checked.
-std::string unreadable(const std::string& file) {
-    if (::access(file.c_str(), R_OK) == 0) {
-        return {};
-    }
-    return in_quotes(file, 1000) + ": " + (errno == ENOENT ? "no such file" : std::strerror(errno));
-}
-
-std::string backup_name(const std::string& file) {
-    return file == "-" ? "standard input" : file;
-}
-
-std::string backup_line(const std::string& file, const LoadedSnapshot& backup) {
-    const raft::SnapshotMeta& meta = backup.meta;
-    const std::string store = BackupOrigin::of(backup).store;
-    return fmt::format(
-        "{}: intact, {} bytes, {} value{}, index {}, term {}, cluster {:016x}, digest {:016x}{}\n",
-        printable(backup_name(file)), backup.file_bytes, backup.state.size(),
-        backup.state.size() == 1 ? "" : "s", meta.last_included_index, meta.last_included_term,
-        meta.cluster_id, backup.state.digest(), store.empty() ? "" : ", store " + store);
-}
-
-void read_etcd_file(raft::FileSystem& files, const std::string& name, const std::string& prefix,
-                    RestoreSource& source) {
-    ReadEtcdSnapshot read = read_etcd_snapshot(files, name, prefix);
-    if (!read.error.empty()) {
-        source.error = printable(name + ": etcd snapshot: " + read.error);
-        source.is_damaged = read.is_damaged;
-        return;
-    }
-    if (!prefix.empty() && read.summary.keys == 0) {
-        source.error = "--prefix: no key in " + name + " starts with " + in_quotes(prefix);
-        return;
-    }
-    for (const std::string& warning : read.summary.warnings) {
-        print_refusal("warning: " + warning);
-    }
-    const std::uint64_t digest = read.state.digest();
-    source.text = fmt::format("{}: intact, etcd snapshot, {}, digest {:016x}\n", printable(name),
-                              read.summary.text(), digest);
-    if (!read.summary.has_checksum) {
-        source.text += "The file has no checksum, so only its structure was checked.\n";
-    }
-    raft::SnapshotMeta meta;
-    // The file has no cluster id. With this one, nodes that restored different keys refuse each
-    // other.
-    meta.cluster_id = std::max<std::uint64_t>(digest, 1);
-    meta.last_included_index = read.state.applied_index();
-    meta.last_included_term = 1;
-    meta.last_included_stamp_ns = read.state.time_ns();
-    source.backup =
-        LoadedSnapshot{std::move(meta), {}, read.summary.file_bytes, std::move(read.state)};
-    source.etcd = std::move(read.summary);
-    source.etcd_users = std::move(read.users);
-}
-
-std::string prefix_refusal(const std::string& file) {
-    return "--prefix: needs a snapshot of etcd, but " + backup_name(file) + " is not one";
-}
-
-// Returns null for a local path.
-std::shared_ptr<RemoteBackup> open_if_remote(const std::string& path) {
-    if (!is_remote_path(path)) {
-        return nullptr;
-    }
-    std::fprintf(stderr, "listing %s\n", printable(path).c_str());
-    return std::make_shared<RemoteBackup>(path);
-}
-
-RestoreSource read_single_file(const std::string& file, const std::string& prefix,
-                               const std::shared_ptr<RemoteBackup>& remote) {
-    RestoreSource source;
-    source.error = file == "-" || remote ? "" : unreadable(file);
-    if (!source.error.empty()) {
-        return source;
-    }
-    const std::string name = backup_name(file);
-    if (remote) {
-        source.files = {remote, &remote->files()};
-        if (const auto opened = source.files->open(file, raft::FileSystem::OpenMode::read);
-            !opened) {
-            source.error =
-                remote->error().empty() ? name + ": " + opened.error().message() : remote->error();
-            return source;
-        }
-    } else if (is_piped(file)) {
-        source.files = read_piped_file(file, source.error);
-        if (!source.files) {
-            source.error = name + ": " + source.error;
-            return source;
-        }
-    }
-    raft::FileSystem& files = source.files ? *source.files : raft::posix_file_system();
-    if (is_etcd_snapshot(files, name)) {
-        read_etcd_file(files, name, prefix, source);
-    } else if (!prefix.empty()) {
-        source.error = prefix_refusal(file);
-    } else {
-        source.backup = read_backup(files, name, source.error);
-        source.is_damaged = !source.backup;
-        source.text = source.backup ? backup_line(file, *source.backup) : "";
-    }
-    return source;
-}
 
 int verify_backup(const VerifyOptions& options, const std::shared_ptr<RemoteBackup>& remote) {
     const RestoreSource source = read_single_file(options.file, "", remote);
@@ -168,21 +42,23 @@ int verify_backup(const VerifyOptions& options, const std::shared_ptr<RemoteBack
         backup ? store_names(*backup->state.catalog()) : std::vector<std::string>();
     const EtcdUsers& etcd_users = source.etcd_users;
     if (!etcd_users.fault.empty()) {
-        print_refusal("warning: --keep-tokens can't restore its users: " + etcd_users.fault);
+        print_warning("--keep-tokens can't restore its users: " + etcd_users.fault);
     }
     const std::size_t users =
         etcd_users.user_names.size() + (backup ? backup->state.tokens()->users().user_count() : 0);
     if (!options.json) {
-        print(source.text);
+        print_output(source.text);
         if (users > 0) {
-            print(fmt::format("It has {} user{}, which a restore keeps only with --keep-tokens.\n",
-                              users, users == 1 ? "" : "s"));
+            print_output(
+                fmt::format("It has {} user{}, which a restore keeps only with --keep-tokens.\n",
+                            users, users == 1 ? "" : "s"));
         }
         if (!others.empty()) {
-            print(fmt::format("It has only the default store; also verify the backups of {}.\n",
-                              fmt::join(others, ", ")));
+            print_output(
+                fmt::format("It has only the default store; also verify the backups of {}.\n",
+                            fmt::join(others, ", ")));
         }
-        return backup ? finish(0) : print_refusal(error, 1);
+        return backup ? finish_output(0) : print_refusal(error, 1);
     }
     nlohmann::ordered_json report{{"file", options.file}, {"sound", backup.has_value()}};
     if (backup) {
@@ -207,8 +83,8 @@ int verify_backup(const VerifyOptions& options, const std::shared_ptr<RemoteBack
     } else {
         report["problem"] = error;
     }
-    print(json_text(report) + "\n");
-    return finish(backup ? 0 : 1);
+    print_output(json_text(report) + "\n");
+    return finish_output(backup ? 0 : 1);
 }
 
 int verify_continuous_backup(const std::string& path, bool json, RemoteBackup* remote) {
@@ -229,52 +105,10 @@ int verify_continuous_backup(const std::string& path, bool json, RemoteBackup* r
     }
     for (const std::string& warning : warnings) {
         report["warnings"].push_back(warning);
-        print(json ? "" : "warning: " + printable(warning) + "\n");
+        print_output(json ? "" : "warning: " + printable(warning) + "\n");
     }
-    print(json ? json_text(report) + "\n" : text);
-    return finish(report["sound"] == true ? 0 : 1);
-}
-
-std::string restored_state_line(const std::string& label, const fsm::StateMachine& state) {
-    return fmt::format("{}: {} value{}, index {} of {}, digest {:016x}\n", printable(label),
-                       state.size(), state.size() == 1 ? "" : "s", state.applied_index(),
-                       local_time_text(state.utc_ns()), state.digest());
-}
-
-void read_continuous_backup(const std::string& path, const std::optional<Moment>& to,
-                            const std::string& store, RemoteBackup* remote, RestoreSource& source) {
-    BackupReader reader = remote != nullptr
-                              ? BackupReader::for_restore(remote->files(), show_progress_line)
-                              : BackupReader(raft::posix_file_system(), show_progress_line);
-    source.error = reader.open(path);
-    if (!source.error.empty()) {
-        return;
-    }
-    source.has_all_stores = reader.has_all_stores();
-    source.has_one_history = list_generations(reader.files(), path).size() == 1;
-    const bool reads_all = source.has_all_stores && store.empty();
-    static_cast<RestoredCluster&>(source) =
-        reads_all ? reader.read_cluster(to) : RestoredCluster{reader.read_store(store, to), {}};
-    if (reads_all && source.is_damaged) {
-        source.error += "; cairn store restore can still restore each intact store";
-    }
-    if (remote != nullptr && !remote->error().empty()) {
-        static_cast<RestoredCluster&>(source) = {{.error = remote->error()}, {}};
-    }
-    if (!source.backup) {
-        return;
-    }
-    for (const std::string& warning : reader.warnings()) {
-        print_refusal("warning: " + warning);
-    }
-    if (to && to->utc_ns) {
-        source.text = "--to is " + local_time_text(*to->utc_ns) + ".\n";
-    }
-    const fsm::StateMachine& state = source.backup->state;
-    source.text += restored_state_line(reads_all ? "store default" : path, state);
-    for (const auto& [id, other] : source.stores) {
-        source.text += restored_state_line("store " + state.catalog()->find(id)->name, other.state);
-    }
+    print_output(json ? json_text(report) + "\n" : text);
+    return finish_output(report["sound"] == true ? 0 : 1);
 }
 
 // An index is only unambiguous within one generation of one store.
@@ -375,74 +209,6 @@ raft::IoResult<EtcdSnapshotSummary> save_etcd_snapshot(const fsm::StateMachine& 
 
 }  // namespace
 
-ParseResult<std::string> parse_key_prefix(const std::string& text) {
-    if (text.empty()) {
-        return parse_error("the prefix is empty; leave out the option to restore all keys");
-    }
-    return text;
-}
-
-std::string take_etcd_users(RestoreSource& source, bool keeps_tokens, const std::string& prefix) {
-    const EtcdUsers& users = source.etcd_users;
-    if (users.user_names.empty() && users.table.empty() && users.fault.empty()) {
-        return {};
-    }
-    if (!keeps_tokens || !prefix.empty()) {
-        print_refusal("warning: " +
-                      lost_users_warning(users.user_names, prefix.empty()
-                                                               ? "add --keep-tokens to restore them"
-                                                               : "--prefix can't carry them"));
-        return {};
-    }
-    if (!users.fault.empty()) {
-        return "--keep-tokens: " + users.fault;
-    }
-    fsm::TokenTable tokens;
-    tokens.set_users(users.table);
-    // Nodes that have restored different users must get different cluster ids.
-    source.backup->content.crc = raft::crc32c(tokens.encode());
-    fsm::StateEditor(source.backup->state).raise_to_latest_version();
-    fsm::StateEditor(source.backup->state).set_tokens(std::move(tokens));
-    return {};
-}
-
-void warn_of_revived_tokens(const fsm::StateMachine& state) {
-    for (const fsm::Token* const token : state.tokens()->tokens()) {
-        if (token->kind == fsm::Token::Kind::token && token->deadline_ns != 0 &&
-            fsm::utc_of(token->deadline_ns, state.utc_offset_ns()) <= system_clock().utc_ns()) {
-            print_refusal(
-                fmt::format("warning: the token {} has expired since the backup, but gets back the "
-                            "time it had left; run cairn token revoke {:016x}{}",
-                            in_quotes(token->name), token->id,
-                            state.store_name().empty() ? "" : " --store " + state.store_name()));
-        }
-    }
-}
-
-RestoreSource read_restore_source(const std::string& file, const std::optional<Moment>& to,
-                                  const std::string& store, const std::string& prefix) {
-    RestoreSource source;
-    const std::shared_ptr<RemoteBackup> remote = open_if_remote(file);
-    if (remote && !remote->error().empty()) {
-        source.error = remote->error();
-        return source;
-    }
-    std::error_code unknown;  // read_single_file() reports a path that it can't use
-    source.is_continuous = remote ? !remote->is_single_file()
-                                  : file != "-" && std::filesystem::is_directory(file, unknown);
-    if (source.is_continuous && !prefix.empty()) {
-        source.error = prefix_refusal(file);
-    } else if (source.is_continuous) {
-        read_continuous_backup(file, to, store, remote.get(), source);
-    } else if (to) {
-        source.error = "--to: needs the directory of cairn backup --follow, but " +
-                       in_quotes(file, 1000) + " is not a directory";
-    } else {
-        source = read_single_file(file, prefix, remote);
-    }
-    return source;
-}
-
 int run_verify(const VerifyOptions& options) {
     if (const std::shared_ptr<RemoteBackup> remote = open_if_remote(options.file)) {
         if (!remote->error().empty()) {
@@ -473,8 +239,8 @@ int run_verify(const VerifyOptions& options) {
         return print_refusal(refusal);
     }
     verify_history(raft::posix_file_system(), directory, result->report);
-    print(options.json ? json_text(result->report) + "\n" : verify_text(result->report));
-    return finish(result->is_sound() ? 0 : 1);
+    print_output(options.json ? json_text(result->report) + "\n" : verify_text(result->report));
+    return finish_output(result->is_sound() ? 0 : 1);
 }
 
 int run_dump(const DumpOptions& options) {
@@ -485,9 +251,9 @@ int run_dump(const DumpOptions& options) {
         return print_refusal(refusal);
     }
     const DumpOutcome outcome =
-        dump_data_directory(raft::posix_file_system(), options, print, refusal);
+        dump_data_directory(raft::posix_file_system(), options, print_output, refusal);
     return outcome == DumpOutcome::refused ? print_refusal(refusal)
-                                           : finish(outcome == DumpOutcome::whole ? 0 : 1);
+                                           : finish_output(outcome == DumpOutcome::whole ? 0 : 1);
 }
 
 int run_recover(const RecoverOptions& options) {
@@ -504,7 +270,7 @@ int run_recover(const RecoverOptions& options) {
     }
     const RecoverResult result = recover_data_directory(
         files, options, {random_number(), random_number(), random_number(), random_number()});
-    print(result.text);
+    print_output(result.text);
     std::fflush(stdout);
     if (!result.reason.empty()) {
         return print_refusal(result.reason, result.outcome == RecoverOutcome::damaged ? 1 : 2);
@@ -512,7 +278,7 @@ int run_recover(const RecoverOptions& options) {
     if (result.outcome == RecoverOutcome::planned) {
         return print_refusal("nothing was changed; to do this, add --yes");
     }
-    print(
+    print_output(
         fmt::format("Done. Start the node with its old options, or with:\n"
                     "    cairn serve --id {} --data-dir {} ...\n"
                     "Then add nodes with new ids, using cairn serve --join, or start empty nodes "
@@ -572,7 +338,7 @@ int run_restore(const RestoreOptions& options) {
     if (!error.empty()) {
         return print_refusal(error + "; the restore is incomplete, so run it again");
     }
-    print(text);
+    print_output(text);
     return 0;
 }
 
@@ -619,11 +385,12 @@ int run_convert(const ConvertOptions& options) {
                         fmt::join(others, ", ")));
     }
     for (const std::string& warning : summary->warnings) {
-        print_refusal("warning: " + warning);
+        print_warning(warning);
     }
-    print(fmt::format("{}Wrote {}: {}.\nIt has no history, and no times or authors of writes.\n",
-                      source.text, printable(options.output), summary->text()));
-    return finish(0);
+    print_output(
+        fmt::format("{}Wrote {}: {}.\nIt has no history, and no times or authors of writes.\n",
+                    source.text, printable(options.output), summary->text()));
+    return finish_output(0);
 }
 
 int run_certs(const CertsOptions& options) {
@@ -632,8 +399,8 @@ int run_certs(const CertsOptions& options) {
     if (!error.empty()) {
         return print_refusal(error);
     }
-    print(text);
-    return finish(0);
+    print_output(text);
+    return finish_output(0);
 }
 
 }  // namespace cairn::server

@@ -28,7 +28,7 @@
 #include "server/client/session/connection.h"
 #include "server/client/terminal/output.h"
 #include "server/tools/restore.h"
-#include "server/tools/tools.h"
+#include "server/tools/restore_source.h"
 
 namespace cairn::client {
 namespace {

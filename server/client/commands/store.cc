@@ -14,7 +14,7 @@
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 #include "server/settings/options.h"
-#include "server/tools/tools.h"
+#include "server/tools/restore_source.h"
 
 namespace cairn::client {
 namespace {

@@ -1,0 +1,242 @@
+#include "server/tools/restore_source.h"
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdio>
+#include <cstring>
+#include <filesystem>
+#include <utility>
+
+#include <spdlog/fmt/fmt.h>
+#include <unistd.h>
+
+#include "fsm/state_editor.h"
+#include "raft/base/crc32c.h"
+#include "server/backup/point_in_time.h"
+#include "server/backup/stores.h"
+#include "server/base/clock.h"
+#include "server/base/printable.h"
+#include "server/base/progress_line.h"
+#include "server/tools/piped_file.h"
+#include "server/tools/restore.h"
+#include "server/tools/tool_output.h"
+
+namespace cairn::server {
+namespace {
+
+// Returns why the file can't be read, or an empty string. The content isn't checked.
+std::string unreadable(const std::string& file) {
+    if (::access(file.c_str(), R_OK) == 0) {
+        return {};
+    }
+    return in_quotes(file, 1000) + ": " + (errno == ENOENT ? "no such file" : std::strerror(errno));
+}
+
+std::string backup_line(const std::string& file, const LoadedSnapshot& backup) {
+    const raft::SnapshotMeta& meta = backup.meta;
+    const std::string store = BackupOrigin::of(backup).store;
+    return fmt::format(
+        "{}: intact, {} bytes, {} value{}, index {}, term {}, cluster {:016x}, digest {:016x}{}\n",
+        printable(backup_name(file)), backup.file_bytes, backup.state.size(),
+        backup.state.size() == 1 ? "" : "s", meta.last_included_index, meta.last_included_term,
+        meta.cluster_id, backup.state.digest(), store.empty() ? "" : ", store " + store);
+}
+
+void read_etcd_file(raft::FileSystem& files, const std::string& name, const std::string& prefix,
+                    RestoreSource& source) {
+    ReadEtcdSnapshot read = read_etcd_snapshot(files, name, prefix);
+    if (!read.error.empty()) {
+        source.error = printable(name + ": etcd snapshot: " + read.error);
+        source.is_damaged = read.is_damaged;
+        return;
+    }
+    if (!prefix.empty() && read.summary.keys == 0) {
+        source.error = "--prefix: no key in " + name + " starts with " + in_quotes(prefix);
+        return;
+    }
+    for (const std::string& warning : read.summary.warnings) {
+        print_warning(warning);
+    }
+    const std::uint64_t digest = read.state.digest();
+    source.text = fmt::format("{}: intact, etcd snapshot, {}, digest {:016x}\n", printable(name),
+                              read.summary.text(), digest);
+    if (!read.summary.has_checksum) {
+        source.text += "The file has no checksum, so only its structure was checked.\n";
+    }
+    raft::SnapshotMeta meta;
+    // The file has no cluster id. With this one, nodes that restored different keys refuse each
+    // other.
+    meta.cluster_id = std::max<std::uint64_t>(digest, 1);
+    meta.last_included_index = read.state.applied_index();
+    meta.last_included_term = 1;
+    meta.last_included_stamp_ns = read.state.time_ns();
+    source.backup =
+        LoadedSnapshot{std::move(meta), {}, read.summary.file_bytes, std::move(read.state)};
+    source.etcd = std::move(read.summary);
+    source.etcd_users = std::move(read.users);
+}
+
+std::string prefix_refusal(const std::string& file) {
+    return "--prefix: needs a snapshot of etcd, but " + backup_name(file) + " is not one";
+}
+
+std::string restored_state_line(const std::string& label, const fsm::StateMachine& state) {
+    return fmt::format("{}: {} value{}, index {} of {}, digest {:016x}\n", printable(label),
+                       state.size(), state.size() == 1 ? "" : "s", state.applied_index(),
+                       local_time_text(state.utc_ns()), state.digest());
+}
+
+void read_continuous_backup(const std::string& path, const std::optional<Moment>& to,
+                            const std::string& store, RemoteBackup* remote, RestoreSource& source) {
+    BackupReader reader = remote != nullptr
+                              ? BackupReader::for_restore(remote->files(), show_progress_line)
+                              : BackupReader(raft::posix_file_system(), show_progress_line);
+    source.error = reader.open(path);
+    if (!source.error.empty()) {
+        return;
+    }
+    source.has_all_stores = reader.has_all_stores();
+    source.has_one_history = list_generations(reader.files(), path).size() == 1;
+    const bool reads_all = source.has_all_stores && store.empty();
+    static_cast<RestoredCluster&>(source) =
+        reads_all ? reader.read_cluster(to) : RestoredCluster{reader.read_store(store, to), {}};
+    if (reads_all && source.is_damaged) {
+        source.error += "; cairn store restore can still restore each intact store";
+    }
+    if (remote != nullptr && !remote->error().empty()) {
+        static_cast<RestoredCluster&>(source) = {{.error = remote->error()}, {}};
+    }
+    if (!source.backup) {
+        return;
+    }
+    for (const std::string& warning : reader.warnings()) {
+        print_warning(warning);
+    }
+    if (to && to->utc_ns) {
+        source.text = "--to is " + local_time_text(*to->utc_ns) + ".\n";
+    }
+    const fsm::StateMachine& state = source.backup->state;
+    source.text += restored_state_line(reads_all ? "store default" : path, state);
+    for (const auto& [id, other] : source.stores) {
+        source.text += restored_state_line("store " + state.catalog()->find(id)->name, other.state);
+    }
+}
+
+}  // namespace
+
+std::string backup_name(const std::string& file) {
+    return file == "-" ? "standard input" : file;
+}
+
+std::shared_ptr<RemoteBackup> open_if_remote(const std::string& path) {
+    if (!is_remote_path(path)) {
+        return nullptr;
+    }
+    std::fprintf(stderr, "listing %s\n", printable(path).c_str());
+    return std::make_shared<RemoteBackup>(path);
+}
+
+RestoreSource read_single_file(const std::string& file, const std::string& prefix,
+                               const std::shared_ptr<RemoteBackup>& remote) {
+    RestoreSource source;
+    source.error = file == "-" || remote ? "" : unreadable(file);
+    if (!source.error.empty()) {
+        return source;
+    }
+    const std::string name = backup_name(file);
+    if (remote) {
+        source.files = {remote, &remote->files()};
+        if (const auto opened = source.files->open(file, raft::FileSystem::OpenMode::read);
+            !opened) {
+            source.error =
+                remote->error().empty() ? name + ": " + opened.error().message() : remote->error();
+            return source;
+        }
+    } else if (is_piped(file)) {
+        source.files = read_piped_file(file, source.error);
+        if (!source.files) {
+            source.error = name + ": " + source.error;
+            return source;
+        }
+    }
+    raft::FileSystem& files = source.files ? *source.files : raft::posix_file_system();
+    if (is_etcd_snapshot(files, name)) {
+        read_etcd_file(files, name, prefix, source);
+    } else if (!prefix.empty()) {
+        source.error = prefix_refusal(file);
+    } else {
+        source.backup = read_backup(files, name, source.error);
+        source.is_damaged = !source.backup;
+        source.text = source.backup ? backup_line(file, *source.backup) : "";
+    }
+    return source;
+}
+
+ParseResult<std::string> parse_key_prefix(const std::string& text) {
+    if (text.empty()) {
+        return parse_error("the prefix is empty; leave out the option to restore all keys");
+    }
+    return text;
+}
+
+std::string take_etcd_users(RestoreSource& source, bool keeps_tokens, const std::string& prefix) {
+    const EtcdUsers& users = source.etcd_users;
+    if (users.user_names.empty() && users.table.empty() && users.fault.empty()) {
+        return {};
+    }
+    if (!keeps_tokens || !prefix.empty()) {
+        print_warning(lost_users_warning(users.user_names, prefix.empty()
+                                                               ? "add --keep-tokens to restore them"
+                                                               : "--prefix can't carry them"));
+        return {};
+    }
+    if (!users.fault.empty()) {
+        return "--keep-tokens: " + users.fault;
+    }
+    fsm::TokenTable tokens;
+    tokens.set_users(users.table);
+    // Nodes that have restored different users must get different cluster ids.
+    source.backup->content.crc = raft::crc32c(tokens.encode());
+    fsm::StateEditor(source.backup->state).raise_to_latest_version();
+    fsm::StateEditor(source.backup->state).set_tokens(std::move(tokens));
+    return {};
+}
+
+void warn_of_revived_tokens(const fsm::StateMachine& state) {
+    for (const fsm::Token* const token : state.tokens()->tokens()) {
+        if (token->kind == fsm::Token::Kind::token && token->deadline_ns != 0 &&
+            fsm::utc_of(token->deadline_ns, state.utc_offset_ns()) <= system_clock().utc_ns()) {
+            print_warning(
+                fmt::format("the token {} has expired since the backup, but gets back the "
+                            "time it had left; run cairn token revoke {:016x}{}",
+                            in_quotes(token->name), token->id,
+                            state.store_name().empty() ? "" : " --store " + state.store_name()));
+        }
+    }
+}
+
+RestoreSource read_restore_source(const std::string& file, const std::optional<Moment>& to,
+                                  const std::string& store, const std::string& prefix) {
+    RestoreSource source;
+    const std::shared_ptr<RemoteBackup> remote = open_if_remote(file);
+    if (remote && !remote->error().empty()) {
+        source.error = remote->error();
+        return source;
+    }
+    std::error_code unknown;  // read_single_file() reports a path that it can't use
+    source.is_continuous = remote ? !remote->is_single_file()
+                                  : file != "-" && std::filesystem::is_directory(file, unknown);
+    if (source.is_continuous && !prefix.empty()) {
+        source.error = prefix_refusal(file);
+    } else if (source.is_continuous) {
+        read_continuous_backup(file, to, store, remote.get(), source);
+    } else if (to) {
+        source.error = "--to: needs the directory of cairn backup --follow, but " +
+                       in_quotes(file, 1000) + " is not a directory";
+    } else {
+        source = read_single_file(file, prefix, remote);
+    }
+    return source;
+}
+
+}  // namespace cairn::server

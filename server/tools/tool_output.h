@@ -1,0 +1,37 @@
+// What the offline tools print. For the main thread.
+#pragma once
+
+#include <cerrno>
+#include <cstdio>
+#include <cstring>
+#include <string>
+
+#include "server/base/printable.h"
+
+namespace cairn::server {
+
+// Prints one line to standard error, and returns `status`.
+inline int print_refusal(const std::string& reason, int status = 2) {
+    std::fprintf(stderr, "cairn: %s\n", printable(reason).c_str());
+    return status;
+}
+
+inline void print_warning(const std::string& text) {
+    print_refusal("warning: " + text);
+}
+
+// finish_output() reports a failure.
+inline void print_output(const std::string& text) {
+    std::fwrite(text.data(), 1, text.size(), stdout);
+}
+
+// Flushes standard output. Returns `status`, or a failure if the output couldn't be written.
+inline int finish_output(int status) {
+    if (std::fflush(stdout) != 0 || std::ferror(stdout) != 0) {
+        return print_refusal(std::string("can't write to standard output: ") +
+                             std::strerror(errno));
+    }
+    return status;
+}
+
+}  // namespace cairn::server
