@@ -13,24 +13,17 @@
 #include "server/client/commands/commands.h"
 #include "server/settings/environment.h"
 #include "server/settings/options.h"
-#include "server/tools/tools.h"
 
 namespace cairn::server {
 
 struct CommandLineResult {
-    enum class Action { serve, verify, dump, recover, restore, convert, certs, client, exit };
+    enum class Action { serve, client, exit };
 
     Action action = Action::exit;
     int exit_status = 0;   // for Action::exit
     std::string out;       // for stdout, complete with newline
     std::string err;       // for stderr, complete with newline; can have warnings
     ServeOptions options;  // for Action::serve
-    VerifyOptions verify;
-    DumpOptions dump;
-    RecoverOptions recover;
-    RestoreOptions restore;
-    ConvertOptions convert;
-    CertsOptions certs;
     std::shared_ptr<client::Command> client;
 };
 

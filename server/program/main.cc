@@ -13,7 +13,6 @@
 #include "server/program/allocator.h"
 #include "server/program/app.h"
 #include "server/program/command_line.h"
-#include "server/tools/tools.h"
 
 // Replaces glibc's, which std::random_device in Beast refers to and which needs glibc 2.36. Without
 // it, the program also runs with glibc 2.35.
@@ -32,18 +31,6 @@ int main(int argc, char** argv) {
     switch (result.action) {
         case CommandLineResult::Action::exit:
             return result.exit_status;
-        case CommandLineResult::Action::verify:
-            return cairn::server::run_verify(result.verify);
-        case CommandLineResult::Action::dump:
-            return cairn::server::run_dump(result.dump);
-        case CommandLineResult::Action::recover:
-            return cairn::server::run_recover(result.recover);
-        case CommandLineResult::Action::restore:
-            return cairn::server::run_restore(result.restore);
-        case CommandLineResult::Action::convert:
-            return cairn::server::run_convert(result.convert);
-        case CommandLineResult::Action::certs:
-            return cairn::server::run_certs(result.certs);
         case CommandLineResult::Action::client:
             return result.client->execute();
         case CommandLineResult::Action::serve:

@@ -30,6 +30,7 @@ command_files = [
   'whoami',
   'kubernetes',
   'completion',
+  'offline',
 ]
 
 client_sources += files('command.cc', 'commands.cc', 'connection_flags.cc', 'flags.cc', 'kubernetes_bootstrap.cc')

@@ -8,7 +8,9 @@
 
 #include <doctest/doctest.h>
 
+#include "server/client/commands/offline_command.h"
 #include "server/program/command_line.h"
+#include "server/tools/tools.h"
 
 using namespace cairn::server;
 
@@ -18,6 +20,12 @@ using Arguments = std::vector<std::string>;
 
 CommandLineResult run(const Arguments& arguments, const Environment& environment = {}) {
     return parse_command_line(arguments, environment, 2);
+}
+
+template <class Options>
+Options options_of(const CommandLineResult& result) {
+    REQUIRE(result.action == CommandLineResult::Action::client);
+    return dynamic_cast<cairn::client::OfflineCommand<Options>&>(*result.client).options();
 }
 
 void check_refused(const Arguments& wrong) {
@@ -34,29 +42,25 @@ void check_refused(const Arguments& wrong) {
 
 TEST_CASE("command line: verify and dump") {
     CommandLineResult result = run({"verify"});
-    REQUIRE(result.action == CommandLineResult::Action::verify);
-    CHECK(result.verify.data_dir == "./cairn-data");
-    CHECK_FALSE(result.verify.json);
+    CHECK(options_of<VerifyOptions>(result).data_dir == "./cairn-data");
+    CHECK_FALSE(options_of<VerifyOptions>(result).json);
     result = run({"verify", "--json"}, {{"CAIRN_DATA_DIR", "/told"}, {"CAIRN_HTTP", "nonsense"}});
-    REQUIRE(result.action == CommandLineResult::Action::verify);
-    CHECK(result.verify.data_dir == "/told");
-    CHECK(result.verify.json);
+    CHECK(options_of<VerifyOptions>(result).data_dir == "/told");
+    CHECK(options_of<VerifyOptions>(result).json);
     result = run({"dump", "--data-dir=/d"}, {{"CAIRN_DATA_DIR", "/told"}});
-    REQUIRE(result.action == CommandLineResult::Action::dump);
-    CHECK(result.dump.data_dir == "/d");
-    CHECK(result.dump.from == 0);
-    CHECK(result.dump.to == ~std::uint64_t{0});
-    CHECK(result.dump.limit == ~std::uint64_t{0});
-    CHECK_FALSE(result.dump.values);
+    CHECK(options_of<DumpOptions>(result).data_dir == "/d");
+    CHECK(options_of<DumpOptions>(result).from == 0);
+    CHECK(options_of<DumpOptions>(result).to == ~std::uint64_t{0});
+    CHECK(options_of<DumpOptions>(result).limit == ~std::uint64_t{0});
+    CHECK_FALSE(options_of<DumpOptions>(result).values);
     result = run({"dump", "--from", "3", "--to=4", "--limit", "0", "--values", "--json"});
-    REQUIRE(result.action == CommandLineResult::Action::dump);
-    CHECK(result.dump.from == 3);
-    CHECK(result.dump.to == 4);
-    CHECK(result.dump.limit == 0);
-    CHECK(result.dump.values);
-    CHECK(result.dump.json);
-    CHECK_FALSE(result.dump.snapshot);
-    CHECK(run({"dump", "--snapshot"}).dump.snapshot);
+    CHECK(options_of<DumpOptions>(result).from == 3);
+    CHECK(options_of<DumpOptions>(result).to == 4);
+    CHECK(options_of<DumpOptions>(result).limit == 0);
+    CHECK(options_of<DumpOptions>(result).values);
+    CHECK(options_of<DumpOptions>(result).json);
+    CHECK_FALSE(options_of<DumpOptions>(result).snapshot);
+    CHECK(options_of<DumpOptions>(run({"dump", "--snapshot"})).snapshot);
     for (const Arguments& wrong :
          std::vector<Arguments>{{"verify", "--from", "1"},
                                 {"verify", "x", "y"},
@@ -78,15 +82,13 @@ TEST_CASE("command line: verify and dump") {
 
 TEST_CASE("command line: recover") {
     CommandLineResult result = run({"recover"}, {{"CAIRN_DATA_DIR", "/told"}});
-    REQUIRE(result.action == CommandLineResult::Action::recover);
-    CHECK(result.recover.data_dir == "/told");
-    CHECK_FALSE(result.recover.confirmed);
-    CHECK_FALSE(result.recover.raft.has_value());
+    CHECK(options_of<RecoverOptions>(result).data_dir == "/told");
+    CHECK_FALSE(options_of<RecoverOptions>(result).confirmed);
+    CHECK_FALSE(options_of<RecoverOptions>(result).raft.has_value());
     result = run({"recover", "--data-dir", "/d", "--yes", "--raft", "10.0.0.1:70"});
-    REQUIRE(result.action == CommandLineResult::Action::recover);
-    CHECK(result.recover.data_dir == "/d");
-    CHECK(result.recover.confirmed);
-    CHECK(result.recover.raft == Address{"10.0.0.1", 70});
+    CHECK(options_of<RecoverOptions>(result).data_dir == "/d");
+    CHECK(options_of<RecoverOptions>(result).confirmed);
+    CHECK(options_of<RecoverOptions>(result).raft == Address{"10.0.0.1", 70});
     for (const Arguments& wrong :
          std::vector<Arguments>{{"recover", "--raft", "10.0.0.1"},
                                 {"recover", "--raft", ""},
@@ -101,18 +103,16 @@ TEST_CASE("command line: recover") {
 
 TEST_CASE("command line: restore") {
     CommandLineResult result = run({"restore", "file"});
-    REQUIRE(result.action == CommandLineResult::Action::restore);
-    CHECK(result.restore.file == "file");
-    CHECK(result.restore.data_dir == "./cairn-data");
-    CHECK(result.restore.id == 1);
-    CHECK(result.restore.founders == InitialCluster{{1, {"127.0.0.1", 7080}}});
+    CHECK(options_of<RestoreOptions>(result).file == "file");
+    CHECK(options_of<RestoreOptions>(result).data_dir == "./cairn-data");
+    CHECK(options_of<RestoreOptions>(result).id == 1);
+    CHECK(options_of<RestoreOptions>(result).founders == InitialCluster{{1, {"127.0.0.1", 7080}}});
     result = run({"restore", "--id=2", "--raft", "10.0.0.1:70", "file", "--data-dir", "/d"});
-    REQUIRE(result.action == CommandLineResult::Action::restore);
-    CHECK(result.restore.data_dir == "/d");
-    CHECK(result.restore.founders == InitialCluster{{2, {"10.0.0.1", 70}}});
+    CHECK(options_of<RestoreOptions>(result).data_dir == "/d");
+    CHECK(options_of<RestoreOptions>(result).founders == InitialCluster{{2, {"10.0.0.1", 70}}});
     result = run({"restore", "file", "--id", "2", "--initial-cluster", "2=a:1,1=b:2"});
-    REQUIRE(result.action == CommandLineResult::Action::restore);
-    CHECK(result.restore.founders == InitialCluster{{1, {"b", 2}}, {2, {"a", 1}}});
+    CHECK(options_of<RestoreOptions>(result).founders ==
+          InitialCluster{{1, {"b", 2}}, {2, {"a", 1}}});
     for (const Arguments& wrong :
          std::vector<Arguments>{{"restore"},
                                 {"restore", ""},
@@ -130,9 +130,9 @@ TEST_CASE("command line: restore") {
 
 TEST_CASE("command line: certs") {
     const CommandLineResult result = run({"certs", "d", "Node-1.,10.0.0.1", "node-2"});
-    REQUIRE(result.action == CommandLineResult::Action::certs);
-    CHECK(result.certs.directory == "d");
-    CHECK(result.certs.hosts == std::vector<Arguments>{{"node-1", "10.0.0.1"}, {"node-2"}});
+    CHECK(options_of<CertsOptions>(result).directory == "d");
+    CHECK(options_of<CertsOptions>(result).hosts ==
+          std::vector<Arguments>{{"node-1", "10.0.0.1"}, {"node-2"}});
     for (const Arguments& wrong : std::vector<Arguments>{{"certs"},
                                                          {"certs", "d"},
                                                          {"certs", "d", "a b"},
