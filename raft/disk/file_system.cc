@@ -21,6 +21,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "raft/base/descriptor.h"
 #include "raft/disk/file_disposer.h"
 
 namespace cairn::raft {
@@ -46,25 +47,6 @@ auto uninterrupted(Call call) {
     }
     return result;
 }
-
-class Descriptor {
- public:
-    explicit Descriptor(int number) : number_(number) {}
-    Descriptor(const Descriptor&) = delete;
-    Descriptor& operator=(const Descriptor&) = delete;
-    ~Descriptor() {
-        if (number_ >= 0) {
-            // Errors don't matter after a sync, and Linux forbids to repeat a close.
-            ::close(number_);
-        }
-    }
-    int number() const { return number_; }
-    bool is_open() const { return number_ >= 0; }
-    int release() { return std::exchange(number_, -1); }
-
- private:
-    int number_;
-};
 
 // Like `chattr +C`, on btrfs. The file loses btrfs's checksums, which btrfs needs to choose between
 // mirrors, so this is only done on a single device. If it fails, the file stays copy-on-write.
@@ -106,7 +88,7 @@ class PosixFile final : public File {
         std::size_t filled = 0;
         while (filled < size) {
             const ssize_t count = uninterrupted([&] {
-                return ::pread(descriptor_.number(), out.data() + filled, size - filled,
+                return ::pread(descriptor_.get(), out.data() + filled, size - filled,
                                static_cast<off_t>(offset + filled));
             });
             if (count < 0) {
@@ -122,29 +104,28 @@ class PosixFile final : public File {
     }
 
     IoResult<void> sync() override {
-        return result_of(uninterrupted([&] { return ::fdatasync(descriptor_.number()); }));
+        return result_of(uninterrupted([&] { return ::fdatasync(descriptor_.get()); }));
     }
 
     void start_writeback(std::uint64_t bytes) override {
-        ::sync_file_range(descriptor_.number(), 0, static_cast<off_t>(bytes),
-                          SYNC_FILE_RANGE_WRITE);
+        ::sync_file_range(descriptor_.get(), 0, static_cast<off_t>(bytes), SYNC_FILE_RANGE_WRITE);
     }
 
     IoResult<std::uint64_t> size() override {
         struct stat status{};
-        RAFT_RETURN_IF_FAILED(result_of(::fstat(descriptor_.number(), &status)));
+        RAFT_RETURN_IF_FAILED(result_of(::fstat(descriptor_.get(), &status)));
         return static_cast<std::uint64_t>(status.st_size);
     }
 
     void write_whole_blocks() override {
         blocks_ = std::make_unique_for_overwrite<Blocks>();
-        is_direct_ = ::fcntl(descriptor_.number(), F_SETFL, O_DIRECT) == 0;
+        is_direct_ = ::fcntl(descriptor_.get(), F_SETFL, O_DIRECT) == 0;
         if (const IoResult<std::uint64_t> bytes = size(); bytes && *bytes == 0) {
-            exempt_from_copy_on_write(descriptor_.number());
+            exempt_from_copy_on_write(descriptor_.get());
         }
     }
 
-    void drop_cache() override { ::posix_fadvise(descriptor_.number(), 0, 0, POSIX_FADV_DONTNEED); }
+    void drop_cache() override { ::posix_fadvise(descriptor_.get(), 0, 0, POSIX_FADV_DONTNEED); }
 
  private:
     static constexpr std::size_t block_bytes = 4096;
@@ -183,7 +164,7 @@ class PosixFile final : public File {
 
     IoResult<void> read_block(std::uint64_t offset) {
         const ssize_t count = transfer([&] {
-            return ::pread(descriptor_.number(), blocks_->data(), block_bytes,
+            return ::pread(descriptor_.get(), blocks_->data(), block_bytes,
                            static_cast<off_t>(offset));
         });
         if (count < 0) {
@@ -199,7 +180,7 @@ class PosixFile final : public File {
     ssize_t transfer(Call call) {
         const ssize_t result = uninterrupted(call);
         const bool retries = result < 0 && errno == EINVAL && std::exchange(is_direct_, false) &&
-                             ::fcntl(descriptor_.number(), F_SETFL, 0) == 0;
+                             ::fcntl(descriptor_.get(), F_SETFL, 0) == 0;
         return retries ? uninterrupted(call) : result;
     }
 
@@ -207,7 +188,7 @@ class PosixFile final : public File {
     IoResult<void> write_all(std::uint64_t& offset, std::span<iovec> left) {
         while (!left.empty()) {
             const ssize_t result = transfer([&] {
-                return ::pwritev(descriptor_.number(), left.data(), static_cast<int>(left.size()),
+                return ::pwritev(descriptor_.get(), left.data(), static_cast<int>(left.size()),
                                  static_cast<off_t>(offset));
             });
             if (result < 0) {
@@ -266,7 +247,7 @@ class PosixFileLock final : public FileLock {
     State state() const override {
         struct stat locked{};
         struct stat named{};
-        if (::fstat(descriptor_.number(), &locked) == 0 && ::stat(path_.c_str(), &named) == 0 &&
+        if (::fstat(descriptor_.get(), &locked) == 0 && ::stat(path_.c_str(), &named) == 0 &&
             locked.st_ino == named.st_ino && locked.st_dev == named.st_dev) {
             return State::held;
         }
@@ -377,7 +358,7 @@ class PosixFileSystem final : public FileSystem {
         if (!descriptor.is_open()) {
             return last_error();
         }
-        return result_of(uninterrupted([&] { return ::fsync(descriptor.number()); }));
+        return result_of(uninterrupted([&] { return ::fsync(descriptor.get()); }));
     }
 
     std::optional<std::uint64_t> free_bytes(const std::string& directory) override {
@@ -393,7 +374,7 @@ class PosixFileSystem final : public FileSystem {
 
     IoResult<std::unique_ptr<FileLock>> lock(const std::string& path) override {
         Descriptor file(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
-        if (!file.is_open() || ::flock(file.number(), LOCK_EX | LOCK_NB) != 0) {
+        if (!file.is_open() || ::flock(file.get(), LOCK_EX | LOCK_NB) != 0) {
             return last_error();
         }
         std::unique_ptr<FileLock> lock = std::make_unique<PosixFileLock>(file.release(), path);
@@ -433,21 +414,21 @@ IoResult<void> give_to_owner_of_parent(const std::string& path) {
     }
     const Descriptor parent(open_directory(parent_of(path)));
     struct stat owner{};
-    if (!parent.is_open() || ::fstat(parent.number(), &owner) != 0) {
+    if (!parent.is_open() || ::fstat(parent.get(), &owner) != 0) {
         return last_error();
     }
     if (owner.st_uid == 0) {
         return {};
     }
     const std::string name = path.substr(path.find_last_of('/') + 1);
-    const Descriptor file(::openat(parent.number(), name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
+    const Descriptor file(::openat(parent.get(), name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
     struct stat status{};
-    if (!file.is_open() || ::fstat(file.number(), &status) != 0) {
+    if (!file.is_open() || ::fstat(file.get(), &status) != 0) {
         return last_error();
     }
     const bool is_plain =
         S_ISDIR(status.st_mode) || (S_ISREG(status.st_mode) && status.st_nlink == 1);
-    if (is_plain && ::fchownat(file.number(), "", owner.st_uid, owner.st_gid, AT_EMPTY_PATH) != 0 &&
+    if (is_plain && ::fchownat(file.get(), "", owner.st_uid, owner.st_gid, AT_EMPTY_PATH) != 0 &&
         errno != EPERM && errno != EINVAL) {
         return last_error();
     }

@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "raft/base/crc32c.h"
+#include "raft/base/descriptor.h"
 #include "raft/disk/snapshot_format.h"
 #include "server/backup/stores.h"
 #include "server/base/clock.h"
@@ -32,7 +33,6 @@
 #include "server/client/api/reason.h"
 #include "server/client/backup/confirmation.h"
 #include "server/client/backup/etcd_source.h"
-#include "server/client/files/descriptor.h"
 #include "server/client/session/members.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"

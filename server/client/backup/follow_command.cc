@@ -11,6 +11,7 @@
 #include <spdlog/fmt/ranges.h>
 #include <sys/file.h>
 
+#include "raft/base/descriptor.h"
 #include "server/backup/copy_scheduler.h"
 #include "server/backup/follower.h"
 #include "server/base/printable.h"
@@ -18,7 +19,6 @@
 #include "server/client/backup/confirmation.h"
 #include "server/client/backup/http_source.h"
 #include "server/client/backup/local_disk.h"
-#include "server/client/files/descriptor.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 #include "server/tools/rclone.h"

@@ -8,12 +8,12 @@
 
 #include <fcntl.h>
 
+#include "raft/base/descriptor.h"
 #include "server/base/rfc3339.h"
 #include "server/client/api/call.h"
 #include "server/client/api/encoding.h"
 #include "server/client/backup/backup.h"
 #include "server/client/backup/confirmation.h"
-#include "server/client/files/descriptor.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {

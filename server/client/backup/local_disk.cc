@@ -7,11 +7,11 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
+#include "raft/base/descriptor.h"
 #include "raft/disk/data_directory.h"
 #include "raft/disk/file_system.h"
 #include "server/base/clock.h"
 #include "server/base/duration.h"
-#include "server/client/files/descriptor.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {

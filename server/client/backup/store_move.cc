@@ -20,8 +20,8 @@
 #include "server/client/api/reason.h"
 #include "server/client/backup/store_restore.h"
 #include "server/client/backup/temporary_backup.h"
-#include "server/client/processes/stop_signals.h"
 #include "server/client/terminal/output.h"
+#include "server/client/terminal/stop_signals.h"
 #include "server/client/terminal/text.h"
 
 namespace cairn::client {

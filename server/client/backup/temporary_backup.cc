@@ -8,9 +8,9 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "raft/base/descriptor.h"
 #include "server/base/byte_size.h"
 #include "server/client/backup/backup.h"
-#include "server/client/files/descriptor.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {

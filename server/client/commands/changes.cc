@@ -12,7 +12,7 @@
 #include "server/base/printable.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
-#include "server/client/files/line_diff.h"
+#include "server/client/terminal/line_diff.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 

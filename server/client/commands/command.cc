@@ -11,10 +11,10 @@
 #include "server/base/printable.h"
 #include "server/client/api/cluster_requests.h"
 #include "server/client/commands/connection_flags.h"
-#include "server/client/processes/stop_signals.h"
 #include "server/client/session/inherited.h"
 #include "server/client/session/sign_in.h"
 #include "server/client/terminal/output.h"
+#include "server/client/terminal/stop_signals.h"
 
 namespace cairn::client {
 

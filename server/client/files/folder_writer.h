@@ -14,9 +14,9 @@
 
 #include <sys/stat.h>
 
+#include "raft/base/descriptor.h"
 #include "server/base/file_access.h"
 #include "server/base/parse_result.h"
-#include "server/client/files/descriptor.h"
 #include "server/client/files/ignore_rules.h"
 
 namespace cairn::client {

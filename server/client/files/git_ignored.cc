@@ -18,8 +18,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "raft/base/descriptor.h"
 #include "server/base/printable.h"
-#include "server/client/files/descriptor.h"
 #include "server/client/files/ignore_rules.h"
 #include "server/client/terminal/output.h"
 

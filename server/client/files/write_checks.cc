@@ -12,8 +12,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "raft/base/descriptor.h"
 #include "server/base/printable.h"
-#include "server/client/files/descriptor.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {

@@ -13,6 +13,7 @@
 #include "server/base/byte_size.h"
 #include "server/base/machine.h"
 #include "server/client/terminal/output.h"
+#include "server/client/terminal/progress.h"
 
 namespace cairn::client::importing {
 namespace {

@@ -12,10 +12,10 @@
 #include <spdlog/fmt/fmt.h>
 #include <unistd.h>
 
+#include "raft/base/descriptor.h"
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
 #include "server/client/backup/etcd_source.h"
-#include "server/client/files/descriptor.h"
 #include "server/client/import/decoding.h"
 #include "server/client/import/detection.h"
 #include "server/client/import/formats.h"
@@ -28,6 +28,7 @@
 #include "server/client/import/target.h"
 #include "server/client/import/writer.h"
 #include "server/client/terminal/output.h"
+#include "server/client/terminal/progress.h"
 #include "server/client/terminal/text.h"
 #include "server/client/values/batch_writer.h"
 #include "server/client/values/undo_line.h"

@@ -9,6 +9,8 @@
 #include "fsm/text.h"
 #include "server/base/printable.h"
 #include "server/client/import/entry_file.h"
+#include "server/client/terminal/progress.h"
+#include "server/client/values/write_limits.h"
 
 namespace cairn::client::importing {
 namespace {
@@ -18,10 +20,6 @@ void keep_common(std::string& prefix, std::string_view name) {
 }
 
 }  // namespace
-
-std::uint64_t stored_bytes(std::string_view name, std::string_view value, std::string_view lease) {
-    return name.size() + value.size() + lease.size() + fsm::value_overhead_bytes;
-}
 
 std::optional<std::string> Plan::new_name(const std::string& name) const {
     if (fsm::is_reserved(name)) {  // the etcd API finds its leases only under their own names

@@ -11,9 +11,6 @@
 
 namespace cairn::client::importing {
 
-// What a value takes of the store's limit.
-std::uint64_t stored_bytes(std::string_view name, std::string_view value, std::string_view lease);
-
 class Plan {
  public:
     struct Totals {

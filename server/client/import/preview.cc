@@ -19,6 +19,7 @@
 #include "server/client/import/writer.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
+#include "server/client/values/write_limits.h"
 
 namespace cairn::client::importing {
 namespace {

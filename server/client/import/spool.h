@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/client/files/descriptor.h"
+#include "raft/base/descriptor.h"
 
 namespace cairn::client::importing {
 

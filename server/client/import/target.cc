@@ -10,6 +10,7 @@
 #include "server/base/json_text.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/import/plan.h"
+#include "server/client/values/write_limits.h"
 
 namespace cairn::client::importing {
 

@@ -16,7 +16,8 @@
 #include "server/client/import/formats.h"
 #include "server/client/import/report.h"
 #include "server/client/import/spool.h"
-#include "server/client/processes/stop_signals.h"
+#include "server/client/terminal/progress.h"
+#include "server/client/terminal/stop_signals.h"
 #include "server/client/values/batch_writer.h"
 
 namespace cairn::client::importing {

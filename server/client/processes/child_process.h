@@ -18,7 +18,7 @@
 
 #include <sys/types.h>
 
-#include "server/client/files/descriptor.h"
+#include "raft/base/descriptor.h"
 #include "server/client/processes/guard.h"
 #include "server/client/processes/signal_witness.h"
 

@@ -17,7 +17,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "server/client/files/descriptor.h"
+#include "raft/base/descriptor.h"
 
 namespace cairn::client {
 namespace {

@@ -23,8 +23,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "raft/base/descriptor.h"
 #include "server/base/clock.h"
-#include "server/client/files/descriptor.h"
 #include "server/client/processes/descendants.h"
 #include "server/client/processes/signal_round.h"
 

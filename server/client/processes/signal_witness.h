@@ -9,7 +9,7 @@
 
 #include <sys/types.h>
 
-#include "server/client/files/descriptor.h"
+#include "raft/base/descriptor.h"
 
 namespace cairn::client {
 

@@ -12,10 +12,10 @@
 #include <unistd.h>
 
 #include "fsm/catalog.h"
+#include "raft/base/descriptor.h"
 #include "server/base/endpoint.h"
 #include "server/base/printable.h"
 #include "server/base/toml.h"
-#include "server/client/files/descriptor.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {

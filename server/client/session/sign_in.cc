@@ -9,10 +9,10 @@
 #include <unistd.h>
 
 #include "fsm/text.h"
+#include "raft/base/descriptor.h"
 #include "server/base/printable.h"
 #include "server/client/api/cluster_requests.h"
 #include "server/client/api/reason.h"
-#include "server/client/files/descriptor.h"
 #include "server/client/session/inherited.h"
 #include "server/client/terminal/output.h"
 

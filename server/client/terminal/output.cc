@@ -16,10 +16,10 @@
 #include <unistd.h>
 
 #include "fsm/types.h"
+#include "raft/base/descriptor.h"
 #include "server/base/byte_size.h"
 #include "server/base/machine.h"
 #include "server/base/printable.h"
-#include "server/client/files/descriptor.h"
 
 namespace cairn::client {
 namespace {

@@ -9,7 +9,7 @@
 #include "server/base/base64.h"
 #include "server/base/json_text.h"
 #include "server/client/api/reason.h"
-#include "server/client/processes/stop_signals.h"
+#include "server/client/terminal/stop_signals.h"
 
 namespace cairn::client {
 namespace {

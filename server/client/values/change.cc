@@ -6,7 +6,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/printable.h"
-#include "server/client/files/line_diff.h"
+#include "server/client/terminal/line_diff.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 

@@ -9,11 +9,11 @@
 
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
-#include "server/client/import/plan.h"
-#include "server/client/import/report.h"
-#include "server/client/processes/stop_signals.h"
 #include "server/client/terminal/output.h"
+#include "server/client/terminal/progress.h"
+#include "server/client/terminal/stop_signals.h"
 #include "server/client/terminal/text.h"
+#include "server/client/values/write_limits.h"
 
 namespace cairn::client {
 
@@ -22,7 +22,7 @@ BatchOperation planned_operation(std::string name, const StoredValue* stored,
     BatchOperation operation{
         .name = std::move(name), .value = value, .index = 0, .keeps_expiry = keeps_expiry};
     const auto counted = [&operation](std::string_view bytes, std::string_view lease) {
-        return static_cast<std::int64_t>(importing::stored_bytes(operation.name, bytes, lease));
+        return static_cast<std::int64_t>(stored_bytes(operation.name, bytes, lease));
     };
     if (value) {
         operation.growth_bytes =
@@ -160,7 +160,7 @@ void PlanWriter::check_quotas(WriteLimits& limits) {
 }
 
 int PlanWriter::write() {
-    importing::Progress progress("applied", plan_.count, "changes");
+    Progress progress("applied", plan_.count, "changes");
     if (transactions_ > 1) {
         defer_stop_signals();
     }

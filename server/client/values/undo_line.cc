@@ -5,8 +5,8 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/printable.h"
-#include "server/client/processes/stop_signals.h"
 #include "server/client/terminal/output.h"
+#include "server/client/terminal/stop_signals.h"
 #include "server/client/terminal/text.h"
 
 namespace cairn::client {

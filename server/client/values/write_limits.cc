@@ -5,10 +5,10 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "fsm/limits.h"
 #include "server/base/printable.h"
 #include "server/client/api/cluster_requests.h"
 #include "server/client/api/reason.h"
-#include "server/client/import/plan.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {
@@ -51,6 +51,10 @@ std::string store_named_in(const Json& object) {
 }
 
 }  // namespace
+
+std::uint64_t stored_bytes(std::string_view name, std::string_view value, std::string_view lease) {
+    return name.size() + value.size() + lease.size() + fsm::value_overhead_bytes;
+}
 
 WriteLimits::WriteLimits(Endpoints& endpoints)
     : endpoints_(endpoints),
@@ -159,9 +163,8 @@ bool WriteLimits::may_free(const std::string& prefix, std::uint64_t bytes) {
                 if (FoundValue found;
                     found.read(value) &&
                     (!found.value.lease.empty() || expires_soon(found.expire_ns.value_or(0)))) {
-                    bytes -=
-                        std::min(bytes, importing::stored_bytes(name_of(value), found.value.bytes,
-                                                                found.value.lease));
+                    bytes -= std::min(
+                        bytes, stored_bytes(name_of(value), found.value.bytes, found.value.lease));
                 }
             }
             after = page->next;

@@ -24,6 +24,9 @@ struct RequestFailure {
 // A value with no more time left may expire while a command writes.
 constexpr std::int64_t short_ttl_ns = 60'000'000'000;
 
+// Returns how much of a quota the value takes.
+std::uint64_t stored_bytes(std::string_view name, std::string_view value, std::string_view lease);
+
 struct Quota {
     enum class Owner : std::uint8_t { token, store, cluster };
     Owner owner = Owner::store;

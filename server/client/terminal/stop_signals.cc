@@ -1,4 +1,4 @@
-#include "server/client/processes/stop_signals.h"
+#include "server/client/terminal/stop_signals.h"
 
 #include <atomic>
 #include <csignal>

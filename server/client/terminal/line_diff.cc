@@ -1,4 +1,4 @@
-#include "server/client/files/line_diff.h"
+#include "server/client/terminal/line_diff.h"
 
 #include <algorithm>
 #include <cstdint>
@@ -10,7 +10,7 @@
 
 #include "fsm/text.h"
 #include "server/base/byte_size.h"
-#include "server/client/files/line_excerpt.h"
+#include "server/client/terminal/line_excerpt.h"
 
 namespace cairn::client {
 namespace {

@@ -5,7 +5,7 @@
 
 #include <unistd.h>
 
-namespace cairn::client {
+namespace cairn {
 
 class Descriptor {
  public:
@@ -20,6 +20,7 @@ class Descriptor {
 
     int get() const { return number_; }
     bool is_open() const { return number_ >= 0; }
+    int release() { return std::exchange(number_, -1); }
 
     // False, with errno, if what was written may be lost.
     bool close() { return !is_open() || ::close(std::exchange(number_, -1)) == 0; }
@@ -28,4 +29,4 @@ class Descriptor {
     int number_;
 };
 
-}  // namespace cairn::client
+}  // namespace cairn

@@ -1,4 +1,4 @@
-#include "server/client/files/line_excerpt.h"
+#include "server/client/terminal/line_excerpt.h"
 
 #include <algorithm>
 #include <array>
