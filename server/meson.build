@@ -5,6 +5,7 @@ subdir('dashboard')
 # helpers without a subject of their own: text as people write and read it, time, randomness, threads
 base_sources = files(
   'base/address.cc',
+  'base/atomic_file.cc',
   'base/backup_trailer.cc',
   'base/base64.cc',
   'base/byte_size.cc',

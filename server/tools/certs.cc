@@ -23,6 +23,7 @@
 
 #include "fsm/text.h"
 #include "server/base/address.h"
+#include "server/base/atomic_file.h"
 #include "server/base/file_access.h"
 #include "server/base/printable.h"
 #include "server/base/shell_word.h"
@@ -83,22 +84,34 @@ bool is_ip_address(const std::string& host) {
                a2i_IPADDRESS(host.c_str())) != nullptr;
 }
 
-// `write` fills the new file and returns whether that worked.
+// `write` fills a stream and returns whether that worked. `path` is for messages.
 template <class Write>
-void create_file(const std::string& path, mode_t mode, const Write& write) {
-    const int descriptor = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
-    require_file(descriptor >= 0, path);
-    File file(::fdopen(descriptor, "w"));
+void fill_file(int descriptor, const std::string& path, const Write& write) {
+    const File file(::fdopen(::dup(descriptor), "w"));
     require_file(file && write(file.get()) && std::fflush(file.get()) == 0, path);
 }
 
-void write_pair(const std::string& path, const Pair& pair) {
-    create_file(path + ".key", 0600, [&](std::FILE* file) {
+template <class Write>
+void create_file(const std::string& path, mode_t mode, const Write& write) {
+    const Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode));
+    require_file(file.is_open(), path);
+    fill_file(file.get(), path, write);
+}
+
+auto key_writer(const Pair& pair) {
+    return [&pair](std::FILE* file) {
         return PEM_write_PKCS8PrivateKey(file, pair.key.get(), nullptr, nullptr, 0, nullptr,
                                          nullptr) == 1;
-    });
-    create_file(path + ".crt", 0644,
-                [&](std::FILE* file) { return PEM_write_X509(file, pair.certificate.get()) == 1; });
+    };
+}
+
+auto certificate_writer(const Pair& pair) {
+    return [&pair](std::FILE* file) { return PEM_write_X509(file, pair.certificate.get()) == 1; };
+}
+
+void write_pair(const std::string& path, const Pair& pair) {
+    create_file(path + ".key", 0600, key_writer(pair));
+    create_file(path + ".crt", 0644, certificate_writer(pair));
 }
 
 Pair read_pair(const std::string& path) {
@@ -349,28 +362,25 @@ std::vector<std::vector<std::string>> servers_in(const std::string& directory) {
     return servers;
 }
 
-// `path` is under `directory`.
-void replace_pair(const std::string& directory, const std::string& path, const Pair& pair) {
-    const std::string draft = directory + "/.renewed";
-    ::unlink((draft + ".key").c_str());  // of a renewal that was interrupted
-    ::unlink((draft + ".crt").c_str());
-    write_pair(draft, pair);
+template <class Write>
+void fill_replacement(AtomicFile& file, const std::string& path, mode_t mode, const Write& write) {
+    require_file(file.open(mode), file.temporary_path());
+    fill_file(file.descriptor(), file.temporary_path(), write);
     // A service may read its key through a group or an ACL.
     std::error_code ignored;  // a missing file has no access to keep
-    for (const char* const type : {".key", ".crt"}) {
-        if (const std::optional<FileAccess> access =
-                FileAccess::of(std::filesystem::canonical(path + type, ignored))) {
-            const int file = ::open((draft + type).c_str(), O_RDONLY | O_CLOEXEC);
-            const bool is_applied = file >= 0 && access->apply_to(file);
-            const int error = errno;
-            ::close(file);
-            errno = error;
-            require_file(is_applied, path + type);
-        }
-    }
-    for (const char* const type : {".key", ".crt"}) {
-        require_file(std::rename((draft + type).c_str(), (path + type).c_str()) == 0, path + type);
-    }
+    const std::optional<FileAccess> old = FileAccess::of(std::filesystem::canonical(path, ignored));
+    require_file((!old || old->apply_to(file.descriptor())) && file.close(), path);
+}
+
+// `path` is under `directory`.
+void replace_pair(const std::string& directory, const std::string& path, const Pair& pair) {
+    AtomicFile key(path + ".key", directory + "/.renewed.key");
+    AtomicFile certificate(path + ".crt", directory + "/.renewed.crt");
+    fill_replacement(key, path + ".key", 0600, key_writer(pair));
+    fill_replacement(certificate, path + ".crt", 0644, certificate_writer(pair));
+    // Both are in one directory, so one sync is enough, and the files differ only for a moment.
+    require_file(key.rename(), path + ".key");
+    require_file(certificate.publish(), path + ".crt");
 }
 
 void require_new_pair(const std::string& path) {

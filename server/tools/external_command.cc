@@ -1,5 +1,6 @@
 #include "server/tools/external_command.h"
 
+#include <algorithm>
 #include <cerrno>
 #include <csignal>
 #include <cstring>
@@ -15,7 +16,15 @@ namespace {
 
 constexpr std::chrono::milliseconds external_poll_interval{10};
 
-[[noreturn]] void exec_external(char* const* arguments, int output) {
+// Returns a list as exec() takes it, which points into `texts`.
+std::vector<char*> exec_list(std::vector<std::string>& texts) {
+    std::vector<char*> pointers(texts.size() + 1);
+    std::ranges::transform(texts, pointers.begin(), [](std::string& text) { return text.data(); });
+    return pointers;
+}
+
+[[noreturn]] void exec_external(const ExternalCommand& command, char* const* arguments,
+                                char* const* variables) {
     ::setpgid(0, 0);
     ::prctl(PR_SET_PDEATHSIG, SIGTERM);
     sigset_t none;
@@ -23,10 +32,12 @@ constexpr std::chrono::milliseconds external_poll_interval{10};
     ::pthread_sigmask(SIG_SETMASK, &none, nullptr);
     std::signal(SIGPIPE, SIG_DFL);
     std::signal(SIGXFSZ, SIG_DFL);
-    ::dup2(::open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO);
-    ::dup2(output, STDOUT_FILENO);
-    ::execvp(arguments[0], arguments);
-    ::_exit(127);
+    ::dup2(command.input >= 0 ? command.input : ::open("/dev/null", O_RDONLY | O_CLOEXEC),
+           STDIN_FILENO);
+    ::dup2(command.output, STDOUT_FILENO);
+    ::dup2(command.errors, STDERR_FILENO);
+    ::execvpe(arguments[0], arguments, variables);
+    ::_exit(ExternalCommand::not_found_status);
 }
 
 void end_external(pid_t pid) {
@@ -45,18 +56,17 @@ void end_external(pid_t pid) {
 }  // namespace
 
 ExternalCommand::Result ExternalCommand::run(const std::stop_token& stop) const {
-    std::vector<std::string> copies = words;
-    std::vector<char*> arguments(words.size() + 1);
-    for (std::size_t i = 0; i < words.size(); ++i) {
-        arguments[i] = copies[i].data();
-    }
+    std::vector<std::string> own_words = words;
+    std::vector<std::string> own_environment = environment.value_or(std::vector<std::string>());
+    const std::vector<char*> arguments = exec_list(own_words);
+    const std::vector<char*> variables = exec_list(own_environment);
     std::signal(SIGCHLD, SIG_DFL);  // if it is ignored, the exit status is lost
     const pid_t pid = ::fork();
     if (pid < 0) {
         return {.failure = fmt::format("can't be started: {}", std::strerror(errno))};
     }
     if (pid == 0) {
-        exec_external(arguments.data(), output);
+        exec_external(*this, arguments.data(), environment ? variables.data() : environ);
     }
     ::setpgid(pid, pid);
     const auto end_at = std::chrono::steady_clock::now() + time_limit;

@@ -1,7 +1,8 @@
-// Runs the programs that copy a backup: rclone, and the command of --after. For any thread; blocks.
+// Runs a helper program to its end: rclone, git, or the command of --after. For any thread; blocks.
 #pragma once
 
 #include <chrono>
+#include <optional>
 #include <stop_token>
 #include <string>
 #include <vector>
@@ -11,6 +12,8 @@
 namespace cairn::server {
 
 struct ExternalCommand {
+    static constexpr int not_found_status = 127;  // as in a shell
+
     struct Result {
         int status = -1;      // the exit status; -1 if it didn't exit normally
         std::string failure;  // such as "ended with status 1"; empty after a success
@@ -24,6 +27,10 @@ struct ExternalCommand {
     std::vector<std::string> words;  // the first is looked up in PATH
     std::chrono::seconds time_limit{};
     int output = STDERR_FILENO;  // gets its standard output
+    int errors = STDERR_FILENO;  // gets its standard error
+    int input = -1;              // -1: it reads nothing
+    // Entries such as "NAME=value". Without a list, it gets the variables of this process.
+    std::optional<std::vector<std::string>> environment = {};
 };
 
 }  // namespace cairn::server

@@ -1,5 +1,6 @@
 #include "server/tools/tools.h"
 
+#include <cerrno>
 #include <cstdio>
 #include <filesystem>
 #include <memory>
@@ -8,7 +9,6 @@
 
 #include <spdlog/fmt/fmt.h>
 #include <spdlog/fmt/ranges.h>
-#include <unistd.h>
 
 #include "fsm/state_editor.h"
 #include "raft/disk/data_directory.h"
@@ -16,6 +16,7 @@
 #include "server/backup/backup_report.h"
 #include "server/backup/point_in_time.h"
 #include "server/backup/stores.h"
+#include "server/base/atomic_file.h"
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
 #include "server/base/progress_line.h"
@@ -192,18 +193,20 @@ std::string refuse_convert_output(const ConvertOptions& options) {
                : "";
 }
 
-// After a failure, the caller removes `temporary`.
 raft::IoResult<EtcdSnapshotSummary> save_etcd_snapshot(const fsm::StateMachine& state,
-                                                       const std::string& temporary,
                                                        const std::string& path) {
-    raft::FileSystem& files = raft::posix_file_system();
-    const auto file = files.open(temporary, raft::FileSystem::OpenMode::create_new);
+    AtomicFile output(path, fmt::format("{}.{:08x}", path, random_number() >> 32U));
+    if (!output.open()) {
+        return boost::system::error_code(errno, boost::system::system_category());
+    }
+    RAFT_RETURN_IF_FAILED(raft::give_to_owner_of_parent(output.temporary_path()));
+    const auto file = raft::posix_file_system().open(output.temporary_path(),
+                                                     raft::FileSystem::OpenMode::read_write);
     RAFT_RETURN_IF_FAILED(file);
     raft::IoResult<EtcdSnapshotSummary> summary = write_etcd_snapshot(state, **file);
-    RAFT_RETURN_IF_FAILED(summary);
-    RAFT_RETURN_IF_FAILED((*file)->sync());
-    RAFT_RETURN_IF_FAILED(files.rename(temporary, path));
-    RAFT_RETURN_IF_FAILED(files.sync_directory(std::filesystem::path(path).parent_path() / "."));
+    if (summary && !output.publish()) {
+        return boost::system::error_code(errno, boost::system::system_category());
+    }
     return summary;
 }
 
@@ -360,10 +363,8 @@ int run_convert(const ConvertOptions& options) {
         return print_refusal("--from: the backup has only " + origin.text());
     }
     const fsm::StateMachine& state = source.backup->state;
-    const std::string temporary = fmt::format("{}.{:08x}", options.output, random_number() >> 32U);
-    auto summary = save_etcd_snapshot(state, temporary, options.output);
+    auto summary = save_etcd_snapshot(state, options.output);
     if (!summary) {
-        ::unlink(temporary.c_str());
         return print_refusal("can't write " + in_quotes(options.output, 1000) + ": " +
                              summary.error().message());
     }

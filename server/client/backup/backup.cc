@@ -24,11 +24,13 @@
 #include "raft/base/descriptor.h"
 #include "raft/disk/snapshot_format.h"
 #include "server/backup/stores.h"
+#include "server/base/atomic_file.h"
 #include "server/base/clock.h"
 #include "server/base/digest_field.h"
 #include "server/base/file_access.h"
 #include "server/base/printable.h"
 #include "server/base/random_number.h"
+#include "server/base/temporary_file.h"
 #include "server/client/api/encoding.h"
 #include "server/client/api/reason.h"
 #include "server/client/backup/confirmation.h"
@@ -104,60 +106,43 @@ bool keep_other_backup(const std::string& path, const raft::SnapshotMeta& next) 
 class BackupTarget {
  public:
     explicit BackupTarget(const std::string& given)
-        : replaced_(replaceable_file(given)), path_(replaced_ ? *replaced_ + ".part" : given) {}
-    ~BackupTarget() {
-        if (has_part_) {
-            ::unlink(path_.c_str());
-        }
-    }
-    BackupTarget(const BackupTarget&) = delete;
-    BackupTarget& operator=(const BackupTarget&) = delete;
+        : replaced_(replaceable_file(given)),
+          path_(replaced_ ? *replaced_ + ".part" : given),
+          file_(replaced_.value_or(given), path_) {}
 
     bool is_stream() const { return !replaced_; }
     const std::string& path() const { return path_; }
     // Identifies the store once finish() has stored a file; otherwise 0.
     std::uint64_t founding_id() const { return founding_id_; }
-    int descriptor() const { return file_.get(); }
+    int descriptor() const { return is_stream() ? stream_.get() : file_.descriptor(); }
 
     // Waits for the reader of a named pipe. A file starts empty each time.
     bool open() {
-        if (is_stream()) {
-            file_ = Descriptor(is_standard_output(path_)
-                                   ? ::dup(STDOUT_FILENO)
-                                   : ::open(path_.c_str(), O_WRONLY | O_APPEND | O_NOCTTY));
-            return file_.is_open();
+        if (!is_stream()) {
+            // Only the owner may read the file, because it has all values and the tokens' hashes.
+            return file_.open(0600);
         }
-        ::unlink(path_.c_str());  // a killed download may have left this file
-        // Only the owner may read the file, because it has all values and the tokens' hashes.
-        file_ = Descriptor(::open(path_.c_str(), O_WRONLY | O_CREAT | O_EXCL, 0600));
-        has_part_ = file_.is_open();
-        return has_part_;
+        stream_ = Descriptor(is_standard_output(path_)
+                                 ? ::dup(STDOUT_FILENO)
+                                 : ::open(path_.c_str(), O_WRONLY | O_APPEND | O_NOCTTY));
+        return stream_.is_open();
     }
 
     bool finish() {
-        if (is_stream()) {
-            return (::fsync(file_.get()) == 0 || errno == EINVAL || errno == EROFS) &&
-                   file_.close();
+        if (!replaced_) {
+            return (::fsync(stream_.get()) == 0 || errno == EINVAL || errno == EROFS) &&
+                   stream_.close();
         }
         keep_access();
-        if (::fsync(file_.get()) != 0) {
-            return false;
-        }
-        if (!is_still_ours()) {
-            has_part_ = false;
+        if (!file_.close()) {
             return false;
         }
         const std::optional<raft::SnapshotMeta> meta = read_backup_meta(path_);
-        has_part_ = !file_.close() || (meta && !keep_other_backup(*replaced_, *meta)) ||
-                    ::rename(path_.c_str(), replaced_->c_str()) != 0;
-        if (has_part_) {
+        if ((meta && !keep_other_backup(*replaced_, *meta)) || !file_.publish()) {
             return false;
         }
         founding_id_ = meta ? meta->configuration.founding_id : 0;
-        // A directory that can be written but not read can't be synced.
-        const Descriptor parent(
-            ::open((std::filesystem::path(path_).parent_path() / ".").c_str(), O_RDONLY));
-        return !parent.is_open() || ::fsync(parent.get()) == 0 || errno == EINVAL;
+        return true;
     }
 
  private:
@@ -165,23 +150,16 @@ class BackupTarget {
     void keep_access() const {
         const std::string path = replaced_.value_or(path_);
         const std::optional<server::FileAccess> old = server::FileAccess::of(path);
-        if (old ? !old->without_public_access().apply_to(file_.get()) : errno != ENOENT) {
+        if (old ? !old->without_public_access().apply_to(descriptor()) : errno != ENOENT) {
             complain("warning: " +
                      system_error(path + ": can't keep its owner, group and permissions"));
         }
     }
 
-    // Returns false if another download to the same path has replaced the .part file.
-    bool is_still_ours() const {
-        struct stat status{};
-        errno = EBUSY;
-        return ::fstat(file_.get(), &status) == 0 && status.st_nlink > 0;
-    }
-
     std::optional<std::string> replaced_;
-    std::string path_;  // the file that is being written
-    Descriptor file_;
-    bool has_part_ = false;
+    std::string path_;         // the file that is being written
+    server::AtomicFile file_;  // unused for a stream
+    Descriptor stream_;
     std::uint64_t founding_id_ = 0;
 };
 
@@ -437,9 +415,7 @@ server::ParseResult<std::unique_ptr<raft::File>> make_backup(fsm::StateMachine& 
                                                              const std::string& beside) {
     std::error_code ignored;
     std::string directory =
-        (beside.empty() ? (std::filesystem::temp_directory_path(ignored) / "cairn").string()
-                        : beside) +
-        ".XXXXXX";
+        (beside.empty() ? server::temporary_directory() + "/cairn" : beside) + ".XXXXXX";
     if (::mkdtemp(directory.data()) == nullptr) {
         return server::parse_error(system_error(directory));
     }

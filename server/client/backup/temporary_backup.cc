@@ -1,15 +1,13 @@
 #include "server/client/backup/temporary_backup.h"
 
 #include <cerrno>
-#include <cstdlib>
-#include <filesystem>
 #include <utility>
 
 #include <sys/statvfs.h>
-#include <unistd.h>
 
 #include "raft/base/descriptor.h"
 #include "server/base/byte_size.h"
+#include "server/base/temporary_file.h"
 #include "server/client/backup/backup.h"
 #include "server/client/terminal/output.h"
 
@@ -17,18 +15,6 @@ namespace cairn::client {
 namespace {
 
 constexpr const char* temporary_file_failure = "can't write a temporary file in TMPDIR";
-
-// If the result isn't open, errno says why.
-Descriptor open_unnamed_file() {
-    std::error_code error;
-    std::string path = std::filesystem::temp_directory_path(error) / "cairn.XXXXXX";
-    errno = error.value();
-    Descriptor file(error ? -1 : ::mkstemp(path.data()));
-    if (file.is_open()) {
-        ::unlink(path.c_str());
-    }
-    return file;
-}
 
 Response<TemporaryBackup> local_backup_failure(std::string reason) {
     return {Asked{.verdict = {.exit_status = exit_refused, .reason = std::move(reason)}}};
@@ -46,7 +32,7 @@ Response<TemporaryBackup> reopen_backup(const Descriptor& file, const Downloaded
 }  // namespace
 
 std::string check_temporary_space(std::uint64_t bytes) {
-    const Descriptor file = open_unnamed_file();
+    const Descriptor file = server::create_unnamed_file();
     struct statvfs space{};
     if (!file.is_open() || ::fstatvfs(file.get(), &space) != 0) {
         return system_error(temporary_file_failure);
@@ -63,7 +49,7 @@ std::string check_temporary_space(std::uint64_t bytes) {
 Response<TemporaryBackup> download_temporary_backup(const std::string& store, Session session) {
     session.endpoints.client().choose_store(store);
     for (session.endpoints.begin();;) {
-        const Descriptor file = open_unnamed_file();
+        const Descriptor file = server::create_unnamed_file();
         if (!file.is_open()) {
             return local_backup_failure(system_error(temporary_file_failure));
         }

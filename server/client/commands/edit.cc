@@ -13,6 +13,7 @@
 #include "server/base/parse_result.h"
 #include "server/base/printable.h"
 #include "server/base/shell_word.h"
+#include "server/base/temporary_file.h"
 #include "server/client/api/expiry.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
@@ -66,16 +67,11 @@ class EditCommand final : public ClusterCommand {
             return fail(session, before.asked);
         }
         const std::uint64_t index = before->value.index;
-        const char* const directory = std::getenv("TMPDIR");
-        std::string path =
-            std::string(directory == nullptr || *directory == '\0' ? "/tmp" : directory) +
-            "/cairn-XXXXXX";
-        const int file = ::mkstemp(path.data());  // only for its owner
-        if (file < 0) {
+        std::string path;
+        if (!server::create_temporary_file(path).is_open()) {
             complain(system_error(path));
             return exit_refused;
         }
-        ::close(file);
         const std::string kept = "; your text is in " + path;
         const server::ParseResult<std::string> edited = edit_and_check(before->value.bytes, path);
         if (!edited) {

@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "server/base/atomic_file.h"
 #include "server/base/printable.h"
 #include "server/base/random_number.h"
 #include "server/client/files/folder_reader.h"
@@ -24,15 +25,6 @@ namespace fs = std::filesystem;
 
 std::string last_part_of(const std::string& rest) {
     return rest.substr(rest.rfind('/') + 1);
-}
-
-bool fill_file(int parent, const std::string& name, std::string_view bytes,
-               const std::optional<server::FileAccess>& access) {
-    Descriptor file(::openat(parent, name.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
-                             access ? 0600 : 0666));
-    return file.is_open() && (!access || access->apply_to(file.get())) &&
-           write_whole(file.get(), bytes) && (!access || access->apply_mode_to(file.get())) &&
-           ::fdatasync(file.get()) == 0 && file.close();
 }
 
 }  // namespace
@@ -187,15 +179,14 @@ std::string FolderWriter::replace(const std::string& rest, std::string_view byte
     if (!parent.is_open()) {
         return system_error(path_of(rest));
     }
-    const std::string name = last_part_of(rest);
-    const std::string temporary = ".cairn-" + server::hexadecimal(server::random_number());
-    if (fill_file(parent.get(), temporary, bytes, access) &&
-        ::renameat(parent.get(), temporary.c_str(), parent.get(), name.c_str()) == 0) {
-        return "";
-    }
-    std::string error = system_error(path_of(rest));
-    ::unlinkat(parent.get(), temporary.c_str(), 0);
-    return error;
+    server::AtomicFile file(last_part_of(rest),
+                            ".cairn-" + server::hexadecimal(server::random_number()), parent.get());
+    // A second sync for each of thousands of files would only save repeating an export.
+    const bool is_written = file.open(access ? 0600 : 0666) &&
+                            (!access || access->apply_to(file.descriptor())) &&
+                            write_whole(file.descriptor(), bytes) &&
+                            (!access || access->apply_mode_to(file.descriptor())) && file.rename();
+    return is_written ? "" : system_error(path_of(rest));
 }
 
 std::string FolderWriter::overwrite(const std::string& rest, std::string_view bytes) const {

@@ -1,7 +1,6 @@
 #include "server/client/files/git_ignored.h"
 
-#include <cerrno>
-#include <csignal>
+#include <chrono>
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
@@ -12,16 +11,15 @@
 #include <system_error>
 #include <utility>
 
-#include <spawn.h>
 #include <strings.h>
 #include <sys/mman.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "raft/base/descriptor.h"
 #include "server/base/printable.h"
 #include "server/client/files/ignore_rules.h"
 #include "server/client/terminal/output.h"
+#include "server/tools/external_command.h"
 
 namespace cairn::client {
 namespace {
@@ -47,15 +45,14 @@ std::optional<fs::path> work_tree_of(fs::path folder, const fs::path& top = {}) 
 
 // Leaves out the variables that choose another repository, as in a hook, or change git's input
 // and output.
-std::vector<char*> git_environment() {
-    std::vector<char*> variables;
+std::vector<std::string> git_environment() {
+    std::vector<std::string> variables;
     for (char** each = environ; *each != nullptr; ++each) {
         const std::string_view variable = *each;
         if (!variable.starts_with("GIT_") || variable.starts_with("GIT_CONFIG")) {
-            variables.push_back(*each);
+            variables.emplace_back(variable);
         }
     }
-    variables.push_back(nullptr);
     return variables;
 }
 
@@ -82,26 +79,17 @@ GitResult run_git(const fs::path& work_tree, std::vector<std::string> words,
     }
     // A repository's configuration could name any program as its file system monitor.
     words.insert(words.begin(), {"git", "-C", work_tree.native(), "-c", "core.fsmonitor="});
-    std::vector<char*> arguments(words.size() + 1);
-    for (std::size_t i = 0; i < words.size(); ++i) {
-        arguments[i] = words[i].data();
-    }
-    posix_spawn_file_actions_t actions;
-    ::posix_spawn_file_actions_init(&actions);
-    ::posix_spawn_file_actions_adddup2(&actions, in.get(), STDIN_FILENO);
-    ::posix_spawn_file_actions_adddup2(&actions, out.get(), STDOUT_FILENO);
-    ::posix_spawn_file_actions_adddup2(&actions, err.get(), STDERR_FILENO);
-    std::signal(SIGCHLD, SIG_DFL);  // if the parent ignored it, the exit status would be lost
-    pid_t pid = 0;
-    const int error =
-        ::posix_spawnp(&pid, "git", &actions, nullptr, arguments.data(), git_environment().data());
-    ::posix_spawn_file_actions_destroy(&actions);
-    errno = error;
-    int status = 0;
+    const server::ExternalCommand::Result ended =
+        server::ExternalCommand{.words = std::move(words),
+                                .time_limit = std::chrono::minutes(10),
+                                .output = out.get(),
+                                .errors = err.get(),
+                                .input = in.get(),
+                                .environment = git_environment()}
+            .run({});
     std::string output;
     std::string errors;
-    if (error != 0 || ::waitpid(pid, &status, 0) != pid || !read_captured(out, output) ||
-        !read_captured(err, errors)) {
+    if (!read_captured(out, output) || !read_captured(err, errors)) {
         return {.fault = system_error("can't run git")};
     }
     GitResult result;
@@ -112,8 +100,10 @@ GitResult run_git(const fs::path& work_tree, std::vector<std::string> words,
     // Status 1 means that nothing is ignored. For an unreadable ignore file, git only warns.
     if (!errors.empty()) {
         result.fault = "git: " + server::in_quotes(errors.substr(0, errors.find('\n')), 200);
-    } else if (!WIFEXITED(status) || WEXITSTATUS(status) > 1) {
-        result.fault = "git failed without a message";
+    } else if (ended.status == server::ExternalCommand::not_found_status) {
+        result.fault = "can't run git: it is not installed";
+    } else if (ended.status != 0 && ended.status != 1) {
+        result.fault = "git " + ended.failure;
     }
     return result;
 }

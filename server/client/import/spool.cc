@@ -9,6 +9,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "server/base/temporary_file.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client::importing {
@@ -16,29 +17,20 @@ namespace {
 
 constexpr std::size_t tail_bytes_max = std::size_t{1} << 20U;
 
-std::string temporary_folder() {
-    const char* const folder = std::getenv("TMPDIR");
-    return folder != nullptr && *folder != '\0' ? folder : "/tmp";
-}
-
 [[noreturn]] void fail_spool() {
-    throw Failure(system_error("temporary file in " + temporary_folder()) +
+    throw Failure(system_error("temporary file in " + server::temporary_directory()) +
                   "; set TMPDIR to a folder with more room");
 }
 
 Descriptor make_nameless_file() {
-    std::string path = temporary_folder() + "/cairn-import-XXXXXX";
-    Descriptor file(::mkostemp(path.data(), O_CLOEXEC));
+    Descriptor file = server::create_unnamed_file();
     if (file.is_open()) {
-        if (::unlink(path.c_str()) != 0) {
-            fail_spool();
-        }
         return file;
     }
     // A container may have no writable folder at all.
     static bool has_warned = false;
     if (!std::exchange(has_warned, true)) {
-        complain(system_error("can't create a temporary file in " + temporary_folder()) +
+        complain(system_error("can't create a temporary file in " + server::temporary_directory()) +
                  "; using memory instead");
     }
     file = Descriptor(::memfd_create("cairn-import", MFD_CLOEXEC));

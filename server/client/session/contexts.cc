@@ -13,6 +13,7 @@
 
 #include "fsm/catalog.h"
 #include "raft/base/descriptor.h"
+#include "server/base/atomic_file.h"
 #include "server/base/endpoint.h"
 #include "server/base/printable.h"
 #include "server/base/toml.h"
@@ -189,12 +190,10 @@ std::string change_contexts(const std::string& path, const std::function<bool(Co
     if (!contexts || !change(*contexts)) {
         return contexts ? "" : contexts.error().text;
     }
-    const std::string draft = target.string() + ".new";
-    Descriptor file(::open(draft.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600));
-    const bool is_written = file.is_open() && write_whole(file.get(), toml_of(*contexts)) &&
-                            ::fsync(file.get()) == 0 && file.close() &&
-                            ::rename(draft.c_str(), target.c_str()) == 0;
-    return is_written ? "" : system_error(draft);
+    server::AtomicFile file(target, target.string() + ".new");
+    const bool is_written =
+        file.open() && write_whole(file.descriptor(), toml_of(*contexts)) && file.publish();
+    return is_written ? "" : system_error(file.temporary_path());
 }
 
 }  // namespace cairn::client
