@@ -51,12 +51,6 @@ class FairQueue {
         }
     }
 
-    template <class Predicate>
-    bool any_first(Predicate holds) const {
-        return std::ranges::any_of(lines_,
-                                   [&](const Line& line) { return holds(line.items.front()); });
-    }
-
     bool empty() const { return size_ == 0; }
     std::size_t size() const { return size_; }
 

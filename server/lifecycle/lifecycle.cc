@@ -1,6 +1,7 @@
 #include "server/lifecycle/lifecycle.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include <spdlog/fmt/fmt.h>
@@ -22,6 +23,39 @@ constexpr std::int64_t dns_bootstrap_delay_ns = 10 * ns_per_s;
 constexpr std::int64_t init_lasts_ns = 5 * ns_per_s;
 constexpr std::size_t probe_targets_max = 128;
 constexpr std::size_t shown_obstacles_max = 3;
+
+bool is_transition(NodePhase from, NodePhase to) {
+    using enum NodePhase;
+    switch (to) {
+        case joining:
+            return from == empty || from == refused;
+        case member:
+            return from == empty || from == joining;
+        case repairing:
+            return from == member;
+        case removed:
+            return from == empty;
+        case refused:
+            return from != removed;
+        case empty:
+            break;
+    }
+    return false;
+}
+
+// Returns the founders, members and former members. A recovery counts the other members as removed.
+std::set<raft::NodeId> ids_ever_known(const raft::Identity& identity,
+                                      const raft::Configuration& newest) {
+    const std::vector<raft::NodeId> members = newest.members();
+    std::set<raft::NodeId> ids(members.begin(), members.end());
+    ids.insert(newest.removed.begin(), newest.removed.end());
+    for (const auto* const known : {&identity.founders, &identity.members}) {
+        for (const auto& [id, address] : *known) {
+            ids.insert(id);
+        }
+    }
+    return ids;
+}
 
 }  // namespace
 
@@ -68,24 +102,29 @@ Lifecycle::Lifecycle(LifeSettings settings, std::optional<raft::Identity> disk, 
     }
 }
 
+void Lifecycle::enter(NodePhase phase) {
+    RAFT_ASSERT(phase == phase_ || is_transition(phase_, phase));
+    phase_ = phase;
+}
+
 LifeStep Lifecycle::start(const std::optional<Retirement>& retirement) {
     if (std::string objection = disk_ ? objection_to_disk() : ""; !objection.empty()) {
         return refuse(2, "--data-dir: " + settings_.data_dir + objection);
     }
     if (retirement && retirement->had_leader && !retirement->is_replaced) {
         // If the node exited, its supervisor would restart it, which would undo the removal.
-        phase_ = NodePhase::removed;
+        enter(NodePhase::removed);
         status_ = "It was removed from the cluster. Stop it, or restart it to rejoin.";
         init_ = InitState::exists;
         return {LifeStep::Action::idle};
     }
     if (retirement) {
         retirement_ = *retirement;
-        phase_ = NodePhase::joining;
+        enter(NodePhase::joining);
         return {LifeStep::Action::survey};
     }
     if (disk_) {
-        phase_ = NodePhase::member;
+        enter(NodePhase::member);
         return {LifeStep::Action::run};
     }
     if (settings_.rejoins) {
@@ -136,12 +175,50 @@ LifeStep Lifecycle::on_damage(const std::string& reason) {
     if (others < 2) {
         return refuse(1, reason);
     }
-    phase_ = NodePhase::repairing;
+    enter(NodePhase::repairing);
     return {LifeStep::Action::set_aside};
 }
 
+// The settings can't change the cluster of a node that has data. If that would leave the operator
+// with several clusters in place of the one that the settings describe, the node doesn't start. At
+// most one cluster can have a majority of a list.
+LifeStep Lifecycle::on_open(const raft::Identity& identity, const raft::Configuration& newest) {
+    RAFT_ASSERT(phase_ == NodePhase::member || phase_ == NodePhase::repairing);
+    if (identity.joined) {
+        return {LifeStep::Action::run};
+    }
+    const std::set<raft::NodeId> known = ids_ever_known(identity, newest);
+    const std::string has_data = settings_.data_dir + " has the data of the cluster " +
+                                 initial_cluster_text(members_of(identity.members));
+    if (!has_member(settings_.listed, settings_.id)) {
+        return settings_.join.empty() || known.size() != 1
+                   ? LifeStep{LifeStep::Action::run}
+                   : refuse(2, "--join: " + has_data +
+                                   ", which was started on its own and can't merge with another; "
+                                   "to join, use an empty data directory; to stay alone, remove "
+                                   "--join");
+    }
+    const auto known_count = std::ranges::count_if(
+        settings_.listed, [&](const InitialMember& each) { return known.contains(each.id); });
+    if (2 * known_count <= std::ssize(settings_.listed)) {
+        return refuse(2, "--initial-cluster: " + has_data +
+                             ", which was created without the other nodes of this list; to keep "
+                             "the data, remove --initial-cluster and start the other nodes with "
+                             "--join; to form a new cluster, give every node an empty data "
+                             "directory, or restore a backup on each with this list");
+    }
+    const InitialCluster founders = members_of(identity.founders);
+    if (match_initial_cluster(founders, settings_.listed) != ClusterMatch::stored_wins) {
+        return {LifeStep::Action::run};
+    }
+    return {
+        .action = LifeStep::Action::run,
+        .reason = fmt::format("ignoring --initial-cluster: {} was created with another list, {}",
+                              settings_.data_dir, initial_cluster_text(founders))};
+}
+
 LifeStep Lifecycle::refuse(int exit_status, std::string reason) {
-    phase_ = NodePhase::refused;
+    enter(NodePhase::refused);
     return {
         .action = LifeStep::Action::exit, .exit_status = exit_status, .reason = std::move(reason)};
 }
@@ -180,7 +257,7 @@ std::vector<PeerProbe> Lifecycle::probes() const {
 
 // After the first sign of a cluster, this process never creates one.
 void Lifecycle::add_member(const std::string& http_address) {
-    phase_ = NodePhase::joining;
+    enter(NodePhase::joining);
     if (std::ranges::count(members_, http_address) == 0) {
         members_.push_back(http_address);
     }
@@ -200,7 +277,7 @@ void Lifecycle::read_probe(const PeerProbe& probe) {
                 ? "it is starting, knows an existing cluster, or has another --initial-cluster"
                 : reply->text;
     } else if (reply && disk_ && reply->is_retired == false) {
-        phase_ = members_.empty() ? NodePhase::refused : phase_;
+        enter(members_.empty() ? NodePhase::refused : phase_);
         obstacle = "it has no record of this data directory";
     } else if (reply) {
         add_member(reply->http_address);
@@ -236,7 +313,7 @@ void Lifecycle::read_survey(const Survey& survey) {
         obstacles_.push_back("--join: " + join.failure + ".");
     }
     if (const std::optional<raft::Hello>& caller = survey.inbox.caller) {
-        phase_ = phase_ == NodePhase::empty ? NodePhase::joining : phase_;
+        enter(phase_ == NodePhase::empty ? NodePhase::joining : phase_);
         was_called_ = true;
         if (settings_.trusts_callers) {
             add_targets(members_of({{caller->from, caller->raft_address}}));
@@ -292,7 +369,7 @@ LifeStep Lifecycle::create() {
         identity.founders.emplace_back(member.id, member.raft.text());
     }
     identity.members = identity.founders;
-    phase_ = NodePhase::member;
+    enter(NodePhase::member);
     disk_ = identity;
     return {.action = LifeStep::Action::run, .identity = std::move(identity)};
 }
@@ -303,7 +380,7 @@ LifeStep Lifecycle::on_admission(const AdmissionReply& reply, std::int64_t now_n
     using Kind = AdmissionReply::Kind;
     RAFT_ASSERT(phase_ == NodePhase::joining && !members_.empty());
     if (reply.kind == Kind::admitted) {
-        phase_ = NodePhase::member;
+        enter(NodePhase::member);
         disk_ = reply.identity;
         return {.action = LifeStep::Action::run, .identity = reply.identity};
     }
@@ -331,7 +408,8 @@ LifeStep Lifecycle::on_admission(const AdmissionReply& reply, std::int64_t now_n
 
 LifeStep Lifecycle::apply_or_survey() {
     if (!members_.empty()) {
-        status_ = status_.starts_with(goal()) ? status_ : goal();
+        // The obstacles of the last survey stay in the status while the goal is the same.
+        status_ = std::exchange(status_phase_, phase_) == phase_ ? status_ : goal();
         return {.action = LifeStep::Action::apply, .member = members_.front()};
     }
     obstacles_.resize(std::min(obstacles_.size(), shown_obstacles_max));
@@ -344,6 +422,7 @@ LifeStep Lifecycle::apply_or_survey() {
             "If most nodes have lost their data, run cairn recover on a node that still has it, or "
             "restore a backup.");
     }
+    status_phase_ = phase_;
     status_ =
         fmt::format("{}{}{}", goal(), obstacles_.empty() ? "" : " ", fmt::join(obstacles_, " "));
     return {LifeStep::Action::survey, phase_ == NodePhase::empty ? probe_pause_ns : join_pause_ns};

@@ -1,16 +1,19 @@
 // The life of a node: whether it creates a cluster, joins one, gives up its data, or stays out.
 //
-//   empty   -> member     all initial members are empty; with --wait-for-init, after `cairn init`
-//   empty   -> joining    any sign of a cluster
+//   empty   -> member     it has data; or all initial members are empty (with --wait-for-init,
+//                         after `cairn init`)
+//   empty   -> joining    any sign of a cluster; or it was replaced, or removed before its start
+//   empty   -> removed    it was removed while it ran
 //   joining -> member     the cluster has committed that it is a learner
 //   member  -> repairing  its files are damaged, and a majority of others can replace them
-//   member  -> removed    it was removed while it ran
-//   member  -> joining    it was replaced, or removed before its start
-//   joining -> refused    it has old data, and no member confirms that the cluster has given it up
+//   any     -> refused    it exits; or it has old data, and no member confirms that the cluster has
+//                         given it up
+//   refused -> joining    a member has confirmed that after all
 //
 // Lifecycle has no I/O and no clock. Each call takes an observation and returns the next step.
 // server/program/cluster_search.h runs the steps with sockets; the simulation has its own driver.
-// For one thread. Each start of the node uses a new object: only the disk may carry state over.
+// For one thread. Each start of the node, also after a removal, uses a new object that begins as
+// `empty`: only the disk may carry state over.
 #pragma once
 
 #include <cstdint>
@@ -19,6 +22,7 @@
 #include <string>
 #include <vector>
 
+#include "raft/core/configuration.h"
 #include "server/base/duration.h"
 #include "server/lifecycle/evidence.h"
 
@@ -54,7 +58,7 @@ struct LifeStep {
     std::optional<raft::Identity> identity = {};
     std::string member = {};  // an HTTP address
     int exit_status = 0;      // 2: the settings don't fit the data directory or the cluster
-    std::string reason = {};  // why the node exits, in one line
+    std::string reason = {};  // why the node exits, or a warning if it runs; one line
 };
 
 // Leaves out the addresses that are invalid.
@@ -74,6 +78,9 @@ class Lifecycle {
     LifeStep on_admission(const AdmissionReply& reply, std::int64_t now_ns);
     // The log or the snapshot of a member can't be read.
     LifeStep on_damage(const std::string& reason);
+    // A member has read its data. `newest` is the last configuration in its log. The step is to run
+    // or to exit.
+    LifeStep on_open(const raft::Identity& identity, const raft::Configuration& newest);
 
     NodePhase phase() const { return phase_; }
     const LifeSettings& settings() const { return settings_; }
@@ -83,6 +90,7 @@ class Lifecycle {
 
  private:
     bool is_initial_member() const { return has_member(settings_.initial_members, settings_.id); }
+    void enter(NodePhase phase);
     std::string objection_to_disk() const;
     void add_targets(const InitialCluster& members);
     void read_probe(const PeerProbe& probe);
@@ -107,6 +115,7 @@ class Lifecycle {
     // The nodes that are told to create the cluster, with their disk ids.
     std::map<raft::NodeId, std::uint64_t> orders_;
     std::string status_ = Presence().status;
+    std::optional<NodePhase> status_phase_;  // the phase whose goal status_ begins with
     InitState init_ = InitState::blocked;
 
     // These hold from one survey to the next.

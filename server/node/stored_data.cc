@@ -302,4 +302,15 @@ std::optional<OpenFailure> open_or_start_afresh(raft::DataDirectory& directory,
     return open_stored_data(directory, options, data);
 }
 
+raft::Configuration newest_configuration(const StoredData& data) {
+    raft::Configuration newest = data.metadata().log.start.configuration;
+    for (const raft::Entry& entry : data.metadata().log.start.entries) {
+        if (entry.kind == raft::EntryKind::configuration) {
+            // The entry was checked when it was read.
+            (void)raft::decode_configuration(entry.payload.view(), newest);
+        }
+    }
+    return newest;
+}
+
 }  // namespace cairn::server

@@ -75,4 +75,7 @@ std::optional<OpenFailure> open_or_start_afresh(raft::DataDirectory& directory,
                                                 const StorageOptions& options, StoredData& data,
                                                 Lifecycle& life);
 
+// Returns the last configuration in the metadata's log, committed or not.
+raft::Configuration newest_configuration(const StoredData& data);
+
 }  // namespace cairn::server

@@ -33,22 +33,25 @@ std::string problem_detail(const HttpReply& attempt) {
                       : "HTTP status " + std::to_string(attempt.status);
 }
 
+// A node before version 22 says that only in the text of its error.
+bool is_from_standby(const HttpReply& reply) {
+    return reply.is_standby || problem_detail(reply).starts_with(standby_status_prefix);
+}
+
 AdmissionReply failed_admission(const HttpReply& reply) {
     using Kind = AdmissionReply::Kind;
     Kind kind = Kind::rejected;
-    const std::string detail = problem_detail(reply);
     if (!reply.failure.empty()) {
         kind = reply.is_final ? Kind::rejected : Kind::no_response;
     } else if (reply.status == 401 || reply.status == 403) {
         kind = Kind::unauthorized;
-    } else if ((reply.status == 503 || reply.status == 504) &&
-               !detail.starts_with(standby_status_prefix)) {
+    } else if ((reply.status == 503 || reply.status == 504) && !is_from_standby(reply)) {
         kind = Kind::no_majority;
     } else if (reply.status >= 500 || reply.status == 408 || reply.status == 429 ||
-               detail.starts_with(standby_status_prefix)) {
+               is_from_standby(reply)) {
         kind = Kind::no_response;
     }
-    return {kind, detail};
+    return {kind, problem_detail(reply)};
 }
 
 HttpReply get_cluster(HttpClient& client, const Endpoint& member) {
@@ -136,7 +139,7 @@ JoinStatus get_join_status(HttpClient& client, const Endpoint& address) {
                 reply.failure};
     }
     nlohmann::json json = nlohmann::json::parse(reply.body, nullptr, false);
-    if (!json.is_object() || problem_detail(reply).starts_with(standby_status_prefix)) {
+    if (!json.is_object() || is_from_standby(reply)) {
         return {Kind::nothing, "no member of a cluster is at this address"};
     }
     if (reply.status == 503 || json["term"] == 0) {

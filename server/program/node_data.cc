@@ -81,68 +81,14 @@ std::optional<StartRefusal> NodeData::open(const ServeOptions& options) {
             open_or_start_afresh(*directory_, storage_options(options), data_, *life_)) {
         return StartRefusal{failure->kind == OpenFailure::Kind::foreign ? 2 : 1, failure->reason};
     }
-    return check_cluster_options(options);
-}
-
-// The options can't change the cluster of a node that has data. If that would leave the operator
-// with several clusters in place of the one that the options describe, the node doesn't start. At
-// most one cluster can have a majority of a list.
-std::optional<StartRefusal> NodeData::check_cluster_options(const ServeOptions& options) const {
-    if (identity().joined) {
-        return std::nullopt;
+    step_ = life_->on_open(identity(), newest_configuration(data_));
+    if (step_.action == LifeStep::Action::exit) {
+        return StartRefusal{step_.exit_status, step_.reason};
     }
-    const std::set<raft::NodeId> known = ids_ever_known();
-    const std::string has_data = options.data_dir + " has the data of the cluster " +
-                                 initial_cluster_text(members_of(identity().members));
-    if (options.join && !options.initial_cluster && known.size() == 1) {
-        return StartRefusal{2,
-                            "--join: " + has_data +
-                                ", which was started on its own and can't merge with another; to "
-                                "join, use an empty data directory; to stay alone, remove --join"};
-    }
-    if (!options.initial_cluster) {
-        return std::nullopt;
-    }
-    const auto known_count =
-        std::ranges::count_if(*options.initial_cluster,
-                              [&](const InitialMember& each) { return known.contains(each.id); });
-    if (2 * static_cast<std::size_t>(known_count) <= options.initial_cluster->size()) {
-        return StartRefusal{
-            2,
-            "--initial-cluster: " + has_data +
-                ", which was created without the other nodes of this list; to keep the data, "
-                "remove "
-                "--initial-cluster and start the other nodes with --join; to form a new cluster, "
-                "give every node an empty data directory, or restore a backup on each with this "
-                "list"};
-    }
-    const InitialCluster stored = members_of(identity().founders);
-    if (match_initial_cluster(stored, options.initial_cluster) == ClusterMatch::stored_wins) {
-        spdlog::warn("ignoring --initial-cluster: {} was created with another list, {}",
-                     options.data_dir, initial_cluster_text(stored));
+    if (!step_.reason.empty()) {
+        spdlog::warn("{}", step_.reason);
     }
     return std::nullopt;
-}
-
-// Founders, members and former members. A recovery counts the other members as removed.
-std::set<raft::NodeId> NodeData::ids_ever_known() const {
-    std::set<raft::NodeId> ids;
-    for (const Addresses* known : {&identity().founders, &identity().members}) {
-        for (const auto& [id, address] : *known) {
-            ids.insert(id);
-        }
-    }
-    raft::Configuration newest = data_.metadata().log.start.configuration;
-    for (const raft::Entry& entry : data_.metadata().log.start.entries) {
-        if (entry.kind == raft::EntryKind::configuration) {
-            (void)raft::decode_configuration(entry.payload.view(),
-                                             newest);  // checked when it was read
-        }
-    }
-    const std::vector<raft::NodeId> members = newest.members();
-    ids.insert(members.begin(), members.end());
-    ids.insert(newest.removed.begin(), newest.removed.end());
-    return ids;
 }
 
 std::optional<StartRefusal> NodeData::claim(const ServeOptions& options,

@@ -5,7 +5,6 @@
 
 #include <memory>
 #include <optional>
-#include <set>
 #include <string>
 
 #include "fsm/catalog.h"
@@ -48,9 +47,6 @@ class NodeData {
     raft::DataDirectory& directory() { return *directory_; }
 
  private:
-    std::optional<StartRefusal> check_cluster_options(const ServeOptions& options) const;
-    std::set<raft::NodeId> ids_ever_known() const;
-
     std::unique_ptr<raft::DataDirectory> directory_;
     std::unique_ptr<Lifecycle> life_;
     LifeStep step_;

@@ -43,7 +43,7 @@ HttpResponse respond_in_standby(const HttpRequest& request, const StandbyOptions
                                 const Presence& presence, const std::string& admin_token_hash,
                                 Inbox& inbox) {
     if (const auto refused = host_refusal(request, options.allowed_hosts)) {
-        // Without the prefix, a node with --join would take this one for a member.
+        // Without the prefix, an older node with --join would take this one for a member.
         return HttpProblem(421, Code::forbidden, Reason::host_not_allowed,
                            fmt::format("{} {}", standby_status_prefix, *refused));
     }
@@ -83,7 +83,8 @@ std::optional<std::string> standby_response(std::span<char> received, const Stan
     if (response.problem) {
         response.problem->problem.outcome = Outcome::not_applied;
     }
-    response.add_lines("Cairn-Index: 0\r\nCairn-Node: ", presence.node_id, "\r\nCairn-Leader: 0");
+    response.add_lines("Cairn-Index: 0\r\nCairn-Node: ", presence.node_id,
+                       "\r\nCairn-Leader: 0\r\nCairn-Member: false");
     add_cors_headers(head.request, {options.allowed_origins}, response);
     std::string bytes = last_response_bytes(std::move(response));
     if (head.request.method == "HEAD") {

@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <iterator>
+#include <utility>
 
 #include "server/base/byte_size.h"
 
@@ -37,8 +38,6 @@ constexpr CauseNames cause_names[] = {
     {Code::internal, 500, Reason::internal_error},
 };
 static_assert(std::size(cause_names) == static_cast<std::size_t>(Cause::internal) + 1);
-
-constexpr std::string_view store_is_full = "The store is full.";
 
 // Until somebody frees space, or the next snapshot does.
 constexpr int disk_full_retry_after_s = 10;
@@ -171,7 +170,7 @@ Problem problem_of(Failure failure, std::string_view error, std::uint64_t leader
 }
 
 void name_reached_limit(Problem& problem, std::uint64_t quota_bytes, bool has_stores) {
-    if (problem.detail != store_is_full) {
+    if (!std::exchange(problem.lacks_limit, false)) {
         return;
     }
     if (quota_bytes == 0 && has_stores) {
@@ -202,7 +201,9 @@ Problem problem_of(const fsm::Output& output, std::string_view idempotency_key) 
         case fsm::Status::forbidden:
             return {Cause::forbidden, "Your token doesn't allow this."};
         case fsm::Status::store_full:
-            return {Cause::quota_exceeded, std::string(store_is_full)};
+            return {.cause = Cause::quota_exceeded,
+                    .detail = "The store is full.",
+                    .lacks_limit = true};
         case fsm::Status::grant_full:
             return {Cause::quota_exceeded,
                     "The write would exceed the max_bytes of your token's grant.",

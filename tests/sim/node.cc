@@ -345,6 +345,9 @@ std::string SimNode::open_data(server::StoredData& data) {
         }
         durable_ = {};
     }
+    if (!failure && on_open) {
+        on_open(identity_, server::newest_configuration(data));
+    }
     return failure ? failure->reason : std::string();
 }
 

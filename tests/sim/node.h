@@ -77,6 +77,9 @@ class SimNode final : public Host,
             BatchListener& listener);
     ~SimNode() override;
 
+    // If set, it is called at each start with what the node has read from its disk.
+    std::function<void(const raft::Identity&, const raft::Configuration&)> on_open;
+
     raft::NodeId id() const { return id_; }
     bool is_running() const { return replica_ != nullptr && !dying_; }
     bool is_paused() const { return paused_; }

@@ -21,6 +21,23 @@ Pod::Pod(const Surroundings& world, Pods& pods, raft::NodeId id, raft::NodeId in
         settings_.listed.push_back(server::members_of({{member, raft_address_of(member)}}).at(0));
     }
     settings_.initial_members = settings_.listed;
+    node_.on_open = std::bind_front(&Pod::check_settings, this);
+}
+
+// The pod's own settings always fit its data. A list with as many strangers would make a second
+// cluster possible.
+void Pod::check_settings(const raft::Identity& identity, const raft::Configuration& newest) {
+    using Action = server::LifeStep::Action;
+    const server::LifeStep step = life_->on_open(identity, newest);
+    require(step.action == Action::run, "node ", settings_.id, " exits: ", step.reason);
+    server::LifeSettings grown = settings_;
+    for (const server::InitialMember& member : settings_.listed) {
+        grown.listed.push_back({member.id + 100, {"new-" + member.raft.host, member.raft.port}});
+    }
+    server::Lifecycle other(grown, identity, 0);
+    require(identity.joined || other.start().action == Action::exit ||
+                other.on_open(identity, newest).action == Action::exit,
+            "node ", settings_.id, " runs with a list of which it knows no majority");
 }
 
 void Pod::start(const std::optional<server::Retirement>& retirement) {

@@ -51,6 +51,7 @@ class Pod final : public Host, public BatchListener {
  private:
     void after(std::int64_t ns, std::function<void()> action);
     void take(const server::LifeStep& step);
+    void check_settings(const raft::Identity& identity, const raft::Configuration& newest);
     void survey();
     void apply(raft::NodeId member);
     // Null if the lookup fails or the network is cut.

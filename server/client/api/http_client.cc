@@ -152,6 +152,7 @@ Task exchange(Stream& stream, HttpTransfer& transfer) {
     reply.date = std::string(parser.get()[http::field::date]);
     reply.content_type = std::string(parser.get()[http::field::content_type]);
     reply.node = std::string(parser.get()["Cairn-Node"]);
+    reply.is_standby = parser.get()["Cairn-Member"] == "false";
     reply.digest = std::string(parser.get()["Repr-Digest"]);
     for (auto [vary, end] = parser.get().equal_range(http::field::vary); vary != end; ++vary) {
         reply.has_stores =

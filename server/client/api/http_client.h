@@ -49,6 +49,7 @@ struct HttpReply {
     std::string body;
     bool has_stores = false;  // the header Vary says that the cluster has several
     std::string node = {};    // the header Cairn-Node
+    bool is_standby = false;  // the header Cairn-Member says that the node is in no cluster
 };
 
 struct HttpPatience {

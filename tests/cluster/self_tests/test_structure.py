@@ -1,4 +1,4 @@
-"""tests/check_structure finds violations of the TypeScript layers, and import cycles."""
+"""tests/check_structure finds violations of the layers, and import cycles."""
 import runpy
 import tempfile
 from pathlib import Path
@@ -27,6 +27,13 @@ def test_typescript_imports_no_higher_layer():
         assert "past/a.ts is in a higher layer" in problems_of({"past/a.ts": "", "parts/b.tsx": form % "../past/a"})
         assert "higher layer" in problems_of({CLIENT + "c.ts": form % "../../../dashboard/src/base/a"})
     assert "in no layer" in problems_of({"new/a.ts": ""})
+
+
+def test_the_client_includes_no_higher_layer():
+    wrong_include = runpy.run_path(str(Path(harness.ROOT, "tests/check_structure")))["wrong_include"]
+    assert wrong_include("server/client/import/a.cc", '"server/client/values/b.h"') is None
+    assert "higher layer" in wrong_include("server/client/values/a.cc", '"server/client/import/b.h"')
+    assert "in no layer" in wrong_include("server/client/new/a.cc", "<string>")
 
 
 def test_typescript_has_no_import_cycle():
