@@ -61,7 +61,7 @@ ClusterStatus NodeHost::cluster_status(const Replica& store) const {
     });
     // A node that still replays its log could report that a rollback is possible when it no
     // longer is.
-    if (auto upgrade = upgrade_.status(steady_ns_); !upgrade || metadata_.has_caught_up()) {
+    if (auto upgrade = members_.upgrade.status(steady_ns_); !upgrade || metadata_.has_caught_up()) {
         status.cluster_version = metadata_.version();
         status.upgrade = std::move(upgrade);
     }
@@ -69,7 +69,7 @@ ClusterStatus NodeHost::cluster_status(const Replica& store) const {
     status.rejoins = cluster.committed_configuration().rejoins;
     status.removed = cluster.configuration().removed;
     raft::Index last_index = status.last_index;
-    if (const LinkProbe::Link* leader = links_.link(status.leader);
+    if (const LinkProbe::Link* leader = peers_.links.link(status.leader);
         leader != nullptr && &core == &cluster) {
         last_index = std::max(last_index, leader->stable_index.value_or(0));
     }
@@ -87,7 +87,7 @@ MemberStatus NodeHost::member_status(const Replica& store, raft::NodeId id,
     const raft::Core& cluster = metadata_.core();
     MemberStatus member;
     member.id = id;
-    fsm::ClientAddress address = addresses_.find(id, peers);
+    fsm::ClientAddress address = members_.addresses.find(id, peers);
     member.http_address = std::move(address.http_address);
     member.etcd_url = std::move(address.etcd_url);
     std::uint64_t disk_id = 0;  // that it runs with, which may be newer than the recorded one
@@ -107,8 +107,8 @@ MemberStatus NodeHost::member_status(const Replica& store, raft::NodeId id,
         member.raft_address = peer->raft_address;
         is_wiped = peer->has_other_data && !peer->heard;
         disk_id = peer->heard ? peer->disk_id : 0;
-        member.is_catching_up =
-            heartbeat_.reports().contains(id) && heartbeat_.reports().at(id).is_catching_up;
+        member.is_catching_up = peers_.heartbeat.reports().contains(id) &&
+                                peers_.heartbeat.reports().at(id).is_catching_up;
         member.state = !peer->connected && !peer->heard ? "unreachable"
                        : id == core.leader_id()         ? "leader"
                                                         : "follower";
@@ -118,7 +118,7 @@ MemberStatus NodeHost::member_status(const Replica& store, raft::NodeId id,
         member.disk_id = detail->disk_id;
     }
     member.voter = !is_wiped && health_.is_voter(id, disk_id != 0 ? disk_id : member.disk_id);
-    if (const LinkProbe::Link* link = links_.link(id)) {
+    if (const LinkProbe::Link* link = peers_.links.link(id)) {
         member.rtt_ns = link->rtt_ns;
         member.hears = LinkProbe::hears(*link, steady_ns_);
         member.reaches = LinkProbe::reaches(*link, steady_ns_);
@@ -130,11 +130,12 @@ MemberStatus NodeHost::member_status(const Replica& store, raft::NodeId id,
         found != progress.end()) {
         member.match_index = found->match_index;
     }
-    if (const fsm::Limits* limits = limits_.of(id)) {
+    if (const fsm::Limits* limits = members_.limits.of(id)) {
         member.max_data_bytes = limits->data_bytes_max;
     }
-    if (!disks_.is_healthy(id)) {
-        member.disk_problem = disks_.state_of(id) == v1::DiskReport::FULL ? "full" : "failing";
+    if (!members_.disks.is_healthy(id)) {
+        member.disk_problem =
+            members_.disks.state_of(id) == v1::DiskReport::FULL ? "full" : "failing";
     }
     if (member.match_index) {
         member.lag = last_index - std::min(last_index, *member.match_index);
@@ -182,8 +183,8 @@ std::string NodeHost::why_not_ready(const Replica& store, Failure failure) const
         return failure == Failure::timeout ? "The leader didn't respond in time."
                                            : "There is no leader, or it can't be reached.";
     }
-    if (disk_.is_stalled() || node_.storage.is_full()) {
-        return disk_.is_stalled() ? "The disk is stalled." : "The disk is full.";
+    if (resources_.disk.is_stalled() || node_.storage.is_full()) {
+        return resources_.disk.is_stalled() ? "The disk is stalled." : "The disk is full.";
     }
     if (store.summary().is_suspended()) {
         return "The store is suspended.";
@@ -200,8 +201,9 @@ std::string NodeHost::why_not_ready(const Replica& store, Failure failure) const
 // Whether this is a new cluster that gets its limits in a moment.
 bool NodeHost::is_about_to_begin() const {
     return metadata_.is_new() && options_.supported_version >= fsm::limits_version &&
-           std::ranges::all_of(metadata_.core().configuration().members(),
-                               [&](raft::NodeId member) { return limits_.of(member) != nullptr; });
+           std::ranges::all_of(
+               metadata_.core().configuration().members(),
+               [&](raft::NodeId member) { return members_.limits.of(member) != nullptr; });
 }
 
 std::string NodeHost::why_node_not_ready(bool is_confirmed) {
@@ -222,9 +224,9 @@ std::string NodeHost::why_node_not_ready(bool is_confirmed) {
 
 // The gateways accept browser requests from pages that other members serve.
 void NodeHost::note_addresses() {
-    addresses_.on_change();
+    members_.addresses.on_change();
     std::vector<std::string> addresses = {options_.http_address};
-    for (auto& [member, address] : addresses_.all()) {
+    for (auto& [member, address] : members_.addresses.all()) {
         if (member != metadata_.self()) {
             addresses.push_back(std::move(address.http_address));
         }

@@ -5,7 +5,7 @@
 #include <spdlog/spdlog.h>
 
 #include "server/base/duration.h"
-#include "server/node/store_members.h"
+#include "server/node/members/store_members.h"
 
 namespace cairn::server {
 
@@ -51,22 +51,14 @@ NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions o
       stores_(core, std::move(data), options_, node_, state_),
       metadata_(stores_),
       follower_(stores_, metadata_, options_, node_, state_),
-      commits_(stores_, metadata_, options_, node_.runner),
-      limits_(metadata_.core(), node_.transport, options_.limits),
-      disk_(stores_, node_.storage, node_.runner, options_.disk, steady_ns_),
-      disks_(metadata_.node(), node_.transport),
-      links_(node_.transport, metadata_.core().id(), steady_ns_),
-      heartbeat_(stores_, metadata_, quiescence_, node_.transport),
-      health_(stores_, metadata_, heartbeat_, state_, node_.clock, 4 * options_.disk.stall_ns),
+      resources_(stores_, metadata_, options_, node_, state_, steady_ns_),
+      peers_(stores_, metadata_, options_, node_, state_, steady_ns_),
+      health_(stores_, metadata_, peers_.heartbeat, state_, node_.clock,
+              4 * options_.disk.stall_ns),
       procedures_(node_.request_turn),
-      membership_(metadata_.node(), node_.transport, options_.membership, removal_, procedures_,
-                  [this] { return cluster_status(); }),
-      catalog_(stores_, metadata_, heartbeat_, health_, procedures_),
-      access_(parts_, heartbeat_, node_.clock),
-      admin_(parts_),
-      uploads_(options_, node_.runner, history_space_, node_.request_turn),
-      creator_(parts_, uploads_, history_space_, links_, node_.runner, options_, state_,
-               node_.clock) {
+      catalog_(stores_, metadata_, health_, peers_, resources_.history_space, procedures_, options_,
+               node_, state_),
+      members_(catalog_.parts, options_, node_, [this] { return cluster_status(); }, steady_ns_) {
     procedures_.turn(steady_ns_);
     state_.answer_status = std::bind_front(&NodeHost::answer_status, this);
 }
@@ -75,7 +67,7 @@ NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions o
 
 void NodeHost::submit(AnyRequest request, ReplyChannel& channel) {
     if (Request* const access = data_access_of(request)) {
-        access->neighbors_per_s = static_cast<float>(neighbors_.record(access->store));
+        access->neighbors_per_s = static_cast<float>(resources_.neighbors.record(access->store));
     }
     std::visit([&](auto& some) { route(std::move(some), channel); }, request);
 }
@@ -83,7 +75,7 @@ void NodeHost::submit(AnyRequest request, ReplyChannel& channel) {
 template <class SomeRequest>
 void NodeHost::route(std::shared_ptr<SomeRequest> request, ReplyChannel& channel) {
     if (!request->administrator || stopped_ || !is_linearizable(*request) ||
-        access_.admits(*request->administrator)) {
+        catalog_.access.admits(*request->administrator)) {
         return dispatch(std::move(request), channel);
     }
     node_.request_turn();
@@ -95,7 +87,8 @@ void NodeHost::route(std::shared_ptr<SomeRequest> request, ReplyChannel& channel
 
 Procedure<> NodeHost::dispatch_when_confirmed(std::shared_ptr<Request> request,
                                               std::function<void()> go_on) {
-    const Failure failure = co_await access_.confirm(*request->administrator, request->deadline_ns);
+    const Failure failure =
+        co_await catalog_.access.confirm(*request->administrator, request->deadline_ns);
     request->timeout_ms = static_cast<int>(
         std::max<std::int64_t>((request->deadline_ns - steady_ns_) / ns_per_ms, 1));
     failure == Failure::none ? go_on() : answer(request, failure);
@@ -108,7 +101,7 @@ void NodeHost::dispatch(std::shared_ptr<SomeRequest> request, ReplyChannel& chan
         is_for_store = !request->query.of_all_stores;
     } else if constexpr (std::is_same_v<SomeRequest, Asked<Write>>) {
         is_for_store = !request->query.spans_stores;
-    } else if constexpr (requires { start(request); }) {
+    } else if constexpr (requires { start(request); } || requires { catalog_.start(request); }) {
         is_for_store = false;
     }
     if (Replica* const replica = is_for_store ? stores_.replica_of(request->store) : nullptr) {
@@ -120,6 +113,8 @@ void NodeHost::dispatch(std::shared_ptr<SomeRequest> request, ReplyChannel& chan
         answer(request, stopped_ ? Failure::draining : Failure::no_leader);
     } else if constexpr (requires { start(request); }) {
         start(std::move(request));
+    } else if constexpr (requires { catalog_.start(request); }) {
+        catalog_.start(request);
     }
 }
 
@@ -149,19 +144,19 @@ void NodeHost::turn() {
     watch_disks();
     stores_.turn();
     follower_.turn();
-    memory_.turn(steady_ns_);
-    disk_.turn();
+    resources_.memory.turn(steady_ns_);
+    resources_.disk.turn();
     if (metadata_.take_configuration_change()) {
-        records_.on_change();
-        addresses_.on_change();
+        members_.records.on_change();
+        members_.addresses.on_change();
     }
-    addresses_.turn(steady_ns_);
-    heartbeat_.turn(steady_ns_);
+    members_.addresses.turn(steady_ns_);
+    peers_.heartbeat.turn(steady_ns_);
     procedures_.turn(steady_ns_);
-    membership_.finish_removal();
-    records_.turn(steady_ns_, metadata_.version());
+    members_.membership.finish_removal();
+    members_.records.turn(steady_ns_, metadata_.version());
     node_.view.all_data_bytes.store(state_.used.data_bytes, std::memory_order_relaxed);
-    node_.view.freed_bytes.store(data_peak_.freed(state_.used.data_bytes, steady_ns_),
+    node_.view.freed_bytes.store(resources_.data_peak.freed(state_.used.data_bytes, steady_ns_),
                                  std::memory_order_relaxed);
     node_.transport.flush();
     for (ReplyChannel* channel : channels_) {
@@ -170,62 +165,64 @@ void NodeHost::turn() {
 }
 
 void NodeHost::watch_disks() {
-    disks_.update(disk_.state(), leads_any_, steady_ns_);
-    state_.is_disk_stalled = disk_.is_stalled();
-    state_.lacks_disk_room = disks_.lacks_room();
-    state_.unhealthy = disks_.unhealthy();
+    members_.disks.update(resources_.disk.state(), leads_any_, steady_ns_);
+    state_.is_disk_stalled = resources_.disk.is_stalled();
+    state_.lacks_disk_room = members_.disks.lacks_room();
+    state_.unhealthy = members_.disks.unhealthy();
 }
 
 void NodeHost::tick() {
     steady_ns_ = node_.clock.steady_ns();
-    disk_.tick(steady_ns_);
-    history_space_.tick(steady_ns_, uploads_.bytes());
+    resources_.disk.tick(steady_ns_);
+    resources_.history_space.tick(steady_ns_, catalog_.uploads.bytes());
     watch_disks();
-    count_receiving();
-    state_.have_peers_had_time = links_.is_due(steady_ns_);
-    state_.is_upgrade_due = state_.have_peers_had_time && upgrade_.tick(steady_ns_);
+    peers_.tick(steady_ns_);
+    state_.have_peers_had_time = peers_.links.is_due(steady_ns_);
+    state_.is_upgrade_due = state_.have_peers_had_time && members_.upgrade.tick(steady_ns_);
     if (state_.have_peers_had_time) {
-        links_.tick(metadata_.core().configuration().members(),
-                    metadata_.core().log().stable_index(), steady_ns_,
-                    history_space_.spare_bytes());
-        limits_.tell_all();
+        peers_.links.tick(metadata_.core().configuration().members(),
+                          metadata_.core().log().stable_index(), steady_ns_,
+                          resources_.history_space.spare_bytes());
+        members_.limits.tell_all();
         note_addresses();
         report_lineages();
-        uploads_.tick(steady_ns_);
+        catalog_.uploads.tick(steady_ns_);
     }
-    metadata_.set_limits(memory_.set_limits(limits_));
-    quiescence_.tick(steady_ns_);
+    metadata_.set_limits(resources_.memory.set_limits(members_.limits));
+    peers_.quiescence.tick(steady_ns_);
     stores_.for_each_awake(
         [&, utc_ns = node_.clock.utc_ns()](Replica& replica) { replica.tick(steady_ns_, utc_ns); });
     const bool wants_leaderships =
-        !is_stopping_ && disks_.is_healthy(metadata_.core().id()) && have_stores_caught_up_;
-    if (heartbeat_.tick(wants_leaderships, !have_stores_caught_up_, steady_ns_) && !stopped_) {
+        !is_stopping_ && members_.disks.is_healthy(metadata_.core().id()) && have_stores_caught_up_;
+    if (peers_.heartbeat.tick(wants_leaderships, !have_stores_caught_up_, steady_ns_) &&
+        !stopped_) {
         tend_stores();
-        quiescence_.quiesce_idle(steady_ns_);
+        peers_.quiescence.quiesce_idle(steady_ns_);
     }
 }
 
 void NodeHost::tend_stores() {
     have_stores_caught_up_ = have_stores_caught_up_ || health_.have_all_caught_up();
     leads_any_ = stores_.leads_any();
-    neighbors_.tick(steady_ns_);
-    eraser_.tick();  // it must see a deleted store before the next line removes it
-    stores_.remove_closed(metadata_.snapshot_index(), commits_.saved_tombstones(), steady_ns_);
+    resources_.neighbors.tick(steady_ns_);
+    catalog_.eraser.tick();  // it must see a deleted store before the next line removes it
+    stores_.remove_closed(metadata_.snapshot_index(), resources_.commits.saved_tombstones(),
+                          steady_ns_);
     follower_.tick();
-    memory_.tick(steady_ns_);
-    commits_.tick(steady_ns_);
+    resources_.memory.tick(steady_ns_);
+    resources_.commits.tick(steady_ns_);
     health_.tick(steady_ns_);
-    creator_.tick();
-    admin_.tick();
+    catalog_.creator.tick();
+    catalog_.admin.tick();
     if (leads_any_) {
         follow_members(stores_, metadata_, steady_ns_);
     }
-    balancer_.tick(steady_ns_);
-    state_.on_probation = balancer_.on_probation();
+    peers_.balancer.tick(steady_ns_);
+    state_.on_probation = peers_.balancer.on_probation();
 }
 
 void NodeHost::on_persisted(raft::GroupId group, raft::Sequence sequence) {
-    disk_.on_persisted();
+    resources_.disk.on_persisted();
     if (const HostedStore* const store = stores_.find(group)) {
         store->replica()->on_persisted(sequence);
     }
@@ -276,7 +273,7 @@ void NodeHost::on_message(raft::Message message) {
         store->disowned_by =
             std::holds_alternative<raft::AppendEntries>(message) ? 0 : store->disowned_by;
         if (serves_client(message, metadata_)) {
-            neighbors_.record(store->id());
+            resources_.neighbors.record(store->id());
         }
         stores_.note_due(*store);
         store->replica()->on_message(std::move(message));
@@ -290,89 +287,46 @@ void NodeHost::on_application(raft::NodeId from, std::string_view bytes) {
         return;
     }
     HostedStore* const store = stores_.find(ClusterMetadata::store_of(note_));
-    if (on_node_note(from)) {
+    if (peers_.on_note(from, note_) || members_.on_note(from, note_, steady_ns_)) {
+        if (note_.has_heartbeat()) {
+            members_.disks.on_heard(from, steady_ns_);
+        }
         return;
     }
     if (store != nullptr && store->replica() != nullptr) {
         if (!note_.forward_requests().empty()) {
-            neighbors_.record(store->id());
+            resources_.neighbors.record(store->id());
         }
         stores_.note_due(*store);
         store->replica()->on_note(from, note_);
     }
 }
 
-// Returns whether the note is for the node, and not for a store.
-bool NodeHost::on_node_note(raft::NodeId from) {
-    if (note_.has_membership_request()) {
-        const v1::MembershipRequest& request = note_.membership_request();
-        membership_.on_request(from, request, metadata_.tokens().may_administrate(request.sender()),
-                               steady_ns_);
-    } else if (note_.has_membership_reply()) {
-        membership_.on_reply(from, note_.membership_reply());
-    } else if (note_.has_ping()) {
-        links_.on_ping(from, note_.ping(), node_.clock.steady_ns());
-    } else if (note_.has_pong()) {
-        links_.on_pong(from, note_.pong(), node_.clock.steady_ns());
-    } else if (note_.has_limits()) {
-        limits_.on_told(from, fsm::decode_limits(note_.limits()));
-    } else if (note_.has_upgrade()) {
-        upgrade_.on_report(from, note_.upgrade(), steady_ns_);
-    } else if (note_.has_disk()) {
-        disks_.on_report(from, note_.disk().state(), steady_ns_);
-    } else if (note_.has_heartbeat()) {
-        heartbeat_.on_heartbeat(from, note_.heartbeat(), node_.clock.steady_ns());
-        disks_.on_heard(from, steady_ns_);
-    } else if (note_.has_heartbeat_reply()) {
-        heartbeat_.on_reply(from, note_.heartbeat_reply(), node_.clock.steady_ns());
-    } else {
-        return false;
-    }
-    return true;
-}
-
-// The messages of all stores wait behind a large one. They learn of it once in each tick.
-void NodeHost::on_receiving(raft::NodeId peer, bool entries) {
-    receiving_[peer] = receiving_[peer] || entries;
-}
-
-void NodeHost::count_receiving() {
-    for (const auto& [peer, entries] : std::exchange(receiving_, {})) {
-        quiescence_.on_receiving(peer);
-        for (const auto& [id, store] : stores_.awake()) {
-            // A leader that has stepped down must not be kept because it leads another store.
-            store->replica()->on_receiving(peer, entries && store->disowned_by != peer, steady_ns_);
-        }
-    }
-}
-
 void NodeHost::on_peer_connected(raft::NodeId peer) {
     stores_.for_each([peer](Replica& replica) { replica.on_peer_connected(peer); });
-    limits_.tell(peer);
-    disks_.on_connected(peer);
-    heartbeat_.on_connected();
-    upgrade_.on_connection_change(peer);
+    members_.on_peer_connected(peer);
+    peers_.heartbeat.on_connected();
     note_addresses();
 }
 
 void NodeHost::on_peer_disconnected(raft::NodeId peer) {
-    quiescence_.on_interrupted(peer);
+    peers_.quiescence.on_interrupted(peer);
     stores_.for_each([peer](Replica& replica) { replica.on_peer_disconnected(peer); });
-    upgrade_.on_connection_change(peer);
+    members_.upgrade.on_connection_change(peer);
 }
 
 void NodeHost::on_removed(raft::NodeId by) {
-    records_.on_removed(by, false);
+    members_.records.on_removed(by, false);
     node_.request_turn();
 }
 
 void NodeHost::on_replaced(raft::NodeId by) {
-    records_.on_removed(by, true);
+    members_.records.on_removed(by, true);
     node_.request_turn();
 }
 
 void NodeHost::on_disk_replaced(raft::NodeId peer, std::uint64_t disk_id) {
-    records_.on_disk_replaced(peer, disk_id);
+    members_.records.on_disk_replaced(peer, disk_id);
     node_.request_turn();
 }
 

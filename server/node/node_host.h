@@ -10,22 +10,11 @@
 #include <string>
 #include <vector>
 
-#include "server/node/address_book.h"
-#include "server/node/catalog_follower.h"
-#include "server/node/cluster_access.h"
-#include "server/node/commit_saver.h"
-#include "server/node/file_eraser.h"
-#include "server/node/history_space.h"
-#include "server/node/leader_balancer.h"
-#include "server/node/member_disks.h"
-#include "server/node/member_limits.h"
-#include "server/node/member_removal.h"
-#include "server/node/neighbor_rate.h"
-#include "server/node/recent_peak.h"
-#include "server/node/store_admin.h"
-#include "server/node/store_creator.h"
-#include "server/node/store_memory.h"
-#include "server/node/upgrade_keeper.h"
+#include "server/node/catalog/catalog_follower.h"
+#include "server/node/catalog/node_catalog.h"
+#include "server/node/members/node_members.h"
+#include "server/node/peers/node_peers.h"
+#include "server/node/resources/node_resources.h"
 
 namespace cairn::server {
 
@@ -55,11 +44,11 @@ class NodeHost final : public raft::TransportReceiver {
 
     const ClusterMetadata& metadata() const { return metadata_; }
     const StoreHealth& health() const { return health_; }
-    const CommitSaver& commits() const { return commits_; }
+    const CommitSaver& commits() const { return resources_.commits; }
     const StoreSet& stores() const { return stores_; }
     const NodeState& state() const { return state_; }
-    const DiskMonitor& disk() const { return disk_; }
-    const Membership& membership() const { return membership_; }
+    const DiskMonitor& disk() const { return resources_.disk; }
+    const Membership& membership() const { return members_.membership; }
     // The cluster as this node sees it, with the leader and the indexes of one store.
     ClusterStatus cluster_status(const Replica& store) const;
     // This overload reports the leader and the indexes of the metadata.
@@ -68,14 +57,16 @@ class NodeHost final : public raft::TransportReceiver {
     // raft::TransportReceiver
     void on_message(raft::Message message) override;
     void on_application(raft::NodeId from, std::string_view bytes) override;
-    void on_receiving(raft::NodeId peer, bool entries) override;
+    void on_receiving(raft::NodeId peer, bool entries) override {
+        peers_.on_receiving(peer, entries);
+    }
     void on_peer_connected(raft::NodeId peer) override;
     void on_peer_disconnected(raft::NodeId peer) override;
     void on_removed(raft::NodeId by) override;
     void on_replaced(raft::NodeId by) override;
-    raft::DiskRecord disk_record() const override { return records_.disk_record(); }
+    raft::DiskRecord disk_record() const override { return members_.records.disk_record(); }
     bool continues(const raft::LogPosition& committed) const override {
-        return records_.continues(committed);
+        return members_.records.continues(committed);
     }
     void on_disk_replaced(raft::NodeId peer, std::uint64_t disk_id) override;
     void on_claimed(raft::NodeId by) override;
@@ -92,35 +83,17 @@ class NodeHost final : public raft::TransportReceiver {
                                         std::function<void()> go_on);
     // The requests that aren't for one store.
     void start(AskedPointer<GetMetrics> asked);
-    void start(AskedPointer<ChangeMember> asked) { membership_.submit(std::move(asked)); }
-    void start(const AskedPointer<ConfirmTokens>& asked) {
-        catalog_.serve(asked, admin_.run(*asked), Failure::draining);
-    }
+    void start(AskedPointer<ChangeMember> asked) { members_.membership.submit(std::move(asked)); }
     void start(const AskedPointer<FinishUpgrade>& asked) {
-        catalog_.serve(asked, upgrade_.run(*asked), Failure::interrupted);
+        catalog_.client.serve(asked, members_.upgrade.run(*asked), Failure::interrupted);
     }
-    void start(const AskedPointer<ListStores>& asked) {
-        catalog_.serve(asked, admin_.run(*asked), Failure::draining);
+    void start(AskedPointer<UploadPiece> asked) {
+        catalog_.uploads.submit(std::move(asked), steady_ns_);
     }
-    void start(const AskedPointer<GetStore>& asked) {
-        catalog_.serve(asked, admin_.run(*asked), Failure::draining);
-    }
-    void start(const AskedPointer<ChangeStore>& asked) {
-        catalog_.serve(asked, admin_.run(*asked), Failure::interrupted);
-    }
-    void start(const AskedPointer<CreateStore>& asked) {
-        catalog_.serve(asked, creator_.run(*asked), Failure::interrupted);
-    }
-    void start(const AskedPointer<Write>& asked) {
-        catalog_.serve(asked, access_.run(*asked), Failure::interrupted);
-    }
-    void start(AskedPointer<UploadPiece> asked) { uploads_.submit(std::move(asked), steady_ns_); }
 
-    bool on_node_note(raft::NodeId from);
     void watch_disks();
     void tend_stores();
     void report_lineages();
-    void count_receiving();
 
     // cluster_status.cc
     void answer_status(const Replica& store, AskedPointer<GetStatus> asked, Failure failure);
@@ -140,36 +113,15 @@ class NodeHost final : public raft::TransportReceiver {
     StoreSet stores_;
     ClusterMetadata metadata_;
     CatalogFollower follower_;
-    CommitSaver commits_;
-    StoreMemory memory_{stores_, metadata_, options_, node_.storage, state_};
-    HistorySpace history_space_{stores_, options_, node_.storage, state_};
-    MemberRecords records_{metadata_.node(), node_.transport, options_.records};
-    AddressBook addresses_{metadata_, node_.transport, options_};
-    MemberLimits limits_;
-    DiskMonitor disk_;
-    MemberDisks disks_;
-    LinkProbe links_;
-    Quiescence quiescence_{stores_, metadata_, state_, node_.view, options_.random_seed + 3};
-    SharedHeartbeat heartbeat_;
-    LeaderBalancer balancer_{stores_, metadata_, heartbeat_, links_};
+    NodeResources resources_;
+    NodePeers peers_;
     StoreHealth health_;
     Procedures procedures_;
-    MemberRemoval removal_{stores_, metadata_, health_, node_.clock};
-    Membership membership_;
-    CatalogClient catalog_;
-    const NodeParts parts_{stores_, metadata_, health_, catalog_, procedures_};
-    ClusterAccess access_;
-    StoreAdmin admin_;
-    Uploads uploads_;
-    StoreCreator creator_;
-    FileEraser eraser_{stores_, procedures_, uploads_, options_, node_, state_};
-    UpgradeKeeper upgrade_{parts_, node_.transport, options_, steady_ns_};
-    RecentPeak data_peak_;
-    NeighborRate neighbors_;
+    NodeCatalog catalog_;
+    NodeMembers members_;
 
     std::vector<ReplyChannel*> channels_;
     v1::PeerNote note_;
-    std::map<raft::NodeId, bool> receiving_;  // since the last tick; see on_receiving()
     bool leads_any_ = false;
     bool have_stores_caught_up_ = false;  // once, since the start
     bool has_been_ready_ = false;

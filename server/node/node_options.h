@@ -6,9 +6,9 @@
 #include <string>
 
 #include "raft/disk/data_directory.h"
-#include "server/node/disk_monitor.h"
-#include "server/node/member_records.h"
-#include "server/node/membership.h"
+#include "server/node/members/member_records.h"
+#include "server/node/members/membership.h"
+#include "server/node/resources/disk_monitor.h"
 #include "server/store/replica.h"
 
 namespace cairn::server {

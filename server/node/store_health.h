@@ -6,7 +6,7 @@
 #include <map>
 #include <vector>
 
-#include "server/node/shared_heartbeat.h"
+#include "server/node/peers/shared_heartbeat.h"
 
 namespace cairn::server {
 

@@ -60,14 +60,14 @@ struct NodeState {
     // Only jobs on the snapshot thread use it. Null in tests without files.
     std::shared_ptr<raft::WalEntryReader> log_reader;
 
-    // The disks, see server/node/member_disks.h.
+    // The disks, see server/node/members/member_disks.h.
     bool is_disk_stalled = false;
     bool lacks_disk_room = false;
     bool is_disk_short = false;  // a long log could take the space that snapshots need
     std::vector<raft::NodeId> unhealthy;
-    std::vector<raft::NodeId> on_probation;  // see server/node/leader_balancer.h
+    std::vector<raft::NodeId> on_probation;  // see server/node/peers/leader_balancer.h
 
-    // For quiescent stores, see server/node/quiescence.h.
+    // For quiescent stores, see server/node/peers/quiescence.h.
     std::map<raft::NodeId, int> silent_ticks;  // since each member's last heartbeat
     std::int64_t confirmed_ns = 0;  // they have all that was committed at this steady time
 

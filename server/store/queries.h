@@ -44,7 +44,7 @@ struct Write {
     fsm::Version needed_version = 0;
     // A transaction of gets and checks. It is answered like a linearizable read, without the log.
     bool only_reads = false;
-    // A change of tokens that may concern other stores; see server/node/cluster_access.h.
+    // A change of tokens that may concern other stores; see server/node/catalog/cluster_access.h.
     bool spans_stores = false;
     std::string request_id;  // for the log of a node that it is forwarded to; may be empty
     std::string trace_id;

@@ -71,7 +71,7 @@ std::string take_lease(const JsonObject& object, Entry& entry) {
 }
 
 void take_cairn_object(const JsonObject& object, bool shares_line, const EntrySink& sink,
-                       Report& report) {
+                       InputReport& report) {
     // From "index" on, they describe the value in the cluster that it came from.
     static const std::vector<std::string> keys{"name",  "name_base64",  "value",   "value_base64",
                                                "lease", "lease_base64", "expire",  "ttl",
@@ -93,7 +93,7 @@ void take_cairn_object(const JsonObject& object, bool shares_line, const EntrySi
 
 }  // namespace
 
-void read_cairn(const Spool& text, const EntrySink& sink, Report& report) {
+void read_cairn(const Spool& text, const EntrySink& sink, InputReport& report) {
     JsonReader json(text, report);
     const auto take = [&](const JsonObject& object) {
         take_cairn_object(object, object.place.column > 1, sink, report);

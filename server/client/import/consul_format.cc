@@ -11,7 +11,7 @@ namespace {
 
 class ConsulReader {
  public:
-    ConsulReader(const EntrySink& sink, Report& report) : sink_(sink), report_(report) {}
+    ConsulReader(const EntrySink& sink, InputReport& report) : sink_(sink), report_(report) {}
 
     void take(JsonObject& object);
     std::uint64_t folder_count() const { return folder_count_; }
@@ -21,7 +21,7 @@ class ConsulReader {
     std::string fill(const JsonObject& object, Entry& entry);
 
     const EntrySink& sink_;
-    Report& report_;
+    InputReport& report_;
     std::optional<std::pair<std::string, std::string>> first_scope_;  // partition and namespace
     std::uint64_t folder_count_ = 0;
 };
@@ -98,7 +98,7 @@ void ConsulReader::take(JsonObject& object) {
 
 }  // namespace
 
-std::uint64_t read_consul(const Spool& text, const EntrySink& sink, Report& report) {
+std::uint64_t read_consul(const Spool& text, const EntrySink& sink, InputReport& report) {
     JsonReader json(text, report);
     ConsulReader reader(sink, report);
     const auto take = [&reader](JsonObject& object) { reader.take(object); };

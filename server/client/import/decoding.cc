@@ -23,7 +23,7 @@ using namespace std::string_view_literals;
 constexpr std::size_t chunk_bytes = std::size_t{64} << 10U;
 
 // Fills `chunk`, except at the end of the file.
-void read_chunk(int descriptor, const Report& report, std::string& chunk) {
+void read_chunk(int descriptor, const InputReport& report, std::string& chunk) {
     chunk.resize(chunk_bytes);
     std::size_t filled = 0;
     while (filled < chunk.size()) {
@@ -46,7 +46,7 @@ void read_chunk(int descriptor, const Report& report, std::string& chunk) {
     chunk.resize(filled);
 }
 
-void refuse_other_files(std::string_view head, const Report& report) {
+void refuse_other_files(std::string_view head, const InputReport& report) {
     struct Signature {
         std::size_t offset;
         std::string_view bytes;
@@ -94,7 +94,7 @@ void unify_line_ends(std::string& chunk, bool& is_after_return) {
 
 }  // namespace
 
-Spool decode_file(int descriptor, const Report& report) {
+Spool decode_file(int descriptor, const InputReport& report) {
     std::string chunk;
     read_chunk(descriptor, report, chunk);
     refuse_other_files(chunk, report);

@@ -37,7 +37,7 @@ class PieceLimit {
 
 // Reads `descriptor` to its end. UTF-16 becomes UTF-8, and every line end "\n"; other bytes stay.
 // Throws Failure, with the name that `report` has for the file, if it isn't text.
-Spool decode_file(int descriptor, const Report& report);
+Spool decode_file(int descriptor, const InputReport& report);
 
 // Walks through decoded text. Skips a byte order mark at the start of any line, because files get
 // joined. The spool must outlive it.

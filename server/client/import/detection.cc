@@ -34,13 +34,14 @@ std::string in_lower_case(std::string text) {
     return text;
 }
 
-[[noreturn]] void refuse_application_file(const Report& report, std::string_view kind) {
+[[noreturn]] void refuse_application_file(const InputReport& report, std::string_view kind) {
     throw Failure(fmt::format("{} looks like an application's {} file, not like an export; {}",
                               report.source(), kind, whole_file_advice));
 }
 
 // `key` is in lower case. Both texts are JSON.
-void refuse_other_response(std::string_view key, std::string_view value, const Report& report) {
+void refuse_other_response(std::string_view key, std::string_view value,
+                           const InputReport& report) {
     if (is_one_of(key, {"\"error\"", "\"errors\"", "\"errorcode\"", "\"detail\""})) {
         constexpr std::size_t shown_bytes_max = 300;
         throw Failure(fmt::format(
@@ -60,9 +61,9 @@ void refuse_other_response(std::string_view key, std::string_view value, const R
 
 // Goes by the members of the first object, as far as that is valid.
 // `is_suspect`: resembles_export() has said so.
-Format json_format(const Spool& text, bool is_suspect, const Report& report) {
+Format json_format(const Spool& text, bool is_suspect, const InputReport& report) {
     constexpr int members_max = 32;
-    Report ignored;
+    InputReport ignored;
     JsonReader json(text, ignored);
     const bool is_array = json.take('[');
     if (is_array && (json.peek() == ']' || json.peek() == TextCursor::end)) {
@@ -115,7 +116,7 @@ Format json_format(const Spool& text, bool is_suspect, const Report& report) {
 }
 
 // As after a copy from a web page, or when a program's warnings went into its output.
-void refuse_text_before_json(const Spool& text, const Report& report) {
+void refuse_text_before_json(const Spool& text, const InputReport& report) {
     constexpr std::uint64_t lines_max = 10;
     TextCursor cursor(text);
     std::string line;
@@ -132,7 +133,7 @@ void refuse_text_before_json(const Spool& text, const Report& report) {
 
 // Goes by the first line that isn't empty. Any line is valid in Java properties, so these would
 // become values. `may_be_properties`: the user or the name of the file says so.
-void refuse_other_output(const Spool& text, bool may_be_properties, const Report& report) {
+void refuse_other_output(const Spool& text, bool may_be_properties, const InputReport& report) {
     TextCursor cursor(text);
     std::string line;
     while (cursor.take_line(line) && without_indent(line).empty()) {
@@ -255,7 +256,7 @@ Signs signs_of(const Spool& text) {
 
 // The first line where the two formats disagree; none if both give the same values.
 std::optional<Place> first_difference(const Spool& text) {
-    Report errors;
+    InputReport errors;
     Spool as_env;
     read_env(text, [&as_env](const Entry& entry) { append_entry(entry, as_env); }, errors);
     SpoolReader reader(as_env);
@@ -273,7 +274,7 @@ std::optional<Place> first_difference(const Spool& text) {
     return difference || errors.error_count() == 0 ? difference : Place{};
 }
 
-Detected line_format(const Spool& text, const Report& report) {
+Detected line_format(const Spool& text, const InputReport& report) {
     const Signs signs = signs_of(text);
     if (!signs.application_kind.empty()) {
         refuse_application_file(report, signs.application_kind);
@@ -311,7 +312,7 @@ Detected line_format(const Spool& text, const Report& report) {
 
 }  // namespace
 
-Detected detect_format(std::string_view named, const Spool& text, const Report& report) {
+Detected detect_format(std::string_view named, const Spool& text, const InputReport& report) {
     constexpr std::array<std::string_view, 8> names{"cairn",      "consul", "etcd", "env",
                                                     "properties", "json",   "yaml", "toml"};
     const auto* const found = std::ranges::find(names, named);
@@ -321,7 +322,7 @@ Detected detect_format(std::string_view named, const Spool& text, const Report& 
     const std::string file = in_lower_case(report.path().substr(report.path().rfind('/') + 1));
     const std::string extension = extension_of(file);
     const std::optional<Syntax> syntax = syntax_of_extension(extension);
-    Report ignored;
+    InputReport ignored;
     const int first = JsonReader(text, ignored).peek();
     const bool is_json = first == '{' || first == '[';
     if (!is_json) {  // JSON can be one line of any length

@@ -19,6 +19,6 @@ struct Detected {
 // extension. Throws Failure if the file has no such format, or could have two that give different
 // values. Without an extension, `export` or names like DB_HOST indicate .env, and names like
 // db.host or comments with ! indicate properties.
-Detected detect_format(std::string_view named, const Spool& text, const Report& report);
+Detected detect_format(std::string_view named, const Spool& text, const InputReport& report);
 
 }  // namespace cairn::client::importing

@@ -87,7 +87,7 @@ bool is_comment_or_empty(std::string_view text) {
 
 class EnvReader {
  public:
-    EnvReader(const Spool& text, Report& report) : cursor_(text), report_(report) {}
+    EnvReader(const Spool& text, InputReport& report) : cursor_(text), report_(report) {}
 
     void read(const EntrySink& sink);
 
@@ -102,7 +102,7 @@ class EnvReader {
     void warn_if(bool condition, const char* warning);
 
     TextCursor cursor_;
-    Report& report_;
+    InputReport& report_;
     std::string line_;
     std::string_view rest_;  // of `line_`
     // Of the current assignment.
@@ -268,7 +268,7 @@ std::string EnvReader::take_to_closing_quote(std::string& value) {
 
 }  // namespace
 
-void read_env(const Spool& text, const EntrySink& sink, Report& report) {
+void read_env(const Spool& text, const EntrySink& sink, InputReport& report) {
     EnvReader(text, report).read(sink);
 }
 

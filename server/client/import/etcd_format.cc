@@ -60,7 +60,7 @@ std::string fill_from_etcd(const JsonObject& object, Entry& entry) {
 // One response to `etcdctl get`.
 class EtcdResponse {
  public:
-    EtcdResponse(JsonReader& json, const EntrySink& sink, Report& report)
+    EtcdResponse(JsonReader& json, const EntrySink& sink, InputReport& report)
         : json_(json), sink_(sink), report_(report), start_(json.place()) {}
 
     // False if its end wasn't found.
@@ -74,7 +74,7 @@ class EtcdResponse {
 
     JsonReader& json_;
     const EntrySink& sink_;
-    Report& report_;
+    InputReport& report_;
     Place start_;
     std::int64_t key_count_ = 0;
     std::int64_t stated_count_ = 0;
@@ -158,7 +158,7 @@ void EtcdResponse::check_complete() {
 
 }  // namespace
 
-void read_etcd(const Spool& text, const EntrySink& sink, Report& report) {
+void read_etcd(const Spool& text, const EntrySink& sink, InputReport& report) {
     JsonReader json(text, report);
     // An empty file is an error: only an export that has failed leaves one.
     bool has_keys = false;

@@ -29,22 +29,22 @@ struct Entry {
 using EntrySink = std::function<void(Entry&)>;
 
 // `cairn export`, `cairn get --json` and `cairn list --json`.
-void read_cairn(const Spool& text, const EntrySink& sink, Report& report);
+void read_cairn(const Spool& text, const EntrySink& sink, InputReport& report);
 
 // `consul kv export`. Returns the number of folders, which aren't entries.
-std::uint64_t read_consul(const Spool& text, const EntrySink& sink, Report& report);
+std::uint64_t read_consul(const Spool& text, const EntrySink& sink, InputReport& report);
 
 // `etcdctl get -w json`.
-void read_etcd(const Spool& text, const EntrySink& sink, Report& report);
+void read_etcd(const Spool& text, const EntrySink& sink, InputReport& report);
 
 // The syntax of Docker Compose, without interpolation. Warns where other parsers differ.
-void read_env(const Spool& text, const EntrySink& sink, Report& report);
+void read_env(const Spool& text, const EntrySink& sink, InputReport& report);
 
 // The syntax of java.util.Properties.load().
-void read_properties(const Spool& text, const EntrySink& sink, Report& report);
+void read_properties(const Spool& text, const EntrySink& sink, InputReport& report);
 
 // Nested settings, whose keys are joined with slashes. Unlike the others, it holds the whole file
 // in memory, and throws Failure if that is too large.
-void read_settings(Syntax syntax, const Spool& text, const EntrySink& sink, Report& report);
+void read_settings(Syntax syntax, const Spool& text, const EntrySink& sink, InputReport& report);
 
 }  // namespace cairn::client::importing

@@ -60,7 +60,7 @@ class Import {
 
     const ImportOptions& options_;
     Session& session_;
-    Report report_;
+    InputReport report_;
     std::optional<Tally> tally_;  // always there; made again when the format is known
 };
 

@@ -34,7 +34,7 @@ struct JsonObject {
 // Every function skips white space first. What is invalid goes to the report.
 class JsonReader {
  public:
-    JsonReader(const Spool& text, Report& report) : cursor_(text), report_(report) {}
+    JsonReader(const Spool& text, InputReport& report) : cursor_(text), report_(report) {}
 
     // The next byte, or TextCursor::end.
     int peek();
@@ -54,7 +54,7 @@ class JsonReader {
 
  private:
     TextCursor cursor_;
-    Report& report_;
+    InputReport& report_;
     std::string text_;
 };
 

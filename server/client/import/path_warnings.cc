@@ -7,7 +7,7 @@
 
 namespace cairn::client::importing {
 
-void PathWarnings::check(std::string_view name_in_file, const Entry& entry, Report& report) {
+void PathWarnings::check(std::string_view name_in_file, const Entry& entry, InputReport& report) {
     if (report.error_count() > 0 || fsm::is_reserved(name_in_file)) {
         return;
     }

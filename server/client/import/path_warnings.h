@@ -19,7 +19,7 @@ class PathWarnings {
 
     // `entry` has its new name. Call it in the order of the file. A name that is also a folder is
     // only certain to be found if the file is sorted, as exports are.
-    void check(std::string_view name_in_file, const Entry& entry, Report& report);
+    void check(std::string_view name_in_file, const Entry& entry, InputReport& report);
 
  private:
     // Whether a folder in `name` is an earlier name.

@@ -56,7 +56,7 @@ std::string Plan::rename(Entry& entry) const {
     return {};
 }
 
-void Plan::add(Entry& entry, Report& report) {
+void Plan::add(Entry& entry, InputReport& report) {
     if (const std::string fault = rename(entry); !fault.empty()) {
         report.error(entry.place, entry.name, fault);
         return;

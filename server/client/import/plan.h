@@ -33,7 +33,7 @@ class Plan {
 
     // Replaces the stripped prefix of the name by the prefix. Reports a name for which that isn't
     // possible, and what no cluster can store.
-    void add(Entry& entry, Report& report);
+    void add(Entry& entry, InputReport& report);
     // Call it once, after add() and before the functions below. An entry that has expired never
     // overrules one that hasn't.
     void finish(const IsExpired& is_expired);

@@ -145,7 +145,7 @@ std::string split_property(std::string_view line, Entry& entry, std::string_view
 
 }  // namespace
 
-void read_properties(const Spool& text, const EntrySink& sink, Report& report) {
+void read_properties(const Spool& text, const EntrySink& sink, InputReport& report) {
     const bool needs_conversion = is_latin1(text);
     TextCursor cursor(text);
     Place place;

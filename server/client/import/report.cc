@@ -8,11 +8,11 @@
 
 namespace cairn::client::importing {
 
-std::string Report::source() const {
+std::string InputReport::source() const {
     return path_.empty() ? "standard input" : server::printable(path_);
 }
 
-std::string Report::place_text(Place place) const {
+std::string InputReport::place_text(Place place) const {
     const std::string line =
         (path_.empty() ? "line " : source() + ":") + std::to_string(place.line);
     return place.column == 0
@@ -20,24 +20,24 @@ std::string Report::place_text(Place place) const {
                : line + (path_.empty() ? ", column " : ":") + std::to_string(place.column);
 }
 
-void Report::error(Place place, const std::string& text) {
+void InputReport::error(Place place, const std::string& text) {
     if (++error_count_ <= errors_shown_max) {
         errors_.push_back(place_text(place) + ": " + text);
     }
 }
 
-void Report::error(Place place, std::string_view name, const std::string& text) {
+void InputReport::error(Place place, std::string_view name, const std::string& text) {
     error(place, name.empty() ? text : server::in_quotes(name) + ": " + text);
 }
 
-void Report::warn(Place place, std::string_view name, const std::string& text) {
+void InputReport::warn(Place place, std::string_view name, const std::string& text) {
     Warning& warning = warnings_[text];
     if (warning.count++ == 0) {
         warning.first = place_text(place) + ": " + server::in_quotes(name);
     }
 }
 
-std::vector<std::string> Report::take_lines() {
+std::vector<std::string> InputReport::take_lines() {
     std::vector<std::string> lines = std::exchange(errors_, {});
     const std::map<std::string, Warning> warnings = std::exchange(warnings_, {});
     if (!lines.empty()) {

@@ -17,12 +17,12 @@ struct Place {
 };
 
 // Collects errors and warnings in bounded memory.
-class Report {
+class InputReport {
  public:
     static constexpr std::size_t errors_shown_max = 100;
 
     // An empty `path` is standard input.
-    explicit Report(std::string path = {}) : path_(std::move(path)) {}
+    explicit InputReport(std::string path = {}) : path_(std::move(path)) {}
 
     const std::string& path() const { return path_; }
     // "app.env" or "standard input".

@@ -15,7 +15,7 @@ class SettingsFlattener {
  public:
     using Kind = DocumentNode::Kind;
 
-    SettingsFlattener(const EntrySink& sink, Report& report, std::size_t file_bytes)
+    SettingsFlattener(const EntrySink& sink, InputReport& report, std::size_t file_bytes)
         : sink_(sink),
           report_(report),
           name_bytes_max_((std::size_t{32} << 20U) + 32 * file_bytes) {}
@@ -89,7 +89,7 @@ class SettingsFlattener {
     }
 
     const EntrySink& sink_;
-    Report& report_;
+    InputReport& report_;
     const std::size_t name_bytes_max_;
     std::size_t name_bytes_ = 0;
     // By name, because a key can contain a slash. order-free: it isn't iterated.
@@ -98,7 +98,7 @@ class SettingsFlattener {
 
 }  // namespace
 
-void read_settings(Syntax syntax, const Spool& text, const EntrySink& sink, Report& report) {
+void read_settings(Syntax syntax, const Spool& text, const EntrySink& sink, InputReport& report) {
     if (text.size_bytes() > document_bytes_max()) {
         throw Failure(
             fmt::format("{} is too large; with this machine's memory, nested settings can have {}",

@@ -27,7 +27,7 @@ constexpr std::size_t batch_bytes_max = std::size_t{256} << 10U;
 
 class Writer {
  public:
-    Writer(const Plan& plan, bool replaces, Target& target, Tally& tally, const Report& report)
+    Writer(const Plan& plan, bool replaces, Target& target, Tally& tally, const InputReport& report)
         : plan_(plan),
           replaces_(replaces),
           target_(target),
@@ -53,7 +53,7 @@ class Writer {
     Target& target_;
     BatchWriter writer_;
     Tally& tally_;
-    const Report& report_;
+    const InputReport& report_;
 };
 
 // Ends, because each round makes the batch smaller.
@@ -193,7 +193,7 @@ bool is_one_transaction(const Plan::Totals& totals) {
 }
 
 void write_plan(const Plan& plan, bool replaces, Target& target, Tally& tally,
-                const Report& report) {
+                const InputReport& report) {
     if (!is_one_transaction(plan.totals())) {
         defer_stop_signals();
     }

@@ -21,6 +21,6 @@ bool is_one_transaction(const Plan::Totals& totals);
 // A value is set with its expiry and lease, or not at all. Throws RequestFailure and Failure;
 // `tally` then has what was done before.
 void write_plan(const Plan& plan, bool replaces, Target& target, Tally& tally,
-                const Report& report);
+                const InputReport& report);
 
 }  // namespace cairn::client::importing

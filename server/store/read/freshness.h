@@ -2,7 +2,7 @@
 //
 // Owned by the read service, on the Raft thread; all times are steady. Hearing a leader proves
 // nothing: it may have lost its majority, or not hear this node. A linearizable read does, and so
-// do the heartbeats of a quorum whose logs end like this node's (server/node/quiescence.h).
+// do the heartbeats of a quorum whose logs end like this node's (server/node/peers/quiescence.h).
 #pragma once
 
 #include <algorithm>

@@ -1,6 +1,6 @@
 // Frees the entries that a snapshot or a checkpoint includes. The disk keeps all entries after the
 // snapshot. It also keeps those that a member still needs (log_sender.h), until the node needs the
-// space (server/node/store_memory.h).
+// space (server/node/resources/store_memory.h).
 //
 // Owned by the snapshot service, on the Raft thread; it is told the time. A log that is too large
 // at the start is freed as it is applied: it may have been written with more memory, and may not

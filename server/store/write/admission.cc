@@ -5,6 +5,35 @@
 #include "fsm/command.h"
 
 namespace cairn::server {
+namespace {
+
+// The queues of all stores together get twice the limits of one, so a full store leaves the others
+// as much again. A store may take three times what then stays free; see fair_share().
+constexpr std::size_t node_queue_factor = 2;
+constexpr std::size_t store_queue_weight = 3;
+// A node stops applying only if a snapshot's old values take more than a quarter of the log's
+// memory. With less, the pause would free too little.
+constexpr std::size_t excess_divisor = 4;
+// The last fifth of the log is for light users, because no new period begins in it.
+constexpr std::size_t light_reserve_divisor = 5;
+// In one period a user takes at most a quarter of what is free, so that the memory lasts through
+// several periods, until a snapshot has ended.
+constexpr std::size_t period_share_divisor = 4;
+// A user is light with less than half of the heaviest one's bytes. So equal floods are all heavy.
+constexpr std::size_t light_user_divisor = 2;
+// An eighth of a follower's log always counts as free. Light users then go on even if other stores
+// have filled it.
+constexpr std::size_t reported_free_divisor = 8;
+// The last 32nd is for commands that store nothing. If snapshots fail for lack of disk space,
+// deletes can make them fit.
+constexpr std::size_t delete_reserve_divisor = 32;
+// A report outlasts several lost ones, but not its sender's failure.
+constexpr std::int64_t report_lifetime_ns = 10 * Admission::report_ns;
+// A follower drops entries only if a snapshot would free more than half of the largest log.
+// Otherwise it would wait for a snapshot that doesn't help.
+constexpr std::size_t freeable_divisor = 2;
+
+}  // namespace
 
 std::size_t log_memory_bytes(const raft::Log& log, raft::Index after, raft::Index last) {
     after = std::clamp(after, log.base().index, log.last_index());
@@ -25,10 +54,10 @@ Admission::Admission(const raft::Core& core, raft::Transport& transport, const S
       large_bytes_(limits.large_bytes_max) {}
 
 void Admission::start_turn(std::int64_t now_ns, const NodeState& node, const MemoryUse& own) {
-    // The queues of all stores together get twice the limits of one.
     const std::size_t whole = limits_.held_bytes_max;
     const std::size_t bytes =
-        std::min(whole, fair_share(node.used.write_bytes - own.write_bytes, 2 * whole, 3));
+        std::min(whole, fair_share(node.used.write_bytes - own.write_bytes,
+                                   node_queue_factor * whole, store_queue_weight));
     queued_bytes_.set_max(bytes);
     queued_.set_max(bytes == whole ? limits_.held_max : limits_.held_max * bytes / whole);
     free_data_bytes_ =
@@ -102,7 +131,7 @@ void Admission::measure_logs(std::int64_t now_ns) {
     const std::size_t excess_bytes = state_.excess_bytes();
     const std::size_t used_bytes = log_memory_bytes(core_.log()) + excess_bytes + others_log_bytes_;
     log_ = {log_bytes_max_ - std::min(log_bytes_max_, used_bytes), log_bytes_max_};
-    may_apply_ = log_.free_bytes > 0 || excess_bytes <= log_bytes_max_ / 4;
+    may_apply_ = log_.free_bytes > 0 || excess_bytes <= log_bytes_max_ / excess_divisor;
     if (!core_.is_leader()) {
         report_to_leader(log_, now_ns);
     } else if (const Capacity quorum = capacity_of_quorum(now_ns);
@@ -110,7 +139,7 @@ void Admission::measure_logs(std::int64_t now_ns) {
                (!log_.is_nearly_full() || quorum.free_bytes < log_.free_bytes)) {
         log_ = quorum;
     }
-    has_plenty_ = log_.free_bytes > log_.bytes_max / 5;
+    has_plenty_ = log_.free_bytes > log_.bytes_max / light_reserve_divisor;
     if (!log_.is_nearly_full() || (has_plenty_ && now_ns - period_began_ns_ >= period_ns)) {
         period_began_ns_ = now_ns;
         taken_bytes_.clear();
@@ -136,9 +165,9 @@ void Admission::report_to_leader(const Capacity& own, std::int64_t now_ns) {
 }
 
 void Admission::on_report(raft::NodeId from, const v1::LogRoom& report, std::int64_t now_ns) {
-    // Light writers go on even if the log is full, because other stores may have filled it.
-    const Capacity capacity{std::max(report.free_bytes(), report.bytes_max() / 8),
-                            report.bytes_max()};
+    const Capacity capacity{
+        std::max(report.free_bytes(), report.bytes_max() / reported_free_divisor),
+        report.bytes_max()};
     commit_indexes_ = {commit_indexes_[1], core_.commit_index()};
     if (capacity.is_nearly_full()) {
         reports_[from] = {capacity, now_ns};
@@ -153,8 +182,9 @@ Admission::Capacity Admission::capacity_of_quorum(std::int64_t now_ns) {
     if (reports_.empty()) {
         return {};
     }
-    std::erase_if(reports_,
-                  [&](const auto& each) { return now_ns - each.second.time_ns > 10 * report_ns; });
+    std::erase_if(reports_, [&](const auto& each) {
+        return now_ns - each.second.time_ns > report_lifetime_ns;
+    });
     const std::uint64_t free_bytes =
         raft::quorum_value(core_.configuration(), [&](raft::NodeId id) -> std::uint64_t {
             const auto member = std::ranges::find(core_.progress(), id, &raft::Progress::id);
@@ -171,8 +201,7 @@ Admission::Capacity Admission::capacity_of_quorum(std::int64_t now_ns) {
 bool Admission::has_log_part(const Writer& writer, std::string_view command) const {
     const bool stores = fsm::needs_room(command);
     const std::size_t bytes = command.size() + entry_memory_bytes;
-    // If snapshots fail for lack of disk space, deletes can make them fit.
-    const std::size_t reserved_bytes = stores ? log_.bytes_max / 32 : 0;
+    const std::size_t reserved_bytes = stores ? log_.bytes_max / delete_reserve_divisor : 0;
     if (bytes + reserved_bytes > log_.free_bytes) {
         return false;
     }
@@ -181,9 +210,10 @@ bool Admission::has_log_part(const Writer& writer, std::string_view command) con
         return true;
     }
     // A log can stay nearly full through many snapshots, in which even a light user's bytes add up.
-    const bool is_light =
-        paced_bytes_.at(writer.owner) + bytes <= std::max(log_.free_bytes, heaviest_bytes_ / 2);
-    return taken->second + bytes <= log_.free_bytes / (is_light && !has_plenty_ ? 1 : 4);
+    const bool is_light = paced_bytes_.at(writer.owner) + bytes <=
+                          std::max(log_.free_bytes, heaviest_bytes_ / light_user_divisor);
+    return taken->second + bytes <=
+           log_.free_bytes / (is_light && !has_plenty_ ? 1 : period_share_divisor);
 }
 
 // Uncommitted entries may need later entries in order to commit, and no snapshot frees them. Only
@@ -192,7 +222,7 @@ bool Admission::is_log_full() const {
     const std::size_t own_bytes = log_memory_bytes(core_.log());
     return own_bytes + others_log_bytes_ >= log_bytes_max_ &&
            log_memory_bytes(core_.log(), 0, core_.commit_index()) >
-               std::min(std::max(own_bytes, largest_log_bytes_), log_bytes_max_) / 2;
+               std::min(std::max(own_bytes, largest_log_bytes_), log_bytes_max_) / freeable_divisor;
 }
 
 }  // namespace cairn::server

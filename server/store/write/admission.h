@@ -46,7 +46,7 @@ class Admission {
     // last fifth is for users who have taken less than the free capacity, or less than half as much
     // as the heaviest user.
     static constexpr std::int64_t period_ns = 1'000'000'000;
-    // A nearly full log is reported this often, and a report counts for ten times as long.
+    // A nearly full log is reported this often.
     static constexpr std::int64_t report_ns = 50'000'000;
 
     struct Cost {
@@ -95,11 +95,14 @@ class Admission {
 
  private:
     struct Capacity {
+        // A snapshot is due before that, so the other half is for the writes while it is taken.
+        static constexpr std::size_t nearly_full_divisor = 2;
+
         std::size_t free_bytes = SIZE_MAX;
         std::size_t bytes_max = SIZE_MAX;
-        bool is_nearly_full() const { return free_bytes < bytes_max / 2; }
+        bool is_nearly_full() const { return free_bytes < bytes_max / nearly_full_divisor; }
     };
-    struct Report {
+    struct CapacityReport {
         Capacity capacity;
         std::int64_t time_ns = 0;
     };
@@ -129,8 +132,8 @@ class Admission {
     bool may_apply_ = true;
     bool does_large_wait_ = false;
 
-    Report sent_;
-    std::map<raft::NodeId, Report> reports_;  // of nearly full logs
+    CapacityReport sent_;
+    std::map<raft::NodeId, CapacityReport> reports_;  // of nearly full logs
     // The commit index at the last two reports. A member that lacks the older one is behind.
     std::array<raft::Index, 2> commit_indexes_{};
     std::int64_t period_began_ns_ = 0;

@@ -23,7 +23,7 @@ Spool decoded(const std::string& bytes) {
     REQUIRE(file);
     REQUIRE(write_whole(::fileno(file.get()), bytes));
     REQUIRE(::lseek(::fileno(file.get()), 0, SEEK_SET) == 0);
-    return decode_file(::fileno(file.get()), Report());
+    return decode_file(::fileno(file.get()), InputReport());
 }
 
 std::string decoded_text(const std::string& bytes) {
@@ -43,7 +43,7 @@ std::string decoded_text(const std::string& bytes) {
 // "<name>value|" for each entry, and then the lines of the report.
 template <class Reader>
 std::string entries_of(Reader read, const std::string& bytes) {
-    Report report("f");
+    InputReport report("f");
     std::string all;
     read(
         decoded(bytes),
@@ -74,7 +74,8 @@ void check_reader(Reader read, const Examples& examples) {
 std::string format_of(const std::string& bytes, const std::string& path = {}) {
     const std::vector<std::string> names{"cairn", "consul", "etcd", "env", "properties"};
     try {
-        const auto [format, note, is_suspect] = detect_format("", decoded(bytes), Report(path));
+        const auto [format, note, is_suspect] =
+            detect_format("", decoded(bytes), InputReport(path));
         return names.at(static_cast<std::size_t>(format)) + (note.empty() ? "|" : ", noted|");
     } catch (const Failure& failure) {
         return failure.what();
@@ -216,7 +217,7 @@ TEST_CASE("import: the format is found, or nothing is guessed") {
 
 TEST_CASE("import: a plan that exceeds the memory of its spools") {
     constexpr int name_count = 22'000;
-    Report report;
+    InputReport report;
     Plan plan("p/", true);
     for (int i = 0; i < name_count + 100; ++i) {
         Entry entry{.name = std::to_string(i % name_count),

@@ -1,5 +1,5 @@
 // How long a member has to be well before it gets leaders.
-#include "server/node/leader_balancer.h"
+#include "server/node/peers/leader_balancer.h"
 
 #include <doctest/doctest.h>
 

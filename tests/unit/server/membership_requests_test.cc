@@ -5,7 +5,7 @@
 
 #include <doctest/doctest.h>
 
-#include "server/node/membership.h"
+#include "server/node/members/membership.h"
 #include "tests/unit/server/replica_group.h"
 #include "tests/unit/server/replica_testing.h"
 

@@ -1,6 +1,6 @@
 // Membership in groups of whole nodes: what becomes of an operator's request, whoever takes it,
 // whoever leads, and what the transports and the data directories are told.
-#include "server/node/membership.h"
+#include "server/node/members/membership.h"
 
 #include <algorithm>
 #include <cstdint>

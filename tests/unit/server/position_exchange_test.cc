@@ -1,4 +1,4 @@
-#include "server/node/position_exchange.h"
+#include "server/node/peers/position_exchange.h"
 
 #include <map>
 #include <optional>

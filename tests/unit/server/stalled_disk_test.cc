@@ -5,7 +5,7 @@
 
 #include <doctest/doctest.h>
 
-#include "server/node/stall_detector.h"
+#include "server/node/resources/stall_detector.h"
 #include "server/store/backoff.h"
 #include "tests/unit/server/replica_group.h"
 

@@ -6,7 +6,7 @@
 #include <doctest/doctest.h>
 
 #include "server/connections/handshake_queue.h"
-#include "server/node/neighbor_rate.h"
+#include "server/node/resources/neighbor_rate.h"
 #include "server/service/store_windows.h"
 #include "tests/unit/server/replica_rig.h"
 

@@ -1,0 +1,508 @@
+#include "server/node/catalog/store_creator.h"
+
+#include <algorithm>
+
+#include <spdlog/spdlog.h>
+
+#include "raft/core/invariant.h"
+#include "raft/core/quorum.h"
+#include "server/base/byte_size.h"
+#include "server/base/duration.h"
+#include "server/node/members/store_members.h"
+#include "server/store/write/clock_keeper.h"
+
+namespace cairn::server {
+
+namespace {
+
+using StoreRefusal = StoreOutcome::Refusal;
+
+constexpr std::size_t creations_max = 256;
+
+}  // namespace
+
+Procedure<bool> StoreCreator::create(Creation& creation) {
+    co_return co_await check_request(creation) &&
+        // A restore may take all the memory that the stores leave, so one runs at a time.
+        co_await wait_for_turn(creation) &&
+        // It comes before any change, because most restores that fail do so here.
+        co_await load_backup(creation) &&
+        // All members open the store, without a state. Clients don't see it.
+        co_await enter_in_catalog(creation) &&
+        // It takes the tokens and the suspension of the store that it replaces, if any.
+        co_await choose_access(creation) &&
+        // The snapshot names the members. Only this node has it, so only it can be elected.
+        co_await write_first_snapshot(creation) &&
+        // The others get the snapshot like any new member.
+        co_await reach_majority(creation) &&
+        // From here on, no other store can get the backup's tokens.
+        co_await reserve_tokens(creation) &&
+        // From here on, the old store takes no write, and so revokes no token.
+        co_await freeze_replaced(creation) &&
+        // One entry shows the new store to clients, and deletes the old one.
+        co_await publish(creation);
+}
+
+Procedure<bool> StoreCreator::run(Asked<CreateStore>& asked) {
+    const CreateStore& query = asked.query;
+    if (query.name.empty() || creations_.size() >= creations_max) {
+        uploads_.discard(query.upload);
+        asked.failure = query.name.empty() ? Failure::none : Failure::overloaded;
+        co_return false;
+    }
+    const auto creation = creations_.insert(
+        creations_.end(), {{asked, asked.answer, query.name, query.sender}, query});
+    if (query.upload != 0) {
+        asked.deadline_ns = node_.procedures.now_ns() + restore_ns_max;
+        creation->upload_bytes = uploads_.bytes_of(query.upload);
+        creation->upload_path = uploads_.take(query.upload).value_or("");
+    }
+    const bool is_created = co_await (query.dry_run_bytes ? dry_run(*creation, *query.dry_run_bytes)
+                                                          : create(*creation));
+    if (!creation->upload_path.empty()) {
+        uploads_.remove(creation->upload_path);
+    }
+    // Freeing a large state takes long. If the queue is full, this thread does it.
+    runner_.run([first = std::move(creation->first)] { *first = {}; }, [] {});
+    creations_.erase(creation);
+    co_return is_created;
+}
+
+Procedure<bool> StoreCreator::dry_run(Creation& creation, std::uint64_t data_bytes) {
+    if (!co_await check_request(creation)) {
+        co_return false;
+    }
+    if (const std::uint64_t bytes_max = data_bytes_max(creation); data_bytes > bytes_max) {
+        co_return creation.refuse(
+            {StoreRefusal::no_room,
+             fmt::format("The store needs {}, but only {} is free. Delete values, or raise the "
+                         "memory or --max-data-bytes of every voter.",
+                         byte_size_text(data_bytes), byte_size_text(bytes_max))});
+    }
+    creation.outcome = {.store = {.name = creation.name}, .is_dry_run = true};
+    co_return fits_disks(creation, 2 * data_bytes);
+}
+
+// ---- the steps
+
+Procedure<bool> StoreCreator::check_request(Creation& creation) {
+    const CreateStore& query = creation.query;
+    if (query.upload != 0 && creation.upload_path.empty()) {
+        co_return creation.refuse(missing_upload());
+    }
+    if (!creation.check(co_await node_.catalog.read_barrier(ClusterMetadata::group(),
+                                                            creation.request.deadline_ns))) {
+        co_return false;
+    }
+    const fsm::Catalog& catalog = *node_.metadata.catalog();
+    const fsm::StoreEntry* const existing = catalog.find(query.name);
+    if (existing != nullptr && !query.replaces) {
+        co_return creation.refuse(existing_store(query.name));
+    }
+    if (query.move && node_.metadata.version() < fsm::suspension_version) {
+        co_return creation.check(Failure::unsupported,
+                                 "Moving a store is not available yet. Upgrade all members, and "
+                                 "run cairn upgrade finish.");
+    }
+    if (!node_.metadata.core().configuration().may_campaign(node_.metadata.self())) {
+        co_return creation.refuse(
+            {StoreRefusal::not_voter, "Only a voter can create a store; use another node."});
+    }
+    if (existing == nullptr && catalog.stores().size() >= options_.stores_max) {
+        co_return creation.refuse(
+            {StoreRefusal::too_many, fmt::format("This cluster can have at most {} stores: one for "
+                                                 "each 4 MiB of a node's memory, up to {}.",
+                                                 options_.stores_max, fsm::stores_max)});
+    }
+    creation.entry = {
+        .name = query.name,
+        .max_bytes = query.max_bytes.value_or(existing != nullptr ? existing->max_bytes : 0),
+        .founder = node_.metadata.self(),
+        .founding_id = random_.next() | 1U,
+        .replaces = existing != nullptr ? existing->id : 0};
+    co_return may_go_on(creation);
+}
+
+Procedure<bool> StoreCreator::wait_for_turn(Creation& creation) {
+    if (creation.upload_path.empty() || restores_.try_acquire(creation.turn)) {
+        co_return true;
+    }
+    const Request& request = creation.request;
+    const bool is_in_time = co_await node_.procedures.until(
+        [&] { return request.is_abandoned || restores_.try_acquire(creation.turn); },
+        request.deadline_ns);
+    if (!is_in_time || request.is_abandoned) {
+        co_return creation.check(Failure::overloaded);
+    }
+    co_return co_await check_request(creation);  // the earlier ones have changed the catalog
+}
+
+Procedure<bool> StoreCreator::load_backup(Creation& creation) {
+    if (creation.upload_path.empty()) {
+        co_return true;
+    }
+    const std::uint64_t bytes_max = data_bytes_max(creation);
+    const auto load = [&files = options_.disk.directory->files(), path = creation.upload_path,
+                       bytes_max](FirstState& first) { return first.load(files, path, bytes_max); };
+    if (!co_await run_steps(creation, load)) {
+        co_return false;
+    }
+    const std::string& origin = creation.first->legacy_name();
+    if (creation.query.is_from_old_command_line && creation.entry.replaces != 0 &&
+        !origin.empty() && origin != creation.name) {
+        co_return creation.refuse(
+            {StoreRefusal::invalid_backup,
+             fmt::format("The backup has the store {}, not {}, which your release of cairn can't "
+                         "see in this file. To replace the store anyway, upgrade the command line.",
+                         origin, creation.name)});
+    }
+    co_return fits_disks(creation, creation.upload_bytes + creation.first->state().usage().bytes) &&
+        (!creation.query.keeps_tokens || may_keep(creation, *creation.first->state().tokens()));
+}
+
+Procedure<bool> StoreCreator::enter_in_catalog(Creation& creation) {
+    fsm::StoreEntry& entry = creation.entry;
+    v1::StoreCommand command;
+    v1::Store& store = *command.mutable_create();
+    store.set_name(entry.name);
+    store.set_max_bytes(entry.max_bytes);
+    store.set_founder(entry.founder);
+    store.set_founding_id(entry.founding_id);
+    store.set_replaces(entry.replaces);
+    command.set_stores_max(node_.metadata.version() >= fsm::freeze_version ? options_.stores_max
+                                                                           : 0);
+    if (!co_await node_.catalog.commit(creation, command)) {
+        co_return creation.fail_without_effect();
+    }
+    entry.id = creation.request.served.index;
+    co_return co_await wait(creation, [&] {
+        const HostedStore* const opened = node_.stores.find(entry.id);
+        return opened != nullptr && opened->snapshots();
+    });
+}
+
+Procedure<bool> StoreCreator::choose_access(Creation& creation) {
+    const fsm::StoreId replaced = creation.entry.replaces;
+    creation.plan.tokens =
+        creation.query.keeps_tokens ? nullptr : std::make_shared<const fsm::TokenTable>();
+    if (creation.query.move) {
+        creation.plan.suspension = {true, *creation.query.move};
+        creation.plan.suspension->move.stays_suspended &=
+            node_.metadata.version() >= fsm::suspended_move_version;
+        // The source's log time has gone on since its last entry, and tokens must not gain from
+        // that.
+        creation.plan.tokens_time_ns = clock_.utc_ns() + ClockKeeper::utc_tolerance_ns -
+                                       creation.first->state().utc_offset_ns();
+        creation.tokens_steady_ns = clock_.steady_ns();
+    }
+    if (replaced == 0) {
+        co_return true;
+    }
+    const Failure failure =
+        co_await node_.catalog.read_barrier(replaced, creation.request.deadline_ns);
+    if (node_.metadata.was_deleted(replaced)) {
+        co_return creation.refuse(refusal_of(fsm::Status::not_found, creation.name));
+    }
+    creation.replaces_lost = failure != Failure::none && node_.health.is_lost(replaced);
+    if (failure != Failure::none) {
+        if (node_.metadata.version() >= fsm::suspension_version) {
+            creation.plan.suspension.reset();  // only the backup can still say whether it was moved
+        }
+        co_return creation.replaces_lost || creation.check(failure);
+    }
+    const fsm::StateSummary& state = node_.stores.replica_of(replaced)->summary();
+    if (creation.plan.tokens) {
+        creation.plan.tokens = state.tokens();
+        creation.plan.tokens_time_ns = state.time_ns();
+    }
+    creation.replaced_suspension = state.freeze().suspension;
+    // A move that is under way has copied other data.
+    creation.plan.suspension.emplace(creation.replaced_suspension).move.id = 0;
+    co_return true;
+}
+
+Procedure<bool> StoreCreator::write_first_snapshot(Creation& creation) {
+    if (!co_await wait(creation, [this] { return first_configuration().has_value(); })) {
+        co_return false;
+    }
+    if (creation.first->state().version() > node_.metadata.version()) {
+        co_return creation.check(Failure::unsupported,
+                                 "The backup has a later cluster version than this cluster. "
+                                 "Upgrade all members, and run cairn upgrade finish.");
+    }
+    FirstState::Plan& plan = creation.plan;
+    plan.meta = {.cluster_id = options_.cluster_id,
+                 .group = creation.entry.id,
+                 .configuration = *first_configuration()};
+    plan.meta.configuration.founding_id = creation.entry.founding_id;
+    plan.limits = node_.metadata.limits_of(creation.entry);
+    plan.version = node_.metadata.version();
+    plan.name = creation.name;
+    plan.is_name_used = node_.metadata.catalog()->was_name_used(creation.name);
+    const auto write = [plan, snapshots = node_.stores.find(creation.entry.id)->snapshots()](
+                           FirstState& first) { return first.write(plan, snapshots->writer()); };
+    co_return co_await run_steps(creation, write);
+}
+
+Procedure<bool> StoreCreator::reach_majority(Creation& creation) {
+    HostedStore& store = *node_.stores.find(creation.entry.id);
+    const raft::SnapshotMeta& meta = creation.first->meta();
+    node_.stores.start(
+        store,
+        {.base = {meta.last_included_index, meta.last_included_term, meta.last_included_stamp_ns},
+         .configuration = meta.configuration,
+         .hard_state = {meta.last_included_term, 0},
+         .entries = {},
+         .is_base_inherited = meta.configuration.inherited_index != 0},
+        std::move(creation.first->state()));
+    raft::Node& node = store.replica()->node();
+    const raft::Core& core = node.core();
+    if (creation.query.move) {
+        node.set_log_time(meta.last_included_stamp_ns, creation.tokens_steady_ns);
+    }
+    node.campaign_now();
+    const auto has_committed = [&] {
+        return core.log().position_at(core.handed_out_commit()).term > meta.last_included_term;
+    };
+    if (!co_await wait(creation, has_committed)) {
+        co_return false;
+    }
+    // The clients of the other members would get errors, so those get a moment, too.
+    const std::int64_t until_ns = node_.procedures.now_ns() + ns_per_s;
+    const auto is_behind = [&](const raft::Progress& member) {
+        return member.match_index <= core.log().base().index &&
+               node_.health.is_known_to(member.id, creation.entry.id);
+    };
+    const auto has_waited = [&] {
+        return std::ranges::none_of(core.progress(), is_behind) ||
+               node_.procedures.now_ns() > until_ns;
+    };
+    if (!co_await wait(creation, has_waited)) {
+        co_return false;
+    }
+    for (const raft::Progress& member : core.progress()) {
+        if (is_behind(member)) {
+            spdlog::info("store {}: no longer waiting for node {}, which is still opening it",
+                         creation.name, member.id);
+        }
+    }
+    co_return true;
+}
+
+Procedure<bool> StoreCreator::reserve_tokens(Creation& creation) {
+    const fsm::SharedTokens tokens = node_.stores.replica_of(creation.entry.id)->summary().tokens();
+    // The reservation keeps all others waiting, so it doesn't get the time of a restore.
+    const std::int64_t deadline_ns = node_.procedures.now_ns() + 15 * ns_per_s;
+    co_return !creation.query.keeps_tokens || !tokens->requires_credentials() ||
+        (co_await node_.catalog.reserve(creation, {creation.entry.id, {}}, deadline_ns) &&
+         co_await node_.catalog.confirm_tokens(creation, deadline_ns) &&
+         may_keep(creation, *tokens));
+}
+
+Procedure<bool> StoreCreator::freeze_replaced(Creation& creation) {
+    const fsm::StoreId replaced = creation.entry.replaces;
+    if (replaced == 0 || (creation.replaces_lost && node_.health.is_lost(replaced))) {
+        co_return true;
+    }
+    v1::FreezeCommand freeze;
+    freeze.set_freeze(creation.entry.id);
+    if (node_.metadata.version() >= fsm::suspension_version) {
+        creation.replaced_suspension.encode(*freeze.mutable_expected_suspension());
+    }
+    if (creation.plan.tokens) {
+        freeze.set_tokens_digest(fsm::digest_of_tokens(*creation.plan.tokens));
+    }
+    co_return co_await node_.catalog.freeze(creation, replaced, freeze,
+                                            creation.request.deadline_ns) ||
+        creation.fail_without_effect();
+}
+
+Procedure<bool> StoreCreator::publish(Creation& creation) {
+    const fsm::StoreEntry& entry = creation.entry;
+    if (!may_go_on(creation)) {
+        co_return false;
+    }
+    // A removal that began while the catalog was empty doesn't wait for this store, which could
+    // lose its majority.
+    const auto stays = [this](raft::NodeId id) {
+        return std::ranges::count(node_.metadata.core().configuration().voters, id) > 0;
+    };
+    if (!raft::has_quorum(node_.stores.replica_of(entry.id)->core().configuration(), stays)) {
+        co_return creation.refuse(
+            {StoreRefusal::changed, "The cluster's members have changed meanwhile; try again."});
+    }
+    const Replica& replica = *node_.stores.replica_of(entry.id);
+    RAFT_ASSERT(replica.core().commit_index() > creation.first->meta().last_included_index);
+    RAFT_ASSERT(!creation.query.move || replica.summary().is_suspended());
+    v1::StoreCommand command;
+    command.set_publish(entry.id);
+    command.set_keeps_max_bytes(!creation.query.max_bytes &&
+                                node_.metadata.version() >= fsm::freeze_version);
+    if (!co_await node_.catalog.commit(creation, command)) {
+        co_return false;
+    }
+    spdlog::info("store {}: {}", entry.name, creation.upload_path.empty() ? "created" : "restored");
+    const fsm::StoreEntry* const published = node_.metadata.find(entry.id);
+    creation.outcome = {.store = node_.health.status_of(published != nullptr ? *published : entry),
+                        .is_replaced = entry.replaces != 0,
+                        .has_lost_tokens = creation.replaces_lost && !creation.query.keeps_tokens &&
+                                           creation.sender != 0};
+    co_return true;
+}
+
+// ---- what the steps share
+
+bool StoreCreator::may_go_on(Creation& creation) const {
+    if (creation.entry.id != 0 && node_.metadata.was_deleted(creation.entry.id)) {
+        return creation.refuse({StoreRefusal::changed,
+                                "The cluster has lost contact with this node, and given the new "
+                                "store up; try again."});
+    }
+    // The store won't have this node as a member, and the removal waits for the store.
+    if (node_.metadata.catalog()->leaving_member() == node_.metadata.self()) {
+        return creation.refuse(
+            {StoreRefusal::not_voter, "This node is being removed; use another node."});
+    }
+    return node_.procedures.now_ns() < creation.request.deadline_ns ||
+           creation.check(Failure::timeout);
+}
+
+Procedure<bool> StoreCreator::wait(Creation& creation, std::function<bool()> condition) {
+    co_await node_.procedures.until([&] { return !may_go_on(creation) || condition(); });
+    co_return may_go_on(creation);
+}
+
+Procedure<bool> StoreCreator::run_steps(Creation& creation, std::function<bool(FirstState&)> step) {
+    const std::shared_ptr<FirstState> first = creation.first;
+    for (const auto has_more = std::make_shared<bool>(true); *has_more;) {
+        co_await node_.procedures.offload(
+            runner_, [=] { *has_more = step(*first); }, creation.request.deadline_ns);
+        if (!may_go_on(creation)) {
+            co_return false;
+        }
+    }
+    if (const boost::system::error_code error = first->error()) {
+        co_return creation.check(
+            raft::is_disk_full(error) ? Failure::disk_full : Failure::disk_error,
+            "The store can't be written: " + error.message() + ".");
+    }
+    co_return !first->refusal() || creation.refuse(*first->refusal());
+}
+
+std::uint64_t StoreCreator::data_bytes_max(const Creation& creation) const {
+    const std::uint64_t limit = node_.metadata.limits().data_bytes_max;
+    // A store that is above its quota can move, too.
+    return std::min(
+        limit - std::min(limit, state_.used.data_bytes),
+        creation.query.move ? limit : node_.metadata.limits_of(creation.entry).data_bytes_max);
+}
+
+// Each member needs space for the first snapshot, and keeps a reserve for the next one.
+bool StoreCreator::fits_disks(Creation& creation, std::uint64_t needed_bytes) const {
+    for (const raft::NodeId member : node_.metadata.core().configuration().members()) {
+        const LinkProbe::Link* const link = links_.link(member);
+        const bool is_heard = link != nullptr && LinkProbe::hears(*link, node_.procedures.now_ns());
+        const std::optional<std::uint64_t> spare_bytes = member == node_.metadata.self()
+                                                             ? space_.spare_bytes()
+                                                         : is_heard ? link->spare_disk_bytes
+                                                                    : std::nullopt;
+        if (spare_bytes && *spare_bytes < needed_bytes) {
+            return creation.check(
+                Failure::disk_full,
+                fmt::format("The disk of node {} needs {} more free space, or the restore would "
+                            "delete the history of other stores. "
+                            "Nothing was changed. Free some space or enlarge the disk.",
+                            member, byte_size_text(needed_bytes - *spare_bytes)));
+        }
+    }
+    return true;
+}
+
+// A token or certificate must lead to one store.
+bool StoreCreator::may_keep(Creation& creation, const fsm::TokenTable& tokens) const {
+    if (tokens.requires_credentials() && node_.metadata.tokens().may_administrate(0)) {
+        return creation.refuse({StoreRefusal::changed,
+                                "The backup's tokens can't be kept, because this cluster has none; "
+                                "create a token for an administrator first."});
+    }
+    std::vector<const fsm::Token*> kept = tokens.tokens();
+    std::erase_if(kept,
+                  [](const fsm::Token* token) { return token->kind == fsm::Token::Kind::user; });
+    const auto has_any = [&](const HostedStore* store) {
+        const fsm::TokenTable& others = *store->replica()->summary().tokens();
+        return store->visible && store->id() != creation.entry.replaces &&
+               std::ranges::any_of(kept, [&](const fsm::Token* token) {
+                   return others.find(token->id) != nullptr ||
+                          others.find_by_certificate(token->certificate) != nullptr;
+               });
+    };
+    return std::ranges::none_of(node_.stores.running(), has_any) ||
+           creation.refuse({StoreRefusal::changed,
+                            "The backup's tokens can't be kept, because another store has some of "
+                            "them; delete that store, or restore without the tokens."});
+}
+
+// Returns nullopt while the members change, and until a new cluster has recorded their disks.
+std::optional<raft::Configuration> StoreCreator::first_configuration() const {
+    const raft::Configuration& cluster = node_.metadata.core().committed_configuration();
+    raft::Configuration first =
+        first_store_configuration(cluster, node_.metadata.catalog()->leaving_member());
+    const auto has_disk = [&first](raft::NodeId id) { return first.detail(id)->disk_id != 0; };
+    const raft::NodeId self = node_.metadata.self();
+    const bool is_ready = !cluster.is_joint() && first.is_voter(self) && has_disk(self) &&
+                          raft::has_quorum(first, has_disk);
+    return is_ready ? std::optional(std::move(first)) : std::nullopt;
+}
+
+// ---- what is left of other creations
+
+void StoreCreator::tick() {
+    leads_since_ns_ = node_.metadata.core().is_leader()
+                          ? std::optional(leads_since_ns_.value_or(node_.procedures.now_ns()))
+                          : std::nullopt;
+    for (const Creation& creation : creations_) {
+        // The others may not have opened the store at the last attempt.
+        if (Replica* const replica = node_.stores.replica_of(creation.entry.id)) {
+            replica->node().campaign_now();
+        }
+    }
+    if (std::exchange(published_catalog_, node_.metadata.catalog()) == published_catalog_) {
+        return;
+    }
+    for (const auto& [id, entry] : node_.metadata.catalog()->stores()) {
+        if (!entry.is_published()) {
+            published_catalog_ = nullptr;
+        }
+        if (!entry.is_published() && is_abandoned(entry) && !std::exchange(is_abandoning_, true)) {
+            node_.procedures.spawn(abandon(id));
+        }
+    }
+}
+
+bool StoreCreator::is_abandoned(const fsm::StoreEntry& entry) const {
+    if (entry.founder == node_.metadata.self()) {
+        return node_.metadata.core().leader_id() != 0 &&
+               std::ranges::none_of(creations_, [&](const Creation& each) {
+                   return each.entry.founding_id == entry.founding_id;
+               });
+    }
+    // The clients of a frozen store are waiting.
+    const Replica* const replaced = node_.stores.replica_of(entry.replaces);
+    const bool has_frozen =
+        replaced != nullptr && replaced->summary().freeze().successor == entry.id;
+    const std::int64_t silence_ns_max =
+        has_frozen ? 2 * options_.membership.hear_ns : 10 * ns_per_s;
+    const std::int64_t heard_ns = node_.metadata.node().last_heard_ns(entry.founder);
+    return leads_since_ns_ &&
+           node_.procedures.now_ns() - std::max(*leads_since_ns_, heard_ns) > silence_ns_max;
+}
+
+// If this fails, the next tick() tries again.
+Procedure<> StoreCreator::abandon(fsm::StoreId store) {
+    v1::StoreCommand command;
+    command.set_abandon(store);
+    co_await node_.catalog.write(command, 0, node_.procedures.now_ns() + 5 * ns_per_s);
+    is_abandoning_ = false;
+}
+
+}  // namespace cairn::server

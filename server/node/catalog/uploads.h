@@ -1,0 +1,73 @@
+// Backup files that clients send to this node in pieces, to create stores from them.
+//
+// Owned by the node, on the Raft thread; the snapshot thread writes the files. They aren't synced,
+// and the next start deletes them.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/base/duration.h"
+#include "server/node/resources/history_space.h"
+
+namespace cairn::server {
+
+class Uploads {
+ public:
+    static constexpr std::size_t uploads_max = 256;
+    static constexpr std::int64_t idle_ns_max = 600 * ns_per_s;
+    static constexpr std::int64_t short_idle_ns_max = 30 * ns_per_s;
+    // An upload that has been idle this long gives way to one that would be refused.
+    static constexpr std::int64_t abandoned_ns = 10 * ns_per_s;
+
+    Uploads(const NodeOptions& options, const JobRunner& runner, const HistorySpace& space,
+            std::function<void()> request_turn)
+        : options_(options),
+          runner_(runner),
+          space_(space),
+          request_turn_(std::move(request_turn)) {}
+
+    void submit(AskedPointer<UploadPiece> asked, std::int64_t now_ns);
+    // 0 if there is no such upload.
+    std::uint64_t bytes_of(std::uint64_t id) const {
+        return uploads_.contains(id) ? uploads_.at(id).bytes : 0;
+    }
+    // The path of the file, which the caller then passes to remove(). None if there is no such
+    // upload.
+    std::optional<std::string> take(std::uint64_t id);
+    void remove(const std::string& path);
+    // Deletes the upload, if there is one.
+    void discard(std::uint64_t id);
+    // Applies short_idle_ns_max until no upload is left, because one may have a forgotten value.
+    void expire_early() { expires_early_ = true; }
+    void tick(std::int64_t now_ns);
+    // The size of those that haven't been taken.
+    std::uint64_t bytes() const;
+
+ private:
+    struct Upload {
+        std::string path;
+        std::uint64_t bytes = 0;  // with the pieces that are being written
+        std::int64_t used_ns = 0;
+    };
+
+    // Returns whether there were any.
+    bool remove_idle_since(std::int64_t steady_ns);
+
+    const NodeOptions& options_;
+    const JobRunner& runner_;
+    const HistorySpace& space_;
+    std::function<void()> request_turn_;
+    std::map<std::uint64_t, Upload> uploads_;
+    std::vector<std::string> unremoved_;  // paths; the snapshot thread's queue was full
+    std::uint64_t file_count_ = 0;
+    std::uint64_t idle_removals_ = 0;
+    std::uint64_t refused_id_ = 0;  // for the disk; its client retries, and needs the same reason
+    bool expires_early_ = false;
+};
+
+StoreOutcome missing_upload();
+
+}  // namespace cairn::server

@@ -1,0 +1,43 @@
+// Takes a member out of all stores before it leaves the cluster.
+//
+// The connections to a member end with its removal, and the stores may still need its vote to
+// remove it from their own groups. So the catalog marks the member as leaving, and the stores
+// remove it first.
+//
+// Owned by the node, on the Raft thread.
+#pragma once
+
+#include <string>
+
+#include "server/node/members/membership.h"
+#include "server/node/store_health.h"
+
+namespace cairn::server {
+
+class MemberRemoval final : public MembershipStores {
+ public:
+    // All arguments outlive it.
+    MemberRemoval(const StoreSet& stores, ClusterMetadata& metadata, const StoreHealth& health,
+                  Clock& clock)
+        : stores_(stores), metadata_(metadata), health_(health), clock_(clock) {}
+
+    fsm::Version version() const override { return metadata_.version(); }
+    void hand_over() override { metadata_.hand_over_leadership(); }
+    raft::NodeId leaving() const override;
+    std::string removal_refusal() const override;
+    bool leaves_stores(raft::NodeId member) override;
+    bool ends_leaving(raft::NodeId member) override;
+
+ private:
+    void mark_leaving(raft::NodeId member);
+
+    const StoreSet& stores_;
+    ClusterMetadata& metadata_;
+    const StoreHealth& health_;
+    Clock& clock_;
+    // The last leaving member that this node proposed, and in which term.
+    raft::NodeId marked_member_ = 0;
+    raft::Term marked_term_ = 0;
+};
+
+}  // namespace cairn::server

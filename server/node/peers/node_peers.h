@@ -1,0 +1,38 @@
+// The parts of a node that keep in touch with the other nodes, for all stores at once.
+//
+// NodeHost owns it, on the Raft thread. Arguments passed by reference must outlive it.
+#pragma once
+
+#include <cstdint>
+#include <map>
+
+#include "server/node/peers/leader_balancer.h"
+#include "server/node/peers/link_probe.h"
+#include "server/node/peers/quiescence.h"
+#include "server/node/peers/shared_heartbeat.h"
+
+namespace cairn::server {
+
+class NodePeers {
+ public:
+    NodePeers(StoreSet& stores, const ClusterMetadata& metadata, const NodeOptions& options,
+              const NodeSurroundings& node, NodeState& state, std::int64_t now_ns);
+
+    // Returns whether the note is for one of these parts.
+    bool on_note(raft::NodeId from, const v1::PeerNote& note);
+    // A large message is arriving, behind which those of all stores wait. tick() tells the stores.
+    void on_receiving(raft::NodeId peer, bool has_entries);
+    void tick(std::int64_t now_ns);
+
+    LinkProbe links;
+    Quiescence quiescence;
+    SharedHeartbeat heartbeat;
+    LeaderBalancer balancer;
+
+ private:
+    StoreSet& stores_;
+    Clock& clock_;
+    std::map<raft::NodeId, bool> receiving_;  // since the last tick, and whether with entries
+};
+
+}  // namespace cairn::server

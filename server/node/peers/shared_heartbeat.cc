@@ -1,0 +1,140 @@
+#include "server/node/peers/shared_heartbeat.h"
+
+#include <algorithm>
+
+namespace cairn::server {
+
+bool SharedHeartbeat::tick(bool wants_leaderships, bool is_catching_up, std::int64_t now_ns) {
+    is_catching_up_ = is_catching_up;
+    wants_leaderships_ = wants_leaderships;
+    for (auto& [member, report] : reports_) {
+        report.wanting_ticks -= report.wanting_ticks > 0 ? 1 : 0;
+    }
+    if (++elapsed_ticks_ < metadata_.core().options().heartbeat_ticks) {
+        return false;
+    }
+    elapsed_ticks_ = 0;
+    if (stores_.running().size() > 1) {
+        send(now_ns);
+    } else if (metadata_.catalog()->stores().empty()) {
+        for (auto& [member, report] : reports_) {
+            report.is_catching_up = false;  // no heartbeat would take it back
+        }
+    }
+    return true;
+}
+
+void SharedHeartbeat::turn(std::int64_t now_ns) {
+    const fsm::SharedCatalog& catalog = metadata_.catalog();
+    if (catalog != sent_catalog_ || metadata_.tokens().changed_index() != sent_tokens_index_) {
+        sent_tokens_index_ = metadata_.tokens().changed_index();
+        sent_catalog_ = catalog;
+        if (std::exchange(has_had_stores_, !catalog->stores().empty()) || has_had_stores_) {
+            send(now_ns);
+        }
+    }
+}
+
+void SharedHeartbeat::send(std::int64_t now_ns) {
+    v1::SharedHeartbeat& heartbeat = *heartbeat_.mutable_heartbeat();
+    heartbeat.Clear();
+    heartbeat.set_catalog_index(metadata_.index());
+    heartbeat.set_wants_leaderships(wants_leaderships_);
+    heartbeat.set_leads_default(metadata_.core().is_leader());
+    heartbeat.set_is_catching_up(is_catching_up_);
+    for (const auto& [id, store] : stores_.awake()) {
+        if (store->replica()->is_damaged()) {
+            heartbeat.add_damaged_stores(store->id());
+        }
+        if (raft::Node& node = store->replica()->node();
+            store->shares_heartbeat() && node.core().is_leader()) {
+            heartbeat.add_stores(store->id());
+            heartbeat.add_terms(node.core().term());
+            heartbeat.add_commit_indexes(node.core().commit_index());
+            heartbeat.add_clocks_ns(node.log_time_ns(now_ns));
+        }
+    }
+    quiescence_.update_positions();
+    const raft::Core& core = metadata_.core();
+    for (const raft::NodeId member : core.configuration().members()) {
+        if (member != core.id()) {
+            quiescence_.write(member, now_ns, *heartbeat.mutable_positions());
+            if (!transport_.send_application(member, heartbeat_.SerializeAsString())) {
+                quiescence_.on_interrupted(member);  // so that the stores send their own
+            }
+        }
+    }
+}
+
+void SharedHeartbeat::on_heartbeat(raft::NodeId from, const v1::SharedHeartbeat& heartbeat,
+                                   std::int64_t now_ns) {
+    const int count = heartbeat.stores_size();
+    const raft::Core& core = metadata_.core();
+    if (heartbeat.terms_size() != count || heartbeat.commit_indexes_size() != count ||
+        heartbeat.clocks_ns_size() != count || !core.configuration().contains(from)) {
+        return;
+    }
+    quiescence_.read(from, heartbeat.positions());
+    reports_[from] = {heartbeat.catalog_index(),
+                      heartbeat.wants_leaderships() ? core.options().election_timeout_ticks : 0,
+                      heartbeat.is_catching_up(),
+                      {heartbeat.damaged_stores().begin(), heartbeat.damaged_stores().end()}};
+    v1::SharedHeartbeatReply& reply = *reply_.mutable_heartbeat_reply();
+    reply.Clear();
+    for (int i = 0; i < count; ++i) {
+        Replica* const replica = stores_.replica_of(heartbeat.stores(i));
+        if (replica != nullptr && replica->node().on_shared_heartbeat(
+                                      from, heartbeat.terms(i), heartbeat.commit_indexes(i),
+                                      heartbeat.clocks_ns(i), now_ns)) {
+            reply.add_stores(replica->id());
+            reply.add_terms(heartbeat.terms(i));
+        }
+    }
+    follow_unlisted(from, heartbeat, now_ns);
+    if (reply.stores_size() > 0) {
+        transport_.send_application(from, reply_.SerializeAsString());
+    }
+}
+
+// A store that is awake here may be quiescent on its leader.
+void SharedHeartbeat::follow_unlisted(raft::NodeId from, const v1::SharedHeartbeat& heartbeat,
+                                      std::int64_t now_ns) {
+    for (const auto& [id, store] : stores_.awake()) {
+        raft::Node& node = store->replica()->node();
+        if (node.core().leader_id() != from) {
+            continue;
+        }
+        const auto [term, index] = quiescence_.positions().position_of(from, id);
+        const bool leads = store->shares_heartbeat()
+                               ? std::ranges::binary_search(heartbeat.stores(), id) ||
+                                     node.on_shared_heartbeat(from, term, index, 0, now_ns)
+                               : heartbeat.leads_default();
+        store->disowned_by = leads ? 0 : from;
+    }
+}
+
+void SharedHeartbeat::on_reply(raft::NodeId from, const v1::SharedHeartbeatReply& reply,
+                               std::int64_t now_ns) {
+    for (int i = 0; i < std::min(reply.stores_size(), reply.terms_size()); ++i) {
+        if (Replica* const replica = stores_.replica_of(reply.stores(i))) {
+            replica->node().on_shared_heartbeat_reply(from, reply.terms(i), now_ns);
+        }
+    }
+}
+
+bool SharedHeartbeat::wants_leaderships(raft::NodeId member) const {
+    const auto found = reports_.find(member);
+    return found != reports_.end() && found->second.wanting_ticks > 0;
+}
+
+bool SharedHeartbeat::is_applied_everywhere(fsm::Index index, bool only_connected) const {
+    const auto has_applied = [&](const raft::PeerStatus& peer) {
+        const auto found = reports_.find(peer.id);
+        return (only_connected && !peer.heard) ||
+               !metadata_.core().configuration().contains(peer.id) ||
+               (found != reports_.end() && found->second.catalog_index >= index);
+    };
+    return metadata_.index() >= index && std::ranges::all_of(transport_.peers(), has_applied);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,68 @@
+// One heartbeat for each pair of nodes, for the stores with CoreOptions::shares_heartbeat.
+//
+// Each node lists the stores that it leads, and the other replies with those that it follows. A
+// store sends no heartbeat of its own to a member that has everything and replies, so an idle store
+// needs no turns. If the two disagree about a store, its own heartbeats begin again and settle
+// that. Quiescent stores aren't listed; their positions stand for them (quiescence.h).
+//
+// Owned by the node, on the Raft thread; it is told the time.
+#pragma once
+
+#include <map>
+
+#include "server/node/peers/quiescence.h"
+#include "server/node/store_set.h"
+
+namespace cairn::server {
+
+class SharedHeartbeat {
+ public:
+    // What a member has said about itself in its last heartbeat.
+    struct MemberHealth {
+        fsm::Index catalog_index = 0;
+        int wanting_ticks = 0;  // for which it still wants leaderships
+        bool is_catching_up = false;
+        std::vector<fsm::StoreId> damaged_stores;
+    };
+
+    SharedHeartbeat(StoreSet& stores, const ClusterMetadata& metadata, Quiescence& quiescence,
+                    raft::Transport& transport)
+        : stores_(stores), metadata_(metadata), quiescence_(quiescence), transport_(transport) {}
+
+    // Returns whether a heartbeat was due, also in a cluster without stores, which sends none.
+    bool tick(bool wants_leaderships, bool is_catching_up, std::int64_t now_ns);
+    // Sends one at once if the catalog or the cluster's tokens have changed, or a member has
+    // connected.
+    void turn(std::int64_t now_ns);
+    void on_connected() { sent_catalog_ = nullptr; }
+    void on_heartbeat(raft::NodeId from, const v1::SharedHeartbeat& heartbeat, std::int64_t now_ns);
+    void on_reply(raft::NodeId from, const v1::SharedHeartbeatReply& reply, std::int64_t now_ns);
+
+    // Whether the member has said so within the last election timeout.
+    bool wants_leaderships(raft::NodeId member) const;
+    const std::map<raft::NodeId, MemberHealth>& reports() const { return reports_; }
+    // Whether the members have applied this entry of the metadata: all, or those that are
+    // connected.
+    bool is_applied_everywhere(fsm::Index index, bool only_connected) const;
+
+ private:
+    void send(std::int64_t now_ns);
+    void follow_unlisted(raft::NodeId from, const v1::SharedHeartbeat& heartbeat,
+                         std::int64_t now_ns);
+
+    StoreSet& stores_;
+    const ClusterMetadata& metadata_;
+    Quiescence& quiescence_;
+    raft::Transport& transport_;
+    std::map<raft::NodeId, MemberHealth> reports_;
+    fsm::SharedCatalog sent_catalog_;
+    fsm::Index sent_tokens_index_ = 0;
+    bool has_had_stores_ = false;
+    bool wants_leaderships_ = false;
+    bool is_catching_up_ = true;
+    int elapsed_ticks_ = 0;
+    v1::PeerNote heartbeat_;
+    v1::PeerNote reply_;
+};
+
+}  // namespace cairn::server

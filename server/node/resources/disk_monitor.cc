@@ -1,0 +1,165 @@
+#include "server/node/resources/disk_monitor.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include <spdlog/spdlog.h>
+
+#include "server/base/duration.h"
+#include "server/node/store_set.h"
+
+namespace cairn::server {
+
+DiskMonitor::DiskMonitor(StoreSet& stores, raft::Storage& storage, const JobRunner& runner,
+                         DiskOptions options, std::int64_t now_ns)
+    : stores_(stores),
+      storage_(storage),
+      runner_(runner),
+      options_(std::move(options)),
+      log_writes_(options_.stall_ns),
+      checks_(options_.snapshot_stall_ns),
+      next_check_ns_(now_ns + options_.check_interval_ns),
+      damage_count_(options_.was_damaged_at_start ? 1 : 0) {
+    stores.for_each(
+        [this](const Replica& replica) { damage_count_ += replica.is_damaged() ? 1 : 0; });
+}
+
+void DiskMonitor::tick(std::int64_t now_ns) {
+    watch_stalls(now_ns);
+    const bool is_damaged = storage_.log_state() != raft::LogState::intact;
+    if (!std::exchange(is_log_damaged_, is_damaged) && is_damaged) {
+        ++damage_count_;
+        next_check_ns_ = now_ns;
+    }
+    if (options_.directory != nullptr && now_ns >= next_check_ns_ && !is_checking_) {
+        next_check_ns_ = now_ns + options_.check_interval_ns;
+        begin_check();
+    }
+}
+
+void DiskMonitor::watch_stalls(std::int64_t now_ns) {
+    bool is_writing = false;
+    has_failing_store_ = false;
+    for (const auto& [id, store] : stores_.awake()) {
+        is_writing = is_writing || store->replica()->node().persisting() != 0;
+        has_failing_store_ = has_failing_store_ || store->replica()->snapshots().is_failing();
+    }
+    const StallDetector::Change change =
+        log_writes_.observe(is_writing ? persisted_count_ + 1 : 0, now_ns);
+    if (change == StallDetector::Change::began) {
+        spdlog::warn(
+            "the disk is stalled: a write has been running for {} ms; this node can't lead until "
+            "it completes",
+            log_writes_.stalled_ns() / ns_per_ms);
+    } else if (change == StallDetector::Change::ended) {
+        spdlog::warn("the disk responds again after {} ms", log_writes_.stalled_ns() / ns_per_ms);
+    }
+    if (checks_.observe(is_checking_ ? check_count_ + 1 : 0, now_ns) ==
+        StallDetector::Change::began) {
+        spdlog::error("the disk of the snapshots has not responded for {} ms",
+                      checks_.stalled_ns() / ns_per_ms);
+    }
+}
+
+// The stores take turns: it looks for the snapshots of some, and reads a part of a few.
+void DiskMonitor::begin_check() {
+    struct Checked {
+        std::shared_ptr<raft::SnapshotStore> snapshots;
+        std::uint64_t bytes = 0;
+    };
+    constexpr std::size_t listed_stores = 32;
+    constexpr std::size_t read_stores = 2;
+    const std::vector<HostedStore*>& running = stores_.running();
+    std::map<fsm::StoreId, Checked> all;
+    for (const std::size_t count : {listed_stores, read_stores}) {
+        for (std::size_t i = 0; i < std::min(count, running.size()); ++i) {
+            const HostedStore& store = *running[(check_count_ * count + i) % running.size()];
+            all[store.id()] = {store.snapshots(),
+                               count == read_stores ? options_.checked_snapshot_bytes : 0};
+        }
+    }
+    storage_.check_log();
+    const auto findings = std::make_shared<Findings>();
+    const auto check = [findings, directory = options_.directory, all = std::move(all)] {
+        findings->directory = directory->check_and_repair();
+        findings->free_bytes =
+            directory->files().free_bytes(directory->wal_directory()).value_or(UINT64_MAX);
+        for (const auto& [store, checked] : all) {
+            const auto& [snapshots, bytes] = checked;
+            std::string damage = snapshots->check_latest(bytes);
+            // The directory has just proved to be this node's, so a missing folder may be created.
+            // If that fails, the next snapshot reports it.
+            if (findings->directory.error.empty() &&
+                (!damage.empty() || snapshots->latest() == nullptr)) {
+                const std::string path = store_directory_of(directory->path(), store);
+                if (directory->files().exists(path) == raft::IoResult<bool>(false)) {
+                    static_cast<void>(directory->files().create_directories(path));
+                }
+            }
+            if (!damage.empty()) {
+                findings->snapshot_damage[store] = std::move(damage);
+            }
+        }
+    };
+    is_checking_ = runner_.run(check, [this, findings] { on_checked(*findings); });
+}
+
+void DiskMonitor::on_checked(const Findings& findings) {
+    is_checking_ = false;
+    ++check_count_;
+    const auto& [damage, error, is_lost] = findings.directory;
+    if (is_lost) {
+        options_.on_lost(error);
+        return;
+    }
+    const std::string last_error = std::exchange(directory_error_, error);
+    if (!damage.empty() && last_error.empty()) {
+        ++damage_count_;
+        spdlog::error("the data directory is damaged: {}", damage);
+    }
+    if (!error.empty()) {
+        if (error != last_error) {
+            spdlog::error("can't repair the data directory: {}; retrying", error);
+        }
+        return;  // a log without an identity would be of no use
+    }
+    if (!damage.empty()) {
+        spdlog::warn("repaired the data directory's lock and identity");
+    }
+    for (const auto& [store, detail] : findings.snapshot_damage) {
+        if (Replica* const replica = stores_.replica_of(store)) {
+            replica->snapshots().on_damaged(detail);
+        }
+    }
+    stores_.set_free_disk_bytes(findings.free_bytes);
+    is_rewrite_due_ = is_log_damaged_;
+}
+
+void DiskMonitor::turn() {
+    if (std::exchange(is_rewrite_due_, false) && storage_.log_state() == raft::LogState::damaged &&
+        stores_.prepare_logs()) {
+        storage_.rewrite_log(stores_.logs());
+    }
+}
+
+std::uint64_t DiskMonitor::damage_count() const {
+    std::uint64_t count = damage_count_;
+    stores_.for_each(
+        [&count](const Replica& replica) { count += replica.snapshots().statistics().damaged; });
+    return count;
+}
+
+DiskState DiskMonitor::state() const {
+    if (storage_.is_full()) {
+        return v1::DiskReport::FULL;
+    }
+    return is_stalled() || is_failing() ? v1::DiskReport::FAILING : v1::DiskReport::HEALTHY;
+}
+
+bool DiskMonitor::is_failing() const {
+    return has_failing_store_ || checks_.is_stalled() || is_log_damaged_ ||
+           !directory_error_.empty();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,86 @@
+// Watches this node's own disk, and repairs its files from memory: the identity, the log and the
+// newest snapshot. Every second it has their names and a part of their content checked.
+//
+// Owned by the node, on the Raft thread; it is told the time. The disk thread and the snapshot
+// thread do the reading and writing.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <string>
+
+#include "fsm/catalog.h"
+#include "raft/core/node.h"
+#include "raft/core/storage.h"
+#include "raft/disk/data_directory.h"
+#include "server/node/members/member_disks.h"
+#include "server/node/resources/stall_detector.h"
+#include "server/store/job_runner.h"
+
+namespace cairn::server {
+
+struct DiskOptions {
+    // A log write that takes this long is stalled: the node neither leads nor campaigns.
+    std::int64_t stall_ns = 1'000'000'000;
+    // The same for a check on the snapshot thread, which may have to wait for a snapshot to load.
+    std::int64_t snapshot_stall_ns = 60'000'000'000;
+    std::int64_t check_interval_ns = 1'000'000'000;
+    std::uint64_t checked_snapshot_bytes = 1U << 20;  // in one check
+    // Only the snapshot thread uses it. Null: nothing is checked (tests).
+    raft::DataDirectory* directory = nullptr;
+    bool was_damaged_at_start = false;
+    // Why the data directory is no longer this node's. It must end the process.
+    std::function<void(const std::string&)> on_lost;
+};
+
+class StoreSet;
+
+class DiskMonitor {
+ public:
+    DiskMonitor(StoreSet& stores, raft::Storage& storage, const JobRunner& runner,
+                DiskOptions options, std::int64_t now_ns);
+
+    void tick(std::int64_t now_ns);
+    // A write of the log has ended.
+    void on_persisted() { ++persisted_count_; }
+    // After the stores' turns.
+    void turn();
+
+    DiskState state() const;
+    bool is_stalled() const { return log_writes_.is_stalled(); }
+    // Whether snapshots can't be written, or damage isn't repaired yet.
+    bool is_failing() const;
+    // How often files were found missing or corrupt, also at the start.
+    std::uint64_t damage_count() const;
+    std::uint64_t check_count() const { return check_count_; }
+
+ private:
+    struct Findings {
+        raft::DirectoryCheck directory;
+        std::map<fsm::StoreId, std::string> snapshot_damage;
+        std::uint64_t free_bytes = 0;  // for the log
+    };
+
+    void watch_stalls(std::int64_t now_ns);
+    void begin_check();
+    void on_checked(const Findings& findings);
+
+    StoreSet& stores_;
+    raft::Storage& storage_;
+    const JobRunner& runner_;
+    const DiskOptions options_;
+    StallDetector log_writes_;
+    StallDetector checks_;
+    std::int64_t next_check_ns_;
+    std::uint64_t check_count_ = 0;  // finished ones
+    bool is_checking_ = false;
+    std::uint64_t persisted_count_ = 0;
+    bool has_failing_store_ = false;
+    std::string directory_error_;  // of the last check
+    bool is_log_damaged_ = false;
+    bool is_rewrite_due_ = false;
+    std::uint64_t damage_count_;
+};
+
+}  // namespace cairn::server

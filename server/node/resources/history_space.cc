@@ -1,0 +1,155 @@
+#include "server/node/resources/history_space.h"
+
+#include <algorithm>
+#include <memory>
+#include <numeric>
+#include <utility>
+#include <vector>
+
+#include <spdlog/spdlog.h>
+
+#include "server/base/byte_size.h"
+#include "server/base/duration.h"
+#include "server/budget/fair_share.h"
+
+namespace cairn::server {
+
+namespace {
+
+constexpr std::int64_t space_interval_ns = 250 * ns_per_ms;
+// A file system without a limit may report any large number, or none.
+constexpr std::uint64_t unlimited_disk_bytes = UINT64_MAX / 4;
+
+// Snapshots also hold old versions and idempotency results. Only a few are written at a time, and
+// about as many replaced ones wait for their deletion.
+std::uint64_t snapshot_reserve_bytes(const StoreSet& stores) {
+    std::uint64_t sum = 0;
+    std::uint64_t largest = 0;
+    stores.for_each([&](const Replica& each) {
+        const fsm::StateSizes sizes = each.sizes();
+        const std::uint64_t bytes = sizes.usage.bytes + sizes.versions_bytes + sizes.outcome_bytes;
+        sum += bytes;
+        largest = std::max(largest, bytes);
+    });
+    return std::min(sum, 2 * NodePermits::snapshots_max * largest);
+}
+
+}  // namespace
+
+void HistorySpace::tick(std::int64_t steady_ns, std::uint64_t upload_bytes) {
+    const DiskHistoryOptions& history = options_.disk_history;
+    const raft::DataDirectory* const directory = options_.disk.directory;
+    if (!history.runner.run || history.archive.keep_ns == 0 || directory == nullptr) {
+        return;
+    }
+    now_ns_ = steady_ns;
+    upload_bytes_ = upload_bytes;
+    bytes_ = state_.used.history_disk_bytes;
+    // Fast writers could use up the reserve within one interval.
+    const std::uint64_t bytes = bytes_ + upload_bytes;
+    measured_bytes_ = std::min(measured_bytes_, bytes);
+    const bool has_grown = bytes - measured_bytes_ > history.log_bytes / 16;
+    if (is_measuring_ || (!has_grown && steady_ns < next_measurement_ns_)) {
+        return;
+    }
+    is_measuring_ = true;
+    measured_bytes_ = bytes;
+    next_measurement_ns_ = steady_ns + space_interval_ns;
+    // Jobs end in order, so share() sees the sizes that the histories had at the measurement.
+    const auto free_bytes = std::make_shared<std::optional<std::uint64_t>>();
+    history.runner.run([=] { *free_bytes = directory->files().free_bytes(directory->path()); },
+                       [this, free_bytes] {
+                           is_measuring_ = false;
+                           share(std::min(free_bytes->value_or(UINT64_MAX), unlimited_disk_bytes));
+                       });
+}
+
+// The log must be able to grow, and each store to take a snapshot.
+DiskCapacity HistorySpace::capacity() const {
+    return {options_.disk_history.log_bytes + snapshot_reserve_bytes(stores_), bytes_};
+}
+
+std::optional<std::uint64_t> HistorySpace::spare_bytes() const {
+    if (bytes_ == 0 || budget_bytes_ == 0) {
+        return std::nullopt;
+    }
+    const DiskCapacity disk{reserve_bytes_, bytes_};
+    return free_bytes_ - std::min(free_bytes_, disk.reserve_bytes) + disk.borrowed_bytes_max();
+}
+
+void HistorySpace::set_budget(std::uint64_t used_bytes, std::uint64_t free_bytes,
+                              bool is_disk_full) {
+    const DiskHistoryOptions& history = options_.disk_history;
+    reserve_bytes_ = capacity().reserve_bytes;
+    // Uploads must be able to continue.
+    const std::uint64_t reserve_bytes = reserve_bytes_ + std::min(upload_bytes_, history.log_bytes);
+    std::uint64_t budget = std::max(used_bytes + free_bytes, reserve_bytes) - reserve_bytes;
+    // The space of large files becomes free gradually. The same shortage must not count twice.
+    if (std::exchange(free_bytes_, free_bytes) <= free_bytes && now_ns_ < freed_ns_) {
+        budget = std::max(budget, budget_bytes_);
+    } else if (budget < used_bytes) {
+        freed_ns_ = now_ns_ + 2 * ns_per_s;
+    }
+    // A quota doesn't show in the free space, so the histories shrink in steps until writes work.
+    if (now_ns_ < next_step_ns_) {
+        budget = std::min(budget, budget_bytes_);
+    } else if (is_disk_full) {
+        next_step_ns_ = now_ns_ + space_interval_ns;
+        budget =
+            std::min(budget, used_bytes - std::min(used_bytes, history.archive.file.file_bytes));
+    }
+    budget_bytes_ = budget;
+}
+
+// While the disk has plenty of space, small changes are no reason to visit every store.
+bool HistorySpace::are_shares_valid(std::uint64_t free_bytes) const {
+    const auto distance = [](std::uint64_t a, std::uint64_t b) { return a > b ? a - b : b - a; };
+    const MemoryUse& used = state_.used;
+    const std::uint64_t changed_bytes =
+        distance(used.history_disk_bytes, shared_use_.history_disk_bytes) +
+        distance(used.changed_bytes, shared_use_.changed_bytes);
+    const std::uint64_t spare_bytes = budget_bytes_ - std::min(budget_bytes_, bytes_);
+    return spare_bytes > options_.disk_history.log_bytes &&
+           distance(free_bytes, free_bytes_) < spare_bytes / 16 &&
+           changed_bytes < options_.disk_history.index_bytes_max / 64 &&
+           used.refused_history_writes == refused_writes_ && !storage_.is_full() &&
+           upload_bytes_ == 0 && shared_stores_ == stores_.running().size();
+}
+
+void HistorySpace::share(std::uint64_t free_bytes) {
+    if (are_shares_valid(free_bytes)) {
+        return;
+    }
+    shared_use_ = state_.used;
+    shared_stores_ = stores_.running().size();
+    std::vector<std::uint64_t> sizes;
+    std::vector<std::uint64_t> index_sizes;
+    std::uint64_t refused_writes = 0;
+    stores_.for_each([&](const Replica& replica) {
+        const history::ArchiveStatus& status = replica.disk_history().status();
+        sizes.push_back(status.bytes);
+        index_sizes.push_back(status.index_bytes);
+        refused_writes += status.refused_writes;
+    });
+    const std::uint64_t used_bytes = std::reduce(sizes.begin(), sizes.end());
+    set_budget(
+        used_bytes, free_bytes,
+        std::exchange(refused_writes_, refused_writes) < refused_writes || storage_.is_full());
+    const bool fits = used_bytes <= budget_bytes_;
+    const history::Allowance allowance{
+        .disk_bytes = fits ? std::ranges::max(sizes) + (budget_bytes_ - used_bytes)
+                           : fair_level(sizes, budget_bytes_),
+        .index_bytes = fair_level(std::move(index_sizes), options_.disk_history.index_bytes_max),
+        .may_refill =
+            2 * used_bytes + 4 * options_.disk_history.archive.file.file_bytes < budget_bytes_};
+    stores_.for_each([&](Replica& replica) { replica.disk_history().set_allowance(allowance); });
+    if ((!fits || budget_bytes_ == 0) && now_ns_ >= next_warning_ns_) {
+        next_warning_ns_ = now_ns_ + 60 * ns_per_s;
+        spdlog::warn(
+            "the disk is nearly full: deleting {} of the oldest history, so that no store has more "
+            "than {}; free some space or enlarge the disk",
+            byte_size_text(used_bytes - budget_bytes_), byte_size_text(allowance.disk_bytes));
+    }
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,174 @@
+#include "server/node/resources/store_memory.h"
+
+#include <algorithm>
+#include <numeric>
+#include <utility>
+
+#include "server/base/duration.h"
+#include "server/budget/fair_share.h"
+
+namespace cairn::server {
+
+// Returns UINT64_MAX while the stores fit. Otherwise it frees a little more than it must, so that
+// this isn't needed again at once. A store keeps to the limit by itself, in its own time.
+template <class SizeOf>
+std::uint64_t StoreMemory::level_of(std::uint64_t limit, const SizeOf& size_of) const {
+    std::vector<std::uint64_t> sizes;
+    stores_.for_each([&](const Replica& replica) {
+        sizes.push_back(std::min<std::uint64_t>(size_of(replica), limit));
+    });
+    return std::reduce(sizes.begin(), sizes.end()) <= limit
+               ? UINT64_MAX
+               : fair_level(std::move(sizes), limit - limit / 64);
+}
+
+fsm::Limits StoreMemory::set_limits(const MemberLimits& members) {
+    limits_ = members.wanted({});
+    const fsm::Limits voters = members.wanted(metadata_.limits());
+    // The limits in the log may be an earlier release's, which gave each store a fixed part. Those
+    // stay until all members can evict, and are no reason to do so.
+    fsm::Limits wanted = voters;
+    if (metadata_.version() < fsm::eviction_version && stores_.all().size() > 1) {
+        wanted = fsm::smallest_of(voters, metadata_.limits());
+        wanted.data_bytes_max = voters.data_bytes_max;
+    }
+    return wanted;
+}
+
+void StoreMemory::turn(std::int64_t steady_ns) {
+    if (state_.used.event_bytes > options_.history.bytes_max) {
+        const std::uint64_t level =
+            level_of(options_.history.bytes_max,
+                     [](const Replica& replica) { return replica.sizes().event_bytes; });
+        stores_.for_each([level](Replica& replica) {
+            if (replica.sizes().event_bytes > level) {
+                replica.shrink_history(level);
+            }
+        });
+    }
+    const MemoryUse& used = state_.used;
+    const bool has_too_much = used.versions_bytes > limits_.versions_bytes_max ||
+                              used.outcomes > limits_.outcomes_max ||
+                              used.outcome_bytes > limits_.outcome_bytes_max;
+    if ((has_too_much || !evictions_.empty()) && steady_ns >= next_check_ns_) {
+        next_check_ns_ = steady_ns + 20 * ns_per_ms;
+        evict(steady_ns);
+    }
+}
+
+void StoreMemory::evict(std::int64_t steady_ns) {
+    const auto versions = [](const Replica& each) { return each.sizes().versions_bytes; };
+    const auto outcomes = [](const Replica& each) { return each.sizes().outcomes; };
+    const auto outcome_bytes = [](const Replica& each) { return each.sizes().outcome_bytes; };
+    const fsm::Limits& limits = limits_;
+    const fsm::Limits level{.versions_bytes_max = level_of(limits.versions_bytes_max, versions),
+                            .outcomes_max = level_of(limits.outcomes_max, outcomes),
+                            .outcome_bytes_max = level_of(limits.outcome_bytes_max, outcome_bytes)};
+    const bool lacks_outcomes = std::min(level.outcomes_max, level.outcome_bytes_max) != UINT64_MAX;
+    std::erase_if(evictions_, [this](const auto& each) {
+        const Replica* const replica = stores_.replica_of(each.first);
+        return replica == nullptr || !replica->leads() ||
+               replica->summary().applied_index() >= each.second;
+    });
+    stores_.for_each([&](Replica& replica) {
+        const fsm::StateMachine* const data = replica.state().data();
+        // Results expire only with an entry, which an idle store doesn't get.
+        const bool has_expired = lacks_outcomes && data != nullptr &&
+                                 !data->kept().outcomes().empty() &&
+                                 data->kept().outcomes().begin()->second.deadline_ns <=
+                                     replica.node().log_time_ns(steady_ns);
+        const bool has_too_much = versions(replica) > level.versions_bytes_max ||
+                                  outcomes(replica) > level.outcomes_max ||
+                                  outcome_bytes(replica) > level.outcome_bytes_max;
+        if ((!has_expired && !has_too_much) ||
+            replica.summary().version() < fsm::eviction_version || !replica.may_propose() ||
+            evictions_.contains(replica.id())) {
+            return;
+        }
+        v1::Command command;
+        fsm::encode_limits(level, *command.mutable_evict());
+        if (replica.writes().propose_internal(command.SerializeAsString(), steady_ns)) {
+            evictions_[replica.id()] = replica.core().log().last_index();
+            replica.request_turn();
+        }
+    });
+}
+
+void StoreMemory::tick(std::int64_t steady_ns) {
+    // The list of old entries can name every store, and changes only with a check of the disk.
+    if (steady_ns >= next_release_ns_ || has_old_entries_) {
+        next_release_ns_ = steady_ns + options_.disk.check_interval_ns / 4;
+        release_old_entries();
+    }
+    // The stores are visited once for each step by which their logs have changed.
+    const std::uint64_t step_bytes = options_.snapshots.log_memory_bytes_max / 256;
+    const std::uint64_t log_bytes = state_.used.log_bytes;
+    if (log_bytes <= log_due_bytes() &&
+        std::max(log_bytes, seen_log_bytes_) - std::min(log_bytes, seen_log_bytes_) < step_bytes) {
+        return;
+    }
+    seen_log_bytes_ = log_bytes;
+    // The entries before a snapshot spare a member that was away for a moment another one.
+    const auto kept = [](const Replica& each) {
+        return log_memory_bytes(each.core().log(), 0, each.snapshots().freeable_index());
+    };
+    const std::uint64_t level = level_of(options_.snapshots.log_memory_bytes_max / 16, kept);
+    state_.largest_log_bytes = 0;
+    stores_.for_each([&](Replica& replica) {
+        state_.largest_log_bytes = std::max<std::uint64_t>(state_.largest_log_bytes,
+                                                           log_memory_bytes(replica.core().log()));
+        if (kept(replica) > level) {
+            replica.snapshots().shrink_log(level);
+        }
+    });
+    shorten_logs();
+}
+
+// A single store keeps old segments only for a member, and can free them without a new snapshot.
+void StoreMemory::release_old_entries() {
+    const bool is_alone = stores_.running().size() == 1;
+    const raft::OldEntries old = storage_.old_entries();
+    // Snapshots of all the data must not cost more than the log that they free.
+    std::uint64_t disk_bytes_max = std::max(options_.log_disk_bytes_max, state_.used.data_bytes);
+    if (old.log_bytes > disk_bytes_max) {
+        stores_.for_each(
+            [&](const Replica& each) { disk_bytes_max += each.snapshots().long_log_bytes(); });
+    }
+    has_old_entries_ = old.log_bytes > disk_bytes_max;
+    if (has_old_entries_) {
+        for (const auto& [group, last_index] : old.last_index) {
+            if (Replica* const replica = stores_.replica_of(group)) {
+                SnapshotService& snapshots = replica->snapshots();
+                snapshots.release_log_until(is_alone ? std::min(last_index, snapshots.last_index())
+                                                     : last_index);
+            }
+        }
+    }
+}
+
+// Each store watches its own log. Together they can still fill the memory.
+void StoreMemory::shorten_logs() {
+    const std::size_t due_bytes = log_due_bytes();
+    if (stores_.running().size() == 1 || state_.used.log_bytes <= due_bytes) {
+        return;
+    }
+    std::vector<std::pair<std::size_t, Replica*>> logs;  // what each could free
+    std::size_t bytes = 0;
+    stores_.for_each([&](Replica& replica) {
+        if (!replica.snapshots().is_taking()) {
+            bytes += logs.emplace_back(log_memory_bytes(replica.core().log(),
+                                                        replica.snapshots().freeable_index(),
+                                                        replica.core().handed_out_commit()),
+                                       &replica)
+                         .first;
+        }
+    });
+    std::ranges::sort(logs, std::greater(),
+                      [](const auto& each) { return std::pair(each.first, each.second->id()); });
+    for (auto next = logs.begin(); next != logs.end() && bytes > due_bytes;
+         bytes -= next++->first) {
+        next->second->snapshots().free_log_memory();
+    }
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,54 @@
+// Keeps what all stores hold together within the node's limits: old versions, idempotency results,
+// recent changes and the log. Each store may use all of a limit while the others don't need it.
+// When the sum gets too large, the largest holders give some back (server/budget/fair_share.h).
+//
+// Owned by the node, on the Raft thread. Versions and results are replicated state, so each store's
+// leader evicts them with an entry in the log.
+#pragma once
+
+#include <map>
+
+#include "server/node/members/member_limits.h"
+#include "server/node/store_set.h"
+
+namespace cairn::server {
+
+class StoreMemory {
+ public:
+    StoreMemory(const StoreSet& stores, const ClusterMetadata& metadata, const NodeOptions& options,
+                const raft::Storage& storage, NodeState& state)
+        : stores_(stores),
+          metadata_(metadata),
+          options_(options),
+          storage_(storage),
+          state_(state) {}
+
+    // With each tick. Returns the limits that the cluster should have.
+    fsm::Limits set_limits(const MemberLimits& members);
+    // After the turns of the stores.
+    void turn(std::int64_t steady_ns);
+    // With each heartbeat.
+    void tick(std::int64_t steady_ns);
+
+ private:
+    template <class SizeOf>
+    std::uint64_t level_of(std::uint64_t limit, const SizeOf& size_of) const;
+    void evict(std::int64_t steady_ns);
+    void release_old_entries();
+    void shorten_logs();
+    std::size_t log_due_bytes() const { return options_.snapshots.log_memory_bytes_max / 8 * 3; }
+
+    const StoreSet& stores_;
+    const ClusterMetadata& metadata_;
+    const NodeOptions& options_;
+    const raft::Storage& storage_;
+    NodeState& state_;
+    fsm::Limits limits_;                             // for all stores together
+    std::map<fsm::StoreId, raft::Index> evictions_;  // proposed and not applied
+    std::int64_t next_check_ns_ = 0;
+    std::int64_t next_release_ns_ = 0;
+    std::uint64_t seen_log_bytes_ = 0;
+    bool has_old_entries_ = false;
+};
+
+}  // namespace cairn::server
