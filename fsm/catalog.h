@@ -79,7 +79,7 @@ class Catalog {
     // Whether this cluster was restored or recovered from the one with this founding id, in any
     // number of steps.
     bool has_ancestor(std::uint64_t founding_id) const;
-    // `version` is that of the state.
+    // `version` is the state's cluster version.
     void add_ancestor(std::uint64_t founding_id, Version version);
     // The member that the stores remove, before the cluster does; 0: none. It stays afterwards.
     std::uint64_t leaving_member() const { return leaving_member_; }

@@ -32,7 +32,7 @@ struct ChangeScan {
     std::int64_t oldest_ns = 0;
 
     bool is_done() const { return has_more || place <= since; }
-    // For an event in one of the ranges.
+    // Whether the scan includes an event with this author and time. The caller checks the ranges.
     bool wants(std::string_view author, std::int64_t time_ns) const;
     // Takes the next event that it wants, unless that is before `since`, or the page is full.
     void add(Event event);

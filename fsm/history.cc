@@ -14,7 +14,7 @@ namespace {
 
 constexpr std::size_t prefetch_distance = 4;  // in events
 
-// The index counts from the start, so that a search never displaces events.
+// An event is charged for its index entry in advance, so that a search never evicts events.
 std::size_t indexed_bytes_of(const Event& event) {
     return event.memory_bytes() + NameIndex::bytes_per_change;
 }

@@ -1,7 +1,7 @@
 // History: finds events by name.
 //
 // Writes don't maintain the index. Readers scan a block until that has cost about as much as
-// sorting it, and then sort it for those that follow.
+// sorting it, and then sort it for later readers.
 #include <algorithm>
 
 #include "fsm/history.h"
@@ -11,9 +11,11 @@ namespace cairn::fsm {
 namespace {
 
 constexpr std::size_t scans_before_sorting = 4;
-constexpr std::size_t unindexed_events_max = 32;                       // so few are always scanned
-constexpr std::size_t unfiltered_events_max = 256;                     // in one batch
-constexpr std::size_t sorted_name_bytes_max = std::size_t{512} << 10;  // at once
+// A run of at most this many events is always scanned.
+constexpr std::size_t unindexed_events_max = 32;
+constexpr std::size_t unfiltered_events_max = 256;  // limit for one batch
+// Limit for the names that one search sorts.
+constexpr std::size_t sorted_name_bytes_max = std::size_t{512} << 10;
 constexpr std::size_t scanned_events_per_work_unit = 10;
 constexpr std::size_t block_lookup_work = 4;
 // A search that has done this much work leaves the sorting to later ones.

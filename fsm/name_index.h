@@ -15,9 +15,9 @@
 
 namespace cairn::fsm {
 
-// The changes that a reader needs. It keeps views.
+// The changes that a reader needs. `ranges` and its strings must outlive the filter.
 struct ChangeFilter {
-    std::span<const NameRange> ranges;  // reserved names always count
+    std::span<const NameRange> ranges;  // they match reserved names, too
     // Leaves out the updates of values that were written after this entry. They say nothing about
     // the state at that entry.
     Index replaced_max = UINT64_MAX;

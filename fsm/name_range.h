@@ -64,7 +64,7 @@ class NameSet {
 // The `end` of the range of all names that start with `prefix`.
 std::string end_of_prefix(std::string_view prefix);
 
-// Views of the argument, which include the reserved names.
+// The results point into `bounds`, and include the reserved names.
 std::vector<NameRange> ranges_of(const std::vector<NameBounds>& bounds);
 
 // Takes a protobuf message with a key and a range_end.

@@ -47,15 +47,15 @@ class EndedValues {
     void keep(const Event& event, bool is_copy);
     // Call this for the events of names() in their order. Those that filter() omits may be missing.
     void count(bool had_value, int created_count);
-    // The first event of a single name says all about it, so that later ones don't matter.
+    // Whether later events no longer matter. For a single name, the first event decides the result.
     bool is_settled() const { return had_value_.has_value(); }
     // Whether `created` is still needed.
     bool is_counting() const { return !count_ && !names().has_reserved; }
-    // The events that it needs now. Valid until the next call.
+    // Returns the filter for the events that the scan still needs. Valid until the next call.
     ChangeFilter filter();
 
-    Cursor disk_until;         // from here on, memory had the events when it asked for the disk
-    Cursor followed;           // it knows of all events up to here
+    Cursor disk_until;  // memory had the events from here on when the scan asked for the disk
+    Cursor followed;    // it knows of all events up to here
     std::int64_t created = 0;  // of those in the whole range: creations minus deletions
 
  private:

@@ -39,7 +39,7 @@ void merge_ranges(std::vector<NameBounds>& ranges, bool joins_neighbors) {
     ranges = std::move(merged);
 }
 
-// Returns null if no range has the name.
+// Returns the range that contains `name`, or null. `ranges` are sorted and don't overlap.
 const NameBounds* range_with(const std::vector<NameBounds>& ranges, std::string_view name) {
     const auto next = std::ranges::upper_bound(
         ranges, name, {}, [](const NameBounds& range) -> std::string_view { return range.first; });

@@ -25,7 +25,7 @@ enum class Access : std::uint8_t {
     write_only = 6,         // etcd's puts and deletes without prev_kv; only roles grant it
 };
 
-// Whether a token's grant with this access has a prefix. The others are for the whole store.
+// Whether a token's grant with this access has a prefix. Other grants apply to the whole store.
 constexpr bool takes_prefix(Access access) {
     return access == Access::read || access == Access::write;
 }
@@ -34,25 +34,25 @@ constexpr bool takes_prefix(Access access) {
 struct Grant {
     std::string prefix;
     Access access = Access::read;
-    // The token can't grow Usage::bytes of the prefix beyond it, whatever its other grants allow.
-    // 0: no limit. Only for Access::write; since cluster version 8.
+    // The token can't grow Usage::bytes of the prefix beyond this limit, whatever its other grants
+    // allow. 0: no limit. Only for Access::write; since cluster version 8.
     std::uint64_t max_bytes = 0;
     friend bool operator==(const Grant&, const Grant&) = default;
 };
 
-// A role's access to a range of names that isn't empty.
+// A role's access to a non-empty range of names.
 struct RangeGrant {
     NameBounds names;
     Access access = Access::read;  // read, write or write_only
     friend bool operator==(const RangeGrant&, const RangeGrant&) = default;
 };
 
-// A right that a request needs. Its texts are views of the request.
+// A right that a request needs. Its strings point into the request.
 struct NameUse {
     enum class Extent : std::uint8_t {
         name,
         prefix,
-        range,  // of the etcd API, so without the reserved names
+        range,  // a range of the etcd API, which excludes the reserved names
     };
 
     static NameUse of_prefix(Access access, std::string_view prefix) {
@@ -61,11 +61,11 @@ struct NameUse {
     static NameUse of_range(Access access, const NameRange& names) {
         return {access, names.first, Extent::range, names.end};
     }
-    // How all its names start, for logs and messages.
+    // Returns the common prefix of the names, for logs and messages.
     std::string_view common_prefix() const { return NameRange{name, end}.prefix(); }
 
     Access access = Access::read;
-    std::string_view name;  // or the prefix, or NameRange::first
+    std::string_view name;  // the name, the prefix or NameRange::first, depending on `extent`
     Extent extent = Extent::name;
     std::string_view end = {};  // NameRange::end of a range
 };
@@ -79,14 +79,16 @@ class Rights {
     // Ranges cover the reserved names only if they cover all names.
     explicit Rights(std::span<const RangeGrant* const> grants);
 
-    // O(log n).
+    // Takes O(log n) time for n ranges.
     bool allows(const NameUse& use) const;
-    // Where the writable range with this name ends; none if it has no end. There is such a range.
+    // Returns the end of the writable range that contains `name`, or nullopt if it is unbounded.
+    // Such a range must exist.
     std::optional<std::string_view> end_of_writable(std::string_view name) const;
     // The readable names that start with `prefix`, in order.
     std::vector<NameBounds> readable_under(std::string_view prefix) const;
-    // The longest ranges that it may write, read, or only write. A request on names is allowed only
-    // if one of them covers it. Access::write_only is listed where the range isn't also readable.
+    // Returns the maximal ranges for Access::write, read and write_only. A request on names is
+    // allowed only if one of them covers it. Access::write_only is listed where the range isn't
+    // also readable.
     std::vector<RangeGrant> merged_grants() const;
 
     bool is_admin() const { return is_admin_; }

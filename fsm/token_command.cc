@@ -161,7 +161,7 @@ Output revoke(TokenId id, const TokenCommandEntry& entry, SharedTokens& tokens) 
     if (!tokens->trusts(entry.sender) && !may_revoke(sender, target, *tokens)) {
         return {.status = refusal(sender), .kind = kind};
     }
-    // Only the commands for users end a user or its password token.
+    // Only a UserCommand can remove a user or its password token.
     if (target == nullptr || target->kind > Token::Kind::session) {
         return {.status = Status::not_found, .kind = kind};
     }

@@ -27,14 +27,15 @@ bool is_login_or_session(const Token& token) {
     return token.kind == Token::Kind::login || token.kind == Token::Kind::session;
 }
 
-// Sessions and sign-ins have a deadline. Any user but root can lose its rights.
+// Whether the token guarantees that an administrator can always sign in. Sessions and sign-ins
+// don't, because they expire. Users other than root can lose their rights.
 bool keeps_the_way_in(const Token& token) {
     return token.kind == Token::Kind::user
                ? token.user->name == root_name
                : token.kind == Token::Kind::token && token.is_permanent_admin();
 }
 
-// The user table counts the records of its users.
+// User records count as 0 here, because UserTable::memory_bytes() includes them.
 std::size_t memory_of(const Token& token) {
     constexpr std::size_t index_bytes = 256;
     if (is_user_record(token)) {

@@ -13,7 +13,7 @@ namespace {
 
 using server::v1::UserCommand;
 
-// One command's change of a copy of the users. Its functions return Refusal::none on success.
+// Applies one command to a copy of the user table. Its functions return Refusal::none on success.
 class UserChange {
  public:
     UserChange(const UserCommand& command, const TokenTable& tokens)
@@ -31,7 +31,7 @@ class UserChange {
     Refusal change_user(User user);
     Refusal change_role(Role role);
     Refusal grant_permission(Role role);
-    // Whether it would take the administration away from root.
+    // Whether the command would remove the user root or its role while users are enabled.
     bool locks_root_out() const;
     Refusal leave_unchanged() {
         is_unchanged_ = true;
@@ -86,7 +86,7 @@ bool UserChange::locks_root_out() const {
             (command_.action() == UserCommand::REVOKE_ROLE && is_root_user && is_root_role));
 }
 
-// A success must mean that the cluster is open, as in etcd.
+// Disabling succeeds only if it leaves the cluster open, as in etcd.
 Refusal UserChange::set_enabled(bool is_enabled) {
     if (!is_enabled && (tokens_.is_of_store() || tokens_.has_ordinary_tokens())) {
         return Refusal::tokens_remain;

@@ -17,7 +17,7 @@ constexpr std::size_t bcrypt_salt_bytes = 29;
 constexpr std::size_t bcrypt_hash_bytes = 60;
 constexpr std::size_t bcrypt_head_bytes = 7;  // "$2a$10$"
 constexpr int bcrypt_cost_min = 4;
-// A text counts three times; see user_table_bytes_max.
+// Each byte of a string counts three times; see user_table_bytes_max.
 constexpr std::size_t memory_per_text_byte = 3;
 
 // In the order of authpb::Permission::Type.
@@ -48,7 +48,8 @@ Refusal auth_name_fault(std::string_view name, Refusal if_empty) {
 std::size_t memory_of_role(const Role& role) {
     std::size_t bytes = sizeof role + sizeof(Rights) + memory_per_text_byte * role.name.size();
     for (const RangeGrant& grant : role.grants) {
-        // The role has the range once, and its rights up to twice. A single name gets an end there.
+        // The role stores the range once, and its Rights up to twice. Rights also stores an end for
+        // a single name.
         const auto& [first, end] = grant.names;
         bytes += memory_per_text_byte *
                  (sizeof grant + first.size() + std::max(first.size(), end.size()));
@@ -92,10 +93,11 @@ bool UserTable::has_id(TokenId id) const {
     return found != nullptr && *found == id;
 }
 
-// Neither limit looks at the merged ranges, which a revocation can split. So taking a right away is
-// never refused, and the limit for the memory also limits the time of a change.
+// Neither limit looks at the merged ranges, which a revocation can split. So a revocation is never
+// refused. The memory limit also bounds the time that a change takes.
 bool UserTable::derive(User& user) const {
-    constexpr std::size_t record_bytes = 2048;  // with its two tokens, and all indexes
+    // Includes the user's two token records and all indexes.
+    constexpr std::size_t record_bytes = 2048;
     user.memory_bytes = record_bytes + memory_per_text_byte * user.name.size();
     std::vector<const Role*> roles;
     for (const std::string& name : user.roles) {

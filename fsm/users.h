@@ -1,5 +1,6 @@
 // etcd's users and roles. They are a part of a store's token table (tokens.h), and are shared and
-// copied by its rules. Users count only while they are enabled. Since cluster version 22.
+// copied by its rules. Users have no effect until authentication is enabled. Since cluster
+// version 22.
 #pragma once
 
 #include <cstddef>
@@ -25,22 +26,22 @@ class UserTable;
 
 namespace cairn::fsm {
 
-// The user that authentication needs, and the role that means Access::admin. That role can be
-// granted even if it wasn't added.
+// The name of the user that must exist while authentication is enabled, and of the role that grants
+// Access::admin. That role can be granted even if it wasn't added.
 inline constexpr std::string_view root_name = "root";
 
 constexpr std::size_t user_name_bytes_max = 256;  // also for roles
 constexpr std::size_t users_max = 10'000;
-constexpr std::size_t role_grants_max = 1'000;  // also for all roles of a user together
-// The limit for UserTable::memory_bytes(). That is at least three times the encoded size, so the
-// users fit into token_table_bytes_max beside the most tokens.
+constexpr std::size_t role_grants_max = 1'000;  // also the limit for all roles of one user together
+// The limit for UserTable::memory_bytes(). That estimate is at least three times the encoded size,
+// so the users fit into token_table_bytes_max even with the maximum number of tokens.
 constexpr std::size_t user_table_bytes_max = std::size_t{32} << 20;
 // Each step doubles the time of a sign-in. Cost 14 takes more than a second.
 constexpr int bcrypt_cost_max = 14;
 
 struct Role {
     std::string name;
-    std::vector<RangeGrant> grants = {};  // by their first names
+    std::vector<RangeGrant> grants = {};  // sorted by the start of their ranges
     SharedRights rights = nullptr;        // the table derives it
 };
 
@@ -49,8 +50,8 @@ struct User {
 
     TokenId id = 0;
     std::string name;
-    std::string password_hash = {};       // bcrypt's; empty: it can't sign in with a password
-    bool takes_password = true;           // false: it was added without one, and never gets one
+    std::string password_hash = {};  // bcrypt hash; empty: the user can't sign in with a password
+    bool takes_password = true;      // false: it was added without one, and never gets one
     std::vector<std::string> roles = {};  // sorted
     // The table derives these two.
     SharedRights rights = nullptr;
@@ -76,9 +77,9 @@ class UserTable {
     // An estimate. It includes the records that the token table has for the users.
     std::size_t memory_bytes() const { return memory_bytes_; }
 
-    // The next five change a copy that isn't published yet. After a refusal, it must be discarded.
+    // The next five change a copy that isn't published yet. After a refusal, discard the copy.
 
-    // Adds or replaces a user, whose id no other has.
+    // Adds or replaces a user. No other user may have the same id.
     [[nodiscard]] Refusal put_user(User user);
     // Adds or replaces a role, and gives its users their new rights.
     [[nodiscard]] Refusal put_role(Role role);
@@ -110,8 +111,8 @@ class UserTable {
     std::size_t memory_bytes_ = 0;
 };
 
-// These convert from and to etcd's messages. The decoders return none for what is no valid record:
-// an unknown access, an empty range, or a hash that is_bcrypt_hash() rejects.
+// These convert from and to etcd's messages. The decoders return nullopt for an invalid record: an
+// unknown access, an empty range, or a hash that is_bcrypt_hash() rejects.
 std::optional<RangeGrant> decode_grant(const authpb::Permission& message);
 std::optional<Role> decode_role(const authpb::Role& message);
 std::optional<User> decode_user(const authpb::User& message, TokenId id);
@@ -119,12 +120,13 @@ void encode_grant(const RangeGrant& grant, authpb::Permission& message);
 void encode_role(const Role& role, authpb::Role& message);
 void encode_user(const User& user, authpb::User& message);
 
-// The start of a bcrypt hash, with its version, a cost up to bcrypt_cost_max, and its salt.
+// A salt is the start of a bcrypt hash: the version, a cost up to bcrypt_cost_max, and the
+// random part.
 bool is_bcrypt_salt(std::string_view text);
 bool is_bcrypt_hash(std::string_view text);
 
-// A user's name in the history and in logs. It differs only if no token could have the name: then
-// it is cut, and has "_" for slashes and control characters.
+// Returns the user's name for the history and for logs. A name that is invalid for a token is
+// truncated, and its slashes and control characters become "_".
 std::string author_name(std::string_view user_name);
 
 }  // namespace cairn::fsm

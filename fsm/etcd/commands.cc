@@ -155,7 +155,7 @@ Status StateMachine::EtcdCommands::grant_lease(LeaseId id, std::int64_t ttl_s) {
             return Status::grant_full;
         }
     }
-    // A lease's author is its owner. As in etcd, those of users have none.
+    // A lease's author is its owner. As in etcd, a lease that a user grants has no owner.
     if (sender_ != nullptr && sender_->user) {
         machine_.author_ = nullptr;
     }

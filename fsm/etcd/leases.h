@@ -38,8 +38,8 @@ std::int64_t granted_ttl_s(const Stored& lease);
 std::int64_t lease_ttl_ns(std::int64_t ttl_s);
 
 // Grants don't cover the reserved names, so leases have a rule of their own. `token` is null in a
-// cluster without tokens. Any token that can write something can grant a lease, and as in etcd any
-// user.
+// cluster without tokens. Any token that can write something can grant a lease. As in etcd, so can
+// any user.
 bool may_grant_leases(const Token* token);
 // A lease is for tokens with the name of the one that granted it, because tokens get replaced, and
 // for those that can write its value. One without an owner, from a user, a migration or the time

@@ -39,7 +39,7 @@ class WalBatch {
     IoResult<void> add_entry(GroupId group, const Entry& entry, const Indexes& released);
 
     std::uint64_t record_bytes_max_;
-    Indexes next_index_;  // after the records, for their groups
+    Indexes next_index_;  // each group's next index after `records_`
     std::vector<WalPendingRecord> records_;
 };
 

@@ -128,7 +128,8 @@ IoResult<bool> WalEntryReader::search_segment(std::uint64_t number, Segment& seg
     }
     const std::uint32_t seed = *segment.seed;
     const std::uint64_t begin = segment.searched_bytes;
-    // Most steps find nothing new in the newest segment, which one header shows.
+    // Most steps find nothing new in the newest segment, and reading one header is enough to
+    // see that.
     RAFT_RETURN_IF_FAILED((*file)->read_at(begin, wal_record_header_bytes, bytes));
     if (!decode_wal_record_header(bytes, seed, begin)) {
         return false;

@@ -38,7 +38,7 @@ class WalEntryReader {
     // bad_message if the log doesn't have the first one intact.
     IoResult<std::vector<Entry>> read(GroupId group, const EntryRange& wanted,
                                       std::size_t bytes_max);
-    // Saves the search of the segment that `reader` has just read.
+    // Indexes the segment that `reader` has just read, so that it needs no search.
     void add_segment(const WalReader& reader);
 
  private:
@@ -56,7 +56,7 @@ class WalEntryReader {
     struct Segment {
         std::optional<std::uint32_t> seed;  // nullopt until its header is read
         std::uint64_t searched_bytes = wal_segment_header_bytes;
-        bool is_searched = false;  // up to its end
+        bool is_searched = false;  // the search has reached the segment's end
         std::size_t extents = 0;
         std::map<GroupId, std::vector<Run>> runs;
 

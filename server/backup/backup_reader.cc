@@ -76,7 +76,8 @@ bool BackupReader::reaches(const std::string& store, const StoreMark& mark) cons
            found->second.at(mark.generation).has_index(mark.index);
 }
 
-// Older checkpoints replace an incomplete one, and show which of several clusters is a fork.
+// The older checkpoints are needed if the newest is incomplete, or to find out which of several
+// clusters is a fork.
 bool BackupReader::is_newest_checkpoint_enough() {
     const auto defaults = stores_.find(std::string(fsm::default_store_name));
     if (unread_checkpoints_.empty() || defaults == stores_.end()) {
@@ -276,8 +277,8 @@ ReadBackup BackupReader::read_store(const std::string& store, const std::optiona
             is_of_ignored_cluster(number, directory)) {
             continue;
         }
-        // A fork's files never expire, so a bucket can archive the headers that would identify
-        // them.
+        // A fork's files never expire, so the bucket may have archived them. Their headers, which
+        // identify the cluster, are then unreadable.
         if (!to && !fork_generations_.empty() && mark.generation != 0 && mark.generation < number &&
             number < complete_checkpoint_ && directory.read_cluster_id() == 0) {
             warnings_.push_back(directory.path() +

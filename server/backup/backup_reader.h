@@ -106,9 +106,9 @@ class BackupReader {
     std::map<std::string, Generations> stores_;
     std::map<std::uint64_t, SavedCluster> clusters_;
     std::uint64_t current_cluster_ = 0;
-    std::uint64_t current_generation_ = 0;           // of the default store
+    std::uint64_t current_generation_ = 0;           // the default store's generation
     std::map<std::uint64_t, bool> is_cluster_kept_;  // by cluster id
-    std::set<std::uint64_t> fork_generations_;       // of the default store
+    std::set<std::uint64_t> fork_generations_;       // generations of the default store
     std::vector<std::uint64_t> unread_checkpoints_;
     std::set<std::uint64_t> unreadable_checkpoints_;
     Checkpoint checkpoint_;

@@ -14,7 +14,7 @@
 namespace cairn::server {
 namespace {
 
-// A remote keeps expired generations if its key can't delete.
+// A remote keeps expired generations if its credentials forbid deletion.
 void excuse_expired_generation(nlohmann::ordered_json& report, std::vector<std::string>& warnings) {
     if (report["sound"] == false) {
         warnings.push_back(report["directory"].get<std::string>() +

@@ -19,7 +19,8 @@ std::string BackupStore::open() {
     }
     for (const std::string& name : *names) {
         if (name.ends_with(".tmp") && BackupFile::parse(name.substr(0, name.rfind('.')))) {
-            disk_.remove(fmt::format("{}/{}", path, name));  // readers ignore one that stays
+            // If this fails, readers ignore the file.
+            disk_.remove(fmt::format("{}/{}", path, name));
         }
     }
     if (std::string error = directory_.list(); !error.empty()) {
@@ -213,7 +214,7 @@ std::string BackupStore::remove_all_if(const std::function<bool(std::int64_t)>& 
     if (!files.empty() && has_expired(files.front().time_ns)) {
         error = remover_.give_up_before(files.front().time_ns);
         error = error.empty() ? remove(files, remover_.since_path()) : error;
-        disk_.remove_if_empty(directory_.path());  // it stays if it has other files
+        disk_.remove_if_empty(directory_.path());  // the folder stays if it has other files
     }
     return error;
 }

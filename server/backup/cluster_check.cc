@@ -124,7 +124,7 @@ BackupAttempt ClusterCheck::check_descent(const BackupReader& reader) {
         "recovered");
 }
 
-// Leaves out those that can't be listed.
+// Leaves out the generations that can't be listed.
 std::vector<BackupDirectory> ClusterCheck::default_generations() const {
     const std::string path =
         store_backup_path(options_.directory, std::string(fsm::default_store_name));
@@ -178,7 +178,7 @@ bool ClusterCheck::may_expire(const std::string& generation_path) const {
 
 std::string ClusterCheck::record_path() const {
     const std::string folder = copy_state_path(options_.directory);
-    // Without the folder, there is no record under any name.
+    // If the folder is missing, so is the record, and the inode in its name doesn't matter.
     return fmt::format("{}/followed-{}", folder,
                        state_.disk.status(folder).value_or(BackupDisk::Status()).inode);
 }

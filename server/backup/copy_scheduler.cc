@@ -28,7 +28,8 @@ CopyScheduler::~CopyScheduler() {
     }
 }
 
-// A very slow upload of --copy-to must not fill the disk. It is repeated if it loses a file.
+// A very slow upload of --copy-to must not fill the disk. The upload is repeated if a file is
+// deleted meanwhile.
 bool CopyScheduler::allows_deletion() const {
     return !is_running_ || (offsite_ && started_at_ < state_.now() - 2 * slow_time_);
 }

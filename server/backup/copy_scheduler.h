@@ -13,7 +13,7 @@
 
 namespace cairn::server {
 
-// A run that takes longer is reported.
+// Returns the time after which a running upload causes a warning.
 std::chrono::seconds slow_copy_time(const FollowOptions& options);
 
 class CopyScheduler {

@@ -53,7 +53,7 @@ struct ListedPosition {
     std::string text;  // empty: there is no list
     std::int64_t utc_ns = 0;
     std::int64_t steady_ns = 0;  // before the list was requested
-    // These two are parts of the text; 0: unknown.
+    // These two are parsed from `text`; 0: unknown.
     std::uint64_t founding_id = 0;
     fsm::Index index = 0;
 };
@@ -61,8 +61,8 @@ struct ListedPosition {
 using ListedPositions = std::map<std::string, ListedPosition>;
 
 struct CopyResult {
-    std::string error;         // empty: it has succeeded
-    bool is_final = false;     // only an operator can remove the error
+    std::string error;         // empty: the copy has succeeded
+    bool is_final = false;     // only an operator can fix the error
     bool needs_fetch = false;  // the directory lacks files, or has damaged ones
 };
 
@@ -71,7 +71,7 @@ class BackupDisk {
  public:
     struct Status {
         std::uint64_t bytes = 0;
-        std::int64_t age_ns = 0;  // since it was written
+        std::int64_t age_ns = 0;  // time since the last modification
         std::uint64_t inode = 0;
     };
 
@@ -102,7 +102,8 @@ class BackupSource {
         BackupAttempt attempt;
         std::string part = {};  // a serialized HistoryPart, not yet checked
         bool is_history_off = false;
-        bool has_other_stores = false;  // and the user has chosen none
+        // The cluster has several stores, and the user has chosen none.
+        bool has_other_stores = false;
     };
 
     virtual ~BackupSource() = default;
@@ -111,7 +112,7 @@ class BackupSource {
     virtual void next_node() = 0;
     // An empty name is the default store.
     virtual void choose_store(const std::string& name) = 0;
-    // How long a node that is down is worth waiting for.
+    // How long to wait for a node that is down.
     virtual std::chrono::milliseconds timeout() const = 0;
 
     // Tries all nodes. After a success, the names are valid, and include the default store.
@@ -131,7 +132,7 @@ class BackupSource {
     virtual void allow_last_requests(std::chrono::milliseconds timeout) = 0;
 };
 
-// Runs one job at a time beside the backup.
+// Runs one job at a time, concurrently with the backup.
 class CopyRunner {
  public:
     using Job = std::function<CopyResult(const std::stop_token&)>;
@@ -149,7 +150,7 @@ class BackupLog {
     virtual ~BackupLog() = default;
     virtual void write(const std::string& line) = 0;
     virtual void report_base(const std::string& path, fsm::Index index) = 0;
-    // Shows health checks that all stores are saved. Returns a warning if that fails.
+    // Records for health checks that all stores are saved. Returns a warning if that fails.
     virtual std::string stamp(const SavedTimes& saved) = 0;
 };
 

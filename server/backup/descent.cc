@@ -7,7 +7,7 @@
 namespace cairn::server {
 namespace {
 
-// Only what the entries after index `after` have written counts.
+// Considers only data that was written after index `after`.
 bool share_unique_data(const fsm::StateMachine& saved, const fsm::StateMachine& other,
                        fsm::Index after) {
     for (const auto& [id, store] : saved.catalog()->stores()) {

@@ -7,7 +7,7 @@
 namespace cairn::server {
 
 // Whether `candidate` has inherited something that no unrelated cluster can have: a store's random
-// id, a token's random id, or a write with the same index and nanosecond. Both arguments are of
+// id, a token's random id, or a write with the same index and nanosecond. Both arguments belong to
 // default stores. Blocks, and needs memory for another state.
 bool descends_from(const LoadedSnapshot& candidate, BackupDirectory& generation);
 

@@ -10,7 +10,7 @@
 namespace cairn::server {
 
 struct FollowResult {
-    std::string error;                  // only an operator can remove it
+    std::string error;                  // a failure that only an operator can fix
     std::vector<std::string> failures;  // what the last round couldn't save
     std::size_t store_count = 0;
 };

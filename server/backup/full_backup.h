@@ -20,8 +20,8 @@ struct LoadedSnapshot {
     fsm::StateMachine state;
 };
 
-// Reads and checks the whole file. `objection` says what is wrong with a snapshot, or nothing,
-// before its content is read.
+// Reads and checks the whole file. `objection` checks the metadata before the content is read, and
+// returns an error or an empty string.
 std::optional<LoadedSnapshot> load_snapshot(
     raft::FileSystem& files, const std::string& path,
     const std::function<std::string(const raft::SnapshotMeta&)>& objection,
@@ -31,8 +31,8 @@ std::optional<LoadedSnapshot> load_snapshot(
 // trailer, or can't be read.
 std::optional<std::uint64_t> bytes_before_trailer(raft::File& file);
 
-// Reads and checks a backup of any store. None, and `error` in one line, when it is damaged or not
-// a backup.
+// Reads and checks a backup of any store. Returns nullopt and sets `error` to one line if the file
+// is damaged or not a backup.
 std::optional<LoadedSnapshot> read_backup(raft::FileSystem& files, const std::string& path,
                                           std::string& error);
 

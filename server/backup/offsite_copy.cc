@@ -190,7 +190,8 @@ std::string OffsiteCopy::fetch_missing() {
     }
     with_.log.write(fmt::format("--copy-to: fetching {} missing or damaged file{}", wanted.size(),
                                 wanted.size() == 1 ? "" : "s"));
-    // A file is to blame only if it fails twice, while the remote works before and after the retry.
+    // A file counts as unreadable only if it fails twice, while the remote works before and after
+    // the retry.
     for (int attempts = 0; attempts < 2; ++attempts) {
         std::string error = download(wanted);
         if (wanted.empty() || with_.remote.was_interrupted() || !can_download()) {
@@ -209,7 +210,7 @@ std::string OffsiteCopy::fetch_missing() {
     return {};
 }
 
-// Leaves the files in `wanted` that the remote has failed to send.
+// Afterwards, `wanted` has only the files that the remote has failed to send.
 std::string OffsiteCopy::download(FileSizes& wanted) {
     std::string error = with_.remote.download(wanted, downloads_path());
     const bool is_whole = error.empty();
@@ -225,7 +226,7 @@ std::string OffsiteCopy::download(FileSizes& wanted) {
         }
     }
     (void)with_.files().remove_tree(
-        downloads_path());  // the next fetch checks and removes what stays
+        downloads_path());  // the next fetch checks and removes any leftovers
     return error;
 }
 

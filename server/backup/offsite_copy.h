@@ -61,7 +61,7 @@ class OffsiteCopy {
     // The first fetch sets the time, so that the new files of another backup never count as
     // expired.
     std::optional<std::int64_t> expiry_ns_;
-    RetiredFiles expired_;  // only in the remote, and not fetched
+    RetiredFiles expired_;  // expired files that only the remote has; they aren't fetched
     int failed_deletions_ = 0;
     BackupTime next_deletion_at_;
 };

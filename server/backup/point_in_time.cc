@@ -158,7 +158,8 @@ fsm::Index last_index_of_base(const BackupDirectory& directory, const BackupFile
     return next == directory.bases().end() ? last : std::min(last, next->last.index);
 }
 
-// A write that was under way has an earlier time than the name of the file before it.
+// A write that was in progress can have an earlier time than the name of the preceding file, by up
+// to this much.
 constexpr std::int64_t name_lead_ns_max = ns_per_s;
 
 // Returns the files that lead from the base to the moment, in order.

@@ -24,7 +24,8 @@ class Remote {
     // Whether the last call was ended before it had tried all files.
     virtual bool was_interrupted() const = 0;
 
-    // A remote that doesn't exist is empty. One that has only files of another password fails.
+    // A remote that doesn't exist is empty. Listing fails if all files are encrypted with
+    // another password.
     virtual std::string list(FileSizes& files) = 0;
     // These skip files that the source doesn't have, and go on after a file that fails. Such a file
     // may be left incomplete.

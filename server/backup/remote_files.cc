@@ -31,7 +31,7 @@ void RemoteFiles::fetch(const std::vector<std::string>& paths) {
             wanted.insert(*file);
         }
     }
-    download(wanted);  // the retry reports an error that lasts
+    download(wanted);  // if the error persists, retry() reports it
     if (!wanted.empty() && failure_.empty()) {
         retry(std::move(wanted));
     }
@@ -75,7 +75,7 @@ std::string RemoteFiles::download(FileSizes& wanted) {
 }
 
 // A file that has arrived before is downloaded again, as a control. If it arrives and others don't,
-// the fault lies with those files, and not with the network or the key.
+// the fault lies with those files, and not with the network or the credentials.
 void RemoteFiles::retry(FileSizes wanted) {
     failure_ = remote_.list(listing_);
     if (failure_.empty() && listing_.empty()) {

@@ -69,7 +69,7 @@ void Retention::remove_generations(const StoreFollower& reference) {
             }
         }
         if (!stores_.contains(name)) {
-            state_.disk.remove_if_empty(path);  // it stays if it has generations
+            state_.disk.remove_if_empty(path);  // the folder stays if it has generations
         }
     }
 }

@@ -50,7 +50,7 @@ StoreFollower::~StoreFollower() {
     state_.disk.remove(download_path());
     if (options_.all_stores) {
         state_.disk.remove_if_empty(
-            path_);  // it stays unless the store ended before its first backup
+            path_);  // the folder is empty only if the store ended before its first backup
     }
 }
 
@@ -128,7 +128,7 @@ void StoreFollower::tidy() {
     if (!has_current_store() || !state_.may_delete || state_.now() < next_tidy_at_) {
         return;
     }
-    // The founding id is random, which keeps the stores from doing this in the same round.
+    // The founding id is random, which keeps the stores from all tidying in the same round.
     const auto interval_ns = static_cast<std::int64_t>(
         5 * ns_per_s + store_->directory().founding_id() % (10 * ns_per_s));
     next_tidy_at_ = state_.now() + std::chrono::nanoseconds(std::min(

@@ -112,7 +112,7 @@ class StoreFollower {
     std::optional<BackupTime> gone_since_;
     BackupTime next_base_at_;
     BackupTime next_tidy_at_;
-    std::optional<BackupFile> unsaved_base_;  // at download_path()
+    std::optional<BackupFile> unsaved_base_;  // its file is at download_path()
 };
 
 }  // namespace cairn::server

@@ -28,7 +28,7 @@ struct BackupPath {
 };
 
 FileSizes list_backup_files(BackupDisk& disk, const std::string& root);
-// Checks the file's checksums. BackupPath::parse() accepts `path`.
+// Checks the file's checksums. `path` must be one that BackupPath::parse() accepts.
 bool is_intact_backup_file(BackupDisk& disk, const std::string& root, const std::string& path);
 
 // Returns the steps that bring `remote` up to the checkpoint with this number. The remote has no

@@ -24,7 +24,8 @@ Progress progress_after(const Archive& archive, const Archive::Span& span,
     return archive.span_after(span.after.place) ? Progress::failed : Progress::too_old;
 }
 
-// Calls `read_file` for the files after `place`, which that moves along, until `has_enough`.
+// Calls `read_file` for the files after `place` until `has_enough` returns true. `read_file`
+// advances `place`.
 Progress read_files(Archive& archive, const fsm::Cursor& place, const auto& read_file,
                     const auto& has_enough) {
     Progress progress = place < archive.oldest().place ? Progress::too_old : Progress::more;
@@ -44,7 +45,7 @@ Progress read_files(Archive& archive, const fsm::Cursor& place, const auto& read
     return progress;
 }
 
-// Those of the `allowed` sections that may have events for the filter.
+// Returns the `allowed` sections that may have events for the filter.
 IoResult<SectionMask> sections_for(ChangeFile& file, RecordIndex& index,
                                    const fsm::ChangeFilter& filter, SectionMask allowed) {
     SectionMask found = filter.matches_all() || !index.should_search_names(file) ? all_sections : 0;

@@ -32,9 +32,9 @@ struct Replay {
     std::size_t bytes = 0;  // their memory
 };
 
-// Goes on up to the end of the archive, or until it has something to send.
+// Reads until the archive ends, or until `replay` has something to send.
 Progress replay(Archive& archive, Replay& replay);
-// Goes on until memory can take over, or `ended` needs no more.
+// Reads until memory has the remaining events, or `ended` needs no more.
 Progress follow(Archive& archive, fsm::EndedValues& ended);
 // Goes back in time. Progress::too_old: it has come to the oldest place.
 Progress scan_changes(Archive& archive, fsm::ChangeScan& scan);

@@ -209,7 +209,7 @@ IoResult<std::vector<Record>> ChangeFile::read_section(int number) {
     return read_extents(number, {&whole, 1});
 }
 
-// Puts their bytes into read_bytes_. Neighbors share a system call.
+// Reads the extents into read_bytes_. Nearby extents share a system call.
 IoResult<void> ChangeFile::gather(std::span<const Extent> extents) {
     if (extents.size() == 1) {
         return read_into(read_bytes_, extents.front().offset, extents.front().bytes);

@@ -60,9 +60,10 @@ class ChangeFile {
 
     // Releases the descriptor and the buffer.
     virtual void close();
-    // Opens a sealed one again, without parsing its footer. Any other file there counts as damage.
+    // Reopens a sealed file without parsing its footer. A different file at `path` counts
+    // as damage.
     IoResult<void> reopen(raft::FileSystem& files, const std::string& path);
-    // No other object in this process ever has the same.
+    // The id is unique within this process, and is never reused.
     std::uint64_t id() const { return id_; }
     // The bytes that were read since it was opened, plus a charge for each system call.
     std::uint64_t read_cost() const { return read_cost_; }
@@ -101,7 +102,7 @@ class ChangeFile {
     std::unique_ptr<raft::File> file_;
     std::uint64_t file_bytes_ = 0;
     server::v1::HistoryFooter footer_;
-    std::string trailer_;  // of one that was opened
+    std::string trailer_;  // the last bytes of a sealed file, which reopen() compares
 
  private:
     IoResult<void> gather(std::span<const Extent> extents);

@@ -6,7 +6,7 @@
 namespace cairn::history {
 namespace {
 
-// An index costs about as much as these reads, and a single reader never needs one.
+// Building an index costs about this many full reads, and a single reader never needs one.
 constexpr int full_reads_before_index = 3;
 constexpr std::size_t unsealed_name_searches_max = 8;
 

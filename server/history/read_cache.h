@@ -22,8 +22,8 @@ class RecordIndex {
     // Returns the matching events of a section, in order. The views are valid until the next read.
     IoResult<std::vector<Record>> read(ChangeFile& file, int number,
                                        const fsm::ChangeFilter& filter);
-    // Whether to search the file's own index. Until the file is sealed, each search passes all its
-    // names, which pays only for the first few readers.
+    // Whether to search the file's own index. Until the file is sealed, each search scans all its
+    // names, which is worthwhile only for the first few readers.
     bool should_search_names(const ChangeFile& file);
     std::size_t memory_bytes() const;
 
@@ -49,7 +49,8 @@ class RecordIndex {
     std::size_t name_searches_ = 0;
 };
 
-// One for all stores of a node. It drops the least recently used files, and with them deleted ones.
+// All stores of a node share one cache. It evicts the least recently used files, so deleted files
+// leave it eventually.
 class ReadCache {
  public:
     struct File {

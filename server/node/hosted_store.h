@@ -52,7 +52,7 @@ class HostedStore final : private raft::Transport {
     // The StoreSet, the CatalogFollower and the shared heartbeat keep these.
     bool is_due = false;
     bool joins_next_turn = false;
-    bool was_active = true;  // since the last heartbeat
+    bool was_active = true;  // whether the store had work since the last heartbeat
     struct Quiescent {
         std::int64_t until_ns = 0;  // steady
         raft::NodeId balanced_leader = 0;

@@ -253,7 +253,7 @@ bool StoreSet::prepare_logs() const {
     return is_ready;
 }
 
-// Entries that the storage hasn't been given yet follow as usual.
+// Leaves out the entries that the storage hasn't received yet; they are appended later as usual.
 std::vector<raft::GroupLog> StoreSet::logs() const {
     std::vector<raft::GroupLog> logs;
     for (const Replica* const each : on_disk()) {

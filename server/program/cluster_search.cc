@@ -51,8 +51,8 @@ class ClusterSearch {
         const auto ca_time = std::filesystem::last_write_time(options_.peer_ca, missing);
         if (std::exchange(ca_time_, ca_time) != ca_time || (token && *token != token_)) {
             token_ = token ? *token : token_;
-            // The members are likely to have the same setting, and others may refuse this
-            // certificate.
+            // The members probably have the same --require-client-cert. Without that option, a
+            // member may refuse this certificate, so it isn't sent.
             const bool needs_certificate = options_.require_client_cert;
             client_ = HttpClient({.token = token_,
                                   .ca = options_.peer_ca,
@@ -99,7 +99,7 @@ class ClusterSearch {
     Lifecycle& life_;
     Standby standby_;
     std::string token_;
-    int token_retries_left_ = 8;  // a few seconds
+    int token_retries_left_ = 8;  // these retries take a few seconds
     std::optional<std::filesystem::file_time_type> ca_time_;
     HttpClient client_;
 };

@@ -33,7 +33,7 @@ std::string problem_detail(const HttpReply& attempt) {
                       : "HTTP status " + std::to_string(attempt.status);
 }
 
-// A node before version 22 says that only in the text of its error.
+// A standby node before version 22 identifies itself only in the text of its error.
 bool is_from_standby(const HttpReply& reply) {
     return reply.is_standby || problem_detail(reply).starts_with(standby_status_prefix);
 }

@@ -26,7 +26,7 @@ struct StandbyOptions {
     std::shared_ptr<raft::TlsIdentity> clients;  // null: no TLS, like `members`
     std::shared_ptr<raft::TlsIdentity> members;
     bool accepts_plaintext = false;
-    std::vector<std::string> allowed_hosts;  // as in ApiOptions, like the origins
+    std::vector<std::string> allowed_hosts;  // for these two, see ApiOptions
     std::vector<std::string> allowed_origins;
 };
 

@@ -96,7 +96,7 @@ struct Claim {
     // It is audited, and its problems say whether it was applied. The state machine or the leader
     // checks the rights again, so that a node that is behind can't accept what it should not.
     bool is_change = false;
-    boost::container::small_vector<fsm::NameUse, 1> uses = {};  // views of the call
+    boost::container::small_vector<fsm::NameUse, 1> uses = {};  // their strings point into the call
     // For the audit log.
     std::string name = {};
     boost::container::small_vector<AuditedOperation, 1> operations = {};

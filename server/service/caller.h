@@ -72,7 +72,7 @@ class Caller {
     // Null unless it is a user, or has a token of one. Valid like token().
     const fsm::User* as_user() const { return token_ != nullptr ? token_->user.get() : nullptr; }
     bool is_admitted() const { return state_ <= State::known; }
-    // Its token, its store or its role root may be newer than this node's state.
+    // Whether the caller's token, store or root role may be newer than this node's state.
     bool needs_confirmation() const {
         return state_ == State::unknown || state_ == State::no_store ||
                (state_ == State::other_store && as_user() != nullptr && !is_tenant());
@@ -120,7 +120,7 @@ class Caller {
     bool allows(const fsm::NameUse& use) const {
         return state_ == State::anyone || (state_ == State::known && token_->allows(use));
     }
-    // For all names.
+    // Whether the caller has this access to all names.
     bool allows(fsm::Access access) const { return allows(fsm::NameUse::of_prefix(access, {})); }
 
     // The tokens that these return are valid until the next identify() or refresh().

@@ -33,9 +33,9 @@ struct EtcdWritten {
     fsm::Bytes output = {};
 };
 
-// The front end has the texts.
+// Returns the problem for a refusal. The front end supplies etcd's error text.
 Problem refused(fsm::Refusal refusal);
-// For the output of a command that returns an EtcdOutput.
+// Decodes the output of a command that returns an EtcdOutput.
 Result<EtcdWritten> etcd_result_of(const fsm::Output& output);
 
 std::size_t bytes_of(const WriteEtcd& call);

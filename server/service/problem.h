@@ -65,7 +65,7 @@ struct Problem {
     // More exactly than `cause`, for the errors of the etcd API.
     Failure failure = Failure::none;
     fsm::Refusal refusal = fsm::Refusal::none;
-    bool lacks_limit = false;  // until name_reached_limit() has completed `detail`
+    bool lacks_limit = false;  // true until name_reached_limit() has added the limit to `detail`
 };
 
 // Boost calls this if a program takes the value of a result that has none, which is a bug.

@@ -34,7 +34,7 @@ class RateLimit {
         const std::lock_guard lock(mutex_);
         return count_of(address, now) >= burst_;
     }
-    // Takes back one that admits() has counted.
+    // Undoes the count of one successful admits().
     void refund(std::uint64_t address, TimePoint now) {
         const std::lock_guard lock(mutex_);
         double& count = count_of(address, now);
@@ -48,7 +48,7 @@ class RateLimit {
     };
 
     double& count_of(std::uint64_t address, TimePoint now) {
-        // Few addresses share a place, and nobody can choose which.
+        // Few addresses share a slot, and the secret keeps clients from choosing theirs.
         Place& place = places_[((address ^ secret_) * 0x9e3779b97f4a7c15U) >> 52U];
         const std::chrono::duration<double> passed = now - place.counted_at;
         place.count = std::max(0.0, place.count - passed.count() * per_second_);

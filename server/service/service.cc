@@ -98,7 +98,7 @@ Task Service::sweep(std::shared_ptr<Service> self) {
             std::exchange(reviewed_tokens, tokens) != tokens) {
             service.end_polls(Failure::none, [&service](Caller& caller, const Get& poll) {
                 caller.refresh(service.view_.tokens);
-                // Then conclude() refuses it.
+                // Ends the polls that have lost their right. conclude() then refuses them.
                 return !caller.allows(use_of(fsm::Access::read, poll.name, poll.is_prefix));
             });
             service.end_polls(Failure::suspended, [](Caller& caller, const Get& /*poll*/) {
@@ -384,7 +384,8 @@ Awaitable<std::optional<Problem>> Service::confirm_tokens(Context& context, fsm:
         : std::optional(problem_of(asked->failure, asked->error, view_.leader.load(), false));
 }
 
-// Clients sign in again only if they are told that their token is invalid.
+// A token from a password is never throttled, because clients sign in again only after the response
+// that their token is invalid.
 std::optional<Problem> Service::count_wrong_token(const Context& context) const {
     statistics_->wrong_tokens.add();
     if (context.caller.has_sent_sign_in_token() ||

@@ -46,7 +46,8 @@ struct ServiceOptions {
     // Of all services that have copies of these options. Valid tokens always work, so that a broken
     // program can't lock out others behind the same proxy.
     std::shared_ptr<RateLimit> wrong_tokens = std::make_shared<RateLimit>(20, 1);
-    std::shared_ptr<PasswordGuard> passwords = std::make_shared<PasswordGuard>();  // likewise
+    // Shared like `wrong_tokens`.
+    std::shared_ptr<PasswordGuard> passwords = std::make_shared<PasswordGuard>();
     // Whether the node would serve clients if the cluster required no credentials.
     bool may_run_open = true;
     int sweep_interval_ms = 250;  // how soon long polls and streams notice that a token is gone
@@ -164,7 +165,8 @@ class Service : public std::enable_shared_from_this<Service> {
     std::optional<Problem> authorize(Context& context, const Claim& claim) const;
     // Also checks that the call can be audited, and that the node is still there.
     std::optional<Problem> admit(Context& context, const Claim& claim) const;
-    // A user may have got the right that this node has refused, and the node may not know yet.
+    // Whether a refusal may be outdated, because the user may have gained a right that this node
+    // doesn't know yet.
     static bool may_be_outdated(const std::optional<Problem>& refusal, const Caller& caller) {
         return refusal && refusal->cause == Cause::forbidden && caller.as_user() != nullptr;
     }

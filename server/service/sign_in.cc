@@ -34,7 +34,7 @@ class PasswordSignIn {
     std::string_view audited_name() const { return is_name_known_ ? name_ : std::string_view(); }
 
  private:
-    // These two return none if the password is no valid token.
+    // These two return nullopt unless the password is a valid token.
     std::optional<Result<std::string>> result_for_token() const;
     Awaitable<std::optional<Result<std::string>>> try_new_token();
     Awaitable<std::optional<Problem>> confirm_users();
@@ -62,8 +62,8 @@ Awaitable<Result<std::string>> PasswordSignIn::run() {
         if (caller_.token() != nullptr) {
             co_return *result_for_token();
         }
-        // An old password must fail on every node. And a client that hears of no authentication
-        // goes on without a token, also on other nodes.
+        // An old password must fail on every node. The response "authentication is not enabled"
+        // must be current too, because the client then sends no token to any node.
         if (std::optional<Problem> problem = co_await confirm_users()) {
             co_return std::move(*problem);
         }
@@ -104,7 +104,8 @@ bool has_enabled_users(const AccessState& access) {
     });
 }
 
-// This asks every store, so it comes last. In a cluster without users, it limits wrong attempts.
+// Checks whether the password is a token that this node doesn't know yet. That queries every store,
+// so it comes last. In a cluster without users, it also throttles wrong attempts.
 Awaitable<std::optional<Result<std::string>>> PasswordSignIn::try_new_token() {
     const bool has_users = has_enabled_users(caller_.access());
     if (has_users && !is_token_text(password_)) {
@@ -217,8 +218,8 @@ Awaitable<Result<std::string>> sign_in(Service& service, Context& context, std::
     PasswordSignIn steps(service, context, std::move(name), std::move(password));
     Result<std::string> token = co_await steps.run();
     if (token) {
-        context.caller.identify(*token,
-                                service.view().tokens);  // for the response's store, and for logs
+        // The response's header and the logs need the new identity.
+        context.caller.identify(*token, service.view().tokens);
     }
     const int status = token ? 200 : status_of(token.error().cause);
     if (std::optional<Problem> unaudited =

@@ -9,7 +9,7 @@ namespace cairn::server {
 
 // Returns the user's password token, or `password` itself if that is a valid token. The name is
 // looked up in the caller's chosen store, or in `default` if it has chosen none. An administrator
-// of `default` can choose any store that doesn't have the same name.
+// of `default` can choose any store that has no user with the same name.
 //
 // It replaces the context's credentials, and fills in its receipt. A wrong name or password is
 // Cause::unauthorized, and an open cluster has Refusal::auth_not_enabled.

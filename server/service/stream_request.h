@@ -54,7 +54,7 @@ struct StreamParameters {
 };
 
 struct StreamRequest {
-    // The right that it needs. The result is a view of the request.
+    // Returns the right that the stream needs. The result points into this request.
     fsm::NameUse needed_right() const {
         return bounds   ? fsm::NameUse::of_range(fsm::Access::read, {bounds->first, bounds->end})
                : prefix ? fsm::NameUse::of_prefix(fsm::Access::read, name)

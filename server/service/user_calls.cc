@@ -43,7 +43,8 @@ std::optional<Problem> refusal_to_disable(const Caller& caller, const ServiceOpt
                                 : std::optional(refused(fsm::Refusal::node_needs_credentials));
 }
 
-// Does what must come before the log. The caller is an administrator, and `users` are current.
+// Checks the command and hashes its password before the command enters the log. The caller is an
+// administrator, and `users` are current.
 Awaitable<std::optional<Problem>> prepare_change(Service& service, Context& context,
                                                  const fsm::UserTable& users,
                                                  v1::UserCommand& command,
@@ -106,7 +107,7 @@ Result<fsm::SharedTokens> result_of(const ReadUsers& call, ConfirmTokens::Answer
 Result<Write> query_of(WriteUsers& call, const Terms& terms) {
     const v1::UserCommand& change = call.command;
     if (std::max(change.user().size(), change.role().size()) > fsm::user_name_bytes_max) {
-        call.command.Clear();  // it can have any size, too much for a claim
+        call.command.Clear();  // the names can have any size, and claim_of() would copy them
         return refused(fsm::Refusal::auth_name_too_long);
     }
     v1::Command command;
@@ -161,7 +162,7 @@ Awaitable<Result<EtcdWritten>> change_users(Service& service, Context& context,
     }
     if (password || command.action() == v1::UserCommand::ENABLE ||
         command.action() == v1::UserCommand::DISABLE) {
-        // This refuses others than administrators before they can make the node hash.
+        // This refuses non-administrators before they can make the node compute a hash.
         const Result<fsm::SharedTokens> tokens =
             co_await service.call(context, ReadUsers{.is_continuation = true});
         if (!tokens) {

@@ -13,11 +13,11 @@ namespace cairn::server {
 
 // Reads the current users of the caller's store. The result's TokenTable::users() has them.
 struct ReadUsers {
-    // With Claim::Who::token, a caller that is no administrator must be `user`, or have `role`.
+    // With Claim::Who::token, a caller that isn't an administrator must be `user`, or have `role`.
     Claim::Who who = Claim::Who::administrator;
     std::string user = {};
     std::string role = {};
-    bool is_continuation = false;  // of a change, which has its own line in the audit log
+    bool is_continuation = false;  // the read is part of a change, which has its own audit log line
 };
 
 Result<ConfirmTokens> query_of(ReadUsers& call, const Terms& terms);

@@ -69,7 +69,8 @@ struct NodeState {
 
     // For quiescent stores, see server/node/peers/quiescence.h.
     std::map<raft::NodeId, int> silent_ticks;  // since each member's last heartbeat
-    std::int64_t confirmed_ns = 0;  // they have all that was committed at this steady time
+    // Quiescent stores have all entries that were committed at this steady time.
+    std::int64_t confirmed_ns = 0;
 
     // A store was deleted while this node lacked its last entries. FileEraser resets it.
     bool may_have_missed_forget = false;

@@ -107,7 +107,7 @@ struct ListVersions {
 // The changes after one moment and up to another, newest first. Served::index is that of `until`.
 // It fails with Failure::too_old if one of them is before the history.
 struct ListChanges {
-    std::vector<fsm::NameBounds> ranges = {};  // of their names
+    std::vector<fsm::NameBounds> ranges = {};  // the names whose changes are listed
     ReadOptions read = {};
     std::optional<Moment> since = {};
     std::optional<Moment> until = {};
@@ -209,7 +209,7 @@ struct ClusterStatus {
     BackupAge backup_age;
     fsm::Version cluster_version = 0;  // 0: this node doesn't know it yet
     std::optional<UpgradeStatus> upgrade;
-    std::optional<std::int64_t> upgrade_delay_ns;  // of this node; nullopt: never
+    std::optional<std::int64_t> upgrade_delay_ns;  // this node's --upgrade-delay; nullopt: never
     std::int64_t now_utc_ns = 0;                   // this node's clock
     std::vector<MemberStatus> members;
     std::vector<std::uint64_t> removed;  // ids of former members, which return only by rejoining
@@ -289,7 +289,8 @@ struct Download {
 struct CreateBackup {
     ReadOptions read;
     fsm::Version version_max = fsm::latest_version;  // the format that the client wants
-    // Users make a backup newer than that. The service refuses it then, unless this is set.
+    // A backup with users needs a format after `version_max`. The service refuses such a backup
+    // unless this is set.
     bool reads_users = true;
 
     using Answer = std::shared_ptr<const Download>;  // not null

@@ -17,7 +17,8 @@ namespace cairn::server {
 
 class TokenKeeper {
  public:
-    // `submit` passes a request to the replica. See ReplicaOptions for the three before it.
+    // `submit` passes a request to the replica. ReplicaOptions describes the three arguments
+    // before it.
     TokenKeeper(const raft::Core& core, const StoreState& state,
                 std::optional<fsm::Token> operator_token, bool needs_tokens,
                 bool accepts_plain_peers, std::function<void(AnyRequest, ReplyChannel&)> submit);

@@ -47,7 +47,8 @@ struct StoreView {
     // For streams, see freshness.h. The time is steady.
     std::atomic<bool> is_cut_off{false};
     std::atomic<std::int64_t> current_until_ns{INT64_MAX};
-    std::atomic<bool> is_quiescent{false};  // then NodeView has a later time
+    // While this is set, NodeView::quiescent_current_until_ns replaces `current_until_ns`.
+    std::atomic<bool> is_quiescent{false};
 };
 
 // `object` must outlive all copies of the result.
@@ -137,7 +138,7 @@ class MemberAddresses {
 struct NodeView : StoreView {
     // Until this steady time, the node may say that nothing has changed in the store.
     std::int64_t current_until_ns_of(const StoreView& store) const {
-        // It is read first, because it may rise once the store has woken.
+        // This time is read before `is_quiescent`, because it may rise once the store has woken.
         const std::int64_t quiescent_ns = quiescent_current_until_ns;
         return store.is_quiescent ? quiescent_ns : store.current_until_ns.load();
     }

@@ -378,7 +378,8 @@ void replace_pair(const std::string& directory, const std::string& path, const P
     AtomicFile certificate(path + ".crt", directory + "/.renewed.crt");
     fill_replacement(key, path + ".key", 0600, key_writer(pair));
     fill_replacement(certificate, path + ".crt", 0644, certificate_writer(pair));
-    // Both are in one directory, so one sync is enough, and the files differ only for a moment.
+    // Both files are in one directory, so one sync is enough. The key and the certificate then
+    // mismatch only for a moment.
     require_file(key.rename(), path + ".key");
     require_file(certificate.publish(), path + ".crt");
 }

@@ -94,7 +94,7 @@ void describe_token_command(const v1::TokenCommand& command, Json& json) {
     }
 }
 
-// It leaves out hashes and salts.
+// The description leaves out hashes and salts.
 void describe_user_command(const v1::UserCommand& command, Json& json) {
     std::string action = v1::UserCommand::Action_Name(command.action());
     std::ranges::transform(action, action.begin(),

@@ -18,8 +18,9 @@ namespace cairn::server {
 
 struct EtcdUsers {
     fsm::UserTable table;
-    std::vector<std::string> user_names;  // all of them, even after a fault
-    // The first thing that Cairn can't hold, and what to do about it. Then the table is incomplete.
+    std::vector<std::string> user_names;  // the names of all users, even after a fault
+    // Describes the first record that Cairn can't store, and how to fix it. If it is set, `table`
+    // is incomplete.
     std::string fault;
 };
 

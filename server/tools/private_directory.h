@@ -13,7 +13,7 @@ namespace cairn::server {
 
 class PrivateDirectory {
  public:
-    // Returns null, and `error` in one line, if that fails.
+    // On failure, returns null and sets `error` to one line.
     static std::unique_ptr<PrivateDirectory> create(std::string& error);
     ~PrivateDirectory();
     PrivateDirectory(const PrivateDirectory&) = delete;
@@ -24,7 +24,7 @@ class PrivateDirectory {
 
  private:
     explicit PrivateDirectory(std::string path);
-    // Returns false, with errno, if that fails.
+    // On failure, returns false and sets errno.
     bool start_cleaner();
 
     const std::string path_;

@@ -134,7 +134,8 @@ std::string Rclone::check_password(const FileSizes& listed) {
             "they may be a newer backup\n",
             stderr);
     }
-    // The key may be limited to its path.
+    // The credentials may be limited to the path, so an error at the top counts only if there is
+    // no path.
     return top == remote_ && !has_readable_name(listed) ? error : "";
 }
 

@@ -20,7 +20,7 @@ ParseResult<std::string> parse_key_prefix(const std::string& text);
 
 // What a restore begins with.
 struct RestoreSource : RestoredCluster {
-    bool has_all_stores = false;  // the backup has them; `stores` may still be empty
+    bool has_all_stores = false;  // the backup is of all stores; `stores` may still be empty
     bool is_continuous = false;
     bool has_one_history = false;  // the directory has a single generation of a single store
     std::optional<EtcdSnapshotSummary> etcd;  // set if the file is a snapshot of etcd
@@ -48,11 +48,12 @@ void warn_of_revived_tokens(const fsm::StateMachine& state);
 // Returns null for a local path.
 std::shared_ptr<RemoteBackup> open_if_remote(const std::string& path);
 
-// Like read_restore_source(), if `file` is no directory. `remote` is from open_if_remote().
+// Like read_restore_source(), for a `file` that isn't a directory. `remote` is
+// from open_if_remote().
 RestoreSource read_single_file(const std::string& file, const std::string& prefix,
                                const std::shared_ptr<RemoteBackup>& remote);
 
-// Returns how messages call the file.
+// Returns the file's name for messages.
 std::string backup_name(const std::string& file);
 
 }  // namespace cairn::server

@@ -142,7 +142,7 @@ struct PasswordToken {
     bool read(const Json& json);
 };
 
-// It fails with 409 if the cluster needs no credentials.
+// The request fails with 409 if the cluster needs no credentials.
 struct Authenticate {
     using Result = PasswordToken;
     static constexpr Repeat repeat = Repeat::harmless;
@@ -263,8 +263,8 @@ struct ConfirmBackups {
     server::HttpQuestion http() const;
 };
 
-// Asks for this format, so that earlier releases can restore the backup. A store with users has a
-// later one.
+// Asks for this format, so that earlier releases can restore the backup. A store with users needs a
+// later format.
 void add_backup_format(fsm::Version version, server::HttpQuestion& question);
 
 // The response is streamed, so this is for download_backup() instead of call().

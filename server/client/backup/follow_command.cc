@@ -73,7 +73,8 @@ class PrintedBackupLog final : public server::BackupLog {
     const bool is_json_;
 };
 
-// The command may take as long as the directory keeps its files for it.
+// The command may take as long as --keep retains the files, but at least slow_copy_time() and at
+// most an hour. Each timeout doubles the limit.
 server::CopyRunner::Job after_command_job(const FollowOptions& options) {
     const std::chrono::seconds limit(
         std::clamp<std::int64_t>(options.keep_ns.value_or(INT64_MAX) / server::ns_per_s,
@@ -81,7 +82,7 @@ server::CopyRunner::Job after_command_job(const FollowOptions& options) {
     server::ExternalCommand command{{"/bin/sh", "-c", options.after}, limit};
     return [command](const std::stop_token& stop) mutable {
         const server::ExternalCommand::Result result = command.run(stop);
-        if (result.is_timed_out) {  // it may just be slow
+        if (result.is_timed_out) {  // the command may just be slow
             command.time_limit =
                 std::min<std::chrono::seconds>(2 * command.time_limit, std::chrono::days(1));
         }

@@ -394,7 +394,8 @@ class StoreMover {
             return false;
         }
         show_progress("restoring it on the target");
-        // An older node refuses a store that is above its quota, so copy_quota() sets that later.
+        // An older node refuses a store that is above its quota, so copy_quota() sets the
+        // quota later.
         const bool takes_quota = source_.store.bytes <= source_.store.quota_bytes ||
                                  target_.version() >= fsm::suspended_move_version;
         const CreateStore request{.name = name_,

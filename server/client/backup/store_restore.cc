@@ -189,7 +189,7 @@ Response<StoreInfo> restore_on_node(CreateStore request, raft::File& file, std::
         request.explain(*failed);
         return {*std::move(failed)};
     }
-    // The request uses up the upload, so that node gets it only once.
+    // The request consumes the upload, so it is repeated only if it has reached another node.
     constexpr std::chrono::minutes restore_time_max{10};
     Response<StoreInfo> store;
     do {

@@ -35,7 +35,7 @@ int run_editor(const std::string& path) {
     return WIFEXITED(status) ? WEXITSTATUS(status) : 1;
 }
 
-// Returns what the user makes of the file `path`, which at first had `bytes`.
+// Runs the editor on `path`, and returns the edited content. `bytes` is the original content.
 server::ParseResult<std::string> edit_in_file(const std::string& bytes, const std::string& path) {
     if (run_editor(path) != 0) {
         return server::parse_error("the editor failed, so nothing was changed");
@@ -108,7 +108,7 @@ class EditCommand final : public ClusterCommand {
         if (std::string fault = write_file(path, bytes); !fault.empty()) {
             return server::parse_error(std::move(fault));
         }
-        while (true) {  // each round needs a reply of the user
+        while (true) {  // each round waits for the user's answer
             server::ParseResult<std::string> edited = edit_in_file(bytes, path);
             const auto error = edited && *edited != bytes ? find_syntax_error(name_, *edited, bytes)
                                                           : std::nullopt;

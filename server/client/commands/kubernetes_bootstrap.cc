@@ -44,8 +44,8 @@ class ChartCreateStep final : public BootstrapStep {
     std::string remote_;
 };
 
-// It runs before each node, and only the last pod restores. An upgrade replaces that pod first, and
-// no other until it is ready, so a corrected value always reaches it.
+// This step runs before each node starts, but only the last pod restores. An upgrade replaces that
+// pod first, and no other until it is ready, so a corrected value always reaches it.
 class ChartRestoreStep final : public BootstrapStep {
     using Action = RestoreDecision::Action;
     static constexpr const char* record_name = "restore-request";

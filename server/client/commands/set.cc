@@ -98,8 +98,8 @@ class SetCommand final : public ClusterCommand {
         return error ? exit_refused : exit_done;
     }
 
-    // This follows the write, so that it can't delay or fail that. A plain word on the command line
-    // isn't worth another request.
+    // The check runs after the write, so that it can't delay the write or make it fail. A plain
+    // word on the command line isn't worth another request.
     void warn_of_syntax(Session& session, const Response<WrittenValue>& written) const {
         std::string previous = written->previous.bytes;
         if (!is_update_ && written.asked.reply.status != 201 &&
@@ -108,7 +108,8 @@ class SetCommand final : public ClusterCommand {
             auto found =
                 call(session.endpoints,
                      GetBytes{.name = request_.name, .at = std::to_string(written->index - 1)});
-            // If the node no longer has that moment, nothing says that the value should be JSON.
+            // If the node no longer has that moment, it is unknown whether the value should
+            // be JSON.
             previous = found ? std::move(found.asked.reply.body) : "";
         }
         if (const auto error = find_syntax_error(request_.name, value_, previous)) {

@@ -241,7 +241,8 @@ class DeleteStoreCommand final : public StoreCommand {
             asked.verdict.reason = "the store " + request_.name +
                                    (has_arrived ? " has moved to this cluster, and" : "") +
                                    " has values; to delete it with them, add --force";
-            if (has_left(store)) {  // only an older node refuses that
+            // Only an older node refuses to delete a store that has moved away.
+            if (has_left(store)) {
                 asked = call(session.endpoints, DeleteStore{request_.name, true}).asked;
             }
         }

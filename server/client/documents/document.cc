@@ -29,7 +29,7 @@ std::optional<Syntax> syntax_of_extension(std::string_view extension) {
 }
 
 std::size_t document_bytes_max() {
-    // Two bytes of a list can become a node of ours and one of the library.
+    // Two bytes of a list can become two nodes: one in our tree and one in the library's.
     constexpr std::size_t growth_max = 128;
     static const std::size_t bytes = server::usable_memory_bytes() / growth_max;
     return bytes;

@@ -19,7 +19,7 @@ enum class Syntax : std::uint8_t { json, yaml, toml };
 std::string extension_of(std::string_view path);
 std::optional<Syntax> syntax_of_extension(std::string_view extension);
 
-// No tree is deeper, so its users can recurse.
+// No tree is deeper than this, so callers can recurse safely.
 constexpr std::size_t document_depth_max = 100;
 // The largest text whose tree fits into this process's memory.
 std::size_t document_bytes_max();
@@ -39,7 +39,7 @@ struct DocumentNode {
     struct Member {
         std::string key;  // empty in a list
         std::uint64_t line = 1;
-        const DocumentNode* node = nullptr;  // aliases of YAML share it
+        const DocumentNode* node = nullptr;  // YAML aliases share the node
     };
 
     Kind kind = Kind::null;
@@ -69,8 +69,8 @@ class Document {
     std::vector<DocumentNode*> open_;
 };
 
-// Adds UTF-8 text to an empty document, which after an error has what was read until then. With a
-// null `document`, this only checks the syntax. JSON may have comments.
+// Parses UTF-8 text into an empty document. After an error, the document has the part before it.
+// With a null `document`, this only checks the syntax. JSON may have comments.
 std::optional<DocumentError> parse_document(Syntax syntax, std::string_view text,
                                             Document* document);
 

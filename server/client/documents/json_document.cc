@@ -34,7 +34,8 @@ class JsonDocumentReader {
         return add(Kind::literal, text);
     }
     bool string(std::string& text) { return add(Kind::string, std::move(text)); }
-    static bool binary(nlohmann::json::binary_t& /*value*/) { return false; }  // not in text
+    // JSON text has no binary values.
+    static bool binary(nlohmann::json::binary_t& /*value*/) { return false; }
     bool start_object(std::size_t /*size*/) { return add(Kind::table); }
     bool start_array(std::size_t /*size*/) { return add(Kind::list); }
     bool end_object() { return end_array(); }

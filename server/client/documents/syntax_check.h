@@ -13,7 +13,7 @@ namespace cairn::client {
 std::optional<std::string> find_syntax_error(std::string_view name, std::string_view bytes,
                                              std::string_view previous);
 
-// Whether `previous` matters for that result.
+// Whether find_syntax_error() needs `previous` for this value.
 bool needs_previous_value(std::string_view name, std::string_view bytes);
 
 // Whether UTF-8 text begins with a brace or a bracket.

@@ -174,15 +174,16 @@ class YamlDocumentReader {
         const Open closed = std::move(open_.back());
         open_.pop_back();
         if (!closed.anchor.empty()) {
-            anchors_.emplace(closed.anchor, closed.measured);  // a later anchor inside it wins
+            // An inner anchor with the same name wins.
+            anchors_.emplace(closed.anchor, closed.measured);
         }
         count(closed.measured);
         DocumentNode& node = document_.close();
         return closed.merge_keys.empty() ? std::nullopt : merge(node, closed.merge_keys);
     }
 
-    // A table's own keys win, then those of its last merge key, and there the first table of a
-    // list.
+    // A table's own keys take precedence, then those of its last merge key. Within a list of merged
+    // tables, the first table wins.
     static Error merge(DocumentNode& table, const std::set<std::size_t>& merge_keys) {
         const std::vector<DocumentNode::Member> given = std::exchange(table.members, {});
         std::vector<DocumentNode::Member> own;
@@ -213,7 +214,7 @@ class YamlDocumentReader {
     const std::size_t aliased_bytes_max_;
     std::size_t aliased_bytes_ = 0;
     std::vector<Open> open_;
-    std::map<std::string, Measured, std::less<>> anchors_;  // only those of finished nodes
+    std::map<std::string, Measured, std::less<>> anchors_;  // only the anchors of finished nodes
     std::deque<DocumentNode>
         anchored_scalars_;  // copies, because a key has no node in the document
 };

@@ -74,7 +74,8 @@ bool may_be_newer_yaml(const yaml_parser_t& parser, std::string_view message,
         return has(message, "expected key") || has(message, "node content") ||
                has(message, "unexpected ':'") || has(message, "an anchor") || line.starts_with('&');
     }
-    if (has(message, "<document start>")) {  // it needs no marker after ..., and no indentation
+    // YAML 1.2 needs no --- after ..., and no indentation in a top-level block scalar.
+    if (has(message, "<document start>")) {
         return has(before, "\n...") || has(before, "--- |") || has(before, "--- >");
     }
     return rest.starts_with("...") || has(message, "directive name") ||

@@ -181,7 +181,8 @@ std::string FolderWriter::replace(const std::string& rest, std::string_view byte
     }
     server::AtomicFile file(last_part_of(rest),
                             ".cairn-" + server::hexadecimal(server::random_number()), parent.get());
-    // A second sync for each of thousands of files would only save repeating an export.
+    // The directory isn't synced, because that is slow for thousands of files. After a crash, the
+    // user can repeat the export.
     const bool is_written = file.open(access ? 0600 : 0666) &&
                             (!access || access->apply_to(file.descriptor())) &&
                             write_whole(file.descriptor(), bytes) &&

@@ -363,8 +363,8 @@ int undo_writes(std::span<const IndexRange> ranges, const PlanOptions& options, 
 int find_last_write(const std::string& name, Session& session, Json& found) {
     const std::string folder = name.empty() || name.ends_with('/') ? name : name + '/';
     Json newest;
-    Json unclear;                // the newest temporary value that still exists and may be no lock
-    std::set<std::string> gone;  // ended values whose creation is still to come
+    Json unclear;  // the newest temporary value that still exists and may not be a lock
+    std::set<std::string> gone;  // ended values whose creation the backward scan hasn't reached yet
     std::map<std::string, Json> releases;  // deletions of values whose creation is still to come
     const int status = for_each_change_page(
         {.prefix = name, .limit = 1, .keys_only = true}, session, [&](const ChangePage& page) {

@@ -20,9 +20,9 @@ struct IndexRange {
 int undo_writes(std::span<const IndexRange> ranges, const PlanOptions& options, Session& session);
 
 // Finds the newest write of the value `name`, or in that folder; an empty name matches all values.
-// Expiries don't count, and changes of locks in the folder count only if there are no others.
-// It fails if it would pass over a temporary value that still exists and may be no lock.
-// `found` must be null, and receives one change of that write.
+// Expiries don't count, and changes of locks in the folder count only if there are no others. It
+// fails if it would pass over a temporary value that still exists and may not be a lock. `found`
+// must be null, and receives one change of that write.
 int find_last_write(const std::string& name, Session& session, Json& found);
 
 }  // namespace cairn::client

@@ -59,8 +59,8 @@ void refuse_other_response(std::string_view key, std::string_view value,
     }
 }
 
-// Goes by the members of the first object, as far as that is valid.
-// `is_suspect`: resembles_export() has said so.
+// Goes by the members of the first object, as far as that is valid. `is_suspect` is the result
+// of resembles_export().
 Format json_format(const Spool& text, bool is_suspect, const InputReport& report) {
     constexpr int members_max = 32;
     InputReport ignored;

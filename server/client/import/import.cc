@@ -201,7 +201,7 @@ void Import::check_entries(const Plan& plan, Target& target) {
                     entry.value.size(), *max_bytes));
             refusal = refusal ? refusal : oversized_write(*max_bytes);
         }
-        // Mostly the totals show that the rest passes.
+        // The totals usually show that all other entries pass, so the scan can stop early.
         return plan.totals().largest_value_bytes > *max_bytes ||
                !limits.may_write(plan.totals().common_prefix, true);
     });
@@ -212,7 +212,8 @@ void Import::check_entries(const Plan& plan, Target& target) {
 
 // This is also the dry run.
 void Import::check_quotas(const Plan& plan, Target& target) {
-    // The cluster itself refuses a single transaction as a whole. A larger one may be split.
+    // The cluster itself refuses a single transaction as a whole. A large transaction may be split,
+    // so it needs this check.
     const Plan::Totals& totals = plan.totals();
     if (!options_.dry_run && is_one_transaction(totals) &&
         (totals.count == 1 || totals.stored_bytes <= base_body_bytes / 2)) {

@@ -56,8 +56,9 @@ class Preview {
     QuotaForecast& forecast_;
     Target& target_;
     Tally& tally_;
-    std::map<std::string, ExistingValue> stored_;  // of the names and leases in the batch
-    std::map<std::string, Ties> ties_;             // by lease
+    // The current values of the batch's names and leases.
+    std::map<std::string, ExistingValue> stored_;
+    std::map<std::string, Ties> ties_;  // by lease
 };
 
 void Preview::add(const std::vector<Entry>& batch) {

@@ -167,7 +167,7 @@ void for_each_batch(const Plan& plan, const char* verb, const Target& target, Ta
             ++tally.expired;
         } else if (is_overruled) {
             tally.count_overruled();
-        } else if (entry.lease == entry.name) {  // through the prefix
+        } else if (entry.lease == entry.name) {  // the prefix has made the value its own lease
             tally.leave_out(entry, true, plan);
         } else {
             const std::size_t bytes = entry.name.size() + entry.value.size() + entry.lease.size();

@@ -17,7 +17,7 @@ namespace cairn::client {
 // says why it is unreadable.
 std::string objection_to_creation(server::RemoteBackup::State bucket, const std::string& error);
 
-// What tells one restore from another. The last pod records it on its empty volume.
+// Identifies a restore. The last pod records it on its empty volume.
 struct RestoreRequest {
     std::string source;        // the remote and the moment
     std::string installation;  // differs for each `helm install`; empty: unknown

@@ -61,7 +61,7 @@ int sign_in(Session& session) {
     if (problem_reason(found.asked.reply) != Reason::wrong_state) {
         return fail(session, found.asked);
     }
-    // Like etcdctl, it goes on if the cluster needs no credentials. So do its children.
+    // Like etcdctl, the command continues if the cluster needs no credentials. So do its children.
     Connection anonymous = connection;
     anonymous.user.clear();
     anonymous.token.clear();

@@ -13,7 +13,8 @@ class Progress {
     Progress(const char* verb, std::uint64_t total, const char* unit = "values")
         : verb_(verb), unit_(unit), total_(total) {}
 
-    // Adds `count` units, which have `size_bytes`. Little work is never reported, however slow.
+    // Adds `count` units with a total of `size_bytes`. Small jobs print nothing, however slow
+    // they are.
     void advance(std::uint64_t count, std::uint64_t size_bytes);
 
  private:

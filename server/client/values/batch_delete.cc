@@ -59,7 +59,7 @@ class BatchDelete {
     bool delete_names(std::span<const std::string> names);
     Result delete_prefix(std::string_view prefix);
     Result report_failure(const Asked& asked);
-    // Returns false if the response makes no sense.
+    // Returns false if the response is malformed.
     bool count_deleted(const CommitResult& committed);
     void show_progress();
     std::string summary() const;
@@ -164,7 +164,7 @@ bool BatchDelete::delete_names(std::span<const std::string> names) {
     const auto outcome = writer_.write(source, [this](std::size_t, const CommitResult& committed) {
         return count_deleted(committed);
     });
-    // If even one name is too many, the last request reports that values are left.
+    // If even a single name exceeds the limit, the last request reports that values remain.
     return outcome.end == BatchWriter::Outcome::End::failed
                ? report_failure(outcome.asked) == Result::too_many
                : !is_interrupted();

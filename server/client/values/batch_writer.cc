@@ -100,7 +100,7 @@ void BatchWriter::fit_to(std::size_t max_value_bytes) {
 
 BatchWriter::Outcome BatchWriter::write(const BatchSource& source, const CommitSink& sink,
                                         const std::function<bool()>& may_split) {
-    // Ends, because each round applies a transaction or makes it smaller.
+    // The loop ends, because each round applies a transaction or makes it smaller.
     for (std::size_t done = 0; done < source.count;) {
         if (is_stop_requested()) {
             return {Outcome::End::interrupted, done};

@@ -24,7 +24,8 @@ struct BatchOperation {
     std::optional<std::uint64_t> index = {};
     std::size_t replaced_bytes = 0;  // of the value with that index
     std::int64_t growth_bytes = 0;   // as quotas count them; only for forecasts
-    bool leaves_lease = false;       // so it must precede the deletion of that lease
+    // The value leaves a lease, so this must precede that lease's deletion.
+    bool leaves_lease = false;
     bool keeps_expiry = false;
     std::string ttl = {};  // as the API takes it; empty: none
     std::string_view lease = {};
@@ -46,7 +47,7 @@ class BatchWriter {
         std::size_t failed_count = 0;   // operations of the transaction that has failed
         Asked asked = {};               // its response
     };
-    // Gets each applied transaction. Returns false if the response makes no sense.
+    // Receives each applied transaction. Returns false if the response is malformed.
     using CommitSink = std::function<bool(std::size_t count, const CommitResult&)>;
 
     explicit BatchWriter(Endpoints& endpoints);
@@ -57,9 +58,9 @@ class BatchWriter {
     // Keeps transactions within what a node with this --max-value-bytes accepts.
     void fit_to(std::size_t max_value_bytes);
 
-    // Writes until a transaction fails or a deferred stop signal arrives. Retries apply each only
-    // once. If one is too large for the node, smaller ones follow, unless `may_split` returns
-    // false.
+    // Writes until a transaction fails or a deferred stop signal arrives. A retried transaction is
+    // applied only once. If a transaction is too large for the node, smaller ones follow, unless
+    // `may_split` returns false.
     Outcome write(const BatchSource& source, const CommitSink& sink,
                   const std::function<bool()>& may_split = {});
 

@@ -105,7 +105,7 @@ int PlanWriter::check() {
         total_bytes += operation.name.size() + operation.value.value_or("").size();
     }
     if (allowed.empty() && options_.dry_run) {
-        // Such tokens are meant for previews and for detecting drift.
+        // Read-only tokens are meant for previews and for detecting drift.
         complain("warning: this token may not write the values; the real run needs another");
         return exit_done;
     }

@@ -39,11 +39,12 @@ class PlanWriter {
     // every step. apply() does that too, if the given order doesn't fit.
     void free_space_first();
 
-    // Says so if the plan needs several transactions. False: --atomic forbids that.
+    // Prints a notice if the plan needs several transactions. Returns false if --atomic
+    // forbids that.
     bool announce();
 
-    // Follows announce(). Checks rights, sizes and quotas, and writes unless it is a dry run.
-    // Returns the exit status.
+    // Call this after announce(). Checks rights, sizes and quotas, and writes unless it is a dry
+    // run. Returns the exit status.
     int apply();
 
     // The log indexes of the transactions that were applied.
@@ -51,7 +52,7 @@ class PlanWriter {
 
  private:
     BatchSource ordered() const;
-    // An int is the exit status. The checks throw RequestFailure.
+    // Functions that return an int return the exit status. The checks throw RequestFailure.
     int check();
     void check_quotas(WriteLimits& limits);
     int write();
@@ -65,8 +66,8 @@ class PlanWriter {
     BatchSource plan_;
     std::string rest_advice_;
     std::vector<std::size_t> order_;  // positions in `plan_`
-    std::size_t transactions_ = 0;    // as last announced
-    std::size_t done_ = 0;            // operations
+    std::size_t transactions_ = 0;    // the count that was last announced
+    std::size_t done_ = 0;            // number of applied operations
     std::vector<std::uint64_t> indexes_;
 };
 

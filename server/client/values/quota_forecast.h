@@ -15,18 +15,19 @@ namespace cairn::client {
 
 struct Excess {
     Quota quota;
-    std::uint64_t needed_bytes = 0;  // the most after any transaction, with what is there now
+    // Peak usage after any transaction, including the existing data.
+    std::uint64_t needed_bytes = 0;
 };
 
 class QuotaForecast {
  public:
     explicit QuotaForecast(WriteLimits& limits);
 
-    // Whether every quota has this much free.
+    // Whether every quota has at least `bytes` free.
     bool has_free(std::uint64_t bytes) const;
 
     void add(std::string_view name, std::int64_t growth_bytes);
-    // A value that was added may expire before the last transaction.
+    // Records that an added value may expire before the last transaction.
     void add_short_lived(std::uint64_t bytes) { short_lived_bytes_ += bytes; }
     void end_transaction();
 

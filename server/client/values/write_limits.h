@@ -1,5 +1,5 @@
 // What a cluster lets this client write: rights, the size of a value, and quotas. Finding that out
-// takes only reads, except on older nodes. A limit that can't be read refuses nothing.
+// takes only reads, except on older nodes. A limit that can't be read isn't checked.
 //
 // For the main thread; blocks.
 #pragma once
@@ -21,7 +21,7 @@ struct RequestFailure {
     std::string where;  // what the command was doing, as one printable line; may be empty
 };
 
-// A value with no more time left may expire while a command writes.
+// A value with at most this much time left may expire while a command writes.
 constexpr std::int64_t short_ttl_ns = 60'000'000'000;
 
 // Returns how much of a quota the value takes.
@@ -30,9 +30,9 @@ std::uint64_t stored_bytes(std::string_view name, std::string_view value, std::s
 struct Quota {
     enum class Owner : std::uint8_t { token, store, cluster };
     Owner owner = Owner::store;
-    std::string prefix;  // of the names that count
+    std::string prefix;  // the quota applies to the names with this prefix
     std::uint64_t max_bytes = 0;
-    std::uint64_t used_bytes = 0;  // can exceed the limit, after that was lowered
+    std::uint64_t used_bytes = 0;  // can exceed `max_bytes` if the limit was lowered
 
     std::uint64_t free_bytes() const { return max_bytes - std::min(max_bytes, used_bytes); }
 };
@@ -49,7 +49,7 @@ class WriteLimits {
     // whose condition can't hold. Throws RequestFailure.
     std::optional<std::size_t> max_value_bytes(const std::string& name, std::size_t needed_bytes);
 
-    // Reads the current usage. Only the cluster's administrators can see that of all stores.
+    // Reads the current usage. Only the cluster's administrators can see the usage of all stores.
     std::vector<Quota> quotas();
 
     // Whether this deadline (UTC) is within short_ttl_ns.

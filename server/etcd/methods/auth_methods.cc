@@ -94,7 +94,7 @@ AuthChange auth_change_of(const etcdserverpb::AuthRoleDeleteRequest& request) {
     return {v1::UserCommand::REMOVE_ROLE, "", request.role()};
 }
 
-// It copies single fields, because unknown ones must not get into the log.
+// Copies the fields one by one, because unknown fields must not reach the log.
 AuthChange auth_change_of(const etcdserverpb::AuthRoleGrantPermissionRequest& request) {
     AuthChange change(v1::UserCommand::GRANT_PERMISSION, "", request.name());
     if (request.has_perm()) {
@@ -113,7 +113,7 @@ AuthChange auth_change_of(const etcdserverpb::AuthRoleRevokePermissionRequest& r
     return change;
 }
 
-// Auth requests are small, or invalid.
+// A valid Auth request is small, so larger ones are refused.
 Status parse_auth_request(std::string_view bytes, google::protobuf::MessageLite& request) {
     return parse(bytes, Worker::small_request_bytes_max, request);
 }

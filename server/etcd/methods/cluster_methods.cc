@@ -1,4 +1,4 @@
-// What Cairn has of the services Cluster and Maintenance.
+// The supported methods of etcd's Cluster and Maintenance services.
 #include <algorithm>
 #include <string>
 #include <utility>

@@ -23,8 +23,8 @@ class Message;
 
 namespace cairn::server::etcd {
 
-// Clients choose their features by it. Kubernetes asks for progress from 3.5.13 on, and etcd's Go
-// client can refuse a version that is more than one behind its own.
+// Clients enable features based on this version. Kubernetes asks for progress from 3.5.13 on, and
+// etcd's Go client can refuse a version that is more than one behind its own.
 inline constexpr std::string_view server_version = "3.7.1";
 inline constexpr std::string_view cluster_version = "3.7.0";
 
@@ -52,7 +52,7 @@ struct Status {
 
 // etcd's error for a problem of the service.
 Status status_for(const Problem& problem);
-// The same for a stream that is already open.
+// Like status_for(), for a stream that is already open.
 Status stream_status_for(const Problem& problem, const Caller& caller);
 
 // The largest request that a method takes; a larger one gets etcd's error.

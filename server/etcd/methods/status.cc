@@ -144,7 +144,7 @@ Status status_for(const Problem& problem) {
 }
 
 Status status_for(const Problem& problem, const Caller& caller) {
-    // A node that is behind can take the cluster for open until the leader refuses its write.
+    // A node that is behind may consider the cluster open until the leader refuses its write.
     const bool lacks_credentials =
         caller.state() == Caller::State::missing ||
         (caller.state() == Caller::State::anyone && !caller.has_sent_token());

@@ -48,7 +48,7 @@ class GrpcHead {
     std::optional<std::string> store;
     std::optional<std::chrono::nanoseconds> timeout;
     bool needs_leader = false;
-    bool is_forwarded = false;  // by a proxy
+    bool is_forwarded = false;  // a proxy has forwarded the request
     std::string request_id;
     std::string trace_id;
 

@@ -9,7 +9,7 @@
 namespace cairn::server::etcd {
 
 bool is_probe_path(std::string_view path);
-// `target` has such a path. The arguments must outlive the task.
+// is_probe_path() must accept the path of `target`. The arguments must outlive the task.
 Task answer_probe(Call call, std::string_view target, HttpResponse& response);
 
 }  // namespace cairn::server::etcd

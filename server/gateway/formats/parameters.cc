@@ -258,7 +258,7 @@ constexpr KnownParameter known_parameters[] = {
      }},
 };
 
-// Names the way to say what an unsupported parameter most likely means.
+// Returns advice for an unsupported parameter: how to send what the client probably means.
 const char* advice_for(std::string_view name, std::uint64_t inputs) {
     if (name == "prev_index" && (inputs & Input::if_match) != 0) {
         return " Send the index in the header If-Match.";

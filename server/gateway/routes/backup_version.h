@@ -8,8 +8,8 @@
 
 namespace cairn::server {
 
-// The command lines before Cairn-Max-Version all send the same bytes, with a timeout and without a
-// User-Agent.
+// Recognizes a cairn command from before Cairn-Max-Version. All those releases send a timeout and
+// no User-Agent.
 inline bool is_old_command_line(const ApiRequest& request) {
     return request.parameters.timeout_ms != 0 && request.http.header("User-Agent").empty() &&
            request.http.header("Cairn-Max-Version").empty();

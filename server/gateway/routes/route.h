@@ -38,7 +38,7 @@ struct Route {
     Awaitable<HttpResponse> (*handle)(ApiRequest& request);
     bool is_public = false;       // needs no token
     bool watches_client = false;  // its call may wait for long, and ends if the client leaves
-    bool only_reads = false;      // although its method is POST
+    bool only_reads = false;      // the route changes nothing, although its method is POST
 
     // Computed once, not for each request.
     std::string_view fixed_path = path.substr(0, path.find('{'));

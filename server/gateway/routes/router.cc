@@ -123,8 +123,8 @@ bool names_folder(const ApiRequest& request) {
            std::ranges::count(given, "name", &QueryParameter::name) == 0;
 }
 
-// Makes a read of a folder a list, and its stream one of a prefix. No write is guessed to mean a
-// whole folder.
+// Turns a read of a folder into a list, and a stream of a folder into a prefix stream. A write is
+// never extended to a whole folder.
 void resolve_folder(ApiRequest& request) {
     if ((request.route->inputs & Input::prefix_flag) != 0) {
         request.parameters.is_prefix = true;
@@ -138,7 +138,8 @@ void resolve_folder(ApiRequest& request) {
     }
 }
 
-// Names the requests that a client can mean by a folder on a route for one value.
+// Returns the error for a folder on a route for one value. It suggests the requests that the client
+// may have meant.
 std::string folder_error(const ApiRequest& request) {
     const std::string_view route = request.route->fixed_path;
     std::string folder;

@@ -65,7 +65,7 @@ std::string take_grant(nlohmann::json& json, fsm::Token& token) {
     }
     const auto* const access =
         std::ranges::find(access_names, json["access"].get_ref<const std::string&>());
-    if (access == access_names.end() || *access == "write_only") {  // only roles have that
+    if (access == access_names.end() || *access == "write_only") {  // only roles grant write_only
         return rule;
     }
     fsm::Grant grant{{}, static_cast<Access>(access - access_names.begin() + 1)};

@@ -7,7 +7,8 @@
 namespace cairn::server {
 namespace {
 
-// Whether the command can keep somebody from other stores. `known` may be null, or out of date.
+// Whether the command can end a client's access to other stores. `known` may be null, or out
+// of date.
 bool may_lock_out(const v1::Command& command, const fsm::TokenTable* known) {
     if (command.has_users()) {
         const v1::UserCommand::Action action = command.users().action();

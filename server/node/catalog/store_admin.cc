@@ -178,7 +178,7 @@ Procedure<bool> StoreAdmin::change_suspension(StoreChange& change, fsm::StoreId 
                                  "The store has been resumed, restored or moved meanwhile, so this "
                                  "move can't continue."});
     }
-    // Older members would ignore the mark, and so disagree about later conditions.
+    // Older members would ignore `stays_suspended`, and so disagree about later conditions.
     if (const Replica* const replica = node_.stores.replica_of(store);
         replica == nullptr || replica->summary().version() < fsm::suspended_move_version) {
         if (std::exchange(next->move.stays_suspended, false) && !query.move) {

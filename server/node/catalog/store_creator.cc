@@ -189,8 +189,8 @@ Procedure<bool> StoreCreator::choose_access(Creation& creation) {
         creation.plan.suspension = {true, *creation.query.move};
         creation.plan.suspension->move.stays_suspended &=
             node_.metadata.version() >= fsm::suspended_move_version;
-        // The source's log time has gone on since its last entry, and tokens must not gain from
-        // that.
+        // The source's log time has advanced since its last entry, and that must not extend the
+        // tokens' lifetimes.
         creation.plan.tokens_time_ns = clock_.utc_ns() + ClockKeeper::utc_tolerance_ns -
                                        creation.first->state().utc_offset_ns();
         creation.tokens_steady_ns = clock_.steady_ns();

@@ -92,7 +92,7 @@ class StoreCreator {
     Semaphore restores_{1};
     std::list<Creation> creations_;
     std::optional<std::int64_t> leads_since_ns_;  // the metadata's group; steady time
-    fsm::SharedCatalog published_catalog_;        // one in which no store is being created
+    fsm::SharedCatalog published_catalog_;        // a catalog in which no store is being created
     bool is_abandoning_ = false;
 };
 

@@ -20,7 +20,8 @@ class NodePeers {
 
     // Returns whether the note is for one of these parts.
     bool on_note(raft::NodeId from, const v1::PeerNote& note);
-    // A large message is arriving, behind which those of all stores wait. tick() tells the stores.
+    // A large message is arriving, and the messages of all stores wait behind it. tick() notifies
+    // the stores.
     void on_receiving(raft::NodeId peer, bool has_entries);
     void tick(std::int64_t now_ns);
 
@@ -32,7 +33,8 @@ class NodePeers {
  private:
     StoreSet& stores_;
     Clock& clock_;
-    std::map<raft::NodeId, bool> receiving_;  // since the last tick, and whether with entries
+    // The peers that were sending a large message since the last tick, and whether it had entries.
+    std::map<raft::NodeId, bool> receiving_;
 };
 
 }  // namespace cairn::server

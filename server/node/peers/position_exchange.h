@@ -30,14 +30,16 @@ class PositionExchange {
     void erase_store(fsm::StoreId store);
     void erase_member(raft::NodeId member) { members_.erase(member); }
 
-    // A member that isn't heard gets no positions, because they would be repeated without end.
+    // A silent member gets no positions. It acknowledges none, so every heartbeat would
+    // repeat them.
     void write(raft::NodeId to, bool is_heard, std::int64_t now_ns, v1::LogPositions& message);
     // Returns the stores whose positions have changed.
     std::vector<fsm::StoreId> read(raft::NodeId from, const v1::LogPositions& message);
 
     // The term is also 0 if the member's last heartbeat didn't continue the earlier ones.
     Position position_of(raft::NodeId member, fsm::StoreId store) const;
-    // The member had its positions after this time. Returns nullopt if no such time is known.
+    // Returns a time at or after which the member's positions were current, or nullopt if none
+    // is known.
     std::optional<std::int64_t> confirmed_ns(raft::NodeId member) const;
 
  private:
@@ -47,7 +49,7 @@ class PositionExchange {
     };
     struct Member {
         std::uint64_t process = 0;
-        std::int64_t sent_ns = 0;  // by its own clock
+        std::int64_t sent_ns = 0;  // by the member's clock
         std::uint64_t received_change = 0;
         std::uint64_t acknowledged_change = 0;
         bool is_complete = false;
@@ -57,7 +59,7 @@ class PositionExchange {
 
     const std::uint64_t process_;
     std::map<fsm::StoreId, OwnPosition> own_;
-    std::map<std::uint64_t, fsm::StoreId> changes_;  // the last one of each store, by number
+    std::map<std::uint64_t, fsm::StoreId> changes_;  // each store's last change, by number
     std::uint64_t last_change_ = 0;
     std::uint64_t last_erasure_ = 0;  // a member that lacks this change gets all positions
     std::map<raft::NodeId, Member> members_;

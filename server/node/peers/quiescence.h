@@ -5,8 +5,9 @@
 // would be in one of their logs, so each heartbeat also proves that the store is up to date.
 //
 // A store wakes with a request, a message, its next deadline, or another report from a member. All
-// stores wake when a member's heartbeats falter or return, which is before an election timeout.
-// Each node decides for itself. Members of earlier releases report nothing, and keep all awake.
+// stores wake when a member's heartbeats stop or resume. They wake before an election timeout has
+// passed. Each node decides for itself. Members of earlier releases report nothing, and so keep all
+// stores awake.
 //
 // Owned by the node, on the Raft thread. All times are steady.
 #pragma once
@@ -47,7 +48,7 @@ class Quiescence {
 
  private:
     enum class Contact : std::uint8_t {
-        silent,       // for an election timeout
+        silent,       // nothing has arrived for an election timeout
         unconfirmed,  // it is heard, but may not hear this node
         confirmed,    // it returns this node's heartbeats
     };
@@ -67,7 +68,7 @@ class Quiescence {
     NodeView& view_;
     PositionExchange positions_;
     std::map<raft::NodeId, Member> members_;  // the others, once they have sent a heartbeat
-    raft::Configuration cluster_;             // as the quiescent stores have seen it
+    raft::Configuration cluster_;  // the configuration that the quiescent stores last saw
 };
 
 }  // namespace cairn::server

@@ -60,7 +60,7 @@ void SharedHeartbeat::send(std::int64_t now_ns) {
         if (member != core.id()) {
             quiescence_.write(member, now_ns, *heartbeat.mutable_positions());
             if (!transport_.send_application(member, heartbeat_.SerializeAsString())) {
-                quiescence_.on_interrupted(member);  // so that the stores send their own
+                quiescence_.on_interrupted(member);  // the stores then send their own heartbeats
             }
         }
     }

@@ -49,7 +49,7 @@ class CommitSaver {
     fsm::ClientAddresses saved_addresses_;  // as they are at these positions
     std::int64_t saved_ns_ = 0;
     std::map<fsm::StoreId, raft::Index> unsaved_;  // commit indexes, at the last tick
-    bool is_urgent_ = false;                       // one of those
+    bool is_urgent_ = false;  // a store in `unsaved_` has a new term or changed tokens
     bool is_saving_ = false;
     bool has_failed_ = false;
 };

@@ -62,7 +62,8 @@ void DiskMonitor::watch_stalls(std::int64_t now_ns) {
     }
 }
 
-// The stores take turns: it looks for the snapshots of some, and reads a part of a few.
+// The stores take turns. Each check looks for the snapshots of some stores, and reads a part of a
+// few of those files.
 void DiskMonitor::begin_check() {
     struct Checked {
         std::shared_ptr<raft::SnapshotStore> snapshots;

@@ -59,7 +59,7 @@ class DiskMonitor {
     struct Findings {
         raft::DirectoryCheck directory;
         std::map<fsm::StoreId, std::string> snapshot_damage;
-        std::uint64_t free_bytes = 0;  // for the log
+        std::uint64_t free_bytes = 0;  // free space on the log's disk
     };
 
     void watch_stalls(std::int64_t now_ns);

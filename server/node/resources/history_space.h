@@ -46,7 +46,7 @@ class HistorySpace {
     bool is_measuring_ = false;
     // At the last measurement.
     std::uint64_t measured_bytes_ = 0;  // of histories and uploads
-    // At the last share().
+    // These fields hold the values at the last call of share().
     MemoryUse shared_use_;
     std::size_t shared_stores_ = 0;
     std::uint64_t reserve_bytes_ = 0;

@@ -152,7 +152,7 @@ void StoreMemory::shorten_logs() {
     if (stores_.running().size() == 1 || state_.used.log_bytes <= due_bytes) {
         return;
     }
-    std::vector<std::pair<std::size_t, Replica*>> logs;  // what each could free
+    std::vector<std::pair<std::size_t, Replica*>> logs;  // the bytes that each replica could free
     std::size_t bytes = 0;
     stores_.for_each([&](Replica& replica) {
         if (!replica.snapshots().is_taking()) {

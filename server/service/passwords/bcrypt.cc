@@ -40,7 +40,7 @@ const Libxcrypt& libxcrypt() {
 std::optional<std::string> bcrypt_salt(int cost) {
     std::array<char, 192> salt{};  // CRYPT_GENSALT_OUTPUT_SIZE
     const auto generate = libxcrypt().crypt_gensalt_rn;
-    // Without random bytes, it takes the system's. etcd's library writes the version 2a, too.
+    // Given no random bytes, libxcrypt gets them from the system. etcd also writes version 2a.
     return generate != nullptr && generate("$2a$", static_cast<unsigned>(cost), nullptr, 0,
                                            salt.data(), salt.size()) != nullptr
                ? std::optional<std::string>(salt.data())

@@ -21,7 +21,7 @@ constexpr double guesses_per_s = 0.2;
 // One name alone never reaches the limit of its address.
 constexpr double address_failures_at_once = 30;
 constexpr double address_failures_per_s = 0.5;
-// Enough for a restart of all clients. The guard forgets one password for each further one.
+// Enough for a restart of all clients. Beyond this limit, each new password evicts another one.
 constexpr std::size_t remembered_passwords_max = fsm::users_max;
 constexpr std::size_t waiting_attempts_max = 1024;
 
@@ -57,12 +57,12 @@ PasswordVerdict hash_attempt(const PasswordAttempt& attempt) {
     return {VerdictKind::right, std::move(token), std::move(*salt)};
 }
 
-// A thread can't raise its priority again, and must hold no lock while it has a low one. So each
-// such hash gets a thread of its own.
+// Hashes at idle priority, on a new thread. A thread can't raise its priority again, and must hold
+// no lock while its priority is low.
 PasswordVerdict hash_attempt_when_idle(const PasswordAttempt& attempt) {
     const auto run = [&attempt] {
         const sched_param none{};
-        // If the system forbids this, the hash only has the normal priority.
+        // If the system forbids this, the hash runs at normal priority.
         std::ignore = ::sched_setscheduler(0, SCHED_IDLE, &none);
         return hash_attempt(attempt);
     };
@@ -112,7 +112,8 @@ std::optional<PasswordVerdict> PasswordGuard::admit(Pending& pending) {
     if (is_address_throttled(attempt)) {
         return PasswordVerdict{VerdictKind::throttled};
     }
-    // Signed-in clients have a thread of their own, and others must not keep them from it.
+    // Signed-in clients have a thread of their own, so other clients must not fill their share of
+    // the queue.
     if (waiting_.size() >= (attempt.is_signed_in ? 2 : 1) * waiting_attempts_max) {
         return PasswordVerdict{VerdictKind::busy};
     }
@@ -163,8 +164,8 @@ PasswordVerdict PasswordGuard::decide(const Pending& pending) {
                : hash_attempt(attempt);
 }
 
-// A token that isn't stored yet is given out only while the users stay the same. Otherwise one that
-// has ended could come back.
+// A cached token that isn't stored yet is valid only while the user table is unchanged. Otherwise a
+// token that has ended could become valid again.
 std::optional<PasswordVerdict> PasswordGuard::recall(const Pending& pending) const {
     const PasswordAttempt& attempt = pending.attempt;
     const auto found = remembered_.find({attempt.store, attempt.user});
@@ -182,7 +183,8 @@ std::optional<PasswordVerdict> PasswordGuard::recall(const Pending& pending) con
 void PasswordGuard::remember(const Pending& pending, const PasswordVerdict& verdict) {
     const std::pair user(pending.attempt.store, pending.attempt.user);
     if (remembered_.size() >= remembered_passwords_max && !remembered_.contains(user)) {
-        const auto next = remembered_.upper_bound(user);  // ids are random
+        // Ids are random, so this evicts a random entry.
+        const auto next = remembered_.upper_bound(user);
         remembered_.erase(next != remembered_.end() ? next : remembered_.begin());
     }
     remembered_[user] = {pending.digest, verdict.token, verdict.salt,

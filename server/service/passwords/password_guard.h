@@ -1,7 +1,7 @@
 // Checks passwords, remembers the right ones, and limits wrong guesses.
 //
 // One guard serves all gateway threads and their hashing threads. It keeps no password, only a
-// keyed hash of it and the token that it gave.
+// keyed hash of each password and the resulting token.
 #pragma once
 
 #include <chrono>
@@ -24,9 +24,10 @@ struct PasswordAttempt {
     std::string password;
     std::uint64_t address_key = 0;
     bool is_signed_in = false;  // the request also has a valid token of this user
-    RateLimit::TimePoint deadline = RateLimit::TimePoint::max();  // for the hashing to begin
+    // Hashing must begin before this time.
+    RateLimit::TimePoint deadline = RateLimit::TimePoint::max();
 
-    // What the store has for the name. Without such a user, all but the store are empty.
+    // The store's record of the user. For an unknown name, only `store` is set.
     fsm::StoreId store = fsm::default_store_id;
     fsm::TokenId user = 0;
     std::string password_hash = {};
@@ -40,13 +41,13 @@ struct PasswordVerdict {
     enum class Kind : std::uint8_t {
         right,
         wrong,
-        throttled,  // there were too many wrong ones; this one wasn't checked
-        busy,       // too many wait, or this one has waited too long
+        throttled,  // too many passwords were wrong; this one wasn't checked
+        busy,       // too many attempts are waiting, or this one has waited too long
         no_bcrypt,
     };
 
     Kind kind = Kind::wrong;
-    // For a right password: the user's token, or a new one, and the salt that leads to it.
+    // Set for a right password: the user's existing or new token, and the salt that derives it.
     std::string token = {};
     std::string salt = {};
 };
@@ -62,7 +63,7 @@ class PasswordGuard {
 
     PasswordGuard();
 
-    // Takes microseconds. If it returns none, verify() must follow.
+    // Takes microseconds. If it returns nullopt, the caller must call verify().
     std::optional<PasswordVerdict> admit(Pending& pending);
     // Blocks for one or two hashes. With `gives_up`, it only releases the attempt.
     PasswordVerdict verify(const Pending& pending, bool gives_up = false);
@@ -78,24 +79,25 @@ class PasswordGuard {
     // Returns the limit that applies before the cache, and the attempt's key in it.
     std::pair<RateLimit&, std::uint64_t> guess_limit_of(const PasswordAttempt& attempt);
     bool is_address_throttled(const PasswordAttempt& attempt);
-    // These two need the mutex.
+    // The caller of these two must hold `mutex_`.
     std::optional<PasswordVerdict> recall(const Pending& pending) const;
     void remember(const Pending& pending, const PasswordVerdict& verdict);
     PasswordVerdict decide(const Pending& pending);
 
-    // Each name has its own limit at each address. Unknown names and signed-in clients have other
-    // tables, so that nobody can fill those of others by inventing names.
+    // Each name has its own limit at each address. Unknown names and signed-in clients have
+    // separate tables, so that invented names can't use up the limits of real users.
     RateLimit known_names_;
     RateLimit unknown_names_;
     RateLimit signed_in_users_;
-    // These two limit only the hashing: that of one address, and that at normal priority.
+    // These two limit only hashing, not the cache. `addresses_` limits it for each address. Once
+    // `all_failures_` is reached, clients that aren't signed in are hashed at idle priority.
     RateLimit addresses_;
     RateLimit all_failures_;
 
     const std::string key_;
     std::mutex mutex_;
     std::map<std::pair<fsm::StoreId, fsm::TokenId>, Remembered> remembered_;
-    std::multiset<std::string> waiting_;  // digests
+    std::multiset<std::string> waiting_;  // the digests of the waiting attempts
 };
 
 }  // namespace cairn::server

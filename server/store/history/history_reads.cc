@@ -49,7 +49,8 @@ Procedure<Failure> HistoryReader::read_disk(DiskStep step) {
     const history::ArchiveStatus& status = reads_.keeper_.status();
     while (reads_.procedures_.now_ns() < read_.deadline_ns) {
         const fsm::Cursor oldest = status.oldest.place;
-        // A step on the disk is short, and afterwards the read may have something to send.
+        // The step may run a second past the deadline. It is short, and may give the read something
+        // to send.
         is_reading_ =
             !co_await reads_.procedures_.offload(reads_.disk_, job, read_.deadline_ns + ns_per_s);
         if (is_reading_) {
@@ -59,7 +60,8 @@ Procedure<Failure> HistoryReader::read_disk(DiskStep step) {
             co_return *progress == Progress::done ? Failure::none : Failure::overloaded;
         }
         if (*progress == Progress::too_old) {
-            // Meanwhile a hole may have been filled, or one found that the copier hasn't seen yet.
+            // Meanwhile a hole may have been filled, or a new hole found that the copier hasn't
+            // seen yet.
             awaits_copies_ =
                 status.oldest.place < oldest || !reads_.keeper_.is_status_current() ||
                 (status.missing_after && (reads_.is_copying_ || oldest < status.oldest.place));

@@ -116,7 +116,7 @@ class HistoryReads {
     Semaphore::Permit next_permit_;  // one request at a time, so that the stores take turns
     FairQueue<User, HistoryRead> waiting_;
     std::list<HistoryReader> active_;
-    std::vector<HistoryRead> parked_;  // for history that is being copied
+    std::vector<HistoryRead> parked_;  // reads that wait for history that is being copied
     fsm::Cursor parked_at_;            // the oldest place on the disk at the last turn
     std::int64_t expired_ns_ = 0;
     std::size_t work_left_ = 0;  // for all reads, until the end of the next turn()

@@ -44,7 +44,7 @@ void add_tied_names(const fsm::StateMachine& state, const GetLease& query,
 
 }  // namespace
 
-// Lets the history on disk go on with a range, and takes it back.
+// Continues a range read in the history on disk, and then queues it in `reading_` again.
 void EtcdReads::continue_on_disk(RangeRead read) {
     const auto range = on_disk_.insert(on_disk_.end(), std::move(read));
     // The reader has views of `txn`, which the history thread may need after the answer.
@@ -163,7 +163,8 @@ bool EtcdReads::turn(std::int64_t now_ns) {
     if (data == nullptr || reading_.empty()) {
         return false;
     }
-    // All of them make a step, so that their jobs for the disk share a wake-up of its thread.
+    // Every waiting read makes a step, so that their jobs for the disk share a wake-up of
+    // its thread.
     for (std::size_t count = reading_.size(); count > 0; --count) {
         RangeRead next = std::move(reading_.front());
         reading_.pop_front();
@@ -216,7 +217,8 @@ void EtcdReads::start_first(const fsm::StateMachine& data, RangeQueue& queue, bo
 }
 
 void EtcdReads::step(const fsm::StateMachine& data, RangeRead range) {
-    std::size_t work_left = later_step_work / (reading_.size() + 1);  // they share the turn
+    // The reads share the turn's work.
+    std::size_t work_left = later_step_work / (reading_.size() + 1);
     const bool is_done = range.reader->step(data, work_left);
     const std::size_t bytes = range.reader->held_bytes();
     const bool fits = bytes <= bytes_max_ || bytes - bytes_max_ <= state_.free_bytes();

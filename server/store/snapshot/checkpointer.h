@@ -17,8 +17,8 @@
 
 namespace cairn::server {
 
-// What has to be durable before a snapshot or a checkpoint lets the log go. They call `begin`, and
-// don't finish while `is_running`.
+// Makes data durable before a snapshot or a checkpoint frees the log. Both call `begin`, and don't
+// finish while `is_running` returns true.
 struct SnapshotPreparation {
     std::function<void()> begin = [] {};
     std::function<bool()> is_running = [] { return false; };
@@ -39,15 +39,17 @@ class Checkpointer {
           log_per_data_(limits.log_per_data) {}
 
     void on_applied(std::uint64_t replay_bytes) { replay_bytes_ += replay_bytes; }
-    // A new snapshot includes entries with this sum of replay_bytes_of().
+    // Call this after a snapshot, with the sum of replay_bytes_of() for the entries that it adds.
     void on_snapshot(std::uint64_t replay_bytes) { replay_bytes_ -= replay_bytes; }
-    // The sum for the applied entries after the newest snapshot.
+    // The sum of replay_bytes_of() for the applied entries after the newest snapshot.
     std::uint64_t replay_bytes() const { return replay_bytes_; }
-    // From 1 on, the log is so long compared with the data that a snapshot is worth its cost.
+    // Returns the log's size relative to its limit, which depends on the data. At 1 or more, a
+    // snapshot is worth its cost.
     double fill() const;
 
     bool is_possible(raft::Index snapshot_index) const;
-    // Makes a checkpoint at the applied index, unless one is being made. The data must be here.
+    // Makes a checkpoint at the applied index, unless one is being made. The store's data must not
+    // be lent out.
     void begin(const SnapshotPreparation& preparation);
 
  private:

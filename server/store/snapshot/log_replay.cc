@@ -11,7 +11,7 @@ namespace cairn::server {
 
 namespace {
 
-// Continues up to the end of `range`.
+// Applies the entries from the replay's position to the end of `range`.
 std::optional<raft::RecoveryFailure> replay_range(raft::WalEntryReader& reader,
                                                   const raft::EntryRange& range,
                                                   LogReplay& replay) {
@@ -59,7 +59,8 @@ std::optional<raft::RecoveredLog> LogReplay::recover(raft::WalEntryReader& reade
             return std::nullopt;
         }
         stored.front().first = position.index + 1;
-        // The history on disk has these changes. In memory, those of all stores would add up.
+        // The history on disk has these changes. Keeping them in memory for all stores would take
+        // too much.
         state.limit_history({.events_max = 0});
     }
     for (const raft::EntryRange& range : stored) {

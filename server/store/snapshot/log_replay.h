@@ -12,7 +12,7 @@
 
 namespace cairn::server {
 
-// Applying the entry takes about as long as loading this much data from a snapshot.
+// Returns the entry's replay cost: the bytes of a snapshot that take about as long to load.
 inline std::uint64_t replay_bytes_of(const raft::Entry& entry, std::size_t event_count) {
     constexpr std::uint64_t bytes_per_change = 512;
     return entry.payload.size() + bytes_per_change * std::max<std::size_t>(event_count, 1);
@@ -29,7 +29,7 @@ struct LogReplay {
     fsm::StateMachine& state;
     raft::LogPosition position;
     raft::Configuration configuration;
-    std::uint64_t replay_bytes = 0;  // of the entries that it has applied
+    std::uint64_t replay_bytes = 0;  // the sum of replay_bytes_of() for the applied entries
 };
 
 }  // namespace cairn::server

@@ -26,7 +26,7 @@ class LogTrimmer {
 
     // Plans to free the entries that the snapshot includes, except for the newest.
     void plan(raft::Index snapshot_index);
-    // The same for a checkpoint, but only in memory.
+    // Like plan(), for a checkpoint. It frees entries only from memory.
     void on_checkpoint(raft::Index index);
     // Keeps at most about `kept_bytes_max` of memory for freeable entries. It does nothing if no
     // entry can go, because each job for the disk splits a batch of appends.
@@ -39,7 +39,7 @@ class LogTrimmer {
                             std::int64_t now_ns);
 
     bool is_idle() const { return !trim_to_ && !keeps_on_disk_; }
-    // From 1 on, the log in memory needs a snapshot or a checkpoint.
+    // At 1 or more, the log in memory needs a snapshot or a checkpoint.
     double fill(raft::Index snapshot_index) const;
     // The entries up to here needn't stay in memory.
     raft::Index freeable_index(raft::Index snapshot_index) const {
@@ -62,7 +62,8 @@ class LogTrimmer {
     std::optional<raft::Index> trim_to_;
     raft::Index released_index_ = 0;  // by release_until()
     std::int64_t released_at_ns_ = 0;
-    bool keeps_on_disk_ = false;  // entries before the snapshot that aren't in memory
+    // Whether the disk keeps entries before the snapshot that aren't in memory.
+    bool keeps_on_disk_ = false;
     std::int64_t kept_since_ns_ = 0;
     std::int64_t next_release_ns_ = 0;
     raft::Index checkpoint_index_ = 0;

@@ -14,10 +14,10 @@ namespace cairn::server {
 struct SnapshotDependencies {
     Procedures& procedures;
     JobRunner runner;                            // the snapshot thread
-    std::shared_ptr<raft::SnapshotStore> files;  // only its jobs use them
+    std::shared_ptr<raft::SnapshotStore> files;  // only jobs on that thread use the files
     std::function<void()> request_turn;
     std::shared_ptr<raft::WalEntryReader> log = {};  // see NodeState::log_reader
-    // For a job that has freed much memory and is about to allocate as much.
+    // A job calls this after it has freed much memory and before it allocates as much again.
     std::function<void()> release_free_memory = [] {};
 };
 

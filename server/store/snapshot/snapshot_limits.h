@@ -10,7 +10,8 @@ struct SnapshotLimits {
     // Applied since the last snapshot; more if the state has more values than this.
     std::uint64_t entries_between = 200'000;
     std::uint64_t entries_kept = 20'000;  // before a snapshot, for members that lag a little
-    // The same in bytes. For this limit and the memory, a checkpoint serves as well as a snapshot.
+    // The same two limits in bytes. A checkpoint satisfies log_bytes_max and log_memory_bytes_max
+    // just as a snapshot does.
     std::size_t log_bytes_max = 128U << 20;
     std::size_t kept_bytes_max = 32U << 20;
     // All entries in memory, with their overhead. A snapshot is due at three eighths of it, and the

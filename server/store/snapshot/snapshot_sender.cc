@@ -140,7 +140,7 @@ Procedure<bool> SnapshotSender::read_ahead(Transfer& transfer) {
 bool SnapshotSender::resend(Transfer& transfer) {
     const bool is_stuck = procedures_.now_ns() - transfer.progress_ns >
                           (transfer.sent_all ? limits_.install_ns : limits_.give_up_ns);
-    // A member that was down would install it, only to need the newest one next.
+    // A member that was down would install this snapshot, only to need the newest one next.
     const bool is_outdated =
         transfer.furthest_offset == 0 &&
         transfer.meta.last_included_index <

@@ -52,7 +52,7 @@ class SnapshotSender {
     raft::Index oldest_index() const;
 
  private:
-    // While a job is running, this belongs to it.
+    // A running job has exclusive use of this struct.
     struct File {
         std::unique_ptr<raft::SnapshotReader> reader;
         std::string buffer;  // the content from buffer_offset on
@@ -70,7 +70,7 @@ class SnapshotSender {
         std::int64_t resent_ns = 0;
         std::map<std::uint64_t, char> first_bytes;  // of the unacknowledged chunks, by offset
         bool sent_all = false;                      // since the member last started over
-        bool is_replaced = false;                   // by a newer transfer to the same member
+        bool is_replaced = false;                   // a newer transfer to the same member has begun
         std::shared_ptr<File> file = std::make_shared<File>();
     };
 

@@ -409,7 +409,7 @@ Procedure<> SnapshotService::load(std::unique_ptr<raft::SnapshotReader> reader) 
         co_await procedures_.offload(runner_, step);
     }
     if (loading != loading_) {
-        co_return;  // a newer one was so small that it arrived meanwhile
+        co_return;  // a newer snapshot was so small that it arrived meanwhile
     }
     loading_ = nullptr;
     if (loading->state) {

@@ -95,7 +95,8 @@ class Admission {
 
  private:
     struct Capacity {
-        // A snapshot is due before that, so the other half is for the writes while it is taken.
+        // A snapshot is due before the log is half full, so the other half takes the writes that
+        // arrive during the snapshot.
         static constexpr std::size_t nearly_full_divisor = 2;
 
         std::size_t free_bytes = SIZE_MAX;
