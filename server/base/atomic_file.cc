@@ -57,7 +57,7 @@ bool AtomicFile::publish() {
     const Descriptor parent(::openat(directory_,
                                      (std::filesystem::path(path_).parent_path() / ".").c_str(),
                                      O_RDONLY | O_CLOEXEC));
-    return !parent.is_open() || ::fsync(parent.get()) == 0 || errno == EINVAL;
+    return parent.is_open() ? ::fsync(parent.get()) == 0 || errno == EINVAL : errno == EACCES;
 }
 
 }  // namespace cairn::server

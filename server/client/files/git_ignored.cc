@@ -101,7 +101,7 @@ GitResult run_git(const fs::path& work_tree, std::vector<std::string> words,
     if (!errors.empty()) {
         result.fault = "git: " + server::in_quotes(errors.substr(0, errors.find('\n')), 200);
     } else if (ended.status == server::ExternalCommand::not_found_status) {
-        result.fault = "can't run git: it is not installed";
+        result.fault = "can't run git: it is missing, or not executable";
     } else if (ended.status != 0 && ended.status != 1) {
         result.fault = "git " + ended.failure;
     }

@@ -1,6 +1,7 @@
 #include "server/service/passwords/password_guard.h"
 
 #include <future>
+#include <system_error>
 #include <tuple>
 
 #include <openssl/crypto.h>
@@ -24,6 +25,7 @@ constexpr double address_failures_per_s = 0.5;
 // Enough for a restart of all clients. Beyond this limit, each new password evicts another one.
 constexpr std::size_t remembered_passwords_max = fsm::users_max;
 constexpr std::size_t waiting_attempts_max = 1024;
+constexpr std::size_t remembered_failures_max = 1024;
 
 bool is_same_secret(const std::string& a, const std::string& b) {
     return a.size() == b.size() && CRYPTO_memcmp(a.data(), b.data(), a.size()) == 0;
@@ -66,7 +68,11 @@ PasswordVerdict hash_attempt_when_idle(const PasswordAttempt& attempt) {
         std::ignore = ::sched_setscheduler(0, SCHED_IDLE, &none);
         return hash_attempt(attempt);
     };
-    return std::async(std::launch::async, run).get();
+    try {
+        return std::async(std::launch::async, run).get();
+    } catch (const std::system_error&) {  // the process may start no more threads
+        return {VerdictKind::busy};
+    }
 }
 
 }  // namespace
@@ -108,6 +114,12 @@ std::optional<PasswordVerdict> PasswordGuard::admit(Pending& pending) {
     if (std::optional<PasswordVerdict> known = recall(pending)) {
         return known;
     }
+    // Programs retry an outdated password without end. That costs no hash, so it must not use up
+    // the limits that others share.
+    if (failures_.contains(pending.digest)) {
+        limit.admits(key, now);
+        return PasswordVerdict{VerdictKind::wrong};
+    }
     pending.is_counted = !waiting_.contains(pending.digest) && limit.admits(key, now);
     if (is_address_throttled(attempt)) {
         return PasswordVerdict{VerdictKind::throttled};
@@ -138,6 +150,10 @@ PasswordVerdict PasswordGuard::verify(const Pending& pending, bool gives_up) {
         }
         addresses_.admits(pending.attempt.address_key, now);
         all_failures_.admits(0, now);
+        if (failures_.size() == remembered_failures_max) {
+            failures_.erase(failures_.begin());  // digests are random
+        }
+        failures_.insert(pending.digest);
     }
     return verdict;
 }

@@ -97,7 +97,9 @@ class PasswordGuard {
     const std::string key_;
     std::mutex mutex_;
     std::map<std::pair<fsm::StoreId, fsm::TokenId>, Remembered> remembered_;
-    std::multiset<std::string> waiting_;  // the digests of the waiting attempts
+    // These two have digests: of the attempts that wait for a hash, and of wrong ones.
+    std::multiset<std::string> waiting_;
+    std::set<std::string> failures_;
 };
 
 }  // namespace cairn::server
