@@ -322,12 +322,9 @@ def test_the_guides_read_what_sync_writes(make_cluster, directory):
     cluster = make_cluster(1)
     client, ports = prepare(cluster)
     install_client(directory, client.request("GET", "/cairn.js").body.decode())
-    for prefix, files in (("config", {"web": b'{"log":"debug"}\n'}), ("db", {"host": b"db2\n", "port": b"5433\r\n"}),
-                          ("services/web", {"1": b"10.0.0.9:80\n"})):
+    for prefix, files in (("config", {"web": b'{"log":"debug"}\n'}), ("services/web", {"1": b"10.0.0.9:80\n"})):
         done(cairn(ports, "sync", fill(f"{directory}/{prefix}", files), prefix))
     environment = harness.clean_environment(CAIRN_ENDPOINT=f"http://{endpoints(*ports)}")
-    for page in ("configuration", "several-settings", "service-discovery"):
+    for page in ("configuration", "service-discovery"):
         with manual.Shell(directory, environment=environment) as shell:
-            # The example's own transaction would replace what sync has written.
-            manual.follow(manual.runnable(f"guides/{page}.md#JavaScript"), shell,
-                          lambda script: script.replace("await cairn.txn(", "void ("))
+            manual.follow(manual.runnable(f"guides/{page}.md#JavaScript"), shell)

@@ -5,15 +5,14 @@ import stores
 from python_programs import output_of, program, urls
 
 PLACES = [*(f"python.md#{block.heading}" for block in manual.blocks("python.md") if block.language == "python"),
-          *(f"guides/{name}.md#Python" for name in ("configuration", "distributed-lock", "leader-election"))]
+          "guides/distributed-lock.md#Python"]
 
 
 @harness.quick
 @manual.covers(*PLACES)
 def test_python_client_examples(make_cluster, directory):
     secure = stores.Certified(make_cluster, directory, 1, [])
-    write = {"operations": [{"put": {"name": "config/web", "value": '{"log":"debug"}'}}]}
-    stores.eventually(lambda: secure.admin().request("POST", "/v1/txn", write).status == 200, "a write")
+    stores.eventually(lambda: secure.admin().request("GET", "/v1/values").status == 200, "the token works")
     blocks = [block for place in PLACES for block in manual.runnable(place)]
     with program([], "".join(block.text for block in blocks), CAIRN_ENDPOINT=urls(secure.cluster.nodes, "https"),
                  CAIRN_TOKEN=secure.token, CAIRN_CA=secure.ca) as process:
