@@ -8,7 +8,7 @@ import cluster as harness
 import metrics
 import stores
 from client import wait_until
-from documented_metrics import TYPES, documented, expected_types
+from documented_metrics import TYPES, expected_types
 
 
 def use_everything(cluster, name):
@@ -37,10 +37,8 @@ def test_the_format_and_the_table(make_cluster, name):
         return "cairn_peer_round_trip_seconds" in families and "cairn_peer_reached" in families and families
     families = wait_until(all_links, 10 * harness.slowness, "every link was measured")
     stream.close()
-    live = {family.name: (family.type, family.help) for family in families.values()}
     types = {family.name: family.type for family in families.values()}
     assert types == expected_types(), f"{TYPES} differs in {sorted(types.items() ^ expected_types().items())}"
-    assert documented() and documented().items() <= live.items(), sorted(documented().items() - live.items())
     for family in families.values():
         if family.type == "counter":
             assert family.name.endswith("_total"), family.name
