@@ -1,4 +1,6 @@
-{{- /* Like the volumes, the secrets outlast `helm uninstall`. */}}
+{{- /* Like the volumes, the secrets outlast `helm uninstall`.
+No Job creates them: it would need the right to write secrets and a route to the Kubernetes API, and the installer the right
+to create its Role. No pod of the chart uses that API. */}}
 {{- $name := include "cairn.name" . }}
 {{- $hosts := list }}
 {{- $addresses := list }}
