@@ -22,7 +22,7 @@ def use_everything(cluster, name):
     return stream
 
 
-def test_the_format_and_the_table(make_cluster, name):
+def test_the_format_and_the_types(make_cluster, name):
     cluster = make_cluster(3)
     wait_until(lambda: cluster.leader().client().request("POST", "/v1/stores", {"name": "shop"}).status == 201,
                10 * harness.slowness, "a store is created")
