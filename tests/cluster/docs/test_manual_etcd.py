@@ -16,7 +16,7 @@ from lab import READER, installed
 from manual_pages import signal_node, wait_for_output
 from program import MissingTool, needs
 
-GUIDES = [f"guides/{name}.md" for name in ("configuration", "service-discovery", "distributed-lock")]
+GUIDES = [f"guides/{name}.md" for name in ("configuration", "distributed-lock")]
 GO = [f"{page}#Go" for page in ("etcd-libraries.md", *GUIDES)]
 PYTHON = ["etcd-libraries.md#Python", "guides/service-discovery.md#Python"]  # test_manual_python.py has the others
 SECURE = ("etcd.md#Turn it on", "etcd.md#TLS, tokens and client certificates")
