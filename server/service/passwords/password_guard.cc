@@ -116,7 +116,7 @@ std::optional<PasswordVerdict> PasswordGuard::admit(Pending& pending) {
     }
     // Programs retry an outdated password without end. That costs no hash, so it must not use up
     // the limits that others share.
-    if (failures_.contains(pending.digest)) {
+    if (failures_.contains(pending.digest) && !is_address_throttled(attempt)) {
         limit.admits(key, now);
         return PasswordVerdict{VerdictKind::wrong};
     }

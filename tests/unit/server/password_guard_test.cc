@@ -236,6 +236,19 @@ TEST_CASE("passwords: an address that guesses for many names gets no hashes, but
     CHECK(node.check(from_address(attempt_of("carol", 9), 2)).kind == Verdict::right);
 }
 
+TEST_CASE("passwords: programs that repeat an outdated password don't block their address") {
+    Guard node;
+    for (fsm::TokenId id = 1; id <= 5; ++id) {
+        const PasswordAttempt stale = with_password(attempt_of(std::to_string(id), id), "old");
+        REQUIRE(node.check(stale).kind == Verdict::wrong);
+        for (int retry = 0; retry < guesses_at_once; ++retry) {
+            REQUIRE(node.check(stale).kind != Verdict::right);
+            REQUIRE_FALSE(node.has_hashed);
+        }
+    }
+    CHECK(node.check(attempt_of("alice", 7)).kind == Verdict::right);
+}
+
 TEST_CASE("passwords: the queue has a limit, which spares signed-in clients") {
     Guard node;
     PasswordAttempt alice = attempt_of("alice", 7);
