@@ -194,7 +194,7 @@ std::string NodeHost::why_not_ready(const Replica& store, Failure failure) const
     }
     return store.tokens().is_operator_token_revoked()
                ? "The token in --admin-token-file was revoked, and this node knows no other. Write "
-                 "a new token into the file and restart this node."
+                 "a new token into the file, or remove the option, and restart this node."
                : "This node doesn't know the cluster's access tokens yet.";
 }
 

@@ -205,7 +205,8 @@ Awaitable<Problem> PasswordSignIn::problem_for(PasswordVerdict::Kind verdict) {
     Timer pause(service_.executor(), std::chrono::milliseconds(250));
     co_await pause.async_wait(as_value);
     Problem problem =
-        passing(Cause::too_many_attempts, "There were too many wrong passwords from your address.");
+        passing(Cause::too_many_attempts,
+                "There were too many wrong passwords from your address; wait 5 seconds.");
     problem.retry_after_s = 5;
     co_return problem;
 }

@@ -142,9 +142,9 @@ std::string lost_users_warning(std::vector<std::string> names, std::string_view 
         list += (i == 0 ? "" : ", ") + in_quotes(names[i]);
     }
     return fmt::format(
-        "etcd's users and their roles are left out ({}): {}{}. A cluster without users and tokens "
-        "serves everybody, so add the users again with etcdctl, or start the nodes with "
-        "--admin-token-file and use cairn token create",
+        "etcd's users and their roles are left out ({}): {}{}. Add the users again with "
+        "etcdctl, or use cairn token create. Until a cluster has users, tokens or "
+        "--admin-token-file, it serves everybody",
         why, list,
         names.size() > names_max ? fmt::format(" and {} more", names.size() - names_max) : "");
 }

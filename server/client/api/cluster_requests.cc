@@ -162,9 +162,7 @@ HttpQuestion Authenticate::http() const {
 // An older node doesn't know the path, or doesn't read the body of a client without a token.
 void Authenticate::explain(Asked& asked) {
     const Reason reason = problem_reason(asked.reply);
-    if (reason == Reason::invalid_password) {
-        asked.verdict.reason = "The user name or the password is wrong.";
-    } else if (reason == Reason::no_such_path || reason == Reason::token_required) {
+    if (reason == Reason::no_such_path || reason == Reason::token_required) {
         mark_too_old(asked, "sign in with a password");
     }
 }

@@ -64,7 +64,9 @@ std::string reason_of(const server::HttpReply& reply, const Json& problem) {
     const std::string detail = string_of(problem, "detail");
     return (detail.empty() ? "HTTP status " + std::to_string(reply.status)
                            : server::printable(detail.substr(0, detail_bytes_max))) +
-           (reply.status == 401 ? " Set the token with --token-file or CAIRN_TOKEN." : "");
+           (reply.status == 401
+                ? " Set the token with --token-file or CAIRN_TOKEN, or sign in with --user."
+                : "");
 }
 
 // A node that says "no leader" explains more than a wrong certificate, and that more than a node

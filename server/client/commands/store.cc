@@ -289,7 +289,8 @@ class RestoreStoreCommand final : public StoreCommand {
             "another store or cluster gets a warning, and at a\nterminal a question");
         CLI::Option* const keep =
             app.add_flag("--keep-tokens", options_.request.keep_tokens,
-                         "Give the store the access tokens, users and roles of the backup");
+                         "Give the store the access tokens, users and roles of the backup.\n"
+                         "With --replace, it loses its own");
         add_option(app, "--from-etcd", "URL", options_.from_etcd, server::parse_endpoint,
                    "Copy the keys and leases of this etcd instead. Uses --ca,\n"
                    "--client-cert, --client-key and ETCDCTL_USER=NAME:PASSWORD")

@@ -47,7 +47,8 @@ int sign_in(Session& session) {
                                                     ? ask_for_password(connection.user)
                                                     : connection.password};
     if (request.password.empty() || !fsm::is_valid_utf8(request.password)) {
-        complain("--user: needs a password in UTF-8; set CAIRN_PASSWORD");
+        complain(request.password.empty() ? "--user: needs a password; set CAIRN_PASSWORD"
+                                          : "--user: the password is not UTF-8");
         return exit_usage;
     }
     // Retries would only prolong the wait after too many wrong passwords.
@@ -57,6 +58,11 @@ int sign_in(Session& session) {
         pass_on_user_token(found->token);
         session.endpoints.client().set_token(std::move(found->token));
         return exit_done;
+    }
+    if (problem_reason(found.asked.reply) == Reason::invalid_password) {
+        return fail(session, found.asked,
+                    "the user name or the password is wrong for the store " +
+                        (connection.store.empty() ? "default" : connection.store));
     }
     if (problem_reason(found.asked.reply) != Reason::wrong_state) {
         return fail(session, found.asked);

@@ -421,9 +421,10 @@ bool StoreCreator::fits_disks(Creation& creation, std::uint64_t needed_bytes) co
 // A token or certificate must lead to one store.
 bool StoreCreator::may_keep(Creation& creation, const fsm::TokenTable& tokens) const {
     if (tokens.requires_credentials() && node_.metadata.tokens().may_administrate(0)) {
-        return creation.refuse({StoreRefusal::changed,
-                                "The backup's tokens can't be kept, because this cluster has none; "
-                                "create a token for an administrator first."});
+        return creation.refuse(
+            {StoreRefusal::changed,
+             "The backup's tokens and users can't be kept, because this cluster is "
+             "open; create a token for an administrator first."});
     }
     std::vector<const fsm::Token*> kept = tokens.tokens();
     std::erase_if(kept,

@@ -1,7 +1,10 @@
 #include "server/service/passwords/password_guard.h"
 
+#include <algorithm>
+#include <ctime>
 #include <future>
 #include <system_error>
+#include <thread>
 #include <tuple>
 
 #include <openssl/crypto.h>
@@ -59,6 +62,17 @@ PasswordVerdict hash_attempt(const PasswordAttempt& attempt) {
     return {VerdictKind::right, std::move(token), std::move(*salt)};
 }
 
+// Even an idle thread slows the others, which share the hardware of its core. So it rests three
+// times as long as it has computed.
+void pause_after_guess() {
+    constexpr std::chrono::seconds pause_max{1};  // a node that stops waits for this thread
+    timespec used{};
+    ::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+    const auto computed =
+        std::chrono::seconds(used.tv_sec) + std::chrono::nanoseconds(used.tv_nsec);
+    std::this_thread::sleep_for(std::min<std::chrono::nanoseconds>(3 * computed, pause_max));
+}
+
 // Hashes at idle priority, on a new thread. A thread can't raise its priority again, and must hold
 // no lock while its priority is low.
 PasswordVerdict hash_attempt_when_idle(const PasswordAttempt& attempt) {
@@ -66,7 +80,11 @@ PasswordVerdict hash_attempt_when_idle(const PasswordAttempt& attempt) {
         const sched_param none{};
         // If the system forbids this, the hash runs at normal priority.
         std::ignore = ::sched_setscheduler(0, SCHED_IDLE, &none);
-        return hash_attempt(attempt);
+        PasswordVerdict verdict = hash_attempt(attempt);
+        if (verdict.kind == VerdictKind::wrong) {
+            pause_after_guess();
+        }
+        return verdict;
     };
     try {
         return std::async(std::launch::async, run).get();

@@ -274,6 +274,23 @@ def test_users_count_only_once_authentication_is_enabled(make_cluster):
     assert "--admin-token-file" in outcome(users.signed_in(node, "root").call, "AuthDisable")[1]
 
 
+def test_a_new_token_file_replaces_a_lost_root_password(make_cluster, directory):
+    cluster = make_cluster(1, etcd=True)
+    node, token = cluster.nodes[0], "cairn_" + "ab" * 32
+    users.protect(cluster)
+    path = pathlib.Path(directory, "new.token")
+    path.touch(0o600)
+    path.write_text(token, encoding="ascii")
+    node.terminate()
+    node.start("--admin-token-file", str(path))
+    cluster.wait_ready()
+    admin = etcd.client(node, token=token)
+    harness.wait_until(lambda: outcome(admin.call, "UserChangePassword", name="root", password="new") is None, 10,
+                       "the node has created the token")
+    cluster.use_token(users.sign_in(node, "root", "new"))
+    assert outcome(users.sign_in, node, "root") == WRONG_PASSWORD
+
+
 def test_leases_of_users_have_no_owner(make_cluster):
     cluster = make_cluster(1, etcd=True)
     admin, node = users.protect(cluster), cluster.nodes[0]

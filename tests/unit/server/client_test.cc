@@ -135,7 +135,7 @@ TEST_CASE("client: the token is never an argument") {
     CHECK(wrong.err.find("secret") == std::string::npos);
     check_refused({"get", "a", "--token", token}, "--token");
     CHECK(judge(reply(401, R"({"detail":"No."})"), Repeat::harmless, false).reason ==
-          "No. Set the token with --token-file or CAIRN_TOKEN.");
+          "No. Set the token with --token-file or CAIRN_TOKEN, or sign in with --user.");
 }
 
 TEST_CASE("client: values are taken as they are") {
