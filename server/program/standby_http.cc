@@ -82,9 +82,12 @@ std::optional<std::string> standby_response(std::span<char> received, const Stan
                                                                 admin_token_hash, inbox);
     if (response.problem) {
         response.problem->problem.outcome = Outcome::not_applied;
+        if (response.problem->status == 503 || response.problem->status == 421) {
+            response.add_header("Cairn-Member", "false");
+        }
     }
     response.add_lines("Cairn-Index: 0\r\nCairn-Node: ", presence.node_id,
-                       "\r\nCairn-Leader: 0\r\nCairn-Member: false");
+                       "\r\nCairn-Leader: 0");
     add_cors_headers(head.request, {options.allowed_origins}, response);
     std::string bytes = last_response_bytes(std::move(response));
     if (head.request.method == "HEAD") {

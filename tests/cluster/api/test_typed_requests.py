@@ -184,7 +184,7 @@ def test_a_waiting_node_has_the_rules_of_a_member(make_cluster, directory):
     status, _, head = curl(node, "OPTIONS", "/v1/values/a", None, f"Origin: {PAGE}", "Access-Control-Request-Method: PUT")
     assert status == 204 and allowed in head and "authorization" in head
     status, _, head = curl(node, "GET", "/v1/values/a", None, f"Origin: {PAGE}", "Host: cairn.example")
-    assert status == 503 and allowed in head
+    assert status == 503 and allowed in head and "cairn-member: false" in head
     assert "access-control" not in curl(node, "GET", "/livez", None, "Origin: https://other.example")[2]
     for header, status in (("Host: other.example", 421), (f"Origin: {PAGE}", 403), ("Transfer-Encoding: gzip", 501),
                            ("Filler: " + "x" * 50_000, 431)):

@@ -12,7 +12,8 @@ from client import TRANSPORTS, Client, StreamRefused, open_stream, raw_exchange,
 from stream_socket import Socket, text
 
 WRONG = "cairn_" + "x" * 43
-PUBLIC = {"getLivez", "getReadyz", "getOpenApi", "getPage", "getDashboardFile", "getJavaScriptClient", "beginSession", "endSession"}
+PUBLIC = {"getLivez", "getReadyz", "getOpenApi", "getPage", "getDashboardFile", "getJavaScriptClient", "beginSession", "endSession",
+          "authenticate"}
 
 
 def client(node, token=None):

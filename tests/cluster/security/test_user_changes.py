@@ -3,6 +3,7 @@ import base64
 import contextlib
 import functools
 import http.client
+import os
 import threading
 
 import cluster as harness
@@ -266,8 +267,8 @@ def test_wrong_passwords_are_throttled_by_name_and_address(make_cluster):
     for name in names:
         users.add_user(admin, name)
     sprayer = functools.partial(authenticate, node, "127.0.0.3")
-    assert 30 <= wrong_until_throttled(lambda number: sprayer(names[number % 5], "wrong")) < 50
-    assert is_refused_once_throttled(lambda number: sprayer(names[number % 5], "wrong"),
+    assert 30 <= wrong_until_throttled(lambda number: sprayer(names[number % 5], f"wrong-{number}")) < 50
+    assert is_refused_once_throttled(lambda number: sprayer(names[number % 5], f"wrong-{os.urandom(8).hex()}"),
                                      lambda: sprayer(names[-1], users.password_of(names.pop())))
     assert sprayer("alice", right, token).status == 200
 

@@ -287,7 +287,7 @@ def test_a_new_token_file_replaces_a_lost_root_password(make_cluster, directory)
     admin = etcd.client(node, token=token)
     harness.wait_until(lambda: outcome(admin.call, "UserChangePassword", name="root", password="new") is None, 10,
                        "the node has created the token")
-    cluster.use_token(users.sign_in(node, "root", "new"))
+    cluster.token = users.sign_in(node, "root", "new")
     assert outcome(users.sign_in, node, "root") == WRONG_PASSWORD
 
 
