@@ -45,14 +45,20 @@ Refusal auth_name_fault(std::string_view name, Refusal if_empty) {
                                                                        : Refusal::none;
 }
 
+// These estimates decide whether a command is refused, so every build must get the same ones. That
+// rules out sizeof.
+constexpr std::size_t role_overhead_bytes = 112;
+constexpr std::size_t grant_overhead_bytes = 72;
+constexpr std::size_t membership_overhead_bytes = 32;
+
 std::size_t memory_of_role(const Role& role) {
-    std::size_t bytes = sizeof role + sizeof(Rights) + memory_per_text_byte * role.name.size();
+    std::size_t bytes = role_overhead_bytes + memory_per_text_byte * role.name.size();
     for (const RangeGrant& grant : role.grants) {
         // The role stores the range once, and its Rights up to twice. Rights also stores an end for
         // a single name.
         const auto& [first, end] = grant.names;
         bytes += memory_per_text_byte *
-                 (sizeof grant + first.size() + std::max(first.size(), end.size()));
+                 (grant_overhead_bytes + first.size() + std::max(first.size(), end.size()));
     }
     return bytes;
 }
@@ -101,7 +107,7 @@ bool UserTable::derive(User& user) const {
     user.memory_bytes = record_bytes + memory_per_text_byte * user.name.size();
     std::vector<const Role*> roles;
     for (const std::string& name : user.roles) {
-        user.memory_bytes += sizeof name + memory_per_text_byte * name.size();
+        user.memory_bytes += membership_overhead_bytes + memory_per_text_byte * name.size();
         if (const Role* const role = find_role(name)) {
             roles.push_back(role);
         }
