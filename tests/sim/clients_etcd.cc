@@ -176,7 +176,8 @@ void Clients::check(Client& client, const server::Asked<server::ReadRanges>& ran
     }
     const server::v1::EtcdOutput output = fsm::test::output_of(txn, reading);
     require(output.SerializeAsString() == model.read(txn, index).SerializeAsString(),
-            "another range was read at ", index, " for ", txn.ShortDebugString());
+            "another range was read at ", index, " for ", txn.ShortDebugString(), ": ",
+            output.ShortDebugString(), " instead of ", model.read(txn, index).ShortDebugString());
     for_each_done(txn, output.txn(), [&](const RequestOp& operation, const auto& response) {
         const RangeRequest& range = operation.request_range();
         const bool is_past =
