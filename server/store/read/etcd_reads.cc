@@ -30,6 +30,16 @@ void read_ahead(fsm::TxnReader& reader, const fsm::StateMachine& state, std::siz
     }
 }
 
+// The depth of a transaction was checked when it was parsed.
+bool names_revision(const etcdserverpb::TxnRequest& txn) {
+    const auto names_one = [](const etcdserverpb::RequestOp& operation) {
+        return operation.request_range().revision() > 0 ||
+               (operation.has_request_txn() && names_revision(operation.request_txn()));
+    };
+    return std::ranges::any_of(txn.success(), names_one) ||
+           std::ranges::any_of(txn.failure(), names_one);
+}
+
 void add_tied_names(const fsm::StateMachine& state, const GetLease& query,
                     GetLease::Answer& found) {
     const fsm::Token* const sender = state.tokens()->find(query.sender);
@@ -57,8 +67,7 @@ void EtcdReads::continue_on_disk(RangeRead read) {
             reading_.push_back(std::move(*range));
         } else if (failure == Failure::too_old) {
             range->reader->refuse(fsm::Refusal::compacted);
-            range->asked->answer = std::move(range->reader->reading());
-            answer(range->asked);
+            answer_or_restart(*range);
         } else {
             answer(range->asked, failure);
         }
@@ -223,8 +232,7 @@ void EtcdReads::step(const fsm::StateMachine& data, RangeRead range) {
     const std::size_t bytes = range.reader->held_bytes();
     const bool fits = bytes <= bytes_max_ || bytes - bytes_max_ <= state_.free_bytes();
     if (is_done || (!fits && range.reader->refuse(fsm::Refusal::result_too_large))) {
-        range.asked->answer = std::move(range.reader->reading());
-        answer(range.asked);
+        answer_or_restart(range);
     } else if (bytes > bytes_max_ / 16 && !permits_.large_range.try_acquire(range.large_permit)) {
         waiting_large_.push_back(std::move(range.asked));
     } else if (range.reader->for_disk() != nullptr) {
@@ -232,6 +240,18 @@ void EtcdReads::step(const fsm::StateMachine& data, RangeRead range) {
     } else {
         reading_.push_back(std::move(range));
     }
+}
+
+// A read of the present undoes the writes since its first turn. If the history has lost those, as
+// after `forget`, it starts again, until its deadline: its client has asked for no old revision.
+void EtcdReads::answer_or_restart(RangeRead& range) {
+    if (range.reader->reading().refusal == fsm::Refusal::compacted &&
+        !names_revision(*range.asked->query.txn)) {
+        waiting_.push_back(std::move(range.asked));
+        return;
+    }
+    range.asked->answer = std::move(range.reader->reading());
+    answer(range.asked);
 }
 
 void EtcdReads::stop() {

@@ -77,6 +77,7 @@ class EtcdReads {
     void start_waiting(std::int64_t now_ns);
     void start_first(const fsm::StateMachine& data, RangeQueue& queue, bool is_large);
     void step(const fsm::StateMachine& data, RangeRead range);
+    void answer_or_restart(RangeRead& range);
 
     const StoreState& state_;
     const std::size_t bytes_max_;
