@@ -169,6 +169,7 @@ test_files = {
     'unit/server/snapshot_service_test.cc',
     'unit/server/stalled_disk_test.cc',
     'unit/server/state_lender_test.cc',
+    'unit/server/store_creator_test.cc',
     'unit/server/stream_hub_test.cc',
     'unit/server/stream_message_test.cc',
     'unit/server/stream_multiplexer_test.cc',

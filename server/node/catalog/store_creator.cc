@@ -502,7 +502,14 @@ bool StoreCreator::is_abandoned(const fsm::StoreEntry& entry) const {
 Procedure<> StoreCreator::abandon(fsm::StoreId store) {
     v1::StoreCommand command;
     command.set_abandon(store);
-    co_await node_.catalog.write(command, 0, node_.procedures.now_ns() + 5 * ns_per_s);
+    const AskedPointer<Write> done =
+        co_await node_.catalog.write(command, 0, node_.procedures.now_ns() + 5 * ns_per_s);
+    // A follower gets the result before the entry. If it repeated the command until then, it would
+    // keep extending the log that it has to catch up with.
+    if (done->failure == Failure::none) {
+        co_await node_.procedures.until(
+            [&] { return node_.metadata.index() >= done->served.index; });
+    }
     is_abandoning_ = false;
 }
 
