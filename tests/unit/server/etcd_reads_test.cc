@@ -194,6 +194,26 @@ TEST_CASE("etcd reads: a range starts over when the state is dropped") {
     CHECK(all->answer.ranges.at(0).items.size() == long_range_keys - 1);
 }
 
+TEST_CASE("etcd reads: after a forget, a range starts over unless it names a revision") {
+    EtcdReadsBench bench;
+    bench.fill(long_range_keys);
+    RequestOp at_revision = range_op("k/", "k0");
+    at_revision.mutable_request_range()->set_revision(
+        static_cast<std::int64_t>(bench.machine().revision()));
+    const auto past = bench.ask(reading_of(at_revision));
+    const auto present = bench.ask_for_all();
+    bench.write(etcd_command(txn_of({delete_op("k/02999")})));
+    std::string forget;
+    fsm::encode_forget(bench.machine().revision(), forget);
+    bench.write(forget);
+    while (bench.reads.turn(0)) {
+    }
+    REQUIRE(bench.port.done.size() == 2);
+    CHECK(past->answer.refusal == fsm::Refusal::compacted);
+    REQUIRE(present->answer.refusal == fsm::Refusal::none);
+    CHECK(present->answer.ranges.at(0).items.size() == long_range_keys - 1);
+}
+
 TEST_CASE("etcd reads: unfinished ranges end at their deadline, or when the node stops") {
     for (const Failure failure : {Failure::timeout, Failure::draining}) {
         EtcdReadsBench bench;
