@@ -269,6 +269,8 @@ def test_a_waiter_goes_on_when_its_node_missed_the_release(make_cluster):
             waiter, lease = join(far, "/l")
             for node in (leader, other):
                 relay.part(node.id, behind.id)
+            # The leader's disk keeps the log for a member that is silent but still connected.
+            relay.break_connection(leader.id, behind.id)
             call(client, "Unlock", key=holder)
             missed = behind.applied()
 
@@ -278,7 +280,6 @@ def test_a_waiter_goes_on_when_its_node_missed_the_release(make_cluster):
                 return metrics.of(leader)["cairn_raft_first_index"].value() > missed + 300
 
             wait_until(is_trimmed, 60 * harness.slowness, "the leader has trimmed its log")
-            relay.break_connection(leader.id, behind.id)
             relay.heal()
             assert waiter.result()["key"] == observer.result()["kv"]["key"] == key_of("/l", lease)
             assert "installed the leader's snapshot" in behind.log_tail(1000)
