@@ -190,7 +190,9 @@ std::string NodeHost::why_not_ready(const Replica& store, Failure failure) const
         return "The store is suspended.";
     }
     if (store.tokens().visible()) {
-        return {};
+        return store.tokens().awaits_operator_token()
+                   ? "This node is still adding the token in --admin-token-file."
+                   : "";
     }
     return store.tokens().is_operator_token_revoked()
                ? "The token in --admin-token-file was revoked, and this node knows no other. Write "

@@ -80,6 +80,13 @@ bool TokenKeeper::is_operator_token_revoked() const {
                                state_.summary().early_revocations().contains(operator_token_->id));
 }
 
+bool TokenKeeper::awaits_operator_token() const {
+    return operator_token_ && !has_tried_creation_ &&
+           state_.summary().version() >= fsm::tokens_version &&
+           state_.summary().tokens()->find(operator_token_->id) == nullptr &&
+           !is_operator_token_revoked();
+}
+
 bool TokenKeeper::revokes_operator_token(const Write& write) const {
     return operator_token_ && fsm::token_revoked_by(write.command) == operator_token_->id;
 }
@@ -108,7 +115,10 @@ void TokenKeeper::maybe_create_operator_token(std::int64_t steady_ns) {
     Write query{.needed_version = fsm::tokens_version};
     fsm::encode_operator_token(*operator_token_, query.command);
     auto write = std::make_shared<Asked<Write>>(std::move(query));
-    write->on_done = [this] { is_creating_token_ = false; };
+    write->on_done = [this, &failure = write->failure] {
+        is_creating_token_ = false;
+        has_tried_creation_ = has_tried_creation_ || failure != Failure::no_leader;
+    };
     submit_(std::move(write), own_requests_);
 }
 

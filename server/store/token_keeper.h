@@ -37,6 +37,9 @@ class TokenKeeper {
     bool allows(fsm::TokenId sender, fsm::Access access) const;
     bool may_administrate(fsm::TokenId sender) const { return allows(sender, fsm::Access::admin); }
     bool is_operator_token_revoked() const;
+    // True while the operator's token is missing, until a leader has been asked to add it. A
+    // failure ends the wait, too, because the node can still serve the other tokens.
+    bool awaits_operator_token() const;
     bool revokes_operator_token(const Write& write) const;
 
  private:
@@ -54,6 +57,7 @@ class TokenKeeper {
     bool owes_peer_warning_;
     bool is_confirming_ = false;
     bool is_creating_token_ = false;
+    bool has_tried_creation_ = false;
     bool has_reported_revocation_ = false;
     std::int64_t create_token_after_ns_ = 0;
 };

@@ -188,6 +188,35 @@ TEST_CASE("replica: a follower forwards the operator's token, one at a time") {
     CHECK(requests() == 2);  // after the timeout
 }
 
+TEST_CASE("replica: a node isn't ready until it has tried to add a new operator's token") {
+    NodeOptions options = Rig::options({});
+    options.operator_token = administrator('o');
+    Rig rig(raft::configuration_of({1, 2, 3}), options, core_options());
+    raft::AppendEntries append{.header = {1, 2, 1, 1}};
+    append.entries = {entry(1, version_command()), entry(2, creation(administrator('x')))};
+    const auto is_ready_after = [&](std::int64_t duration_ns) {
+        append.leader_commit = append.entries.size();
+        for (std::int64_t passed_ns = 0; passed_ns < duration_ns; passed_ns += 50 * ms) {
+            rig.host.on_message(append);
+            rig.host.on_delivered();
+            rig.pass(50 * ms);
+        }
+        const auto status = rig.submit(GetStatus{{.consistency = Consistency::local}});
+        rig.settle();
+        return status->answer.ready;
+    };
+    CHECK_FALSE(is_ready_after(200 * ms));
+    SUBCASE("the token is added") {
+        std::string command;
+        fsm::encode_operator_token(*options.operator_token, command);
+        append.entries.push_back(entry(3, command));
+        CHECK(is_ready_after(200 * ms));
+    }
+    SUBCASE("the attempt fails, and the other tokens still work") {
+        CHECK(is_ready_after(6000 * ms));
+    }
+}
+
 TEST_CASE("replica: tokens can't be created before all members support them") {
     Rig rig = Rig::at_version(fsm::tokens_version - 1);
     const auto change = rig.submit(
