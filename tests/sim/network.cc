@@ -41,7 +41,7 @@ std::size_t Network::room(ConnectionId id, HostId from) {
     if (free == 0 && !std::exchange(stream.full, true)) {
         trace_.sometimes("socket full");
     }
-    return free;
+    return stream.full ? 0 : free;
 }
 
 std::size_t Network::send(ConnectionId id, HostId from, std::string_view bytes) {
@@ -137,7 +137,11 @@ void Network::deliver(ConnectionId id, int side, const Item& item) {
         forget_if_over(id);
         return;
     }
-    const bool was_full = std::exchange(connection.streams[side].full, false);
+    // As in Linux, a full socket takes more once a third of it is free. Otherwise it would end up
+    // with pieces of one byte, and nearly every window would wait for a delayed one.
+    Stream& stream = connection.streams[side];
+    const bool was_full = stream.in_flight_bytes <= swarm_.socket_bytes_max / 3 * 2 &&
+                          std::exchange(stream.full, false);
     if (receives && item.kind == Kind::dial) {
         receiver->second->on_dialled(id);
     } else if (receives) {
