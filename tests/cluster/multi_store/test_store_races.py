@@ -102,7 +102,9 @@ def test_a_token_that_is_revoked_during_a_replace_stays_revoked(cluster):
         check_status(replaced, 200, 409)
         check_status(revoked, 200, 503, 504)
         if revoked.status == 200:
-            expect(settled(lambda: StoreClient(one, token["token"]).put("k", "x")), 401)
+            # A node responds with 429 once it has seen 20 invalid tokens in quick succession.
+            refused = settled(lambda: StoreClient(one, token["token"]).put("k", "x"))
+            assert refused.status in (401, 429) and refused.json["code"] == "UNAUTHORIZED", refused
 
     sweep(attempt, 24)
 
