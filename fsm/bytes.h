@@ -6,7 +6,6 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <cstring>
 #include <new>
 #include <string_view>
 #include <utility>
@@ -21,7 +20,7 @@ class Bytes {
     explicit Bytes(std::string_view bytes)
         : block_(new(::operator new(sizeof(Block) + bytes.size()))
                      Block{1, static_cast<std::uint32_t>(bytes.size())}) {
-        std::memcpy(static_cast<void*>(block_ + 1), bytes.data(), bytes.size());
+        bytes.copy(reinterpret_cast<char*>(block_ + 1), bytes.size());
     }
     // For texts that are optional: null if empty.
     static Bytes or_null(std::string_view text) { return text.empty() ? Bytes() : Bytes(text); }

@@ -478,8 +478,9 @@ std::size_t TlsSession::write(std::span<const iovec> from, error_code& error) {
             for (const iovec& buffer : from) {
                 const std::size_t begin = &buffer == from.data() ? skipped : 0;
                 const std::size_t taken = std::min(buffer.iov_len - begin, joined.size() - size);
-                std::memcpy(joined.data() + size, static_cast<const char*>(buffer.iov_base) + begin,
-                            taken);
+                // An empty buffer may have a null pointer, which memcpy doesn't allow.
+                std::copy_n(static_cast<const char*>(buffer.iov_base) + begin, taken,
+                            joined.data() + size);
                 size += taken;
             }
             record = joined.data();

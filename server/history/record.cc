@@ -47,7 +47,7 @@ fsm::Value take_value(VarintReader& reader, fsm::Index index) {
     value.overwrites = reader.number();
     value.lease = fsm::Bytes::or_null(reader.text());
     const std::string_view bytes = reader.text();
-    value.bytes = fsm::Bytes(bytes.empty() ? "" : bytes);  // which never has a null pointer
+    value.bytes = fsm::Bytes(bytes);
     return value;
 }
 
