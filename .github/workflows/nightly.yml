@@ -28,6 +28,7 @@ jobs:
           - --nemesis 30m
           - --fuzz 30m
           - --mutants
+          - --upgrade e08be4e
           - --upgrade 78c4762
           - --upgrade f36a9cb
     runs-on: ubuntu-24.04
