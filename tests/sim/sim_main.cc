@@ -48,7 +48,6 @@ struct Options {
     std::uint64_t base = 1;
     long seconds = 0;
     std::uint64_t runs_max = ~std::uint64_t{0};
-    std::string file;
     std::size_t lines = 60;
     std::uint64_t hash_secret = 0;
     std::string page;  // where a history that can't be is drawn
@@ -219,8 +218,6 @@ bool parse(int count, char** arguments, Options& options) {
             options.seconds = std::strtol(value.c_str(), nullptr, 10);
         } else if (name == "--runs") {
             options.runs_max = std::strtoull(value.c_str(), nullptr, 10);
-        } else if (name == "--seeds") {
-            options.file = value;
         } else if (name == "--hash-secret") {
             options.hash_secret = std::strtoull(value.c_str(), nullptr, 10);
         } else if (name == "--html") {
@@ -231,8 +228,7 @@ bool parse(int count, char** arguments, Options& options) {
             return false;
         }
     }
-    return options.has_seed || options.seconds > 0 || !options.file.empty() ||
-           options.runs_max != ~std::uint64_t{0};
+    return options.has_seed || options.seconds > 0 || options.runs_max != ~std::uint64_t{0};
 }
 
 void print(const Totals& totals, double real_seconds) {
@@ -258,14 +254,6 @@ void print(const Totals& totals, double real_seconds) {
 
 bool run_all(const Options& options, Totals& totals) {
     bool good = true;
-    if (!options.file.empty()) {
-        std::ifstream file(options.file);
-        std::uint64_t seed = 0;
-        while ((good || options.keep_going) && file >> seed) {
-            good = run_one(seed, options, totals) && good;
-        }
-        return good;
-    }
     // CPU time, so that as much is simulated on a busy machine.
     const std::clock_t end = std::clock() + options.seconds * CLOCKS_PER_SEC;
     for (std::uint64_t i = 0; i < options.runs_max && (good || options.keep_going); ++i) {
@@ -283,7 +271,7 @@ int main(int count, char** arguments) {
     Options options;
     if (!parse(count, arguments, options)) {
         std::fprintf(stderr,
-                     "usage: cairn_sim --seed N | --seeds FILE | --seconds S [--base N] | --runs N "
+                     "usage: cairn_sim --seed N | --seconds S [--base N] | --runs N "
                      "[--base N]\n       [--verbose] [--lines N] [--keep-going] [--html FILE]\n"
                      "       [--hash-secret N]\n");
         return 2;
