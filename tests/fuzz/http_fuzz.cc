@@ -265,7 +265,7 @@ class NodeWithoutTokens : public MachineNode {
 
 std::vector<std::string> answers_to(std::string_view input, const std::vector<DueAnswer>& all_due,
                                     bool in_pieces) {
-    static const ServiceOptions service{.max_value_bytes = value_bytes_max};
+    const ServiceOptions service{.max_value_bytes = value_bytes_max};
     const GatewayOptions gateway{.api = {{"cairn.example"}, {{"https://app.example.com"}}}};
     NodeWithoutTokens node;
     LocalConnection connection(node, service, gateway);

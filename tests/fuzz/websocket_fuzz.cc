@@ -110,16 +110,11 @@ std::vector<std::string> read_frames(std::string_view bytes, Understood& underst
     return messages;
 }
 
-const ServiceOptions& service_options() {
-    static const ServiceOptions options;
-    return options;
-}
-
 Understood understand(std::string_view bytes, std::uint8_t choice, bool in_pieces) {
     const std::size_t message_bytes_max = (choice & 4U) != 0 ? 300 : 64 * 1024;
     Understood understood;
     MachineNode node;
-    LocalConnection connection(node, service_options(),
+    LocalConnection connection(node, {},
                                {.websocket_control_frames_max = (choice & 8U) != 0 ? 4U : 100U});
     HttpResponse response;
     start_websocket(connection.gateway(), connection.take_server_socket(), key, response, false,
@@ -150,7 +145,7 @@ Understood understand(std::string_view bytes, std::uint8_t choice, bool in_piece
 
 void send_commands(std::string_view bytes, bool is_binary) {
     MachineNode node;
-    LocalConnection connection(node, service_options(), {});
+    LocalConnection connection(node, {}, {});
     connection.start_http();
     connection.send(
         "GET /v1/stream HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\n"
