@@ -25,6 +25,12 @@ raft::Index last_change_of_tokens(const raft::Log& log) {
     return 0;
 }
 
+// Whether a write failed only because its leader was missing or replaced.
+bool needs_next_leader(const Request& write) {
+    return write.failure == Failure::no_leader || write.failure == Failure::interrupted ||
+           (write.failure == Failure::dropped && write.error != store_is_frozen);
+}
+
 }  // namespace
 
 TokenKeeper::TokenKeeper(const raft::Core& core, const StoreState& state,
@@ -70,7 +76,7 @@ void TokenKeeper::on_applied(std::string_view command) {
             spdlog::warn(
                 "authentication is enabled, but --raft accepts connections without TLS: anybody "
                 "who reaches that port can read and change all data; set --peer-cert, --peer-key "
-                "and --peer-ca, and remove --insecure");
+                "and --peer-ca, and don't use --insecure");
         }
     }
 }
@@ -115,9 +121,9 @@ void TokenKeeper::maybe_create_operator_token(std::int64_t steady_ns) {
     Write query{.needed_version = fsm::tokens_version};
     fsm::encode_operator_token(*operator_token_, query.command);
     auto write = std::make_shared<Asked<Write>>(std::move(query));
-    write->on_done = [this, &failure = write->failure] {
+    write->on_done = [this, &answered = *write] {
         is_creating_token_ = false;
-        has_tried_creation_ = has_tried_creation_ || failure != Failure::no_leader;
+        has_tried_creation_ = has_tried_creation_ || !needs_next_leader(answered);
     };
     submit_(std::move(write), own_requests_);
 }

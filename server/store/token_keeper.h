@@ -37,8 +37,8 @@ class TokenKeeper {
     bool allows(fsm::TokenId sender, fsm::Access access) const;
     bool may_administrate(fsm::TokenId sender) const { return allows(sender, fsm::Access::admin); }
     bool is_operator_token_revoked() const;
-    // True while the operator's token is missing, until a leader has been asked to add it. A
-    // failure ends the wait, too, because the node can still serve the other tokens.
+    // True while the operator's token is missing, also across changes of the leader. A refusal or
+    // a timeout ends the wait, because the node can still serve the other tokens.
     bool awaits_operator_token() const;
     bool revokes_operator_token(const Write& write) const;
 

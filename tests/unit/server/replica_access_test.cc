@@ -212,6 +212,11 @@ TEST_CASE("replica: a node isn't ready until it has tried to add a new operator'
         append.entries.push_back(entry(3, command));
         CHECK(is_ready_after(200 * ms));
     }
+    SUBCASE("the attempt is lost with its leader") {
+        append.header = {1, 3, 1, 2};
+        CHECK_FALSE(is_ready_after(3000 * ms));
+        CHECK(is_ready_after(6000 * ms));  // the second attempt has timed out
+    }
     SUBCASE("the attempt fails, and the other tokens still work") {
         CHECK(is_ready_after(6000 * ms));
     }
