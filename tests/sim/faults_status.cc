@@ -39,6 +39,11 @@ const SimNode* Faults::find_witness(raft::NodeId id, std::uint64_t old_disk_id) 
             continue;
         }
         const server::ClusterStatus status = node->status();
+        // A learner may lack stores, so the manual and `cairn status` rely on the voters.
+        const auto own = std::ranges::find(status.members, other, &server::MemberStatus::id);
+        if (own != status.members.end() && !own->voter) {
+            continue;
+        }
         const auto shown = std::ranges::find(status.members, id, &server::MemberStatus::id);
         if (shown != status.members.end() && shown->voter && shown->disk_id == member.disk_id() &&
             status.applied_index != 0 &&

@@ -90,6 +90,28 @@ Survey survey_members(Session& session, const Json& cluster, const server::Endpo
     return survey;
 }
 
+bool shows_as_learner(const Json& report, std::uint64_t id) {
+    return std::ranges::any_of(member_of(report, "members"), [id](const Json& member) {
+        return number_of(member, "id") == id && string_of(member, "role") == "learner";
+    });
+}
+
+// A learner may lack a store, even while it leads the cluster, and then presumes that the cluster's
+// voters vote there. The voters know better, and so does each member about itself.
+void correct_roles(const Survey& survey, Json& view) {
+    if (!shows_as_learner(view, number_of(view, "node"))) {
+        return;
+    }
+    for (Json& member : view["members"]) {
+        const std::uint64_t id = number_of(member, "id");
+        for (const auto& [node, report] : survey.reports) {
+            if (shows_as_learner(report, id) && (node == id || !shows_as_learner(report, node))) {
+                member["role"] = "learner";
+            }
+        }
+    }
+}
+
 }  // namespace
 
 Survey survey_clients(Session& session, const Response<ClusterView>& cluster) {
@@ -115,6 +137,7 @@ Json complete_view(Session& session, const Response<ClusterView>& cluster) {
     survey.reports[cluster->node] = cluster->all;
     const auto leader = survey.reports.find(number_of(cluster->all, "leader"));
     Json view = leader != survey.reports.end() ? leader->second : cluster->all;
+    correct_roles(survey, view);
     for (Json& member : view["members"]) {
         const std::uint64_t id = number_of(member, "id");
         if (const NodeFailure& failure = survey.failures[id]; failure.exit_status == exit_usage) {

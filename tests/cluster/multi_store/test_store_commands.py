@@ -232,6 +232,27 @@ def test_status_and_backup_while_a_store_has_no_leader(make_cluster, directory):
         assert sorted(os.listdir(f"{directory}/{store}.stores")) == saved
 
 
+def test_status_checks_the_roles_of_a_leader_that_lacks_a_store():
+    def reporting(node):
+        def respond(request):
+            if node not in learners_seen_by:
+                return request.answer(503, {})
+            members = [{"id": each, "role": "learner" if each in learners_seen_by[node] else "voter",
+                        "state": "leader" if each == 1 else "follower", "http": f"127.0.0.1:{server.port}"}
+                       for each, server in enumerate((first, second, third), 1)]
+            return request.answer(200, {"cluster_id": "ab", "node": node, "leader": 1, "ready": True, "members": members})
+        return StandIn(respond)
+
+    with reporting(1) as first, reporting(2) as second, reporting(3) as third:
+        for learners_seen_by, expected in (({1: [1], 2: [1, 3]}, ["learner", "voter", "learner"]),  # a voter knows
+                                           ({1: [1], 3: [1, 2, 3]}, ["learner", "voter", "learner"]),  # node 3 knows of itself
+                                           ({1: [1], 2: [1], 3: [1]}, ["learner", "voter", "voter"]),
+                                           ({1: [], 2: [3], 3: [3]}, ["voter"] * 3)):  # the followers lag behind
+            for command in ("status", "members"):
+                text = done(cairn([first.port], command)).decode()
+                assert re.findall(r"(?m)^ *\d .*?\b(voter|learner)\b", text) == expected, (learners_seen_by, text)
+
+
 def test_the_backup_of_a_store_becomes_a_cluster(make_cluster, directory):
     shell, file = Shell(make_cluster(1).require_tokens()), f"{directory}/a"
     shell("store", "create", "a", "--max-bytes", "1KiB")
