@@ -245,7 +245,7 @@ def test_status_checks_the_roles_of_a_leader_that_lacks_a_store():
 
     with reporting(1) as first, reporting(2) as second, reporting(3) as third:
         for learners_seen_by, expected in (({1: [1], 2: [1, 3]}, ["learner", "voter", "learner"]),  # a voter knows
-                                           ({1: [1], 3: [1, 2, 3]}, ["learner", "voter", "learner"]),  # node 3 knows of itself
+                                           ({1: [1], 3: [1, 2, 3]}, ["learner", "voter", "learner"]),  # node 3 knows
                                            ({1: [1], 2: [1], 3: [1]}, ["learner", "voter", "voter"]),
                                            ({1: [], 2: [3], 3: [3]}, ["voter"] * 3)):  # the followers lag behind
             for command in ("status", "members"):
