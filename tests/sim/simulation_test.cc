@@ -178,6 +178,23 @@ TEST_CASE("sim: leases hold while leaders are cut off and voters restart at once
     CHECK(first_violation(overrides, 60) == "");
 }
 
+TEST_CASE("sim: leases hold while replies come late and connections break") {
+    Overrides overrides;
+    overrides.change_swarm = [](Swarm& swarm) {
+        lease_trouble(swarm);
+        // Some reply is almost always under way when a leader pauses or a connection stalls.
+        swarm.heartbeat_ticks = 4;
+        swarm.delay_ns = 5 * ms;
+        swarm.every = {.pause_ns = 2 * second,
+                       .partition_ns = 1 * second,
+                       .reset_ns = 200 * ms,
+                       .clog_ns = 1 * second};
+        swarm.fault_lasts_ns = 1500 * ms;
+        swarm.transfer_every_ns = 0;
+    };
+    CHECK(first_violation(overrides, 30) == "");
+}
+
 TEST_CASE("sim: clients reach all limits, and the limits hold") {
     Overrides overrides;
     overrides.change_swarm = little_room;
