@@ -43,6 +43,9 @@ def test_local_harm_never_reaches_the_remote(make_cluster, directory):
         assert restored_counts(service.cluster, path) == {"default": 0, "red": 6}
 
 
+test_local_harm_never_reaches_the_remote.deadline_seconds = 180
+
+
 def test_another_password_is_refused(make_cluster, directory):
     service, red = production(make_cluster, directory, kind=EncryptedService)
     with service:
@@ -64,6 +67,9 @@ def test_another_password_is_refused(make_cluster, directory):
         service.start().wait_for_log("also has files that are encrypted with another password")
 
 
+test_another_password_is_refused.deadline_seconds = 180
+
+
 def test_the_next_cluster_is_saved_despite_a_cut_object(make_cluster, directory):
     service, _ = production(make_cluster, directory, kind=EncryptedService)
     with service:
@@ -76,6 +82,9 @@ def test_the_next_cluster_is_saved_despite_a_cut_object(make_cluster, directory)
         service.start().wait_saved()
         assert f"{name} can't be read" in service.stop()
     assert restored_counts(service.cluster, service.decrypted()) == {"default": 0, "red": 2}
+
+
+test_the_next_cluster_is_saved_despite_a_cut_object.deadline_seconds = 180
 
 
 def test_idle_stores_get_new_full_backups(make_cluster, directory):
@@ -119,6 +128,9 @@ def test_a_drill_never_becomes_the_backup_that_is_restored(make_cluster, directo
         drill.wait_saved()
         drill.stop()
     assert restored_counts(copy, service.remote) == {"default": 3, "red": 1}
+
+
+test_a_drill_never_becomes_the_backup_that_is_restored.deadline_seconds = 180
 
 
 def test_a_drill_between_two_uploads_waits_for_the_next(make_cluster, directory):

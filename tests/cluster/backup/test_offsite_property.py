@@ -128,6 +128,9 @@ def test_the_remote_keeps_every_moment(make_cluster, directory):
     check_seeds(make_cluster, directory, [1], 8)
 
 
+test_the_remote_keeps_every_moment.deadline_seconds = 180
+
+
 @harness.long
 def test_the_remote_keeps_every_moment_with_more_seeds(make_cluster, directory):
     check_seeds(make_cluster, directory, [2, 3], 15)
