@@ -25,10 +25,11 @@ raft::Index last_change_of_tokens(const raft::Log& log) {
     return 0;
 }
 
-// Whether a write failed only because its leader was missing or replaced.
+// Whether a write failed only because its leader was missing or replaced. A frozen store drops
+// writes too, but sets an error.
 bool needs_next_leader(const Request& write) {
     return write.failure == Failure::no_leader || write.failure == Failure::interrupted ||
-           (write.failure == Failure::dropped && write.error != store_is_frozen);
+           (write.failure == Failure::dropped && write.error.empty());
 }
 
 }  // namespace

@@ -26,7 +26,7 @@ Survey survey_clients(Session& session, const Response<ClusterView>& cluster);
 
 // Returns the leader's view of the cluster, because only the leader knows how far each member is.
 // If it can't be reached, the view is that of `cluster`. Each member also gets its own "version"
-// and "ready".
+// and "ready". If the view is a learner's, the other members' reports correct its roles.
 Json complete_view(Session& session, const Response<ClusterView>& cluster);
 
 // Lists the stores, even without a majority. `cluster` is the response to GetCluster. Returns null
