@@ -64,7 +64,7 @@ def test_silent_dns_leaves_time_for_the_next_endpoint(directory):
         began = time.monotonic()
         got = host.cairn("get", "greeting", "--endpoint", "elsewhere:8080,127.0.0.1:8080", "--timeout", "2s")
         assert got.stdout == "hello", got
-        harness.check_time(time.monotonic() - began, 2, "the command")
+        harness.check_time(time.monotonic() - began, 1 + 1 * harness.slowness, "the command")
         failed = host.cairn("get", "greeting", "--endpoint", "elsewhere:8080", "--timeout", "300ms")
         assert failed.returncode == 5 and "can't look up elsewhere: DNS doesn't answer" in failed.stderr, failed
 

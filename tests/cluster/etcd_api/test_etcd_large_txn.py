@@ -3,10 +3,10 @@ import json
 import pathlib
 import random
 import subprocess
-import time
 
 import cluster as harness
 import etcd
+import metrics
 from client import wait_until
 from etcd import error_of, prefix
 from etcd_grpc import Grpc
@@ -57,8 +57,13 @@ def test_a_put_collides_with_any_of_overlapping_deletes(make_cluster):
                 assert client.call("Txn", success=txn)["succeeded"]
 
 
+def cpu_seconds(node):
+    return metrics.of(node)["cairn_process_cpu_seconds_total"].value()
+
+
 @harness.long
 def test_no_mix_of_operations_takes_quadratic_time(make_cluster):
+    """Only the node's CPU time counts, because the client takes several times as long for its messages."""
     (node,) = make_cluster(1, etcd=True, options=["--max-txn-ops", "10000"]).nodes
     with etcd.client(node, Grpc) as client:
         deletes = [{"request_delete_range": prefix(f"d/{number}/")} for number in range(5000)]
@@ -71,9 +76,9 @@ def test_no_mix_of_operations_takes_quadratic_time(make_cluster):
                  "deletes": operations("delete_range", 10_000, prev_kv=True)}
         for what in sorted(mixes, key=lambda each: each != "ranges of the past"):
             client.put("present", "")
-            began = time.monotonic()
+            before = cpu_seconds(node)
             assert len(client.call("Txn", success=mixes[what])["responses"]) == 10_000
-            harness.check_time(time.monotonic() - began, 2, what)
+            harness.check_time(cpu_seconds(node) - before, 0.5 * harness.slowness, what)
 
 
 @harness.long
