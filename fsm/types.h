@@ -51,10 +51,9 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //  18  grants for backups of all stores; the times of backups, and a store's own name (catalog.h)
 //  19  configurations count the nodes that rejoined, and removed ids can return
 //  20  the catalog has the members' client addresses; larger etcd transactions (etcd/txn.h)
-//  21  the first that rises only after --upgrade-delay (server/node/members/upgrade_keeper.h); a
-//  node
-//      records deleted stores in its identity; configurations list the retired disks; stores can be
-//      suspended and moved (suspension.h)
+//  21  the first that rises only after --upgrade-delay (server/node/members/upgrade_keeper.h);
+//      a node records deleted stores in its identity; configurations list the retired disks;
+//      stores can be suspended and moved (suspension.h)
 //  22  snapshots and backups have named extensions, which a reader may skip or must know
 //      (catalog.h); a move records whether an operator has suspended the store; the log on disk
 //      has checkpoints (server/store/snapshot/checkpointer.h); users and roles (users.h)
