@@ -62,8 +62,8 @@ bool TxnReader::step(const StateMachine& machine, std::size_t& work_left) {
         if (!scan_) {
             const auto& range = path_.operations[reading_.ranges.size()]->request_range();
             const auto revision = static_cast<Index>(range.revision());
-            const bool is_past = range.revision() > 0 && revision < reading_.revision;
-            scan_.emplace(range, is_past ? revision : applied_index_, is_page_);
+            scans_present_ = range.revision() <= 0 || revision >= reading_.revision;
+            scan_.emplace(range, scans_present_ ? applied_index_ : revision, is_page_);
         }
         const ScanProgress progress = scan_->step(machine, work_left);
         needs_disk_ = progress == ScanProgress::needs_disk;

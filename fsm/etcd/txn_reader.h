@@ -40,6 +40,9 @@ class TxnReader {
     std::size_t held_bytes() const { return held_bytes_ + (scan_ ? scan_->held_bytes() : 0); }
     // Ends it. Returns true.
     bool refuse(Refusal refusal);
+    // Whether it was refused only because the history has lost the writes since the first step.
+    // A new reader doesn't need those.
+    bool needs_restart() const { return reading_.refusal == Refusal::compacted && scans_present_; }
 
  private:
     TxnPath path_;
@@ -47,6 +50,7 @@ class TxnReader {
     const bool has_disk_;
     const bool is_page_;
     bool needs_disk_ = false;
+    bool scans_present_ = false;  // the last scan reads the state of the first step
     std::uint64_t bytes_left_;    // for the results, with their overhead
     std::size_t held_bytes_ = 0;  // of the finished ranges
     std::optional<RangeScan> scan_;

@@ -30,16 +30,6 @@ void read_ahead(fsm::TxnReader& reader, const fsm::StateMachine& state, std::siz
     }
 }
 
-// The depth of a transaction was checked when it was parsed.
-bool names_revision(const etcdserverpb::TxnRequest& txn) {
-    const auto names_one = [](const etcdserverpb::RequestOp& operation) {
-        return operation.request_range().revision() > 0 ||
-               (operation.has_request_txn() && names_revision(operation.request_txn()));
-    };
-    return std::ranges::any_of(txn.success(), names_one) ||
-           std::ranges::any_of(txn.failure(), names_one);
-}
-
 void add_tied_names(const fsm::StateMachine& state, const GetLease& query,
                     GetLease::Answer& found) {
     const fsm::Token* const sender = state.tokens()->find(query.sender);
@@ -243,10 +233,9 @@ void EtcdReads::step(const fsm::StateMachine& data, RangeRead range) {
 }
 
 // A read of the present undoes the writes since its first turn. If the history has lost those, as
-// after `forget`, it starts again, until its deadline: its client has asked for no old revision.
+// after `forget`, it starts again, until its deadline.
 void EtcdReads::answer_or_restart(RangeRead& range) {
-    if (range.reader->reading().refusal == fsm::Refusal::compacted &&
-        !names_revision(*range.asked->query.txn)) {
+    if (range.reader->needs_restart()) {
         waiting_.push_back(std::move(range.asked));
         return;
     }

@@ -194,7 +194,7 @@ TEST_CASE("etcd reads: a range starts over when the state is dropped") {
     CHECK(all->answer.ranges.at(0).items.size() == long_range_keys - 1);
 }
 
-TEST_CASE("etcd reads: after a forget, a range starts over unless it names a revision") {
+TEST_CASE("etcd reads: after a forget, a range fails only if its revision is gone") {
     EtcdReadsBench bench;
     bench.fill(long_range_keys);
     RequestOp at_revision = range_op("k/", "k0");
@@ -202,16 +202,21 @@ TEST_CASE("etcd reads: after a forget, a range starts over unless it names a rev
         static_cast<std::int64_t>(bench.machine().revision()));
     const auto past = bench.ask(reading_of(at_revision));
     const auto present = bench.ask_for_all();
+    const auto other_branch =
+        bench.ask(reading_of(nested_op(txn_of({range_op("k/", "k0")}, {at_revision}))));
     bench.write(etcd_command(txn_of({delete_op("k/02999")})));
     std::string forget;
     fsm::encode_forget(bench.machine().revision(), forget);
     bench.write(forget);
     while (bench.reads.turn(0)) {
     }
-    REQUIRE(bench.port.done.size() == 2);
+    REQUIRE(bench.port.done.size() == 3);
     CHECK(past->answer.refusal == fsm::Refusal::compacted);
-    REQUIRE(present->answer.refusal == fsm::Refusal::none);
-    CHECK(present->answer.ranges.at(0).items.size() == long_range_keys - 1);
+    CHECK(past->answer.revision == bench.machine().revision());
+    for (const auto& asked : {present, other_branch}) {
+        REQUIRE(asked->answer.refusal == fsm::Refusal::none);
+        CHECK(asked->answer.ranges.back().items.size() == long_range_keys - 1);
+    }
 }
 
 TEST_CASE("etcd reads: unfinished ranges end at their deadline, or when the node stops") {
