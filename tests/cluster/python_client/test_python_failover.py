@@ -70,7 +70,7 @@ def test_deadline_with_a_trickling_response():
             for call in (connect(url).get, connect(url).events):
                 began = time.monotonic()
                 assert "in time" in str(failure(call, "a", timeout=0.2))
-                harness.check_time(time.monotonic() - began, 0.2 + 0.3 * harness.slowness, "a call with a timeout of 0.2 seconds")
+                harness.check_time(time.monotonic() - began, 0.2 + 0.3 * harness.slowness, "a call with a timeout of 0.2 s")
 
 
 def test_token_stays_private():
