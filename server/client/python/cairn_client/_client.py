@@ -3,13 +3,13 @@ import math
 import os
 import re
 import socket
-import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager
 from typing import Any
 
 from ._arguments import (DURATION, Consistency, Duration, Moment, Name, bytes_of, check_type, duration_text,
                          encode_operation, if_match, moment_text, name_path, put_body, seconds_of, with_query)
+from ._connection import stopwatch
 from ._errors import CairnError, is_missing
 from ._folder import Folder, Values
 from ._lock import Lock
@@ -93,7 +93,7 @@ class Client:
                 by: str | None = None, timeout: Duration | None = None) -> Iterator[Change]:
         """Iterates over past changes, newest first. `by` is the name of a token."""
         base = with_query("/v1/changes", prefix=bytes_of("prefix", prefix), until=moment_text(until), by=by)
-        began, start, after = time.monotonic(), moment_text(since), None
+        elapsed, start, after = stopwatch(), moment_text(since), None
         age_seconds = seconds_of("since", start, 0) if start and DURATION.fullmatch(start) else None
         while True:
             page = self._nodes.call("GET", with_query(base, since=start, after=after, limit=after and "1000"), timeout)
@@ -101,7 +101,7 @@ class Client:
             if (after := page.get("next")) is None:
                 return
             if age_seconds is not None:  # nodes count a duration from each request
-                start = duration_text(age_seconds + time.monotonic() - began)
+                start = duration_text(age_seconds + elapsed())
 
     def follow(self, prefix: Name, on_change: Callable[[Values], object] | None = None, *,
                timeout: Duration | None = None) -> Folder:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from types import MappingProxyType
 
 from ._arguments import Name, bytes_of, check_callback
-from ._connection import pause
+from ._connection import pause, stopwatch
 from ._errors import CairnError, UnavailableError, log
 from ._nodes import Nodes
 from ._stream import Subscription, stream_path
@@ -41,7 +41,7 @@ class Folder:
         self.values: Values = MappingProxyType({})
         self._nodes, self._on_change, self._seconds = nodes, on_change, seconds
         self._path, self._prefix = stream_path("watch", prefix, True), bytes_of("prefix", prefix)
-        self._closed, self._current_until = False, 0.0
+        self._closed, self._current_seconds, self._age = False, 0.0, stopwatch()
         self._connection_error: Exception | None = None
         self._callback_error: BaseException | None = None
         subscription = self._load()
@@ -56,7 +56,7 @@ class Folder:
 
     def is_current(self) -> bool:
         """Whether a node has confirmed the values within the last three heartbeats."""
-        return time.monotonic() < self._current_until and not self._is_closed()
+        return self._age() < self._current_seconds and not self._is_closed()
 
     def _is_closed(self) -> bool:
         return self._closed or self._nodes.is_closed
@@ -81,9 +81,11 @@ class Folder:
         """Reads up to the next heartbeat or whole transaction, or else all current values."""
         draft: dict[str, str | bytes] | None = None if is_synced else {}
         while True:
-            message = subscription.read()
+            waited, message = stopwatch(), subscription.read()
+            if is_synced and waited() > subscription.silence_seconds:
+                raise UnavailableError("The stream was interrupted, so its next messages may be old.")
             if message["type"] == "gap":
-                draft, is_synced, self._current_until = {}, False, 0
+                draft, is_synced, self._current_seconds = {}, False, 0
             elif message["type"] == "value":
                 draft = dict(self.values.items()) if draft is None else draft
                 name = bytes_of("name", decode_name(message))[len(self._prefix):].decode(errors="surrogateescape")
@@ -97,7 +99,7 @@ class Folder:
                 break
         if draft is not None and draft != self.values:
             self.values = MappingProxyType(draft)
-        self._connection_error, self._current_until = None, time.monotonic() + subscription.silence_seconds
+        self._connection_error, self._age, self._current_seconds = None, stopwatch(), subscription.silence_seconds
 
     def _start(self, subscription: Subscription | None) -> None:
         self._thread = threading.Thread(target=self._run, args=(subscription,), name="cairn-follow", daemon=True)
@@ -118,7 +120,7 @@ class Folder:
             except Exception as error:
                 if self._is_closed():
                     break
-                subscription, self._current_until, is_outage = None, 0, isinstance(error, UnavailableError)
+                subscription, self._current_seconds, is_outage = None, 0, isinstance(error, UnavailableError)
                 (log.warning if is_outage else log.error)("Keeping the last values of %s: %s", self._path, error)
                 self._connection_error = error
                 # Nodes block an address that keeps sending a wrong token.

@@ -7,22 +7,13 @@ import time
 from collections.abc import Callable, Iterator
 
 from ._arguments import Duration, Name, bytes_of, if_match, name_path, put_body, seconds_of
-from ._connection import pause
+from ._connection import pause, stopwatch
 from ._errors import CairnError, ConflictError, LockLostError, UnavailableError, log
 from ._nodes import Nodes, new_key
 from ._stream import Subscription, stream_path
 from ._values import decode, value_of
 
 _CLEANUP_SECONDS = 0.5  # keeps Ctrl-C prompt
-
-
-def _stopwatch() -> Callable[[], float]:
-    """Counts seconds, also while the machine is suspended. The monotonic clock stops then."""
-    if (boot_clock := getattr(time, "CLOCK_BOOTTIME", None)) is not None:
-        clock, began = int(boot_clock), time.clock_gettime(boot_clock)
-        return lambda: time.clock_gettime(clock) - began
-    steady, wall = time.monotonic(), time.time()
-    return lambda: max(time.monotonic() - steady, time.time() - wall)
 
 
 class Lock:
@@ -35,7 +26,7 @@ class Lock:
         self._holder = bytes_of("holder", holder)
         self._body = put_body(holder, ttl, create=True)
         self._pid, self._has_ended = 0, False
-        self._age = _stopwatch()  # since the last successful request was first sent
+        self._age = stopwatch()  # since the last successful request was first sent
         self._undecided_key: dict[str, str] | None = None  # of a request that may have taken the lock
         self._failure: Exception | None = None
 
@@ -100,7 +91,7 @@ class Lock:
         """Returns False if the lock expired before the response arrived."""
         # With a new key, the lock from an attempt with an unknown outcome would block its own holder.
         if is_first := self._undecided_key is None:
-            self._undecided_key, self._age = new_key(), _stopwatch()
+            self._undecided_key, self._age = new_key(), stopwatch()
         try:
             self.index = self._nodes.call("PUT", self._path, self._seconds, self._body, self._undecided_key)["index"]
             if self._age() >= self._ttl_seconds / 4:  # a failover has used up part of the TTL
@@ -134,14 +125,16 @@ class Lock:
             raise ConflictError("It has another holder.", 412, "CONFLICT")
 
     def _renew(self, seconds: float) -> Callable[[], float]:
-        age = _stopwatch()
+        age = stopwatch()
         self._nodes.call("PATCH", self._path, seconds, {"ttl": self._body["ttl"]}, if_match(self.index))
         self._check_holder(seconds)
         return age
 
     def _keep(self) -> None:
         interval_seconds = self._ttl_seconds / 4
-        while not self.wait_lost(max(interval_seconds - self._age(), interval_seconds / 6)):
+        while not self.wait_lost(min(interval_seconds / 6, 1)):  # short waits, because they don't count sleep
+            if self._age() < interval_seconds:
+                continue
             try:
                 self._age, self._failure = self._renew(interval_seconds), None
             except Exception as error:  # also from the function that returns the token

@@ -13,7 +13,7 @@ from typing import Any, Literal
 from urllib.parse import SplitResult
 
 from ._arguments import Duration, duration_text, seconds_of, with_query
-from ._connection import FAILURES, Cancelled, Connection, pause, unreachable
+from ._connection import FAILURES, Cancelled, Connection, pause, stopwatch, unreachable
 from ._errors import CairnError, UnavailableError, error_of, is_missing
 from ._settings import authorization
 from ._values import Json, parse_json
@@ -49,24 +49,29 @@ class Nodes:
     def call_seconds(self, timeout: Duration | None) -> float:
         return self._timeout_seconds if timeout is None else seconds_of("timeout", timeout)
 
-    def retry(self, attempt: Callable[[SplitResult, float], Any], seconds: float, cancelled: Cancelled,
+    def retry(self, attempt: Callable[[SplitResult, float, Cancelled], Any], seconds: float, cancelled: Cancelled,
               repeat: Literal["harmless", "keyed", "unsafe"] = "harmless") -> Any:
-        """Calls attempt(url, deadline) until it raises no UnavailableError. An unsafe write has no idempotency key."""
+        """Calls attempt(url, deadline, must_stop) until it raises no UnavailableError. An unsafe write has no key."""
         deadline, count = time.monotonic() + seconds, len(self.urls)
         attempt_seconds = min(5, max(seconds / min(count, 3), min(0.5, seconds / 2)))
         # A write without time for its response would needlessly end with an unknown outcome.
         reserve_seconds = 0 if repeat == "harmless" else min(0.4, seconds / 4)
         error: CairnError | None = None
         is_unknown, untrusted = False, set()
-        for tried in itertools.takewhile(lambda _: not cancelled(), itertools.count(1)):
-            url, began = self.current, time.monotonic()
+        age = stopwatch()  # since the first attempt that may have been applied
+
+        def must_stop() -> bool:
+            return cancelled() or (is_unknown and age() > min(seconds, _RETRY_SECONDS_MAX))
+
+        for tried in itertools.takewhile(lambda _: not must_stop(), itertools.count(1)):
+            url, began, age = self.current, time.monotonic(), age if is_unknown else stopwatch()
             try:
-                return attempt(url, min(deadline, began + attempt_seconds))
+                return attempt(url, min(deadline, began + attempt_seconds), must_stop)
             except UnavailableError as failure:
                 if failure.reason == "tls_failed":
                     untrusted.add(url)
                 elif repeat != "harmless" and failure.outcome != "not_applied" and failure.status != 429:
-                    is_unknown, deadline = True, min(deadline, began + _RETRY_SECONDS_MAX)
+                    is_unknown = True
                 if error is None or failure.status or failure.reason or not (error.status or error.reason):
                     error = failure
             except CairnError as refusal:
@@ -112,15 +117,15 @@ class Nodes:
             fields["Cairn-Store"] = self.store
         has_own_timeout = raw and re.search("[?&](wait|timeout)=", path)
 
-        def attempt(url: SplitResult, deadline: float) -> Any:
+        def attempt(url: SplitResult, deadline: float, must_stop: Cancelled) -> Any:
             connection, all_fields = None, self.authorization() | fields
             try:
-                connection = self._idle_connection(url) or Connection(url, self.tls, deadline, is_cancelled)
+                connection = self._idle_connection(url) or Connection(url, self.tls, deadline, must_stop)
                 deadline = end if is_unsafe or has_own_timeout else deadline
                 left = min(deadline - time.monotonic(), 60)
                 node_timeout = duration_text(max(left - 0.25, left / 2, 0.001))  # leaves time for the response
                 target = with_query(path, timeout=node_timeout) if is_api and not has_own_timeout else path
-                response = connection.send(method, target, content, all_fields, deadline, is_cancelled)
+                response = connection.send(method, target, content, all_fields, deadline, must_stop)
                 data = response.read()
                 is_success = response.status < 300 or response.status == 304
                 is_json = not raw or (data and response.getheader("Content-Type", "").startswith("application/json"))

@@ -29,7 +29,7 @@ class Subscription:
         self.silence_seconds = 3.0  # three heartbeats
         path = with_query(path, store=nodes.store)
 
-        def attempt(url: SplitResult, deadline: float) -> Json:
+        def attempt(url: SplitResult, deadline: float, _: Cancelled) -> Json:
             try:
                 return self._open(url, with_query(path, heartbeat="1s", cluster=cluster), deadline, 3)
             except CairnError as error:
