@@ -60,6 +60,12 @@ export class Attempt {
   }
 }
 
+/** Starts a stopwatch. performance.now() stands still while the machine sleeps; Date.now() can be set back. */
+export function stopwatch(): () => number {
+  const [steady, wall] = [performance.now(), Date.now()];
+  return () => Math.max(performance.now() - steady, Date.now() - wall);
+}
+
 /** Ends early when the signal aborts. */
 export function pause(duration_ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((done) => {

@@ -12,6 +12,7 @@ import {
   check,
   checkedOptions,
 } from "./arguments.js";
+import { stopwatch } from "./attempt.js";
 import {
   changesPageOf,
   changesRequest,
@@ -320,11 +321,11 @@ export class Client {
    */
   async *changes(given: ChangeFilter & ReadOptions = {}): AsyncGenerator<PastChange> {
     const { consistency, signal, timeout, ...filter } = checkedOptions("changes()", given, changes_rules);
-    const began_ms = performance.now();
+    const elapsed = stopwatch();
     let after: string | undefined;
     do {
       const is_first = after === undefined;
-      const since = is_first ? filter.since : heldMoment(filter.since, performance.now() - began_ms);
+      const since = is_first ? filter.since : heldMoment(filter.since, elapsed());
       // Many callers want only the latest few.
       const request = changesRequest({ ...filter, since }, { consistency, after, limit: is_first ? undefined : page_max });
       const page = changesPageOf(await this.nodes.ask(request, "harmless", { signal, timeout }));

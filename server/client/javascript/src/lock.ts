@@ -1,5 +1,5 @@
 // Locks and leader election, with the same rules and defaults as `cairn lock` and `cairn elect`.
-import { pause } from "./attempt.js";
+import { pause, stopwatch } from "./attempt.js";
 import { CairnError, hasStatus, maySucceedLater } from "./error.js";
 import type { CallOptions } from "./nodes.js";
 import type { DeleteOptions } from "./options.js";
@@ -49,12 +49,6 @@ const full_pause_ms = 1000;
 /** Milliseconds since the last successful request was sent. The lock never expires before the whole ttl is over. */
 export function lockTimes(ttl_ms: number) {
   return { check: ttl_ms / 24, renew: ttl_ms / 4, stop: (ttl_ms / 3) * 2 };
-}
-
-/** Starts a stopwatch. performance.now() stands still while the machine sleeps; Date.now() can be set back. */
-function stopwatch(): () => number {
-  const [steady, wall] = [performance.now(), Date.now()];
-  return () => Math.max(performance.now() - steady, Date.now() - wall);
 }
 
 interface Acquired {

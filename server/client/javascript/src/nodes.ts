@@ -1,11 +1,15 @@
 // Sends requests to one node after the other until one can answer or time is up.
 import { a_string, an_array, ArgumentError, check } from "./arguments.js";
-import { Attempt, pause, withToken, type TokenSource } from "./attempt.js";
+import { Attempt, pause, stopwatch, withToken, type TokenSource } from "./attempt.js";
 import { CairnError, errorOf, isTemporary } from "./error.js";
 import { parseJson } from "./names.js";
 import { inStore, withQuery, type Request } from "./requests.js";
 import { isTlsFault, moreTelling, unreachable, withOriginHint } from "./unreachable.js";
 import { parseDuration } from "./values.js";
+
+/** Nodes remember an idempotency key for 10 minutes. */
+const retry_ms_max = 540_000;
+const sleep_check_ms = 50;
 
 export interface ConnectOptions {
   /** An access token, or a function that returns the current one. */
@@ -189,11 +193,15 @@ export class Nodes {
     const untrusted = new Set<string>();
     let unknown = false;
     let cause: CairnError | undefined;
+    // Since the first attempt that may have been applied.
+    let age = stopwatch();
+    const isTooLate = () => unknown && age() > Math.min(timeout_ms, retry_ms_max);
     for (let tried = 1; ; tried += 1) {
+      if (!unknown) age = stopwatch();
       signal?.throwIfAborted();
       const base = this.current;
       const patience_ms = Math.max(1, Math.min(attemptTime(timeout_ms, this.count), give_up_at - performance.now()));
-      const reply = await this.exchange(base, { ...request, headers }, patience_ms, signal);
+      const reply = await this.exchange(base, { ...request, headers }, patience_ms, signal, unknown ? isTooLate : undefined);
       const { error } = reply;
       if (!error) return reply.json;
       signal?.throwIfAborted();
@@ -203,20 +211,29 @@ export class Nodes {
       cause = verdict.again ? moreTelling(cause, error) : error;
       const again = verdict.again && this.endpoints.some((endpoint) => !untrusted.has(endpoint));
       if (again) await this.leave(base, tried, signal, give_up_at - performance.now());
-      if (!again || performance.now() + least_left_ms >= give_up_at) {
+      if (!again || isTooLate() || performance.now() + least_left_ms >= give_up_at) {
         const outcome = unknown ? "unknown" : "not_applied";
         throw repeat === "harmless" ? cause : new CairnError(cause.message, { ...cause, cause: cause.cause, outcome });
       }
     }
   }
 
-  private async exchange(base: string, request: Request, patience_ms: number, signal?: AbortSignal): Promise<Reply> {
+  private async exchange(
+    base: string,
+    request: Request,
+    patience_ms: number,
+    signal?: AbortSignal,
+    isTooLate?: () => boolean,
+  ): Promise<Reply> {
     const { method, headers, body } = request;
     // Earlier than ours, so that the node can still respond.
     const deadline_ms = Math.ceil(Math.max(patience_ms - 250, patience_ms / 2));
     const url = base + withQuery(inStore(request.path, this.options.store), { timeout: `${deadline_ms}ms` });
     const attempt = this.begin(signal);
+    // The machine can also sleep while fetch() connects, and no callback comes between that and sending.
+    const timer = isTooLate && setInterval(() => isTooLate() && attempt.end(), sleep_check_ms);
     const send = async (token: string | undefined): Promise<Reply> => {
+      if (isTooLate?.()) throw new Error("It is too late for a safe retry.");
       const response = await this.fetch(url, { method, headers, body, signal: attempt.signal }, token);
       const { status } = response;
       if (!response.ok) return { status, error: await errorOf(response) };
@@ -229,6 +246,7 @@ export class Nodes {
       if (cause instanceof ArgumentError) throw cause;
       return { status: 0, error: unreachable(base, cause) };
     } finally {
+      clearInterval(timer);
       attempt.end();
     }
   }
