@@ -27,6 +27,7 @@ import "./scenarios_arguments.mjs";
 import "./scenarios_bulk_writes.mjs";
 import "./scenarios_client.mjs";
 import "./scenarios_clients.mjs";
+import "./scenarios_clocks.mjs";
 import "./scenarios_cluster.mjs";
 import "./scenarios_code_editor.mjs";
 import "./scenarios_connection.mjs";

@@ -1,6 +1,7 @@
 // The cluster at a glance: its members, figures over time, their links, and what has changed.
 import { useState } from "preact/hooks";
 import type { Cluster, Member } from "../connection/api";
+import { serverNow } from "../connection/clock";
 import { AddDialog, BackupDialog, LeadDialog, RemoveDialog, SnapshotDialog } from "./dialogs";
 import { ClusterCharts } from "./cluster_charts";
 import { connection } from "../connection/connection";
@@ -115,7 +116,7 @@ export function ClusterView() {
             is_old={is_old}
             lag={lagNow(present, member)}
             figures={present.nodes.get(member.id)}
-            now_ms={present.at_s * 1000}
+            now_ms={serverNow()}
             managed={manages_cluster}
             onLead={() => setAsked({ what: "lead", member })}
             onRemove={() => setAsked({ what: "remove", member })}

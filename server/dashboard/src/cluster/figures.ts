@@ -1,5 +1,6 @@
 // The charts' figures: some of every member's metrics, asked every five seconds, as a row of points over time.
 import { memberBase, type Cluster } from "../connection/api";
+import { ageMs } from "../connection/clock";
 import { connection } from "../connection/connection";
 import { buckets, growth, parseMetrics, quantile, sum, type Samples } from "./metrics";
 import { fetchNode } from "../connection/session";
@@ -130,7 +131,8 @@ export function withPoint(points: Point[], point: Point): Point[] {
   const last = points[points.length - 1];
   const pause = last && point.at_s - last.at_s > figure_age_max_ms / 1000;
   const between = pause ? [{ ...last, at_s: last.at_s + interval_ms / 1000, nodes: no_nodes }] : [];
-  return [...points, ...between, point].slice(-points_max);
+  // Points are in the future after the browser's clock was set back.
+  return [...points.filter(({ at_s }) => at_s <= point.at_s), ...between, point].slice(-points_max);
 }
 
 async function look(base: string, store: string | undefined): Promise<Look | null> {
@@ -163,7 +165,7 @@ export function startFigures(): () => void {
     const { cluster, status } = connection.get();
     if (!cluster || status !== "connected" || document.visibilityState !== "visible") return;
     const nodes = new Map<number, NodeFigures>();
-    const is_first = Date.now() - collected_ms > figure_age_max_ms;
+    const is_first = ageMs(collected_ms) > figure_age_max_ms;
     collected_ms = Date.now();
     if (is_first) last.clear();
     await Promise.all(
@@ -185,7 +187,7 @@ export function startFigures(): () => void {
   let timer: ReturnType<typeof setInterval> | undefined;
   // Also after a pause: the page was hidden, or no node responded.
   const begin = () => {
-    if (Date.now() - collected_ms <= figure_age_max_ms || connection.get().status !== "connected") return;
+    if (ageMs(collected_ms) <= figure_age_max_ms || connection.get().status !== "connected") return;
     clearInterval(timer);
     timer = setInterval(() => void collect(), interval_ms);
     void collect();

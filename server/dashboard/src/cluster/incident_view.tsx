@@ -1,4 +1,5 @@
 // What is wrong, what users notice and what to do: whole in the Cluster view, as a banner in all others.
+import { ageMs, serverNow } from "../connection/clock";
 import { connection } from "../connection/connection";
 import { Command } from "../parts/command";
 import type { Step } from "../connection/commands";
@@ -17,7 +18,10 @@ function useIncidents(): Incident[] {
   const { status } = useStore(session);
   const list = useStore(all_stores);
   const stores = useManagesCluster() ? list.stores : [];
-  const found = findIncidents({ ...state, nodes, stores, with_token: status !== "open", now_ms: Date.now() });
+  // Certificates expire by the cluster's clock, so all times of incidents go by it.
+  const now_ms = serverNow();
+  const answered_at_ms = now_ms - ageMs(state.answered_at_ms);
+  const found = findIncidents({ ...state, nodes, stores, with_token: status !== "open", now_ms, answered_at_ms });
   noteSeen(found);
   return found;
 }
@@ -28,11 +32,12 @@ const seen_ms = new Map<string, number>();
 function noteSeen(found: Incident[]): void {
   const titles = new Set(found.map(({ title }) => title));
   for (const title of seen_ms.keys()) if (!titles.has(title)) seen_ms.delete(title);
-  for (const title of titles) if (!seen_ms.has(title)) seen_ms.set(title, Date.now());
+  for (const title of titles) if (!seen_ms.has(title)) seen_ms.set(title, serverNow());
 }
 
 function Since({ incident: { since_ms, title } }: { incident: Incident }) {
-  const now_ms = useNow(1000);
+  useNow(1000);
+  const now_ms = serverNow();
   if (since_ms === null) return null;
   const seen = seen_ms.get(title) ?? now_ms;
   return <span class="since">{since_ms ? `for ${span(now_ms - since_ms)}` : `for at least ${span(now_ms - seen)}`}</span>;

@@ -70,7 +70,7 @@ function useSurvey(): Survey | null {
     const look = async () => {
       const now = stampNow();
       const total = storeUsage(connection.get().cluster);
-      const is_due = !last || (now.at_ms - last.at_ms >= pause_min_ms && isOutdated(last, now) && mayRefresh());
+      const is_due = !last || (Math.abs(now.at_ms - last.at_ms) >= pause_min_ms && isOutdated(last, now) && mayRefresh());
       if (is_busy || !is_due || !total || !canCount() || connection.get().cluster?.suspended) return;
       is_busy = true;
       const next = await survey(readable, total, abort.signal);

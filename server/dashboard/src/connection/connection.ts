@@ -10,7 +10,7 @@ import { parseJson } from "cairn-client/names";
 import { Nodes } from "cairn-client/nodes";
 import { inStore, withQuery } from "cairn-client/requests";
 import { isNodeReady, memberBase, type Cluster } from "./api";
-import { noteServerTime } from "./clock";
+import { ageMs, noteServerTime } from "./clock";
 import { isSilent } from "./members";
 import { fetchThere, openSocket, watchPolicy } from "./reach";
 import { fetchNode, keepStore, renewOrStrand, session, sessionToken, signIn, updateRights, type Session } from "./session";
@@ -91,7 +91,7 @@ export function suspectRights(): void {
 /** No stream reports that a user has gained a right, so the page polls for it. */
 async function readRights(base: string): Promise<void> {
   const own = session.get().session;
-  if (!own?.roles || Date.now() - rights_read_ms < rights_interval_ms) return;
+  if (!own?.roles || ageMs(rights_read_ms) < rights_interval_ms) return;
   rights_read_ms = Date.now();
   const response = await fetchWithin(`${base}/v1/whoami`, poll_timeout_ms);
   if (!response.ok) return;
@@ -305,7 +305,7 @@ async function poll(): Promise<void> {
   const { status, cluster } = connection.get();
   // A failed reading is repeated later.
   if (status === "connected") await readRights(connection.get().base).catch(() => {});
-  if (status === "connected" && cluster && Date.now() - others_asked_ms >= others_interval_ms) await askOthers(cluster);
+  if (status === "connected" && cluster && ageMs(others_asked_ms) >= others_interval_ms) await askOthers(cluster);
 }
 
 /** No node would answer. */
@@ -323,7 +323,7 @@ export function startPolling(): () => void {
       const interval_ms = slow_count > 0 && connection.get().status === "connected" ? slow_poll_interval_ms : poll_interval_ms;
       await new Promise<void>((done) => {
         pollNow = done;
-        setTimeout(done, Math.max(100, interval_ms - (Date.now() - began)));
+        setTimeout(done, Math.max(100, interval_ms - ageMs(began)));
       });
     }
   };

@@ -4,6 +4,7 @@ import { pause } from "cairn-client/attempt";
 import { hasStatus } from "cairn-client/error";
 import type { StreamOptions } from "cairn-client/opening";
 import type { Change } from "cairn-client/stream";
+import { ageMs } from "./clock";
 import { problemText, type Cluster } from "./api";
 import { cairn, connection, suspectRights } from "./connection";
 import { mayRead } from "./rights";
@@ -43,7 +44,7 @@ export function bytesOfChange({ name, value, previous }: Change): number {
 /** A moment old, but usually there at once. */
 export async function recentIndex(signal: AbortSignal): Promise<number> {
   const { cluster, answered_at_ms } = connection.get();
-  return cluster && Date.now() - answered_at_ms < poll_age_ms_max ? cluster.applied_index : newestIndex(signal);
+  return cluster && ageMs(answered_at_ms) < poll_age_ms_max ? cluster.applied_index : newestIndex(signal);
 }
 
 /** Asks a node from where on streams have everything that comes. */
@@ -158,7 +159,7 @@ export class Feed<Item> {
       return undefined;
     }
     this.failing_since_ms ??= Date.now();
-    this.show(Date.now() - this.failing_since_ms < broken_after_ms ? "connecting" : "broken");
+    this.show(ageMs(this.failing_since_ms) < broken_after_ms ? "connecting" : "broken");
     return signedIn();
   }
 

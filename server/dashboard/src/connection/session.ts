@@ -2,9 +2,11 @@
 //
 // It is only in memory. A cookie that scripts can't read gets a new one from the node that this page is from. All tabs of
 // that node share the token.
+import { stopwatch } from "cairn-client/attempt";
 import { errorOf, hasStatus } from "cairn-client/error";
 import { parseJson } from "cairn-client/names";
 import { inStore, jsonRequest } from "cairn-client/requests";
+import { ageMs } from "./clock";
 import type { Cluster, NewToken } from "./api";
 import { chosen_store, isBusy, landOn, reloadWithoutStore } from "../base/place";
 import { fetchThere } from "./reach";
@@ -50,7 +52,13 @@ const first_tries_max = 15;
 
 export const session = new Store<SessionState>({ status: "open", session: null, failure: null });
 
-let renew_at_ms = 0;
+let isRenewalDue = () => true;
+
+function renewIn(wait_ms: number): void {
+  const waited = stopwatch();
+  isRenewalDue = () => waited() >= wait_ms;
+}
+
 let renewing: Promise<boolean> | null = null;
 let channel: BroadcastChannel | null = null;
 
@@ -124,7 +132,7 @@ function begin(next: Session): void {
   }
   const is_team = next.store !== undefined || !mayAdminister(next.grants);
   if (is_team && (next.roles || readablePrefixes(next.grants).length > 0)) landOn("values");
-  renew_at_ms = next.since_ms + (next.provisional ? retry_after_ms : renew_after_ms + Math.random() * renew_spread_ms);
+  renewIn((next.provisional ? retry_after_ms : renew_after_ms + Math.random() * renew_spread_ms) - ageMs(next.since_ms));
   session.set({ status: "active", session: next, failure: null });
 }
 
@@ -155,7 +163,7 @@ export async function signIn(token?: string): Promise<void> {
   if (known) {
     begin({ token, name: "", grants: [{ access: "admin" }], store: known.store, since_ms: Date.now(), provisional: true });
     // The views need the token's real grants soon after the store is resumed.
-    if (known.suspended) renew_at_ms = 0;
+    if (known.suspended) renewIn(0);
     return;
   }
   if (!response.ok) throw await errorOf(response);
@@ -204,7 +212,7 @@ async function renewOrAsk(): Promise<boolean | null> {
 /** After a 401 for a request with the token `used`: whether it is worth another try. */
 async function recover(used: string | undefined): Promise<boolean> {
   const current = session.get().session;
-  if (current && current.token === used && Date.now() - current.since_ms < new_for_ms) {
+  if (current && current.token === used && ageMs(current.since_ms) < new_for_ms) {
     await pause(new_wait_ms);
     return true;
   }
@@ -261,8 +269,8 @@ export async function signOut(): Promise<void> {
 async function renewInTime(): Promise<void> {
   const { status } = session.get();
   if (status === "stranded") await renewOrAsk();
-  if (status !== "active" || Date.now() < renew_at_ms) return;
-  renew_at_ms = Date.now() + retry_after_ms;
+  if (status !== "active" || !isRenewalDue()) return;
+  renewIn(retry_after_ms);
   // Whatever comes of it, the old token is used until it is refused.
   await renew().catch(() => {});
 }

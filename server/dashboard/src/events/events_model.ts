@@ -4,15 +4,14 @@
 // The list starts with the latest writes, and continues with them after a time in which nobody saw it or too much
 // happened. What it leaves out is a hole, which is read when somebody asks. A stream has no times and authors, so it
 // only says when to read again.
-import { pause } from "cairn-client/attempt";
-import type { ChangeFilter, ChangesPage } from "cairn-client/changes";
+import { pause, stopwatch } from "cairn-client/attempt";
+import { heldMoment, type ChangeFilter, type ChangesPage } from "cairn-client/changes";
 import { hasStatus, isMissing, maySucceedLater } from "cairn-client/error";
 import { Allowance } from "../base/allowance";
 import { Store } from "../base/store";
-import { serverNow } from "../connection/clock";
 import { cairn } from "../connection/connection";
 import { Feed, keptModel, newestIndex, response_bytes, type FeedOptions } from "../connection/feed";
-import { earliestMs, fixedMoment, isIndex } from "../past/moments";
+import { earliestMs, isDuration, isIndex } from "../past/moments";
 import { bytesOfChanges, historyProblem, readChanges } from "../past/reading";
 import { eventCount, takePage, type Entry, type Hole, type Write } from "../past/timeline";
 import { containsWords } from "../base/value_rows";
@@ -64,16 +63,14 @@ export class EventsModel {
   private shown = AbortSignal.abort();
   private untrimmed_events = 0;
   private unasked_bytes = 0;
-  private readonly since: string;
-  private readonly until: string;
+  /** Durations in the search count back from its start. */
+  private readonly age = stopwatch();
   private readonly flood = new Allowance(flood_bytes_per_s, flood_burst_bytes, flood_pause_s_max);
 
   constructor(
     readonly prefix: string,
     private readonly search: Search,
   ) {
-    this.since = fixedMoment(search.since, serverNow());
-    this.until = fixedMoment(search.until, serverNow());
     this.feed = new Feed(
       prefix,
       (options) => this.follow(options),
@@ -97,7 +94,7 @@ export class EventsModel {
     while (true) {
       const writes = await this.readLatest(options);
       yield writes;
-      if (this.until) return await new Promise((_, fail) => signal.addEventListener("abort", fail));
+      if (this.search.until) return await new Promise((_, fail) => signal.addEventListener("abort", fail));
       // With a filter for an author, the writes of all others end the wait, too.
       if (writes.length > 0 || was_woken) await pause(Math.max(writes.length > 0 ? read_interval_ms : retry_after_ms, this.flood.wait_ms), signal);
       signal.throwIfAborted();
@@ -118,8 +115,8 @@ export class EventsModel {
   private async readLatest({ signal, onConnection }: FeedOptions): Promise<Write[]> {
     while (true) {
       try {
-        const newest = this.until && this.has_begun ? 0 : await newestIndex(signal);
-        const hole: Hole = { type: "unread", after: this.seen, quiet_until: this.quiet_until, index: newest, until: this.until || newest };
+        const newest = this.search.until && this.has_begun ? 0 : await newestIndex(signal);
+        const hole: Hole = { type: "unread", after: this.seen, quiet_until: this.quiet_until, index: newest, until: this.search.until || newest };
         const writes = newest > this.seen ? await this.fill(hole, signal) : [];
         this.failure = "";
         void onConnection?.(null);
@@ -188,7 +185,8 @@ export class EventsModel {
   }
 
   private async readPage({ after, until, cursor, begun, index }: Hole, signal: AbortSignal): Promise<ChangesPage> {
-    const filter: ChangeFilter = { prefix: this.prefix, by: this.search.by || undefined, since: after || this.since || undefined, until };
+    const since = after || heldMoment(this.search.since, this.age()) || undefined;
+    const filter: ChangeFilter = { prefix: this.prefix, by: this.search.by || undefined, since, until };
     const is_large = begun !== undefined && begun.events.length >= page_changes;
     // The index is one that some node has applied, so no quorum has to confirm it.
     const more = { after: cursor, limit: is_large ? long_page_changes : page_changes, consistency: "local", min_index: Math.max(1, index) };
@@ -223,7 +221,8 @@ export class EventsModel {
 
   /** Later reads go on from `seen`, but `since` can be in the future. */
   private isAfterSince({ index, at_ms }: Write): boolean {
-    return isIndex(this.since) ? index > Number(this.since) : !(at_ms < earliestMs(this.since));
+    const { since } = this.search;
+    return isIndex(since) ? index > Number(since) : isDuration(since) || !(at_ms < earliestMs(since));
   }
 
   /** The oldest entries become a hole. What a paused list shows stays. */

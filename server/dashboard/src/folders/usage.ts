@@ -45,7 +45,7 @@ export function stampNow(): Stamp {
 
 /** Most writes that leave the totals as they are leave every folder so, too: renewals, for example. */
 export function isOutdated(then: Stamp, now: Stamp): boolean {
-  const age_ms = now.at_ms - then.at_ms;
+  const age_ms = Math.abs(now.at_ms - then.at_ms);
   return then.totals !== now.totals ? age_ms >= refresh_min_ms : then.index !== now.index && age_ms >= same_totals_ms;
 }
 

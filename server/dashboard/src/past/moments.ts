@@ -12,6 +12,8 @@ const whole_second = ".9999999999Z";
 /** The first millisecond that a time covers. */
 export const earliestMs = (time: string) => Date.parse(time.replace(whole_second, "Z"));
 
+export const isDuration = (moment: string) => duration.test(moment);
+
 export const isIndex = (moment: string) => /^\d{1,15}$/.test(moment);
 
 /** Null for a day or a time that doesn't exist, such as one that daylight saving time skips. */

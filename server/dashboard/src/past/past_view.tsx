@@ -20,7 +20,7 @@ import { VirtualList, type Column } from "../parts/virtual_list";
 import { formatPlace, goTo, openValue, type Place } from "../base/place";
 import { folderRow, levelName, rowOf, type Row } from "../base/value_rows";
 import { MomentField } from "./filter_field";
-import { fixedMoment, isIndex, momentLabel, timeText } from "./moments";
+import { fixedMoment, isDuration, isIndex, momentLabel, timeText } from "./moments";
 import { PastPanel } from "./past_panel";
 import { ReadFailure } from "./read_failure";
 import { readChanges, useRead } from "./reading";
@@ -198,6 +198,15 @@ function PastFolder({ place, trail }: { place: Place; trail: Trail }) {
   );
 }
 
+/** A duration becomes a time, or an index if the cluster's clock has jumped, so that all folders show one moment. */
+async function pinnedMoment(prefix: string, duration: string, signal: AbortSignal): Promise<string> {
+  const indexAt = async (at: string) => (await readPage({ prefix, at, details: "true", keys_only: "true", limit: 1 }, signal)).index;
+  // This response also corrects serverNow().
+  const index = await indexAt(duration);
+  const time = fixedMoment(duration, serverNow());
+  return (await indexAt(time).catch(() => null)) === index ? time : String(index ?? duration);
+}
+
 export function PastView({ place }: { place: Place }) {
   const { prefix, at } = place;
   const may_read = mayRead(useGrants(), prefix);
@@ -206,13 +215,22 @@ export function PastView({ place }: { place: Place }) {
   useEffect(() => {
     if (document.activeElement === document.body) document.getElementById("main")?.focus();
   }, [at]);
+  const pinning = useRef<AbortController>();
+  useEffect(() => () => pinning.current?.abort(), [at]);
+  const choose = async (moment: string) => {
+    pinning.current?.abort();
+    const { signal } = (pinning.current = new AbortController());
+    // After a failure, the list shows the error.
+    const pinned = isDuration(moment) ? await pinnedMoment(prefix, moment, signal).catch(() => moment) : moment;
+    if (!signal.aborted) goTo({ at: pinned });
+  };
   const copy = () => copyAndTell(curlLine(connection.get().base, { method: "GET", path: withQuery("/v1/values", { prefix, at }) }));
   return (
     <section aria-label="Values">
       <div class="bar place-bar past-bar">
         <Crumbs place={place} />
         <span class="spacer" />
-        <MomentField label="As of" placeholder="now" value={at} onChange={(moment) => goTo({ at: fixedMoment(moment, serverNow()) })} />
+        <MomentField label="As of" placeholder="now" value={at} onChange={(moment) => void choose(moment)} />
         <button type="button" onClick={() => goTo({ at: "" })}>
           Back to now
         </button>

@@ -3,6 +3,7 @@ import { withQuery } from "cairn-client/requests";
 import { storeOf, type StoreInfo } from "cairn-client/stores";
 import { Store } from "../base/store";
 import { problemText } from "../connection/api";
+import { ageMs } from "../connection/clock";
 import { cairn, connection } from "../connection/connection";
 import { mayAdminister } from "../connection/rights";
 import { session } from "../connection/session";
@@ -66,7 +67,7 @@ export function startStorePolling(): () => void {
     const { grants = null, store } = session.get().session ?? {};
     if (status !== "connected" || !has_stores || store || !mayAdminister(grants)) return;
     const interval_ms = Math.min(interval_ms_max, Math.max(interval_ms_min, all_stores.get().stores.length * interval_ms_per_store));
-    if (Date.now() - requested_at_ms >= interval_ms || cluster?.suspended !== was_suspended) void loadStores();
+    if (ageMs(requested_at_ms) >= interval_ms || cluster?.suspended !== was_suspended) void loadStores();
     was_suspended = cluster?.suspended;
   });
 }
