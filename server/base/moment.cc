@@ -164,6 +164,10 @@ std::optional<Moment> parse_moment(std::string_view text, std::int64_t now_utc_n
                                 : *utc_ns};
 }
 
+bool is_duration_moment(std::string_view text) {
+    return parse_moment(text, 0).value_or(Moment()).ago_ns.has_value();
+}
+
 std::optional<Moment> parse_local_moment(std::string_view text, std::int64_t now_utc_ns,
                                          std::string* cause) {
     if (const std::optional<Moment> moment = parse_moment(text, now_utc_ns)) {

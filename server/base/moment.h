@@ -27,6 +27,8 @@ struct Moment {
 // milliseconds, so such a time means the end of its millisecond. None if it is something else.
 std::optional<Moment> parse_moment(std::string_view text, std::int64_t now_utc_ns);
 
+bool is_duration_moment(std::string_view text);
+
 // For the command line: also "14:05", "14:05:30", "2026-12-26" and "2026-12-26 14:05" in the local
 // time zone. A time without a date is the last one before `now_utc_ns`. It also reads
 // what local_time_text() writes. Those with seconds cover that whole second, so a printed time

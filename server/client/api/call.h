@@ -58,7 +58,7 @@ Response<typename Request::Result> call(Endpoints& endpoints, const Request& req
     }
     const Repeat repeat = options.is_harmless ? Repeat::harmless : Request::repeat;
     Response<typename Request::Result> response{
-        endpoints.ask(request.http(), repeat, options.wait, options.is_last)};
+        endpoints.ask([&] { return request.http(); }, repeat, options.wait, options.is_last)};
     if constexpr (!std::is_same_v<typename Request::Result, NoResult>) {
         if (response && !response->read(parse_json(response.asked.reply.body))) {
             mark_malformed(response.asked);

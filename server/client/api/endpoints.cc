@@ -10,6 +10,7 @@
 #include "server/base/printable.h"
 #include "server/client/api/encoding.h"
 #include "server/client/api/reason.h"
+#include "server/client/api/stopwatch.h"
 
 namespace cairn::client {
 namespace {
@@ -190,28 +191,35 @@ bool Endpoints::next(Asked& asked, milliseconds least_left) {
     return false;
 }
 
-Asked Endpoints::ask(const server::HttpQuestion& question, Repeat repeat, milliseconds extra,
-                     bool (*is_last)(const Asked&)) {
+Asked Endpoints::ask(const std::function<server::HttpQuestion()>& question, Repeat repeat,
+                     milliseconds extra, bool (*is_last)(const Asked&)) {
     begin();
     give_up_at_ += extra;
     // A write without time for its response would end as "unknown", although nothing was changed.
     const milliseconds least_left =
         repeat == Repeat::harmless ? milliseconds(0) : std::min(write_attempt_min, timeout_ / 4);
     Asked asked;
+    // Clock stops while this machine sleeps, but the nodes go on, and forget the idempotency key.
+    const auto is_too_late = [&, age = Stopwatch()] {
+        return asked.verdict.unknown &&
+               std::chrono::nanoseconds(age.at_most_ns()) > timeout_ + extra;
+    };
     while (true) {
         const auto left = std::chrono::duration_cast<milliseconds>(give_up_at_ - Clock::now());
         const milliseconds patience = std::max(std::min(attempt_ + extra, left), milliseconds(1));
-        server::HttpQuestion sent = question;
+        server::HttpQuestion sent = question();
         if (extra.count() == 0) {
             add_deadline(server_deadline(patience), sent);
         }
         asked.endpoint = current();
-        asked.reply =
-            client_.ask(asked.endpoint, sent,
-                        {.timeout = patience, .answer_bytes_max = answer_bytes_max, .stop = stop_});
+        asked.reply = client_.ask(asked.endpoint, sent,
+                                  {.timeout = patience,
+                                   .answer_bytes_max = answer_bytes_max,
+                                   .stop = stop_,
+                                   .is_too_late = is_too_late});
         asked.verdict = judge(asked.reply, repeat, asked.verdict.unknown);
         if (!asked.verdict.again || (is_last != nullptr && is_last(asked)) ||
-            !next(asked, least_left)) {
+            !next(asked, least_left) || is_too_late()) {
             return asked;
         }
     }

@@ -8,6 +8,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <stop_token>
@@ -91,10 +92,14 @@ class Endpoints {
     bool next(Asked& asked, std::chrono::milliseconds least_left = std::chrono::milliseconds(0));
 
     // `extra` is how much longer the server may take because the request tells it to wait. No other
-    // node is tried after a response for which `is_last` returns true.
-    Asked ask(const server::HttpQuestion& question, Repeat repeat,
+    // node is tried after a response for which `is_last` returns true. Each attempt calls
+    // `question`.
+    Asked ask(const std::function<server::HttpQuestion()>& question, Repeat repeat,
               std::chrono::milliseconds extra = std::chrono::milliseconds(0),
               bool (*is_last)(const Asked&) = nullptr);
+    Asked ask(const server::HttpQuestion& question, Repeat repeat) {
+        return ask([&] { return question; }, repeat);
+    }
 
  private:
     std::vector<server::Endpoint> endpoints_;

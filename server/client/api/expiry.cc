@@ -8,7 +8,6 @@
 
 #include "fsm/text.h"
 #include "server/base/base64.h"
-#include "server/base/clock.h"
 #include "server/base/duration.h"
 #include "server/base/percent.h"
 #include "server/base/printable.h"
@@ -79,23 +78,40 @@ Asked rewrite_by_copying(const std::string& name, std::uint64_t index, const std
 }  // namespace
 
 NodeClock::NodeClock(const server::HttpReply& reply) {
-    constexpr std::int64_t second_ns = 1000 * server::ns_per_ms;
+    if (const std::optional<std::int64_t> now_ns = server::parse_rfc3339(reply.now)) {
+        start_.utc_ns = *now_ns;
+        return;
+    }
     std::tm parts{};
     if (::strptime(reply.date.c_str(), "%a, %d %b %Y %H:%M:%S GMT", &parts) == nullptr ||
         parts.tm_year < 70 || parts.tm_year > 300) {
         return;
     }
-    const std::int64_t ahead_ns = ::timegm(&parts) * second_ns - server::system_clock().utc_ns();
+    const std::int64_t ahead_ns = ::timegm(&parts) * server::ns_per_s - start_.utc_ns;
     // The header has whole seconds. If this machine's clock agrees with it, that is more exact.
-    if (ahead_ns > 0 || ahead_ns < -2 * second_ns) {
-        ahead_ns_ = ahead_ns + second_ns / 2;
+    if (ahead_ns > 0 || ahead_ns < -2 * server::ns_per_s) {
+        start_.utc_ns += ahead_ns + server::ns_per_s / 2;
     }
 }
 
 std::optional<std::string> NodeClock::ttl_until(std::int64_t expire_ns) const {
-    const std::int64_t left_ms =
-        (expire_ns - (server::system_clock().utc_ns() + ahead_ns_)) / server::ns_per_ms;
+    const std::int64_t left_ms = (expire_ns - utc_ns()) / server::ns_per_ms;
     return left_ms > 0 ? std::optional(fmt::format("{}ms", left_ms)) : std::nullopt;
+}
+
+Asked ask_for_time(Endpoints& endpoints, const Json& token) {
+    const Json& grants = member_of(token, "grants");
+    ListValues list{.limit = 1, .keys_only = true, .with_details = true, .consistency = {"local"}};
+    for (const Json& grant : grants) {
+        if (!bytes_of(grant, "name")) {
+            list.prefix = name_of(grant, "prefix") + name_of(grant, "from");
+            return call(endpoints, list).asked;
+        }
+    }
+    return grants.empty()
+               ? call(endpoints, list).asked
+               : call(endpoints, GetValue{.name = name_of(grants.front()), .with_details = true})
+                     .asked;
 }
 
 Response<WrittenValue> rewrite_value(const std::string& name, std::uint64_t index,

@@ -11,18 +11,23 @@
 
 namespace cairn::client {
 
-// The time of day of a node. Values expire by that clock, and this machine's may be wrong.
+// The cluster's time of day. Values expire by that clock, and this machine's may be wrong.
 class NodeClock {
  public:
-    // From the Date header of a response that has just come. Without one, it is this machine's.
+    // From a response that has just come: its Cairn-Now, or else its Date, which is only that
+    // node's clock. Without both, it is this machine's.
     explicit NodeClock(const server::HttpReply& reply);
 
+    std::int64_t utc_ns() const { return start_.utc_ns + start_.elapsed_ns(); }
     // The time until `expire_ns` (UTC) as the API takes it. None: it is over.
     std::optional<std::string> ttl_until(std::int64_t expire_ns) const;
 
  private:
-    std::int64_t ahead_ns_ = 0;
+    Stopwatch start_;
 };
+
+// Reads something that `token` of GetIdentity may read, because only reads return Cairn-Now.
+Asked ask_for_time(Endpoints& endpoints, const Json& token);
 
 // Replaces the content of `name` if it has this index, and keeps its expiry
 // and lease. Also works with nodes that lack `keep_expiry`, or else fails without a change.

@@ -131,6 +131,10 @@ template <class Stream>
 Task exchange(Stream& stream, HttpTransfer& transfer) {
     HttpReply& reply = transfer.reply;
     const http::request<http::string_body> request = make_request(transfer);
+    if (transfer.patience.is_too_late && transfer.patience.is_too_late()) {
+        reply.failure = "it is too late for a safe retry";
+        co_return;
+    }
     reply.may_have_arrived = true;
     const auto [write_error, written] = co_await http::async_write(stream, request, as_value);
     // A server that refuses a body may have responded before it was sent completely.
@@ -150,6 +154,7 @@ Task exchange(Stream& stream, HttpTransfer& transfer) {
     }
     reply.status = parser.get().result_int();
     reply.date = std::string(parser.get()[http::field::date]);
+    reply.now = std::string(parser.get()["Cairn-Now"]);
     reply.content_type = std::string(parser.get()[http::field::content_type]);
     reply.node = std::string(parser.get()["Cairn-Node"]);
     reply.is_standby = parser.get()["Cairn-Member"] == "false";

@@ -50,6 +50,7 @@ struct HttpReply {
     bool has_stores = false;  // the header Vary says that the cluster has several
     std::string node = {};    // the header Cairn-Node
     bool is_standby = false;  // the header Cairn-Member says that the node is in no cluster
+    std::string now = {};     // the header Cairn-Now: the cluster's clock
 };
 
 struct HttpPatience {
@@ -61,6 +62,7 @@ struct HttpPatience {
     // Both end the request, whatever it is doing.
     std::chrono::steady_clock::time_point end_at = std::chrono::steady_clock::time_point::max();
     std::stop_token stop;
+    std::function<bool()> is_too_late = {};  // called after connecting; true: nothing is sent
 };
 
 // Gets a part of a body. False ends the request.

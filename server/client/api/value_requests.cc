@@ -5,6 +5,7 @@
 
 #include "server/base/base64.h"
 #include "server/base/duration.h"
+#include "server/base/moment.h"
 #include "server/base/name_check.h"
 #include "server/base/rfc3339.h"
 #include "server/client/api/reason.h"
@@ -59,6 +60,16 @@ void explain_missing_route(Asked& asked, std::string_view ability) {
     if (asked.verdict.exit_status == exit_not_found) {
         mark_too_old(asked, ability);
     }
+}
+
+// Nodes count a duration back from each request, so it must grow to mean the same moment.
+std::string held_moment(const std::string& moment, const std::optional<Stopwatch>& age) {
+    const auto ago_ns = server::parse_moment(moment, 0).value_or(server::Moment()).ago_ns;
+    if (!ago_ns || !age) {
+        return moment;
+    }
+    const std::int64_t held_ns = std::min(*ago_ns + age->elapsed_ns(), server::duration_max_ns);
+    return server::format_duration(held_ns);
 }
 
 }  // namespace
@@ -239,8 +250,8 @@ bool ChangePage::read(const Json& json) {
 HttpQuestion ListChanges::http() const {
     std::string target = "/v1/changes";
     add_if_given("prefix", prefix, target);
-    add_if_given("since", since, target);
-    add_if_given("until", until, target);
+    add_if_given("since", held_moment(since, age), target);
+    add_if_given("until", held_moment(until, age), target);
     add_if_given("by", by, target);
     add_limit(limit, page_names_max, target);
     add_if_given("keys_only", keys_only ? "true" : "", target);
@@ -259,7 +270,7 @@ bool ForgetResult::read(const Json& json) {
 }
 
 HttpQuestion Forget::http() const {
-    return json_request("POST", "/v1/cluster/forget", {{"before", before}});
+    return json_request("POST", "/v1/cluster/forget", {{"before", held_moment(before, age)}});
 }
 
 void Forget::explain(Asked& asked) const {

@@ -13,6 +13,7 @@
 
 #include "server/client/api/call.h"
 #include "server/client/api/encoding.h"
+#include "server/client/api/stopwatch.h"
 namespace cairn::client {
 
 struct StoredValue {
@@ -209,6 +210,7 @@ struct ListChanges {
     bool keys_only = false;
     Consistency consistency = {};
     std::string after = {};
+    std::optional<Stopwatch> age = {};  // durations count back from its start
 
     server::HttpQuestion http() const;
     void explain(Asked& asked) const;
@@ -225,6 +227,7 @@ struct Forget {
     using Result = ForgetResult;
     static constexpr Repeat repeat = Repeat::keyed;
     std::string before;
+    std::optional<Stopwatch> age = {};  // a duration counts back from its start
 
     server::HttpQuestion http() const;
     void explain(Asked& asked) const;

@@ -24,7 +24,7 @@ std::string confirm_backups(const SavedTimes& saved, const Endpoints& endpoints)
             request.ages_ms[server::hexadecimal(founding_id)] =
                 (server::system_clock().steady_ns() - steady_ns) / server::ns_per_ms;
         }
-        asked = nodes.ask(request.http(), Repeat::harmless, {},
+        asked = nodes.ask([&] { return request.http(); }, Repeat::harmless, {},
                           [](const Asked& /*asked*/) { return true; });
         if (asked.verdict.exit_status == exit_done || asked.reply.status == 404 ||
             problem_reason(asked.reply) == Reason::cluster_too_old) {

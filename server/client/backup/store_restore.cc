@@ -17,7 +17,6 @@
 #include "fsm/state_editor.h"
 #include "fsm/state_machine.h"
 #include "server/backup/stores.h"
-#include "server/base/moment.h"
 #include "server/base/parse_result.h"
 #include "server/base/printable.h"
 #include "server/base/random_number.h"
@@ -49,7 +48,7 @@ server::ParseResult<std::unique_ptr<raft::File>> open_backup(const StoreRestoreO
         return state ? make_backup(state->machine, state->cluster_id, "") : state.error();
     }
     server::RestoreSource source = server::read_restore_source(
-        options.backup_file, server::parse_moment(options.at, 0),
+        options.backup_file, options.at,
         options.from_store.empty() ? options.request.name : options.from_store, options.prefix);
     if (!source.backup) {
         return server::parse_error(source.error);

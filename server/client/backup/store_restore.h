@@ -6,6 +6,7 @@
 
 #include "raft/disk/file_system.h"
 #include "server/base/endpoint.h"
+#include "server/base/moment.h"
 #include "server/client/api/call.h"
 #include "server/client/api/cluster_requests.h"
 #include "server/client/session/session.h"
@@ -13,10 +14,10 @@ namespace cairn::client {
 
 struct StoreRestoreOptions {
     CreateStore request;
-    std::string backup_file;  // or a directory; "-" is standard input
-    std::string at;           // the moment to take from a directory; empty: the newest
-    std::string from_store;   // empty: the name in the request
-    std::string prefix;       // selects keys of an etcd snapshot
+    std::string backup_file;           // or a directory; "-" is standard input
+    std::optional<server::Moment> at;  // for a directory; none: the newest
+    std::string from_store;            // empty: the name in the request
+    std::string prefix;                // selects keys of an etcd snapshot
     std::optional<server::Endpoint> from_etcd;
 };
 

@@ -117,11 +117,22 @@ class ChangesCommand final : public ClusterCommand {
         add_consistency(app, request_.consistency);
     }
 
+    // Only the cluster's clock can compare a duration with a time.
+    bool needs_time() const override {
+        return !request_.since.empty() && !request_.until.empty() &&
+               server::is_duration_moment(request_.since) !=
+                   server::is_duration_moment(request_.until);
+    }
+
+    bool is_reversed() const {
+        const std::optional<server::Moment> since = server::parse_moment(request_.since, now_ns());
+        const std::optional<server::Moment> until = server::parse_moment(request_.until, now_ns());
+        return since && until && since->utc_ns.has_value() == until->utc_ns.has_value() &&
+               (since->index > until->index || since->earliest_ns() > until->utc_ns.value_or(0));
+    }
+
     void check(const CLI::App& /*app*/) override {
-        const std::optional<server::Moment> since = server::parse_moment(request_.since, 0);
-        const std::optional<server::Moment> until = server::parse_moment(request_.until, 0);
-        if (since && until && since->utc_ns.has_value() == until->utc_ns.has_value() &&
-            (since->index > until->index || since->earliest_ns() > until->utc_ns.value_or(0))) {
+        if (!needs_time() && is_reversed()) {
             throw CLI::ValidationError("--since", "is later than --until; swap them");
         }
         shown_.json = is_json();
@@ -134,6 +145,11 @@ class ChangesCommand final : public ClusterCommand {
     }
 
     int run(Session& session) override {
+        if (is_reversed()) {
+            complain("--since: is later than --until; swap them");
+            return exit_usage;
+        }
+        request_.age = Stopwatch();
         request_.limit +=
             request_.limit != 0 ? 1 : 0;  // the next change shows that a block is complete
         ChangeLog log(shown_);

@@ -5,11 +5,12 @@
 #include <utility>
 
 #include "server/base/base64.h"
-#include "server/base/clock.h"
+#include "server/base/duration.h"
 #include "server/base/moment.h"
 #include "server/base/parse_result.h"
 #include "server/base/printable.h"
 #include "server/client/api/cluster_requests.h"
+#include "server/client/api/expiry.h"
 #include "server/client/commands/connection_flags.h"
 #include "server/client/session/inherited.h"
 #include "server/client/session/sign_in.h"
@@ -60,7 +61,7 @@ void ClusterCommand::prepare(CLI::App& app, const server::Environment& environme
 
 int ClusterCommand::execute() {
     reserve_standard_streams();
-    std::ranges::for_each(messages_, complain);
+    std::ranges::for_each(std::exchange(messages_, {}), complain);
     if (is_curl_) {
         return printed(curl_line(connection_, *curl_request()));
     }
@@ -76,6 +77,9 @@ int ClusterCommand::execute() {
     Session session{
         connection_, {connection_.endpoints, connection_.timeout, *std::move(access)}, is_json_};
     if (const int status = sign_in(session); status != exit_done) {
+        return status;
+    }
+    if (const int status = read_cluster_time(session); status != exit_done) {
         return status;
     }
     if (writes() && !connection_.context.empty()) {
@@ -128,26 +132,61 @@ void ClusterCommand::decode_name(const CLI::App& app) {
 
 CLI::Option& ClusterCommand::add_moment(CLI::App& app, const std::string& option,
                                         std::string& moment, const std::string& help) {
-    const auto parse = [option, this](const std::string& text) -> server::ParseResult<std::string> {
-        const std::int64_t now_ns = server::system_clock().utc_ns();
-        std::string cause;
-        const std::optional<server::Moment> parsed =
-            server::parse_local_moment(text, now_ns, &cause);
-        if (!cause.empty()) {
-            return server::parse_error(server::in_quotes(text) + ": " + cause);
+    const auto parse = [&app, &moment, option, this](const std::string& text) {
+        // The cluster's clock decides whether 14:05 was today or yesterday.
+        if (text.find(':') <= 2 && server::parse_local_moment(text, now_ns_) &&
+            app.count("--curl") == 0) {
+            dateless_times_[option] = &moment;
+            return any_text(text);
         }
-        if (!parsed) {
-            return server::parse_error(server::in_quotes(text) +
-                                       " is not a moment; use an index, a time such as 14:05 or "
-                                       "'2026-12-26 14:05', or a duration such as 10m");
-        }
-        if (parsed->utc_ns && !server::parse_moment(text, now_ns)) {
-            messages_.push_back(option + " " + server::printable(text) + " means " +
-                                server::local_time_text(*parsed->utc_ns));
-        }
-        return server::ParseResult<std::string>(parsed->text());
+        return moment_text(option, text);
     };
     return add_option(app, option, "MOMENT", moment, parse, help);
+}
+
+server::ParseResult<std::string> ClusterCommand::moment_text(const std::string& option,
+                                                             const std::string& text) {
+    std::string cause;
+    const std::optional<server::Moment> parsed = server::parse_local_moment(text, now_ns_, &cause);
+    if (!cause.empty()) {
+        return server::parse_error(server::in_quotes(text) + ": " + cause);
+    }
+    if (!parsed) {
+        return server::parse_error(server::in_quotes(text) +
+                                   " is not a moment; use an index, a time such as 14:05 or "
+                                   "'2026-12-26 14:05', or a duration such as 10m");
+    }
+    if (parsed->utc_ns && !server::parse_moment(text, now_ns_)) {
+        messages_.push_back(option + " " + server::printable(text) + " means " +
+                            server::local_time_text(*parsed->utc_ns));
+    }
+    return any_text(parsed->ago_ns ? text : parsed->text());
+}
+
+int ClusterCommand::read_cluster_time(Session& session) {
+    if (dateless_times_.empty() && !needs_time()) {
+        return exit_done;
+    }
+    Asked asked = ask_for_time(session.endpoints, {});
+    if (asked.reply.status == 403) {
+        const auto identity = call(session.endpoints, GetIdentity());
+        asked = ask_for_time(session.endpoints, member_of(identity->all, "token"));
+    }
+    if (asked.reply.status == 0) {
+        return fail(session, asked);
+    }
+    // The cluster's time can be half a second behind, which must not turn "now" into yesterday.
+    now_ns_ = NodeClock(asked.reply).utc_ns() + (dateless_times_.empty() ? 0 : server::ns_per_s);
+    for (const auto& [option, moment] : dateless_times_) {
+        const server::ParseResult<std::string> text = moment_text(option, *moment);
+        if (!text) {
+            complain(option + ": " + text.error().text);
+            return exit_usage;
+        }
+        *moment = *text;
+    }
+    std::ranges::for_each(messages_, complain);
+    return exit_done;
 }
 
 }  // namespace cairn::client

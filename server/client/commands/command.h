@@ -4,11 +4,13 @@
 #pragma once
 
 #include <chrono>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "server/base/clock.h"
 #include "server/client/commands/commands.h"
 #include "server/client/commands/flags.h"
 #include "server/client/session/connection.h"
@@ -56,12 +58,19 @@ class ClusterCommand : public Command {
     void add_name(CLI::App& app, std::string& name);
     CLI::Option& add_prefix(CLI::App& app, std::string& name, const std::string& help);
 
-    // `moment` gets the text for requests. Standard error shows how a local time was interpreted.
+    // `moment` gets the text for requests before run(). A duration stays one, for the nodes to
+    // resolve. Standard error shows how a local time was interpreted.
     CLI::Option& add_moment(CLI::App& app, const std::string& option, std::string& moment,
                             const std::string& help);
+    // Whether run() uses now_ns(), the cluster's time at the start of the command.
+    virtual bool needs_time() const { return false; }
+    std::int64_t now_ns() const { return now_ns_; }
 
  private:
     void decode_name(const CLI::App& app);
+    server::ParseResult<std::string> moment_text(const std::string& option,
+                                                 const std::string& text);
+    int read_cluster_time(Session& session);
 
     Connection connection_;
     bool is_json_ = false;
@@ -69,6 +78,8 @@ class ClusterCommand : public Command {
     std::string* name_ = nullptr;
     bool is_name_base64_ = false;
     std::vector<std::string> messages_;  // for standard error
+    std::int64_t now_ns_ = server::system_clock().utc_ns();
+    std::map<std::string, std::string*> dateless_times_;  // by option
 };
 
 class CommandSet {

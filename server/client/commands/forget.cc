@@ -26,6 +26,7 @@ class ForgetCommand final : public ClusterCommand {
     bool writes() const override { return true; }
 
     int run(Session& session) override {
+        request_.age = Stopwatch();
         const auto erased = call(session.endpoints, request_);
         return report_response(session, erased.asked,
                                fmt::format("erased the history up to index {}\n", erased->index));

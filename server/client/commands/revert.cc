@@ -3,6 +3,7 @@
 #include <deque>
 #include <utility>
 
+#include "server/base/moment.h"
 #include "server/base/printable.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
@@ -84,6 +85,17 @@ class RevertCommand final : public ClusterCommand {
     bool writes() const override { return !options_.dry_run; }
 
     int run(Session& session) override {
+        // A duration would mean a later moment with each request.
+        if (server::is_duration_moment(moment_)) {
+            const auto page =
+                call(session.endpoints,
+                     ListValues{
+                         .prefix = as_folder(name_), .limit = 1, .keys_only = true, .at = moment_});
+            if (!page) {
+                return fail(session, page.asked);
+            }
+            moment_ = page->index ? std::to_string(*page->index) : moment_;
+        }
         try {
             return revert(session);
         } catch (const importing::Failure& failure) {

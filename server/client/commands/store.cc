@@ -280,7 +280,7 @@ class RestoreStoreCommand final : public StoreCommand {
             "Store to take from the backup, also a deleted one\n[default the one to restore]")
             .needs(&file);
         CLI::Option& to =
-            add_moment(app, "--to", options_.at,
+            add_moment(app, "--to", moment_,
                        "For a directory: an index, a time such as 14:05, or a duration "
                        "ago\nsuch as 10m\n[default the newest]");
         app.add_flag(
@@ -305,8 +305,14 @@ class RestoreStoreCommand final : public StoreCommand {
         }
     }
 
-    int run(Session& session) override { return restore_store(options_, session); }
+    bool needs_time() const override { return server::is_duration_moment(moment_); }
 
+    int run(Session& session) override {
+        options_.at = server::parse_moment(moment_, now_ns());
+        return restore_store(options_, session);
+    }
+
+    std::string moment_;
     StoreRestoreOptions options_;
 };
 

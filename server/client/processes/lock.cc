@@ -18,6 +18,7 @@
 #include "server/base/printable.h"
 #include "server/client/api/endpoints.h"
 #include "server/client/api/reason.h"
+#include "server/client/api/stopwatch.h"
 #include "server/client/api/stream.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/processes/child_process.h"
@@ -46,7 +47,7 @@ std::int64_t ttl_ns_of(const LockOptions& options) {
 
 struct Held {
     std::uint64_t index = 0;
-    std::int64_t since_ns = 0;  // when the request began
+    Stopwatch age;  // since the request began
 };
 
 // The lock's value: host and process id of its holder.
@@ -61,10 +62,10 @@ std::string holder_text(const LockOptions& options) {
 
 // Extends the value's time. Updates `held` if the verdict is exit_done.
 Verdict renew(const LockOptions& options, Held& held, Endpoints& endpoints) {
-    const std::int64_t began_ns = now_ns();
+    const Stopwatch age;
     const Asked asked = call(endpoints, RenewValue{options.name, options.ttl, held.index}).asked;
     if (asked.verdict.exit_status == exit_done) {
-        held.since_ns = began_ns;
+        held.age = age;
     }
     return asked.verdict;
 }
@@ -107,16 +108,16 @@ std::optional<Held> acquire(const LockOptions& options, std::int64_t give_up_at_
         .name = options.name, .bytes = holder, .ttl = options.ttl, .create = true};
     bool was_full = false;
     while (true) {
-        Held held{.since_ns = now_ns()};
+        Held held;
         const auto [asked, created] = call(endpoints, create);
         const Verdict& verdict = asked.verdict;
         const Json answer = parse_json(asked.reply.body);
         if (verdict.exit_status == exit_done) {
             held.index = created.index;
             // After a slow node, little of the value's time may be left, or none.
-            const bool is_late = now_ns() - held.since_ns >= times.renew_ns;
+            const bool is_late = held.age.at_most_ns() >= times.renew_ns;
             if (!(is_late && is_lost(renew(options, held, endpoints))) &&
-                now_ns() - held.since_ns < times.terminate_ns) {
+                held.age.at_most_ns() < times.terminate_ns) {
                 return held;
             }
             continue;
@@ -150,16 +151,22 @@ std::optional<Held> acquire(const LockOptions& options, std::int64_t give_up_at_
 }
 
 void set_deadline(const LockTimes& times, const Held& held, ChildProcess& child) {
-    child.set_deadline(held.since_ns + times.terminate_ns, held.since_ns + times.kill_ns);
+    const std::int64_t since_ns = now_ns() - held.age.at_most_ns();
+    child.set_deadline(since_ns + times.terminate_ns, since_ns + times.kill_ns);
 }
 
 // Runs until the stop token of `endpoints` ends it. If renewals fail, the deadline passes.
 void keep_renewing(const LockOptions& options, Held held, Endpoints endpoints,
                    ChildProcess& child) {
     const LockTimes times = lock_times(ttl_ns_of(options));
-    while (endpoints.pause(std::chrono::nanoseconds(
-        std::max(held.since_ns + times.renew_ns - now_ns(), times.renew_ns / 10)))) {
-        if (now_ns() - held.since_ns >= times.terminate_ns) {
+    // Short pauses, because they don't count sleep. After a jump of the wall clock, one renewal
+    // shows whether the clock was corrected or the machine was paused.
+    while (endpoints.pause(
+        std::chrono::nanoseconds(std::min(times.renew_ns / 10, server::ns_per_s)))) {
+        if (held.age.at_most_ns() < times.renew_ns) {
+            continue;
+        }
+        if (held.age.elapsed_ns() >= times.terminate_ns) {
             return;  // the command is being ended, so a renewal would only delay the next holder
         }
         if (is_lost(renew(options, held, endpoints))) {

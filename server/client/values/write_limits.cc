@@ -73,6 +73,14 @@ WriteLimits::WriteLimits(Endpoints& endpoints)
     }
 }
 
+const NodeClock& WriteLimits::clock() const {
+    if (!std::exchange(has_asked_for_time_, true)) {
+        const server::HttpReply reply = ask_for_time(endpoints_, token_).reply;
+        clock_ = reply.now.empty() ? clock_ : NodeClock(reply);
+    }
+    return clock_;
+}
+
 bool WriteLimits::may_write(std::string_view name, bool is_prefix) const {
     return token_grants(token_, "write", name, is_prefix);
 }
@@ -137,7 +145,7 @@ std::vector<Quota> WriteLimits::quotas() {
 }
 
 bool WriteLimits::expires_soon(std::int64_t expire_ns) const {
-    return !clock_.ttl_until(expire_ns - short_ttl_ns);
+    return !clock().ttl_until(expire_ns - short_ttl_ns);
 }
 
 bool WriteLimits::may_free(const std::string& prefix, std::uint64_t bytes) {

@@ -42,7 +42,8 @@ class WriteLimits {
     // Throws RequestFailure if no node responds, or the token is invalid.
     explicit WriteLimits(Endpoints& endpoints);
 
-    const NodeClock& clock() const { return clock_; }
+    // The first call sends a request.
+    const NodeClock& clock() const;
     bool may_write(std::string_view name, bool is_prefix = false) const;
 
     // Returns none if an older node accepts `needed_bytes`. Such a node is sent a write of `name`
@@ -60,7 +61,8 @@ class WriteLimits {
  private:
     Endpoints& endpoints_;
     Asked cluster_;
-    NodeClock clock_;
+    mutable NodeClock clock_;
+    mutable bool has_asked_for_time_ = false;
     Json token_;  // has no grants if they are unknown, or no token is required
 };
 
