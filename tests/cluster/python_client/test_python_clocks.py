@@ -1,7 +1,8 @@
 """The Python client on a machine that sleeps or is paused."""
 import threading
 
-from process_clock import SLEEP, STANDSTILLS, ProcessClock, losing_first_response
+from client import wait_until
+from process_clock import HOUR, SLEEP, SLEEP_AND_CORRECTION, STANDSTILLS, ProcessClock, losing_first_response
 from python_programs import output_of, program
 from stand_in import StandIn
 
@@ -34,8 +35,8 @@ def test_a_retry_is_not_sent_after_sleep_while_connecting(directory):
         assert (output_of(process), len(node.asked)) == (["unknown"], 1)
 
 
-def test_a_lock_is_invalid_after_a_standstill(cluster, name, directory):
-    for number, standstill in enumerate(STANDSTILLS):
+def test_a_lock_is_invalid_after_sleep(cluster, name, directory):
+    for number, standstill in enumerate((SLEEP, SLEEP_AND_CORRECTION)):
         clock = ProcessClock(directory)
         with program(cluster.nodes, f"""
                 with cairn.lock("{name}/{number}", ttl="10m") as lock:
@@ -45,6 +46,22 @@ def test_a_lock_is_invalid_after_a_standstill(cluster, name, directory):
             process.stdout.readline()
             clock.shift(*standstill)
             assert output_of(process) == ["False"], standstill
+
+
+def test_a_jump_of_the_wall_clock_ends_a_lock_only_if_it_is_gone(cluster, name, directory):
+    clock, client = ProcessClock(directory), cluster.leader().client()
+    with program(cluster.nodes, f"""
+            with cairn.lock("{name}", ttl="10m") as lock:
+                print("held", flush=True)
+                print(lock.wait_lost(60), flush=True)
+                os._exit(0)""", **clock.environment) as process:
+        process.stdout.readline()
+        expire = client.get(name).json["expire"]
+        clock.shift(HOUR)
+        wait_until(lambda: client.get(name).json["expire"] != expire, 30, "the lock is renewed")
+        client.delete(name)
+        clock.shift(2 * HOUR)
+        assert process.stdout.readline().strip() == "True"
 
 
 def test_a_heartbeat_from_before_sleep_confirms_nothing(directory):

@@ -33,15 +33,18 @@ if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_close_inherited_sockets)
 
 
-def stopwatch() -> Callable[[], float]:
+def stopwatch(counts_jumps: bool = True) -> Callable[[], float]:
     """Counts the seconds that may have passed on the nodes.
 
     The monotonic clock stops while the machine sleeps, and only the wall clock may show that a virtual machine was paused.
+    Without `counts_jumps`, the wall clock counts only on systems where no other clock shows sleep.
     """
     def steady() -> float:
         return time.clock_gettime(time.CLOCK_BOOTTIME) if hasattr(time, "CLOCK_BOOTTIME") else time.monotonic()
 
     steady_start, wall_start = steady(), time.time()
+    if not counts_jumps and hasattr(time, "CLOCK_BOOTTIME"):
+        return lambda: steady() - steady_start
     return lambda: max(steady() - steady_start, time.time() - wall_start)
 
 

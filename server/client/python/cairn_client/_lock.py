@@ -26,7 +26,7 @@ class Lock:
         self._holder = bytes_of("holder", holder)
         self._body = put_body(holder, ttl, create=True)
         self._pid, self._has_ended = 0, False
-        self._age = stopwatch()  # since the last successful request was first sent
+        self._age = stopwatch(counts_jumps=False)  # since the last successful request was first sent
         self._undecided_key: dict[str, str] | None = None  # of a request that may have taken the lock
         self._failure: Exception | None = None
 
@@ -48,7 +48,7 @@ class Lock:
         self._pid = os.getpid()
         try:
             self._acquire(wait_seconds)
-            threading.Thread(target=self._keep, name="cairn-lock", daemon=True).start()
+            threading.Thread(target=self._keep, args=(stopwatch(),), name="cairn-lock", daemon=True).start()
         except BaseException:
             self._release(_CLEANUP_SECONDS)
             raise
@@ -91,7 +91,7 @@ class Lock:
         """Returns False if the lock expired before the response arrived."""
         # With a new key, the lock from an attempt with an unknown outcome would block its own holder.
         if is_first := self._undecided_key is None:
-            self._undecided_key, self._age = new_key(), stopwatch()
+            self._undecided_key, self._age = new_key(), stopwatch(counts_jumps=False)
         try:
             self.index = self._nodes.call("PUT", self._path, self._seconds, self._body, self._undecided_key)["index"]
             if self._age() >= self._ttl_seconds / 4:  # a failover has used up part of the TTL
@@ -125,18 +125,19 @@ class Lock:
             raise ConflictError("It has another holder.", 412, "CONFLICT")
 
     def _renew(self, seconds: float) -> Callable[[], float]:
-        age = stopwatch()
+        age = stopwatch(counts_jumps=False)
         self._nodes.call("PATCH", self._path, seconds, {"ttl": self._body["ttl"]}, if_match(self.index))
         self._check_holder(seconds)
         return age
 
-    def _keep(self) -> None:
+    def _keep(self, waited: Callable[[], float]) -> None:
         interval_seconds = self._ttl_seconds / 4
         while not self.wait_lost(min(interval_seconds / 6, 1)):  # short waits, because they don't count sleep
-            if self._age() < interval_seconds:
+            # After a jump of the wall clock, a renewal shows whether the clock was corrected or the machine was paused.
+            if max(self._age(), waited()) < interval_seconds:
                 continue
             try:
-                self._age, self._failure = self._renew(interval_seconds), None
+                waited, self._age, self._failure = stopwatch(), self._renew(interval_seconds), None
             except Exception as error:  # also from the function that returns the token
                 if not self._has_ended:
                     log.warning("Can't renew the lock %r: %s", self.name, error)
