@@ -178,11 +178,14 @@ void encode_transaction(const server::v1::Transaction& transaction, std::string&
     command.AppendToString(&out);
 }
 
-void encode_clock(std::optional<std::int64_t> utc_offset_ns, std::string& out) {
+void encode_clock(std::optional<std::int64_t> utc_offset_ns, std::string& out,
+                  bool is_after_outage) {
     server::v1::Command command;
     server::v1::ClockCommand& clock = *command.mutable_clock();
     if (utc_offset_ns) {
         clock.set_utc_offset_ns(*utc_offset_ns);
+        clock.set_cause(is_after_outage ? server::v1::ClockStep::OUTAGE
+                                        : server::v1::ClockStep::CHANGE);
     }
     command.AppendToString(&out);
 }

@@ -66,7 +66,9 @@ bool grows_tokens(std::string_view command);
 // The token that it revokes, or 0.
 TokenId token_revoked_by(std::string_view command);
 
-void encode_clock(std::optional<std::int64_t> utc_offset_ns, std::string& out);
+// `is_after_outage` counts only with an offset; see ClockStep in history.proto.
+void encode_clock(std::optional<std::int64_t> utc_offset_ns, std::string& out,
+                  bool is_after_outage = false);
 // For administrators; see StateMachine::forgotten_index(). The entry `index` has been applied.
 void encode_forget(Index index, std::string& out);
 void encode_version(Version version, std::string& out);

@@ -2,6 +2,7 @@
 raft_core_library = static_library(
   'raft_core',
   files(
+    'core/cluster_clock.cc',
     'core/configuration.cc',
     'core/configuration_change.cc',
     'core/core.cc',

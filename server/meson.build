@@ -114,6 +114,7 @@ node_sources = history_sources + store_sources + files(
   'node/peers/position_exchange.cc',
   'node/peers/quiescence.cc',
   'node/peers/shared_heartbeat.cc',
+  'node/resources/clock_saver.cc',
   'node/resources/commit_saver.cc',
   'node/resources/disk_monitor.cc',
   'node/resources/history_space.cc',

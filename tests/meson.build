@@ -130,6 +130,7 @@ test_files = {
     'unit/server/hand_over_test.cc',
     'unit/server/history_index_test.cc',
     'unit/server/history_test.cc',
+    'unit/server/history_timeline_test.cc',
     'unit/server/http_client_test.cc',
     'unit/server/import_test.cc',
     'unit/server/http_session_test.cc',

@@ -5,6 +5,7 @@
 #include <variant>
 #include <vector>
 
+#include "raft/core/cluster_clock.h"
 #include "raft/core/configuration.h"
 #include "raft/core/types.h"
 
@@ -31,12 +32,14 @@ struct RequestVote {
     // The receiver's data directory according to the candidate's configuration; 0: unknown. A node
     // with another one refuses.
     std::uint64_t voter_disk_id = 0;
+    ClockReading clock = {};  // the sender's log time, which raft::Node adds and reads
 };
 
 struct RequestVoteReply {
     Header header;
     bool pre_vote = false;
-    bool granted = false;  // a granted pre-vote has the request's term in its header
+    bool granted = false;     // a granted pre-vote has the request's term in its header
+    ClockReading clock = {};  // as in the request
 };
 
 // AppendEntries (paper §5.3); without entries it is a heartbeat.

@@ -6,13 +6,26 @@
 
 namespace cairn::raft {
 
+namespace {
+
+ClockReading* voter_clock_in(Message& message) {
+    if (auto* const request = std::get_if<RequestVote>(&message)) {
+        return &request->clock;
+    }
+    auto* const reply = std::get_if<RequestVoteReply>(&message);
+    return reply == nullptr ? nullptr : &reply->clock;
+}
+
+}  // namespace
+
 Node::Node(Core core, Storage& storage, Transport& transport, NodeHandler& handler,
            std::int64_t steady_ns)
     : core_(std::move(core)),
       storage_(storage),
       transport_(transport),
       handler_(handler),
-      clock_(core_.log().last_stamp_ns(), steady_ns) {}
+      clock_(last_entry(), steady_ns),
+      steady_ns_(steady_ns) {}
 
 void Node::on_message(Message message, std::int64_t steady_ns) {
     const Header header = header_of(message);
@@ -26,13 +39,55 @@ void Node::on_message(Message message, std::int64_t steady_ns) {
         leader_clock_ns = chunk->leader_clock_ns;
     }
     note_heard(header.from, steady_ns);
-    core_.set_clock(clock_.now_ns(steady_ns));
+    const LogPosition last = last_entry();
+    if (const ClockReading* const reading = voter_clock_in(message);
+        reading != nullptr && !core_.is_leader() && core_.configuration().contains(header.from) &&
+        header.founding_id == core_.configuration().founding_id) {
+        clock_.catch_up(*reading, last, steady_ns);
+        clock_senders_.insert(header.from);
+    }
+    if (const auto* const vote = std::get_if<RequestVoteReply>(&message);
+        vote != nullptr && vote->pre_vote && vote->granted && awaits_clocks(steady_ns)) {
+        return;  // like a lost message
+    }
+    const bool is_snapshot = std::holds_alternative<InstallSnapshot>(message);
+    update_clock(steady_ns);
     core_.step(std::move(message));
     const bool from_leader = header.group == core_.options().group &&
                              core_.leader_id() == header.from && core_.term() == header.term;
-    if (from_leader && leader_clock_ns > 0 && leader_clock_ns <= stamp_ns_max) {
-        clock_.observe(leader_clock_ns, steady_ns);
+    // The leader's clock must not measure entries that the leader doesn't have.
+    const bool has_its_log = last.term == header.term || is_snapshot || last != last_entry();
+    if (from_leader && has_its_log && leader_clock_ns > 0 && leader_clock_ns <= stamp_ns_max) {
+        clock_.observe(header.term, leader_clock_ns, steady_ns);
     }
+}
+
+void Node::resume_clock(const ClockReading& saved, std::optional<std::int64_t> down_ns_max,
+                        std::int64_t steady_ns) {
+    clock_.resume(saved, down_ns_max, last_entry(), steady_ns);
+    awaits_clocks_until_ns_ = INT64_MAX;
+}
+
+// Restarted nodes could elect each other before they hear the one voter that has kept counting.
+bool Node::awaits_clocks(std::int64_t steady_ns) {
+    constexpr std::int64_t wait_ns_max = 1'000'000'000;
+    awaits_clocks_until_ns_ = std::min(awaits_clocks_until_ns_, steady_ns + wait_ns_max);
+    return clock_.has_gap() && steady_ns < awaits_clocks_until_ns_ &&
+           std::ranges::any_of(
+               transport_.peers(),
+               [this](const PeerStatus& peer) {
+                   return (peer.connected || peer.heard) &&
+                          core_.configuration().is_voter(peer.id) &&
+                          !clock_senders_.contains(peer.id);
+               });
+}
+
+void Node::update_clock(std::int64_t steady_ns) {
+    steady_ns_ = steady_ns;
+    if (core_.is_leader()) {
+        clock_.observe(core_.term(), clock_.now_ns(steady_ns), steady_ns);
+    }
+    core_.set_clock(clock_.now_ns(steady_ns));
 }
 
 bool Node::on_receiving(NodeId peer, bool entries, std::int64_t steady_ns) {
@@ -46,8 +101,8 @@ bool Node::on_shared_heartbeat(NodeId from, Term term, Index commit_index, std::
         return false;
     }
     note_heard(from, steady_ns);
-    if (clock_ns > 0 && clock_ns <= stamp_ns_max) {
-        clock_.observe(clock_ns, steady_ns);
+    if (core_.log().last_term() == term && clock_ns > 0 && clock_ns <= stamp_ns_max) {
+        clock_.observe(term, clock_ns, steady_ns);
     }
     return true;
 }
@@ -58,6 +113,7 @@ void Node::on_shared_heartbeat_reply(NodeId from, Term term, std::int64_t steady
 }
 
 void Node::set_silence(NodeId peer, int ticks, std::int64_t steady_ns) {
+    update_clock(steady_ns);  // the group has had no ticks
     core_.set_silence(peer, ticks);
     if (ticks < core_.options().election_timeout_ticks) {
         note_heard(peer, steady_ns);
@@ -65,7 +121,7 @@ void Node::set_silence(NodeId peer, int ticks, std::int64_t steady_ns) {
 }
 
 void Node::on_tick(std::int64_t steady_ns) {
-    core_.set_clock(clock_.now_ns(steady_ns));
+    update_clock(steady_ns);
     core_.set_steady_time(steady_ns);
     core_.tick();
 }
@@ -85,12 +141,12 @@ void Node::on_peer_disconnected(NodeId peer) {
 }
 
 ProposeResult Node::propose(std::span<const Payload> payloads, std::int64_t steady_ns) {
-    core_.set_clock(clock_.now_ns(steady_ns));
+    update_clock(steady_ns);
     return core_.propose(payloads);
 }
 
 ChangeResult Node::change_configuration(const Configuration& next, std::int64_t steady_ns) {
-    core_.set_clock(clock_.now_ns(steady_ns));
+    update_clock(steady_ns);
     return core_.change_configuration(next);
 }
 
@@ -119,7 +175,10 @@ bool Node::process(bool may_apply) {
                          std::move(ready_.entries), ready_.checkpoint});
         ready_.entries = {};
     }
-    for (const Message& message : ready_.messages) {
+    for (Message& message : ready_.messages) {
+        if (ClockReading* const reading = voter_clock_in(message)) {
+            *reading = clock_.best_reading(steady_ns_);
+        }
         transport_.send(message);
     }
     transport_.flush();

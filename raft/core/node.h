@@ -8,51 +8,18 @@
 // committed entries and reads to the handler.
 #pragma once
 
-#include <algorithm>
 #include <cstdint>
 #include <map>
+#include <optional>
+#include <set>
 #include <span>
 
+#include "raft/core/cluster_clock.h"
 #include "raft/core/core.h"
 #include "raft/core/storage.h"
 #include "raft/core/transport.h"
 
 namespace cairn::raft {
-
-// Log time: the clock by which the leader timestamps entries. It advances like a steady clock,
-// whatever the wall clock does, and timestamps never decrease, even after a leader change or
-// restart.
-//
-// Every node follows the leader's clock: the last time that it heard, plus steady time since. So no
-// node is ahead of the leader it heard, and deadlines are never reached early. They may be reached
-// late, by the time that messages take. While no node runs, log time stands still. (LogCabin's
-// cluster time; thesis §6.3.)
-class ClusterClock {
- public:
-    // Log time is `start_ns` at the steady time `steady_ns`.
-    ClusterClock(std::int64_t start_ns, std::int64_t steady_ns)
-        : base_ns_(start_ns), base_steady_ns_(steady_ns), last_ns_(start_ns) {}
-
-    // Log time now. Never decreases, except through observe().
-    std::int64_t now_ns(std::int64_t steady_ns) {
-        last_ns_ = std::max(last_ns_, base_ns_ + (steady_ns - base_steady_ns_));
-        return last_ns_;
-    }
-
-    // The leader says that log time is `told_ns`. That counts even if it is earlier than this
-    // clock: entries must be measured by the clock that timestamped them, and drift must not add
-    // up.
-    void observe(std::int64_t told_ns, std::int64_t steady_ns) {
-        last_ns_ = told_ns;
-        base_ns_ = told_ns;
-        base_steady_ns_ = steady_ns;
-    }
-
- private:
-    std::int64_t base_ns_;
-    std::int64_t base_steady_ns_;
-    std::int64_t last_ns_;
-};
 
 // Called during process().
 class NodeHandler {
@@ -132,15 +99,22 @@ class Node {
     const Core& core() const { return core_; }
     // The batch that is being written; 0: none.
     Sequence persisting() const { return persisting_; }
-    std::int64_t log_time_ns(std::int64_t steady_ns) { return clock_.now_ns(steady_ns); }
+    const ClusterClock& clock() const { return clock_; }
+    std::int64_t log_time_ns(std::int64_t steady_ns) const { return clock_.now_ns(steady_ns); }
     // For a new group, before its first election: log time was `log_ns` at `steady_ns`.
     void set_log_time(std::int64_t log_ns, std::int64_t steady_ns) {
-        clock_.observe(log_ns, steady_ns);
+        clock_.observe(core_.term(), log_ns, steady_ns);
     }
+    // Call this before the first message; see ClusterClock::resume().
+    void resume_clock(const ClockReading& saved, std::optional<std::int64_t> down_ns_max,
+                      std::int64_t steady_ns);
     // Steady time of the last message from a member; 0: none yet.
     std::int64_t last_heard_ns(NodeId peer) const;
 
  private:
+    LogPosition last_entry() const { return core_.log().position_at(core_.log().last_index()); }
+    void update_clock(std::int64_t steady_ns);
+    bool awaits_clocks(std::int64_t steady_ns);
     void note_heard(NodeId peer, std::int64_t steady_ns);
     void tell_configuration();
 
@@ -149,6 +123,10 @@ class Node {
     Transport& transport_;
     NodeHandler& handler_;
     ClusterClock clock_;
+    std::int64_t steady_ns_;  // at the last update_clock()
+    // After a restart: the voters that have sent their time, and the end of the wait for the rest.
+    std::set<NodeId> clock_senders_;
+    std::int64_t awaits_clocks_until_ns_ = 0;
     Ready ready_;
     Sequence persisting_ = 0;
     std::map<NodeId, std::int64_t> heard_;  // members only

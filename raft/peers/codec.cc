@@ -105,6 +105,13 @@ class FrameWriter {
     std::uint32_t checksum_ = 0;
 };
 
+void to_wire(const ClockReading& reading, v1::ClockReading& fields) {
+    fields.set_term(reading.term);
+    fields.set_heard_ns(reading.heard_ns);
+    fields.set_now_ns(reading.now_ns);
+    fields.set_has_gap(reading.has_gap);
+}
+
 void to_wire(const RequestVote& message, v1::PeerMessage& wire) {
     v1::RequestVote& fields = *wire.mutable_request_vote();
     fields.set_last_log_index(message.last_log_index);
@@ -112,12 +119,14 @@ void to_wire(const RequestVote& message, v1::PeerMessage& wire) {
     fields.set_pre_vote(message.pre_vote);
     fields.set_leadership_transfer(message.leadership_transfer);
     fields.set_voter_disk_id(message.voter_disk_id);
+    to_wire(message.clock, *fields.mutable_clock());
 }
 
 void to_wire(const RequestVoteReply& message, v1::PeerMessage& wire) {
     v1::RequestVoteReply& fields = *wire.mutable_request_vote_reply();
     fields.set_pre_vote(message.pre_vote);
     fields.set_granted(message.granted);
+    to_wire(message.clock, *fields.mutable_clock());
 }
 
 void to_wire(const AppendEntries& message, v1::PeerMessage& wire) {
@@ -177,17 +186,25 @@ void to_wire(const InstallSnapshotReply& message, v1::PeerMessage& wire) {
     fields.set_next_offset(message.next_offset);
 }
 
+ClockReading from_wire(const v1::ClockReading& fields) {
+    return {fields.term(), fields.heard_ns(), fields.now_ns(), fields.has_gap()};
+}
+
 RequestVote from_wire(const v1::RequestVote& fields) {
     return {.header = {},
             .last_log_index = fields.last_log_index(),
             .last_log_term = fields.last_log_term(),
             .pre_vote = fields.pre_vote(),
             .leadership_transfer = fields.leadership_transfer(),
-            .voter_disk_id = fields.voter_disk_id()};
+            .voter_disk_id = fields.voter_disk_id(),
+            .clock = from_wire(fields.clock())};
 }
 
 RequestVoteReply from_wire(const v1::RequestVoteReply& fields) {
-    return {.header = {}, .pre_vote = fields.pre_vote(), .granted = fields.granted()};
+    return {.header = {},
+            .pre_vote = fields.pre_vote(),
+            .granted = fields.granted(),
+            .clock = from_wire(fields.clock())};
 }
 
 AppendEntries from_wire(const v1::AppendEntries& fields) {

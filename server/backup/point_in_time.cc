@@ -107,7 +107,7 @@ history::StampedTime locate_in_backup(const BackupDirectory& directory, const Mo
     }
     const BackupFile oldest = directory.bases().empty() ? BackupFile() : directory.bases().front();
     return directory.timeline()
-        .find(*moment.utc_ns, {oldest.last, oldest.time_ns})
+        .find(*moment.utc_ns, {oldest.last, oldest.time_ns}, moment.ago_ns.has_value())
         .value_or(history::StampedTime{.last = 0});
 }
 

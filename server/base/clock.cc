@@ -1,6 +1,7 @@
 #include "server/base/clock.h"
 
 #include <ctime>
+#include <fstream>
 
 namespace cairn::server {
 
@@ -16,6 +17,14 @@ class SystemClock final : public Clock {
  public:
     std::int64_t steady_ns() override { return read_ns(CLOCK_BOOTTIME); }
     std::int64_t utc_ns() override { return read_ns(CLOCK_REALTIME); }
+    std::uint64_t boot_id() override {
+        static const std::uint64_t id = [] {
+            std::uint64_t first_digits = 0;
+            std::ifstream("/proc/sys/kernel/random/boot_id") >> std::hex >> first_digits;
+            return first_digits;
+        }();
+        return id;
+    }
 };
 
 }  // namespace

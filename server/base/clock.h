@@ -10,8 +10,10 @@ class Clock {
     virtual ~Clock() = default;
     // For deadlines and the log's time: never goes back, and advances while the machine sleeps.
     virtual std::int64_t steady_ns() = 0;
-    // The wall clock, since 1970; may jump. Only for display.
+    // The wall clock, since 1970; may jump. Only for times of day.
     virtual std::int64_t utc_ns() = 0;
+    // Processes with the same id have the same steady clock; 0: unknown.
+    virtual std::uint64_t boot_id() { return 0; }
 };
 
 // The machine's clocks (CLOCK_BOOTTIME, CLOCK_REALTIME).

@@ -1,6 +1,7 @@
 #include "server/history/timeline.h"
 
 #include <algorithm>
+#include <functional>
 
 #include "server/base/duration.h"
 
@@ -14,23 +15,131 @@ std::int64_t clamped_ns(WideNs ns) {
     return static_cast<std::int64_t>(std::clamp<WideNs>(ns, INT64_MIN, INT64_MAX));
 }
 
-WideNs distance_ns(WideNs one, WideNs other) {
-    return std::max(one, other) - std::min(one, other);
+WideNs magnitude_ns(WideNs ns) {
+    return std::max(ns, -ns);
 }
 
 }  // namespace
 
 // The entries from one step up to the next.
-struct Timeline::Period {
+struct ClockPeriod {
     fsm::Index first = 0;
     fsm::Index last = UINT64_MAX;
     WideNs begin_ns = 0;  // its first and last stamp
     WideNs end_ns = INT64_MAX;
     WideNs shift_ns = 0;  // the sum of all steps before it
     WideNs error_ns = 0;  // how far its stamps are ahead of the true time
+    WideNs guess_ns = 0;  // the part of that error that the steps don't prove
+    server::v1::ClockStep::Cause cause = {};
 
     bool shows(WideNs stamp_ns) const { return begin_ns <= stamp_ns && stamp_ns <= end_ns; }
+    // Whether no time has passed since the previous period.
+    bool is_continuous() const { return cause == server::v1::ClockStep::CHANGE; }
+    // The sum of the steps since `earlier` that remains after the corrections.
+    WideNs gap_ns(const ClockPeriod& earlier) const {
+        return shift_ns - error_ns - (earlier.shift_ns - earlier.error_ns);
+    }
+    bool overlaps(const ClockPeriod& earlier) const { return gap_ns(earlier) < -server::ns_per_s; }
 };
+
+namespace {
+
+using Trust = Timeline::Trust;
+
+constexpr std::int64_t hour_ns = 3600 * server::ns_per_s;
+// Limits the searches for a correction.
+constexpr std::size_t wrong_periods_max = 16;
+
+// If the clock returns to that of the first period, this corrects the periods in between. Returns
+// the position of the next trusted period.
+std::size_t correct_return(std::span<ClockPeriod> periods, bool crosses_outages) {
+    WideNs lasted_ns = 0;
+    for (std::size_t next = 2; next < std::min(periods.size(), 2 + wrong_periods_max); ++next) {
+        if (!crosses_outages && !(periods[1].is_continuous() && periods[next].is_continuous())) {
+            break;
+        }
+        lasted_ns += periods[next - 1].end_ns - periods[next - 1].begin_ns;
+        // A restart adds its outage to a jump, so the return may be inexact. But steps that are far
+        // apart and only similar are more likely unrelated.
+        const WideNs tolerance_ns =
+            std::min<WideNs>(magnitude_ns(periods[1].gap_ns(periods[0])) / 8,
+                             lasted_ns < hour_ns ? INT64_MAX : server::ns_per_s);
+        if (magnitude_ns(periods[next].gap_ns(periods[0])) <= tolerance_ns) {
+            for (ClockPeriod& wrong : periods.subspan(1, next - 1)) {
+                wrong.guess_ns = crosses_outages ? wrong.gap_ns(periods[0]) : 0;
+                wrong.error_ns += wrong.gap_ns(periods[0]);
+            }
+            return next;
+        }
+    }
+    return 1;
+}
+
+void correct_returns(std::span<ClockPeriod> periods, bool crosses_outages) {
+    while (!periods.empty()) {
+        periods = periods.subspan(correct_return(periods, crosses_outages));
+    }
+}
+
+// The second period may follow an outage. Its clock was wrong if it began before the first ended,
+// and went forward later. It probably was wrong if it was set soon.
+void correct_boot_clock(std::span<ClockPeriod> periods, Trust trust) {
+    WideNs lasted_ns = 0;
+    for (std::size_t next = 2; next < std::min(periods.size(), 2 + wrong_periods_max); ++next) {
+        lasted_ns += periods[next - 1].end_ns - periods[next - 1].begin_ns;
+        const WideNs behind_ns = -periods[1].gap_ns(periods[0]);
+        const bool was_behind = behind_ns > 60 * server::ns_per_s;  // less may be drift
+        const bool is_early = lasted_ns < std::max<WideNs>(hour_ns, behind_ns);
+        if (!periods[next].is_continuous() &&
+            !(was_behind && (is_early || trust == Trust::most_behind))) {
+            return;
+        }
+        const bool is_trusted = trust == Trust::most_behind ? periods[next].gap_ns(periods[1]) < 0
+                                                            : trust != Trust::first && is_early;
+        if ((was_behind || is_trusted) && !periods[next].overlaps(periods[0])) {
+            for (ClockPeriod& wrong : periods.subspan(1, next - 1)) {
+                wrong.error_ns -= periods[next].gap_ns(wrong);
+            }
+        }
+    }
+}
+
+// If the last period overlaps the one before, looks for a jump that the reboot has taken back.
+void correct_jump_before_boot(std::span<ClockPeriod, 3> periods) {
+    if (periods[1].is_continuous() && periods[2].overlaps(periods[1]) &&
+        !periods[2].overlaps(periods[0])) {
+        periods[1].guess_ns = periods[1].gap_ns(periods[0]);
+        periods[1].error_ns += periods[1].guess_ns;
+    }
+}
+
+// Moves the periods so that no time passes at a continuous step. The previous outage takes the
+// difference, unless it is too short or `keeps_outages` is set. Then all earlier periods move too.
+void close_gaps(std::span<ClockPeriod> periods, bool keeps_outages) {
+    WideNs moved_ns = 0;
+    WideNs all_moved_ns = 0;
+    for (std::size_t next = periods.size() - 1; next > 0; --next) {
+        const WideNs gap_ns = periods[next].gap_ns(periods[next - 1]);
+        if (!periods[next].is_continuous() &&
+            (keeps_outages || gap_ns - all_moved_ns < -server::ns_per_s)) {
+            all_moved_ns = moved_ns;
+        }
+        moved_ns = periods[next].is_continuous() ? gap_ns : all_moved_ns;
+        periods[next - 1].error_ns -= moved_ns;
+        periods[next - 1].guess_ns -= moved_ns;
+    }
+}
+
+// A duration counts back from the present, so no period may overlap the next one.
+void remove_overlaps(std::span<ClockPeriod> periods) {
+    for (std::size_t next = periods.size() - 1; next > 0; --next) {
+        const WideNs overlap_ns = std::max<WideNs>(-periods[next].gap_ns(periods[next - 1]), 0);
+        periods[next - 1].error_ns += overlap_ns;
+        periods[next - 1].guess_ns += overlap_ns;
+    }
+}
+
+}  // namespace
 
 std::optional<server::v1::ClockStep> clock_step_of(const Record& record) {
     if (record.is_event()) {
@@ -44,7 +153,7 @@ std::optional<server::v1::ClockStep> clock_step_of(const Record& record) {
 }
 
 void Timeline::add(const server::v1::ClockStep& step) {
-    insert({step.index(), step.before_ns(), step.after_ns()});
+    insert({step.index(), step.before_ns(), step.after_ns(), step.cause()});
 }
 
 void Timeline::add(const Timeline& other) {
@@ -63,8 +172,8 @@ void Timeline::insert(const Step& step) {
     }
 }
 
-std::vector<Timeline::Period> Timeline::periods() const {
-    std::vector<Period> all(1);
+std::vector<ClockPeriod> Timeline::periods(Trust trust) const {
+    std::vector<ClockPeriod> all(1);
     for (const Step& step : steps_) {
         all.back().last = step.index - 1;
         all.back().end_ns = step.before_ns;
@@ -72,53 +181,38 @@ std::vector<Timeline::Period> Timeline::periods() const {
         if (step.before_ns == 0) {
             all.clear();
         }
-        all.push_back({.first = step.index, .begin_ns = step.after_ns, .shift_ns = shift_ns});
+        all.push_back({.first = step.index,
+                       .begin_ns = step.after_ns,
+                       .shift_ns = shift_ns,
+                       .cause = step.cause});
     }
-    for (std::size_t trusted = 0; trusted < all.size();) {
-        trusted = correct_after(all, trusted);
+    correct_returns(all, false);
+    for (std::size_t next = 1; next < all.size(); ++next) {
+        if (!all[next].is_continuous()) {
+            correct_boot_clock(std::span(all).subspan(next - 1), trust);
+            if (next >= 2) {
+                correct_jump_before_boot(std::span(all).subspan(next - 2).first<3>());
+            }
+        }
     }
+    correct_returns(all, true);
     return all;
 }
 
-// If the clock returns to that of a trusted period, this sets the error of the periods in between.
-// Returns the next trusted period.
-std::size_t Timeline::correct_after(std::vector<Period>& periods, std::size_t trusted) {
-    constexpr std::size_t wrong_periods_max = 16;
-    constexpr std::int64_t hour_ns = 3600 * server::ns_per_s;
-    const WideNs shift_ns = periods[trusted].shift_ns;
-    const std::size_t end = std::min(periods.size(), trusted + 2 + wrong_periods_max);
-    WideNs lasted_ns = 0;
-    for (std::size_t next = trusted + 2; next < end; ++next) {
-        lasted_ns += periods[next - 1].end_ns - periods[next - 1].begin_ns;
-        // A restart adds its outage to a jump, so the return may be inexact. But steps that are far
-        // apart and only similar are more likely unrelated.
-        const WideNs tolerance_ns =
-            std::min<WideNs>(distance_ns(periods[trusted + 1].shift_ns, shift_ns) / 8,
-                             lasted_ns < hour_ns ? INT64_MAX : server::ns_per_s);
-        if (distance_ns(periods[next].shift_ns, shift_ns) <= tolerance_ns) {
-            for (std::size_t wrong = trusted + 1; wrong < next; ++wrong) {
-                periods[wrong].error_ns = periods[wrong].shift_ns - shift_ns;
-            }
-            return next;
-        }
-    }
-    return trusted + 1;
-}
-
 std::optional<StampedTime> Timeline::find(std::int64_t utc_ns, const fsm::TimedCursor& oldest,
-                                          bool is_relative) const {
-    std::vector<Period> all = periods();
+                                          bool is_relative, Trust trust) const {
+    std::vector<ClockPeriod> all = periods(trust);
     if (all.front().first == 0 && oldest.place.index <= all.front().last) {
         all.front().begin_ns = oldest.time_ns;
     }
-    // A duration counts back from the present, so no period may overlap the next one.
-    for (std::size_t next = all.size() - 1; is_relative && next > 0; --next) {
-        Period& period = all[next - 1];
-        period.error_ns =
-            std::max(period.error_ns, period.end_ns - all[next].begin_ns + all[next].error_ns);
+    if (is_relative ? trust != Trust::all : trust == Trust::last) {
+        close_gaps(all, trust == Trust::first || trust == Trust::most_behind);
+    }
+    if (is_relative) {
+        remove_overlaps(all);
     }
     auto found = std::ranges::find_if(
-        all, [utc_ns](const Period& each) { return each.shows(utc_ns + each.error_ns); });
+        all, [utc_ns](const ClockPeriod& each) { return each.shows(utc_ns + each.error_ns); });
     if (found == all.end()) {  // the time is in an outage, or before all periods
         found = all.begin();
         for (auto each = all.begin(); each != all.end(); ++each) {
@@ -130,17 +224,26 @@ std::optional<StampedTime> Timeline::find(std::int64_t utc_ns, const fsm::TimedC
         return std::nullopt;
     }
     // A printed time stands for the end of its second, which can be after the end of its period.
-    const auto repeats = [utc_ns](const Period& each) {
+    const auto repeats = [utc_ns](const ClockPeriod& each) {
         return each.begin_ns <= utc_ns && utc_ns < each.end_ns + server::ns_per_s;
     };
-    return StampedTime{
-        found->first, found->last, clamped_ns(stamp_ns),
-        !is_relative && std::any_of(found + (found->error_ns < 0 ? 0 : 1), all.end(), repeats)};
+    // Beyond an outage, a duration rests on wall clocks. One of them may call these changes newer.
+    const auto may_be_newer = [utc_ns](const ClockPeriod& each) {
+        return each.guess_ns > server::ns_per_s &&
+               utc_ns < each.end_ns - each.error_ns + each.guess_ns;
+    };
+    const bool is_in_doubt =
+        is_relative
+            ? !std::all_of(found + 1, all.end(), std::mem_fn(&ClockPeriod::is_continuous)) &&
+                  std::any_of(all.begin(), found + 1, may_be_newer)
+            : std::any_of(found + (found->error_ns < 0 ? 0 : 1), all.end(), repeats);
+    return StampedTime{found->first, found->last, clamped_ns(stamp_ns), is_in_doubt};
 }
 
 fsm::TimedCursor Timeline::corrected(const fsm::TimedCursor& stamped) const {
-    const std::vector<Period> all = periods();
-    const Period& period = *std::ranges::lower_bound(all, stamped.place.index, {}, &Period::last);
+    const std::vector<ClockPeriod> all = periods(Trust::likely);
+    const ClockPeriod& period =
+        *std::ranges::lower_bound(all, stamped.place.index, {}, &ClockPeriod::last);
     const WideNs stamp_ns = stamped.place.index < period.first
                                 ? period.begin_ns
                                 : std::max<WideNs>(stamped.time_ns, period.begin_ns);
@@ -155,6 +258,26 @@ std::int64_t Timeline::elapsed_ns(const fsm::TimedCursor& from, const fsm::Timed
         }
     }
     return clamped_ns(to.time_ns - begin_ns);
+}
+
+std::int64_t Timeline::shift_ns(fsm::Index from, fsm::Index to) const {
+    WideNs sum_ns = 0;
+    for (auto step = std::ranges::upper_bound(steps_, from, {}, &Step::index);
+         step != steps_.end() && step->index <= to; ++step) {
+        sum_ns += step->before_ns == 0 ? 0 : WideNs{step->after_ns} - step->before_ns;
+    }
+    return clamped_ns(sum_ns);
+}
+
+void Timeline::keep_expiry_times(std::span<fsm::Event> events, fsm::Index present) const {
+    for (fsm::Event& event : events) {
+        for (fsm::Value* value : {&event.value, event.prev_value ? &*event.prev_value : nullptr}) {
+            if (value != nullptr && value->deadline_ns != 0) {
+                value->deadline_ns =
+                    clamped_ns(WideNs{value->deadline_ns} - shift_ns(event.at_index, present));
+            }
+        }
+    }
 }
 
 }  // namespace cairn::history

@@ -1,5 +1,6 @@
 #include "server/node/node_host.h"
 
+#include <cstdlib>
 #include <utility>
 
 #include <spdlog/spdlog.h>
@@ -190,8 +191,13 @@ void NodeHost::tick() {
     }
     metadata_.set_limits(resources_.memory.set_limits(members_.limits));
     peers_.quiescence.tick(steady_ns_);
-    stores_.for_each_awake(
-        [&, utc_ns = node_.clock.utc_ns()](Replica& replica) { replica.tick(steady_ns_, utc_ns); });
+    const std::int64_t utc_ns = node_.clock.utc_ns();
+    if (std::abs(utc_ns - steady_ns_ - boot_utc_ns_) > ClockKeeper::utc_tolerance_ns) {
+        boot_utc_ns_ = utc_ns - steady_ns_;
+        // Idle stores would keep the wrong time of day until their next turn.
+        stores_.for_each([](Replica& replica) { replica.request_turn(); });
+    }
+    stores_.for_each_awake([&](Replica& replica) { replica.tick(steady_ns_, utc_ns); });
     const bool wants_leaderships =
         !is_stopping_ && members_.disks.is_healthy(metadata_.core().id()) && have_stores_caught_up_;
     if (peers_.heartbeat.tick(wants_leaderships, !have_stores_caught_up_, steady_ns_) &&
@@ -211,6 +217,7 @@ void NodeHost::tend_stores() {
     follower_.tick();
     resources_.memory.tick(steady_ns_);
     resources_.commits.tick(steady_ns_);
+    resources_.clocks.tick(steady_ns_);
     health_.tick(steady_ns_);
     catalog_.creator.tick();
     catalog_.admin.tick();

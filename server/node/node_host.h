@@ -45,6 +45,7 @@ class NodeHost final : public raft::TransportReceiver {
     const ClusterMetadata& metadata() const { return metadata_; }
     const StoreHealth& health() const { return health_; }
     const CommitSaver& commits() const { return resources_.commits; }
+    ClockSaver& clocks() { return resources_.clocks; }
     const StoreSet& stores() const { return stores_; }
     const NodeState& state() const { return state_; }
     const DiskMonitor& disk() const { return resources_.disk; }
@@ -109,6 +110,7 @@ class NodeHost final : public raft::TransportReceiver {
     const NodeSurroundings node_;
     std::int64_t steady_ns_;  // when the current turn or tick began
     const std::int64_t started_utc_ns_;
+    std::int64_t boot_utc_ns_ = started_utc_ns_ - steady_ns_;  // changes when the wall clock is set
     NodeState state_;
     StoreSet stores_;
     ClusterMetadata metadata_;

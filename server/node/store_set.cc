@@ -55,6 +55,7 @@ HostedStore& StoreSet::add(fsm::StoreId id, std::shared_ptr<raft::SnapshotStore>
 void StoreSet::start(HostedStore& store, raft::CoreStart log, fsm::StateMachine state) {
     store.start(std::move(log), std::move(state), state_, options_.disk.stall_ns);
     running_.insert(std::ranges::upper_bound(running_, store.id(), {}, &HostedStore::id), &store);
+    ++version_;
     awake_[store.id()] = &store;
     if (!store.shares_heartbeat()) {
         always_due_.push_back(&store);
@@ -74,6 +75,7 @@ void StoreSet::close(HostedStore& store, fsm::Index catalog_index) {
     std::erase(due_, &store);
     std::erase(joining_, &store);
     std::erase(running_, &store);
+    ++version_;
     if (Replica* const replica = store.replica()) {
         spdlog::info("{}deleted", replica->log_prefix());
         replica->close();

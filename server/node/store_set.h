@@ -28,6 +28,8 @@ class StoreSet final : private StoreScheduler {
     const Stores& all() const { return stores_; }
     // The stores that have a replica, by id.
     const std::vector<HostedStore*>& running() const { return running_; }
+    // Changes whenever running() does.
+    std::uint64_t version() const { return version_; }
     // Null if there is none.
     HostedStore* find(fsm::StoreId id) const;
     // Null also if it has no replica yet.
@@ -116,6 +118,7 @@ class StoreSet final : private StoreScheduler {
     Stores deleted_;  // until their files are gone; null: the store isn't loaded
     Tombstones tombstones_;
     std::vector<HostedStore*> running_;
+    std::uint64_t version_ = 0;
     std::map<fsm::StoreId, HostedStore*> awake_;
     std::set<std::pair<std::int64_t, fsm::StoreId>> deadlines_;  // one for each quiescent store
     std::map<raft::NodeId, int> quiescent_leaders_;

@@ -134,6 +134,7 @@ RaftThread::~RaftThread() {
     snapshot_thread_.stop();
     disk_->stop();
     node_->commits().save_now();
+    node_->clocks().save_now();
 }
 
 void RaftThread::start_history(DiskHistoryOptions& history) {

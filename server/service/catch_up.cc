@@ -100,6 +100,7 @@ void CatchUp::submit() {
     question_->items_max = owner_.hub_->limits_.part_items_max;
     question_->bytes_max = owner_.hub_->limits_.part_bytes_max;
     question_->reserved_bytes = charge_.bytes();
+    question_->is_watch = request.kind == StreamKind::watch;
     question_->needs_ended_values = request.needs_ended_values;
     if (end_.seen) {
         question_->after_index = end_.seen->index;

@@ -61,7 +61,8 @@ struct Served {
     // Reads: what it got, which isn't always what it asked for. Also set after a failure.
     Consistency consistency = Consistency::linearizable;
     fsm::Index revision = 0;  // reads: fsm::StateMachine::revision()
-    // Reads with details or of the past: the cluster's clock, in UTC. 0 without a leader.
+    // Reads with details or of the past, and new tokens: the cluster's clock, in UTC. 0 without a
+    // leader.
     std::int64_t now_utc_ns = 0;
 };
 
@@ -193,6 +194,7 @@ struct StreamOpen final : Request {
     std::size_t items_max = SIZE_MAX;       // events, and values
     std::size_t bytes_max = SIZE_MAX;       // of events from the disk, about
     std::size_t reserved_bytes = 0;         // what the stream has charged for the answer
+    bool is_watch = false;                  // then expiry times are those of the present
     bool needs_ended_values = true;         // see StreamRequest
     std::atomic<bool> is_cancelled{false};  // set by the gateway: nobody will read the answer
 

@@ -133,6 +133,7 @@ void Replica::start(AskedPointer<Write> write) {
                                 .kind = fsm::Output::Kind::tokens};
         answer(write);
     } else {
+        write->served.now_utc_ns = reads_.now_utc_ns();
         const bool is_revocation = tokens_.revokes_operator_token(write->query);
         versions_.submit(std::move(write), is_revocation, steady_ns_);
     }
@@ -294,6 +295,11 @@ bool Replica::has_caught_up() const {
     return has_caught_up_ || (core.leader_id() != 0 && tokens_.are_known() &&
                               !core.has_more_committed() && !core.lacks_lost_entries() &&
                               core.log().matches(summary().applied_index(), core.term()));
+}
+
+bool Replica::may_have_ttl() const {
+    return state_.next_deadline_ns() != 0 || state_.data() == nullptr || summary().is_suspended() ||
+           (core().leader_id() == 0 && summary().applied_index() < core().log().last_index());
 }
 
 // The steady time at which it needs a turn although nothing has happened.

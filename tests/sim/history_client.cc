@@ -232,8 +232,20 @@ std::size_t HistoryClient::check_page(const server::Asked<server::ListChanges>& 
         }
         return nullptr;
     };
-    for (const fsm::Event& change : page.answer.changes) {
+    for (fsm::Event change : page.answer.changes) {
         const fsm::Event* const expected = take();
+        // The page's offset must give the expiry times that the change had when it happened.
+        const std::int64_t shift_ns =
+            page.served.utc_offset_ns - (change.time_ns - reference().at(change.at_index).time_ns);
+        change.value.deadline_ns += change.value.deadline_ns == 0 ? 0 : shift_ns;
+        if (change.prev_value && change.prev_value->deadline_ns != 0) {
+            change.prev_value->deadline_ns += shift_ns;
+        }
+        // A restored store has no time of day at its first entry, which can expire values.
+        if (expected != nullptr && reference().origin_index() > 1 &&
+            reference().at(change.at_index).entry.kind == raft::EntryKind::no_op) {
+            change.value.deadline_ns = expected->value.deadline_ns;
+        }
         require(expected != nullptr && digest_of(change) == digest_of(*expected) &&
                     change.time_ns == expected->time_ns &&
                     change.by.or_empty() == expected->by.or_empty(),

@@ -14,6 +14,7 @@ sim_library = static_library(
     'client_transaction.cc',
     'clients.cc',
     'clients_etcd.cc',
+    'clocks.cc',
     'disk.cc',
     'faults.cc',
     'faults_aside.cc',

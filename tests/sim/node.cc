@@ -458,6 +458,7 @@ void SimNode::crash(End end) {
     if (end == End::power_lost) {
         kept = random_.chance(7000) ? Crash::tear : Crash::drop;
         clock_base_ns_ = random_.between(1, 100) * second - rated(world_.queue.now_ns());
+        ++boots_;
     }
     files_->crash(kept, random_.next());
     make_loss_evident();

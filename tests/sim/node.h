@@ -138,6 +138,7 @@ class SimNode final : public Host,
     void resume();
 
     void jump_clock(std::int64_t ns) { utc_offset_ns_ += ns; }
+    void jump_steady_clock(std::int64_t ns) { clock_base_ns_ += ns; }
     void stall_disk(std::int64_t ns);
     void fail_disk_soon();
     void fill_disk();
@@ -180,6 +181,7 @@ class SimNode final : public Host,
     // server::Clock
     std::int64_t steady_ns() override;
     std::int64_t utc_ns() override;
+    std::uint64_t boot_id() override { return boots_; }
     // server::ReplyChannel
     void finished(std::shared_ptr<server::Request> request) override;
     void published(const std::shared_ptr<const server::EventBatch>& batch) override;
@@ -259,6 +261,7 @@ class SimNode final : public Host,
     const std::int64_t drift_per_mille_;
     std::int64_t clock_base_ns_ = 0;
     std::int64_t utc_offset_ns_ = 0;
+    std::uint64_t boots_ = 1;
 
     std::uint64_t generation_ = 0;
     std::uint64_t starts_ = 0;

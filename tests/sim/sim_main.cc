@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "tests/checker/history_html.h"
+#include "tests/sim/clocks.h"
 #include "tests/sim/lives.h"
 #include "tests/sim/mistakes.h"
 #include "tests/sim/pace.h"
@@ -158,6 +159,9 @@ bool run_one(std::uint64_t seed, const Options& options, Totals& totals) {
     }
     if (report.violation.empty()) {
         report.violation = run_lives(seed);
+    }
+    if (report.violation.empty()) {
+        report.violation = seed % 2 == 0 ? run_expiry(seed / 2) : run_moments(seed / 2);
     }
     ++totals.runs;
     totals.events += report.events;

@@ -30,6 +30,12 @@ using fsm::Access;
 // Twice what a token with the most grants needs.
 constexpr std::size_t token_json_values_max = 2 * (5 + 4 * fsm::token_grants_max);
 
+// Uses the cluster's time of day, as the list of tokens does, unless no leader was known.
+std::string new_token_expiry(const ApiRequest& request, std::int64_t ttl_ns) {
+    const std::int64_t now_ns = request.context.receipt.served.value_or(Served()).now_utc_ns;
+    return rfc3339_text((now_ns != 0 ? now_ns : system_clock().utc_ns()) + ttl_ns);
+}
+
 HttpResponse token_response(int status, const Json& json) {
     HttpResponse response(json.dump(-1, ' ', false, Json::error_handler_t::replace));
     response.status = status;
@@ -167,7 +173,7 @@ Awaitable<HttpResponse> post_token(ApiRequest& request) {
         json["certificate"] = token.certificate;
     }
     if (token.deadline_ns != 0) {
-        json["expire"] = rfc3339_text(system_clock().utc_ns() + token.deadline_ns);
+        json["expire"] = new_token_expiry(request, token.deadline_ns);
     }
     co_return token_response(success_status(*created), json);
 }
@@ -265,8 +271,7 @@ Awaitable<HttpResponse> post_session(ApiRequest& request) {
         co_return created.error();
     }
     const auto& [secret, token] = created->session;
-    Json json = {{"token", secret},
-                 {"expire", rfc3339_text(system_clock().utc_ns() + session_ttl_ns)}};
+    Json json = {{"token", secret}, {"expire", new_token_expiry(request, session_ttl_ns)}};
     add_rights_json(token, json);
     if (created->store != fsm::default_store_name) {
         json["store"] = created->store;

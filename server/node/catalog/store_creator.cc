@@ -210,10 +210,11 @@ Procedure<bool> StoreCreator::choose_access(Creation& creation) {
         }
         co_return creation.replaces_lost || creation.check(failure);
     }
-    const fsm::StateSummary& state = node_.stores.replica_of(replaced)->summary();
+    const Replica& replica = *node_.stores.replica_of(replaced);
+    const fsm::StateSummary& state = replica.summary();
     if (creation.plan.tokens) {
         creation.plan.tokens = state.tokens();
-        creation.plan.tokens_time_ns = state.time_ns();
+        creation.plan.tokens_time_ns = replica.node().log_time_ns(clock_.steady_ns());
     }
     creation.replaced_suspension = state.freeze().suspension;
     // A move that is under way has copied other data.

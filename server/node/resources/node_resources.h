@@ -4,6 +4,7 @@
 #pragma once
 
 #include "server/node/cluster_metadata.h"
+#include "server/node/resources/clock_saver.h"
 #include "server/node/resources/commit_saver.h"
 #include "server/node/resources/disk_monitor.h"
 #include "server/node/resources/history_space.h"
@@ -17,11 +18,13 @@ struct NodeResources {
     NodeResources(StoreSet& stores, const ClusterMetadata& metadata, const NodeOptions& options,
                   const NodeSurroundings& node, NodeState& state, std::int64_t now_ns)
         : commits(stores, metadata, options, node.runner),
+          clocks(stores, options, node),
           memory(stores, metadata, options, node.storage, state),
           history_space(stores, options, node.storage, state),
           disk(stores, node.storage, node.runner, options.disk, now_ns) {}
 
     CommitSaver commits;
+    ClockSaver clocks;
     StoreMemory memory;
     HistorySpace history_space;
     DiskMonitor disk;

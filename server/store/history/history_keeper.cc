@@ -6,6 +6,7 @@
 
 #include <spdlog/spdlog.h>
 
+#include "cairn/server/v1/command.pb.h"
 #include "fsm/redo.h"
 #include "server/base/duration.h"
 
@@ -58,7 +59,7 @@ void HistoryKeeper::note_entry(const fsm::StateMachine& data, std::string_view c
     }
     const bool sets_clock =
         !command.empty() && (has_leaped_ || state_.summary().utc_offset_ns() != utc_offset_ns_);
-    const std::string clock_step = sets_clock ? record_clock_step() : "";
+    const std::string clock_step = sets_clock ? record_clock_step(command) : "";
     if (is_on()) {
         const std::size_t bytes = pending_.side_effects.size();
         const std::int64_t utc_ns =
@@ -71,13 +72,16 @@ void HistoryKeeper::note_entry(const fsm::StateMachine& data, std::string_view c
 }
 
 // Returns a serialized SideEffects with the step. Protobuf merges messages that are concatenated.
-std::string HistoryKeeper::record_clock_step() {
+std::string HistoryKeeper::record_clock_step(std::string_view command) {
     v1::SideEffects effects;
     v1::ClockStep& step = *effects.mutable_clock_step();
     step.set_index(state_.summary().applied_index());
     step.set_before_ns(
         utc_offset_ns_ == 0 ? 0 : fsm::utc_of(state_.summary().time_ns(), utc_offset_ns_));
     step.set_after_ns(state_.summary().utc_ns());
+    if (v1::Command parsed; parsed.ParseFromString(std::string(command))) {
+        step.set_cause(parsed.clock().cause());
+    }
     utc_offset_ns_ = state_.summary().utc_offset_ns();
     has_leaped_ = false;
     timeline_.add(step);

@@ -85,7 +85,7 @@ class HistoryKeeper {
 
  private:
     void note_entry(const fsm::StateMachine& data, std::string_view command);
-    std::string record_clock_step();
+    std::string record_clock_step(std::string_view command);
     void flush(bool is_after_hole = false);
     void submit(std::function<void(history::Archive&)> work, std::function<void()> done);
     bool is_stuck() const;

@@ -1,6 +1,7 @@
 #include "server/store/history/moment_search.h"
 
 #include <algorithm>
+#include <cstdlib>
 #include <memory>
 #include <optional>
 
@@ -12,12 +13,14 @@ namespace cairn::server {
 namespace {
 
 using history::Progress;
+using Trust = history::Timeline::Trust;
 
-std::optional<history::StampedTime> locate_time(const HistoryReads& reads, const Moment& moment) {
+std::optional<history::StampedTime> locate_time(const HistoryReads& reads, const Moment& moment,
+                                                Trust trust = Trust::likely) {
     return !moment.utc_ns || reads.keeper().awaits_clock()
                ? std::nullopt
                : reads.keeper().timeline().find(*moment.utc_ns, reads.oldest(),
-                                                moment.ago_ns.has_value());
+                                                moment.ago_ns.has_value(), trust);
 }
 
 // Waits for the clock steps that decide what the time means.
@@ -59,7 +62,7 @@ Procedure<FoundMoment> find_time(HistoryReader& reader, history::StampedTime tim
                         .since = {time.first},
                         .keys_only = true,
                         .place = {std::min(time.last, present_index)}});
-    FoundMoment found{.is_repeated = time.is_repeated};
+    FoundMoment found;
     const auto in_memory = [&](const fsm::StateMachine& data, std::size_t& work_left) {
         using enum fsm::ScanProgress;
         const bool has_more =
@@ -81,6 +84,25 @@ Procedure<FoundMoment> find_time(HistoryReader& reader, history::StampedTime tim
     co_return found;
 }
 
+// Searches again with each clock that may be the right one. `time` has led to `found`.
+Procedure<FoundMoment> check_doubt(HistoryReader& reader, Moment moment, history::StampedTime time,
+                                   FoundMoment found, fsm::Index present_index) {
+    constexpr std::int64_t tolerance_ns = 10 * ns_per_s;  // for clocks that only drift
+    found.is_in_doubt = time.is_in_doubt;
+    for (const Trust trust : {Trust::first, Trust::last, Trust::most_behind, Trust::all}) {
+        const auto other = locate_time(reader.reads(), moment, trust);
+        found.is_in_doubt = found.is_in_doubt || !other;
+        if (other && found.failure == Failure::none &&
+            (other->first != time.first ||
+             std::abs(other->stamp_ns - time.stamp_ns) > tolerance_ns)) {
+            const FoundMoment second = co_await find_time(reader, *other, present_index);
+            found.is_in_doubt = found.is_in_doubt || second.index != found.index;
+            found.failure = reader.is_lost(second.failure) ? Failure::none : second.failure;
+        }
+    }
+    co_return found;
+}
+
 std::string future_time_error(std::int64_t utc_ns, std::int64_t now_utc_ns) {
     // The cluster's time follows the leader's clock only to half a second, and clients differ too.
     constexpr std::int64_t tolerance_ns = ns_per_s;
@@ -93,16 +115,21 @@ std::string future_time_error(std::int64_t utc_ns, std::int64_t now_utc_ns) {
 
 }  // namespace
 
-Procedure<FoundMoment> find_moment(HistoryReader& reader, Moment moment, Served present) {
+Procedure<FoundMoment> find_moment(HistoryReader& reader, Moment moment, Served present,
+                                   bool is_exact) {
     if (moment.ago_ns && present.now_utc_ns != 0) {
         moment.utc_ns = present.now_utc_ns - *moment.ago_ns;  // this node's clock may be wrong
     }
     FoundMoment found{.index = moment.index};
     std::optional<history::StampedTime> time;
+    // If the present clock has yet to show the time, only one that was set back can be meant.
+    const Trust trust = future_time_error(moment.earliest_ns(), present.now_utc_ns).empty()
+                            ? Trust::likely
+                            : Trust::first;
     // The search starts over if a clock step becomes known that changes the meaning of the time.
     while (moment.utc_ns && found.failure == Failure::none) {
         found.failure = co_await await_timeline(reader, moment);
-        const auto searched = std::exchange(time, locate_time(reader.reads(), moment));
+        const auto searched = std::exchange(time, locate_time(reader.reads(), moment, trust));
         if (found.failure != Failure::none || !time || time == searched) {
             break;
         }
@@ -116,6 +143,9 @@ Procedure<FoundMoment> find_moment(HistoryReader& reader, Moment moment, Served 
             return has_index && place >= archive.oldest().place ? Progress::done
                                                                 : Progress::too_old;
         });
+    }
+    if (found.failure == Failure::none && time && is_exact) {
+        found = co_await check_doubt(reader, moment, *time, found, present.index);
     }
     if (found.failure == Failure::none && time && time->last == UINT64_MAX) {
         found.future_error = future_time_error(moment.earliest_ns(), present.now_utc_ns);

@@ -12,11 +12,11 @@ struct FoundMoment {
     Failure failure = Failure::none;  // too_old: the history lacks changes after the moment
     fsm::Index index = 0;
     std::string future_error = {};  // a message if the moment is a time that hasn't come yet
-    // Changes after `index` may show the same time, because the clock was set back.
-    bool is_repeated = false;
+    bool is_in_doubt = false;       // with `is_exact`: a wrong clock allows another index, too
 };
 
 // `present` has the present index and time.
-Procedure<FoundMoment> find_moment(HistoryReader& reader, Moment moment, Served present);
+Procedure<FoundMoment> find_moment(HistoryReader& reader, Moment moment, Served present,
+                                   bool is_exact = false);
 
 }  // namespace cairn::server

@@ -102,6 +102,9 @@ Procedure<Failure> read_past_values(Asked<Query>& asked, Served present, History
         co_await reader.scan(std::bind_front(&fsm::PastList::step, list), on_disk);
     if (failure == Failure::none) {
         take_past_page(std::move(list->page()), asked.answer);
+        asked.served.utc_offset_ns =
+            present.utc_offset_ns -
+            reader.reads().keeper().timeline().shift_ns(at.index, present.index);
     }
     co_return failure;
 }
@@ -118,15 +121,17 @@ Procedure<FoundMoment> find_bound(Asked<ListChanges>& list, Served present, Mome
     if (is_since && moment.is_whole_second) {
         moment = {.utc_ns = moment.earliest_ns() - 1};
     }
-    FoundMoment found = co_await find_moment(reader, moment, present);
     const bool is_exact = list.query.needs_exact_until;
+    FoundMoment found = co_await find_moment(reader, moment, present, is_exact);
     if (is_since && reader.is_lost(found.failure) &&
         reader.reads().oldest().place == fsm::Cursor{0}) {
         found = {};  // nothing is missing
-    } else if (found.failure == Failure::none && is_exact && found.is_repeated) {
-        found.failure = refuse_past(
-            list, "The leader's clock was set back and showed that time twice; use an index.",
-            Failure::invalid);
+    } else if (found.failure == Failure::none && found.is_in_doubt) {
+        found.failure =
+            refuse_past(list,
+                        "That moment is in doubt: the leader's clock has jumped, or showed the "
+                        "time twice. Use an index, which cairn changes shows.",
+                        Failure::invalid);
     } else if ((is_exact || is_since) && !found.future_error.empty()) {
         found.failure = refuse_past(list, found.future_error, Failure::invalid);
     }
@@ -134,7 +139,7 @@ Procedure<FoundMoment> find_bound(Asked<ListChanges>& list, Served present, Mome
 }
 
 // An interrupted scan leaves its progress in `next`, for the client or for the next run.
-Procedure<Failure> read_changes_page(Asked<ListChanges>& list, fsm::Index since,
+Procedure<Failure> read_changes_page(Asked<ListChanges>& list, fsm::Index since, fsm::Index present,
                                      HistoryReader& reader) {
     const ListChanges& query = list.query;
     ListChanges::Answer& page = list.answer;
@@ -160,6 +165,7 @@ Procedure<Failure> read_changes_page(Asked<ListChanges>& list, fsm::Index since,
     }
     const bool is_interrupted = failure != Failure::none && !is_lost;
     page.changes = std::move(scan->changes);
+    reader.reads().keeper().timeline().keep_expiry_times(page.changes, present);
     page.next.reset();
     if (scan->has_more || (is_interrupted && scan->place < first)) {
         page.next = scan->place.position == 0 ? fsm::Cursor{scan->place.index - 1} : scan->place;
@@ -186,7 +192,7 @@ Procedure<Failure> read_past_changes(Asked<ListChanges>& list, Served present,
     if (since.failure != Failure::none) {
         co_return since.failure;
     }
-    co_return co_await read_changes_page(list, since.index, reader);
+    co_return co_await read_changes_page(list, since.index, present.index, reader);
 }
 
 Procedure<Failure> read_backup_part(Asked<ReadHistory>& read, std::uint64_t founding_id,
@@ -253,6 +259,9 @@ Procedure<Failure> read_stream_part(StreamOpen& open, fsm::Index inherited_index
     }
     if (failure == Failure::none || (failure == Failure::timeout && !reader.is_reading())) {
         open.replay = std::move(replay->events);
+        if (!open.is_watch) {
+            reader.reads().keeper().timeline().keep_expiry_times(open.replay, open.applied_index);
+        }
         open.replayed_to = replay->place;
         open.disk_bytes = replay->bytes;
         co_return Failure::none;

@@ -12,22 +12,26 @@ void ClockKeeper::turn(bool may_propose, bool must_set_clock, std::int64_t stead
     // A new leader checks at once: after an outage, the first writes would keep a wrong time.
     if (core.is_leader() && std::exchange(checked_term_, core.term()) != core.term()) {
         proposed_index_ = 0;
+        is_after_outage_ = node_.clock().has_gap();
     } else if (!may_propose || state_.summary().applied_index() < proposed_index_) {
         return;
     }
     const std::int64_t now_ns = node_.log_time_ns(steady_ns);
     const std::int64_t offset_ns = clock_.utc_ns() - now_ns;
+    // An outage is recorded even if the clock doesn't show it: it may have booted with an old time.
     const bool has_new_offset =
-        must_set_clock ||
+        must_set_clock || is_after_outage_ ||
         std::llabs(offset_ns - state_.summary().utc_offset_ns()) > utc_tolerance_ns;
     const std::int64_t deadline_ns = state_.next_deadline_ns();
     if (!has_new_offset && (deadline_ns == 0 || deadline_ns > now_ns || !may_propose)) {
         return;
     }
     std::string command;
-    fsm::encode_clock(has_new_offset ? std::optional(offset_ns) : std::nullopt, command);
+    fsm::encode_clock(has_new_offset ? std::optional(offset_ns) : std::nullopt, command,
+                      is_after_outage_);
     if (writes_.propose_internal(command, steady_ns)) {  // otherwise the next turn tries again
         proposed_index_ = core.log().last_index();
+        is_after_outage_ = false;
     }
 }
 

@@ -34,6 +34,7 @@ class ClockKeeper {
     Clock& clock_;
     raft::Term checked_term_ = 0;     // the last in which this node, as leader, checked the clock
     raft::Index proposed_index_ = 0;  // its last entry in that term; 0: none
+    bool is_after_outage_ = false;    // and no entry has recorded that yet
 };
 
 }  // namespace cairn::server

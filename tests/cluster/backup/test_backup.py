@@ -306,7 +306,7 @@ def test_a_survivor_becomes_a_new_cluster(make_cluster, name):
     assert sorted(os.listdir(aside)) == ["identity", "snapshot", *(["stores"] if harness.store else []), "wal"]
     old_content = {path.replace(aside, survivor.data_dir): digest for path, digest in content(aside).items()}
     # The node may have been killed while it replaced its identity.
-    stays = [os.path.join(survivor.data_dir, file) for file in ("lock", "identity.tmp", "history")]
+    stays = [os.path.join(survivor.data_dir, file) for file in ("lock", "identity.tmp", "history", "clock")]
     assert old_content == {path: digest for path, digest in before.items() if not path.startswith(tuple(stays))}
 
     survivor.start(told_the_cluster=False)

@@ -127,8 +127,10 @@ TEST_CASE("command: delete, input and clock are what protobuf writes") {
     for (const std::int64_t offset :
          {std::int64_t{0}, std::int64_t{-2}, std::int64_t{0x0102030405060708}}) {
         clock.mutable_clock()->set_utc_offset_ns(offset);
+        clock.mutable_clock()->set_cause(offset < 0 ? wire::ClockStep::OUTAGE
+                                                    : wire::ClockStep::CHANGE);
         encoded.clear();
-        fsm::encode_clock(offset, encoded);
+        fsm::encode_clock(offset, encoded, offset < 0);
         CHECK(encoded == clock.SerializeAsString());
     }
 }

@@ -1,41 +1,40 @@
-#include <doctest/doctest.h>
+#include "raft/core/cluster_clock.h"
 
-#include "raft/core/node.h"
+#include <doctest/doctest.h>
 
 namespace {
 
+using cairn::raft::ClockReading;
 using cairn::raft::ClusterClock;
+using cairn::raft::LogPosition;
 
-TEST_CASE("cluster clock: goes on at the speed of the steady clock") {
-    ClusterClock clock(1000, 50);
-    CHECK(clock.now_ns(50) == 1000);
-    CHECK(clock.now_ns(60) == 1010);
-    CHECK(clock.now_ns(160) == 1110);
+constexpr std::int64_t s = 1'000'000'000;
+constexpr LogPosition last{9, 2, 100 * s};
+
+// It has followed its leader for two seconds. Log time is the steady time plus 100 s.
+ClusterClock following() {
+    ClusterClock clock(last, 0);
+    clock.observe(2, 100 * s, 0);
+    clock.observe(2, 102 * s, 2 * s);
+    return clock;
 }
 
-TEST_CASE("cluster clock: never goes back, even when the steady time does") {
-    ClusterClock clock(1000, 50);
-    CHECK(clock.now_ns(100) == 1050);
-    CHECK(clock.now_ns(70) == 1050);
-    CHECK(clock.now_ns(101) == 1051);
-}
-
-TEST_CASE("cluster clock: follows a leader that is ahead and goes on from there") {
-    ClusterClock clock(0, 0);
-    clock.observe(5000, 10);
-    CHECK(clock.now_ns(10) == 5000);
-    CHECK(clock.now_ns(15) == 5005);
+TEST_CASE("cluster clock: goes on from the last entry at the speed of the steady clock") {
+    const ClusterClock clock(last, 50);
+    CHECK(clock.now_ns(50) == 100 * s);
+    CHECK(clock.now_ns(160) == 100 * s + 110);
+    CHECK(clock.has_gap());
+    CHECK(!following().has_gap());
 }
 
 // Whoever heard the last leader late leads with a clock that is behind. What it stamps then must
 // not be measured by somebody's clock that is further.
 TEST_CASE("cluster clock: goes back with a leader that is behind") {
-    ClusterClock clock(0, 0);
-    clock.observe(5000, 10);
-    CHECK(clock.now_ns(12) == 5002);
-    clock.observe(3000, 20);
-    CHECK(clock.now_ns(20) == 3000);
-    CHECK(clock.now_ns(25) == 3005);
+    ClusterClock clock = following();
+    clock.observe(3, 103 * s, 20 * s);
+    CHECK(clock.best_reading(25 * s).now_ns == 108 * s);
+    clock.catch_up(following().best_reading(25 * s), {10, 3, 103 * s}, 25 * s);
+    CHECK(clock.now_ns(25 * s) == 108 * s);
 }
 
 // The steady clocks of two machines differ by some 100 ppm. What a follower believes must stay
@@ -44,14 +43,68 @@ TEST_CASE("cluster clock: goes back with a leader that is behind") {
 TEST_CASE("cluster clock: a follower whose clock runs fast doesn't run away from its leader") {
     constexpr std::int64_t heartbeat_ns = 50'000'000;
     constexpr std::int64_t gain_ns = heartbeat_ns / 10'000;  // 100 ppm
-    ClusterClock follower(0, 0);
+    ClusterClock follower({}, 0);
     for (std::int64_t beat = 1; beat <= 20'000; ++beat) {
-        follower.observe(beat * heartbeat_ns, beat * (heartbeat_ns + gain_ns));
+        follower.observe(1, beat * heartbeat_ns, beat * (heartbeat_ns + gain_ns));
     }
-    const std::int64_t leader_ns = 20'000 * heartbeat_ns;
-    const std::int64_t ahead_ns = follower.now_ns(20'000 * (heartbeat_ns + gain_ns)) - leader_ns;
-    CHECK(ahead_ns >= 0);
-    CHECK(ahead_ns <= 2 * gain_ns);
+    const std::int64_t steady_ns = 20'000 * (heartbeat_ns + gain_ns);
+    CHECK(follower.now_ns(steady_ns) == 20'000 * heartbeat_ns);
+    CHECK(follower.best_reading(steady_ns).now_ns == 20'000 * heartbeat_ns);
+}
+
+TEST_CASE("cluster clock: it takes two nodes to overrule a message that has waited") {
+    ClusterClock clock = following();
+    clock.observe(2, 103 * s, 23 * s);
+    clock.observe(2, 104 * s, 23 * s);
+    CHECK(clock.now_ns(23 * s) == 104 * s);
+    SUBCASE("both were frozen") {
+        clock.catch_up(clock.best_reading(23 * s), last, 23 * s);
+        CHECK(clock.now_ns(23 * s) == 123 * s);
+    }
+    SUBCASE("the other node's clock is wrong") {
+        clock.catch_up({2, 102 * s, 5000 * s}, last, 23 * s);
+        CHECK(clock.now_ns(23 * s) == 123 * s);
+    }
+    SUBCASE("the leader goes on with that time, so the message hadn't waited") {
+        clock.observe(2, 105 * s, 24 * s);
+        clock.catch_up({2, 102 * s, 124 * s}, last, 24 * s);
+        CHECK(clock.now_ns(24 * s) == 105 * s);
+        CHECK(clock.best_reading(24 * s).now_ns == 105 * s);
+    }
+}
+
+TEST_CASE("cluster clock: a restarted node catches up by no more than it was down") {
+    ClusterClock clock(last, 0);
+    clock.resume({2, 110 * s, 130 * s}, 20 * s, last, 0);
+    CHECK(clock.now_ns(0) == 130 * s);
+    clock.catch_up({2, 110 * s, 140 * s, true}, last, 0);
+    CHECK(clock.now_ns(0) == 140 * s);
+    CHECK(clock.has_gap());
+    clock.catch_up({2, 110 * s, 5000 * s}, last, 0);
+    CHECK(clock.now_ns(0) == 150 * s);
+    CHECK(!clock.has_gap());
+}
+
+TEST_CASE("cluster clock: what a node has gained before the last entry doesn't count") {
+    ClusterClock clock(last, 0);
+    clock.catch_up({2, 0, 115 * s}, last, 0);
+    CHECK(clock.now_ns(0) == 105 * s);
+}
+
+TEST_CASE("cluster clock: ignores readings of other terms, and impossible ones") {
+    ClusterClock clock(last, 0);
+    for (const ClockReading reading : {ClockReading{1, 200 * s, 200 * s},
+                                       {3, 200 * s, 200 * s},
+                                       {2, INT64_MIN, 200 * s},
+                                       {2, 200 * s, INT64_MAX}}) {
+        clock.resume(reading, 0, last, 0);
+        clock.catch_up(reading, last, 0);
+        CHECK(clock.now_ns(0) == 100 * s);
+    }
+    clock.resume({1, 0, 0}, 0, last, 0);
+    clock.catch_up({2, 250 * s, 300 * s}, last, 0);
+    CHECK(clock.now_ns(0) == 300 * s);
+    CHECK(clock.best_reading(0).heard_ns == 100 * s);
 }
 
 }  // namespace

@@ -61,8 +61,8 @@ std::vector<Message> every_message() {
     return {
         RequestVote{header, 11, 5, true, false},
         RequestVote{header, 11, 5, false, true},
-        RequestVote{header, 11, 5, false, false, 0xfedcba9876543210},
-        RequestVoteReply{header, true, false},
+        RequestVote{header, 11, 5, false, false, 0xfedcba9876543210, {5, 60, 70, true}},
+        RequestVoteReply{header, true, false, {4, 61, 71, false}},
         RequestVoteReply{header, false, true},
         make_append({}),
         make_append({make_entry(41, 3, ""), make_entry(42, 3, "small"), make_entry(43, 7, "x")}),
@@ -80,12 +80,17 @@ std::vector<Message> every_message() {
     };
 }
 
+void describe(std::ostream& out, const ClockReading& m) {
+    out << ' ' << m.term << ' ' << m.heard_ns << ' ' << m.now_ns << ' ' << m.has_gap;
+}
 void describe(std::ostream& out, const RequestVote& m) {
     out << "RequestVote " << m.last_log_index << ' ' << m.last_log_term << ' ' << m.pre_vote << ' '
         << m.leadership_transfer << ' ' << m.voter_disk_id;
+    describe(out, m.clock);
 }
 void describe(std::ostream& out, const RequestVoteReply& m) {
     out << "RequestVoteReply " << m.pre_vote << ' ' << m.granted;
+    describe(out, m.clock);
 }
 void describe(std::ostream& out, const AppendEntries& m) {
     out << "AppendEntries " << m.prev_log_index << ' ' << m.prev_log_term << ' ' << m.leader_commit

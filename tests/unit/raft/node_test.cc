@@ -257,7 +257,7 @@ TEST_CASE("node: log time goes on from the last entry and follows the leader's")
 // Or else a value that the one before stamped would expire early: sim seed 900145.
 TEST_CASE("node: a follower whose clock is ahead of its leader's leads with the leader's") {
     Rig rig({1, 2});
-    AppendEntries early = append(1, 0, 0, {});
+    AppendEntries early = append(1, 0, 0, {make_entry(1, 1)});
     early.header.from = 2;
     early.leader_clock_ns = 9000;
     rig.node.on_message(early, 0);
@@ -271,6 +271,15 @@ TEST_CASE("node: a follower whose clock is ahead of its leader's leads with the 
     rig.node.on_tick(30);
     CHECK(rig.node.log_time_ns(30) == 5010);
     CHECK(rig.node.core().clock_ns() == 5010);
+}
+
+TEST_CASE("node: a leader's clock doesn't measure entries that the leader may lack") {
+    Rig rig({1, 2, 3}, {make_entry(1, 1)});
+    const std::int64_t before_ns = rig.node.log_time_ns(0);
+    AppendEntries heartbeat = append(2, 0, 0, {});
+    heartbeat.leader_clock_ns = before_ns + 9000;
+    rig.node.on_message(heartbeat, 0);
+    CHECK(rig.node.log_time_ns(0) == before_ns);
 }
 
 TEST_CASE("node: only its leader's clock counts") {

@@ -1,0 +1,191 @@
+#include "server/node/resources/clock_saver.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <memory>
+#include <utility>
+
+#include <spdlog/spdlog.h>
+
+#include "raft/base/crc32c.h"
+#include "raft/core/little_endian.h"
+#include "server/base/duration.h"
+
+namespace cairn::server {
+
+namespace {
+
+// A crash of the process loses up to the first of these times, and a power failure the second.
+constexpr std::int64_t clock_write_interval_ns = 250 * ns_per_ms;
+constexpr std::int64_t clock_sync_interval_ns = 2 * ns_per_s;
+// Without a TTL, the saved time only helps to notice a boot clock that is behind.
+constexpr std::int64_t clock_idle_interval_ns = 600 * ns_per_s;
+
+}  // namespace
+
+ClockSaver::ClockSaver(const StoreSet& stores, const NodeOptions& options,
+                       const NodeSurroundings& node)
+    : stores_(stores), node_(node) {
+    if (options.disk.directory == nullptr) {
+        return;
+    }
+    files_ = &options.disk.directory->files();
+    directory_ = options.disk.directory->path();
+    crc_seed_ = raft::crc32c(raft::little_endian(options.records.disk_id));
+    if (const raft::IoResult<void> done = read(); !done && !raft::is_missing(done.error())) {
+        spdlog::warn("can't read {}/clock: {}; TTLs may end late", directory_,
+                     done.error().message());
+        // The uptime starts again, so new records must not meet the old ones.
+        files_ = files_->remove(directory_ + "/clock") ? files_ : nullptr;
+    }
+    has_old_records_ = !records_.empty();
+    resume_clocks();
+    update_all(node.clock.steady_ns());
+}
+
+std::uint32_t ClockSaver::crc_of(const Record& record) const {
+    return raft::crc32c(raft::little_endian(record).substr(sizeof record.crc), crc_seed_);
+}
+
+raft::IoResult<void> ClockSaver::read() {
+    constexpr std::size_t file_bytes_max = std::size_t{1} << 20;
+    const auto file = files_->open(directory_ + "/clock", raft::FileSystem::OpenMode::read);
+    RAFT_RETURN_IF_FAILED(file);
+    std::string bytes;
+    RAFT_RETURN_IF_FAILED((*file)->read_at(0, file_bytes_max, bytes));
+    for (raft::ByteReader reader(bytes); !reader.rest().empty();) {
+        const auto record = reader.number<Record>();
+        records_.push_back(record.crc == crc_of(record) ? record : Record());
+    }
+    return {};
+}
+
+void ClockSaver::resume_clocks() {
+    const Record last = records_.empty() ? Record() : records_.front();
+    const std::int64_t steady_ns = node_.clock.steady_ns();
+    std::optional<std::int64_t> down_ns_max;
+    if (last.boot_id != 0 && last.boot_id == node_.clock.boot_id() && steady_ns >= last.steady_ns) {
+        down_ns_max = steady_ns - last.steady_ns;
+    } else if (const std::int64_t utc_ns = node_.clock.utc_ns(); utc_ns >= last.now_ns) {
+        down_ns_max = utc_ns - last.now_ns;  // a wrong wall clock can only make an expiry late
+    }
+    const std::int64_t uptime_ns =
+        records_.empty() ? 0 : std::ranges::max(records_, {}, &Record::uptime_ns).uptime_ns;
+    uptime_offset_ns_ = uptime_ns - steady_ns;
+    for (const Record& each : records_) {
+        if (Replica* const replica = stores_.replica_of(each.store)) {
+            replica->node().resume_clock(
+                {each.term, each.heard_ns, each.now_ns + uptime_ns - each.uptime_ns}, down_ns_max,
+                steady_ns);
+        }
+    }
+}
+
+void ClockSaver::update(const Replica& replica, std::int64_t steady_ns) {
+    constexpr std::int64_t jitter_ns = 20 * ns_per_ms;
+    const std::vector<HostedStore*>& running = stores_.running();
+    const auto found = std::ranges::lower_bound(running, replica.id(), {}, &HostedStore::id);
+    const auto position = static_cast<std::size_t>(found - running.begin()) + 1;
+    const raft::Log& log = replica.core().log();
+    const raft::ClockReading now = replica.node().clock().reading(steady_ns);
+    const std::int64_t uptime_ns = steady_ns + uptime_offset_ns_;
+    Record& saved = records_[position];
+    const bool is_outdated =
+        saved.term != now.term || saved.heard_ns + ns_per_s < log.last_stamp_ns() ||
+        std::abs(now.now_ns - saved.now_ns - (uptime_ns - saved.uptime_ns)) > jitter_ns;
+    // A start can use only a reading with the term of the last entry on disk.
+    if (saved.store == 0 || (is_outdated && log.matches(log.stable_index(), now.term))) {
+        saved =
+            changes_[position] = {0, replica.id(), uptime_ns, now.term, now.heard_ns, now.now_ns};
+    }
+    if (replica.may_have_ttl()) {
+        with_ttl_.insert(replica.id());
+    } else {
+        with_ttl_.erase(replica.id());
+    }
+}
+
+void ClockSaver::update_all(std::int64_t steady_ns) {
+    for (std::size_t position = 0; position < records_.size(); ++position) {
+        changes_[position] = {};
+    }
+    records_.assign(stores_.running().size() + 1, {});
+    with_ttl_.clear();
+    stores_version_ = stores_.version();
+    stores_.for_each([&](const Replica& replica) { update(replica, steady_ns); });
+}
+
+void ClockSaver::tick(std::int64_t steady_ns) {
+    if (files_ == nullptr) {
+        return;
+    }
+    if (stores_version_ != stores_.version()) {
+        update_all(steady_ns);
+    }
+    stores_.for_each_awake([&](const Replica& replica) { update(replica, steady_ns); });
+    const std::int64_t interval_ns =
+        with_ttl_.empty() && !has_old_records_ ? clock_idle_interval_ns : clock_write_interval_ns;
+    if (is_writing_ || steady_ns - written_ns_ < interval_ns) {
+        return;
+    }
+    const bool syncs = has_old_records_ || steady_ns - synced_ns_ >= clock_sync_interval_ns;
+    const auto written = std::make_shared<raft::IoResult<void>>();
+    update_node(steady_ns);
+    is_writing_ = node_.runner.run([this, changes = changes_, records = records_.size(), syncs,
+                                    written] { *written = write(changes, records, syncs); },
+                                   [this, written] { on_written(*written); });
+    if (is_writing_) {
+        changes_.clear();
+        written_ns_ = steady_ns;
+        synced_ns_ = syncs ? steady_ns : synced_ns_;
+    }
+}
+
+void ClockSaver::save_now() {
+    const std::int64_t steady_ns = node_.clock.steady_ns();
+    update_all(steady_ns);
+    update_node(steady_ns);
+    if (files_ != nullptr) {
+        on_written(write(changes_, records_.size(), true));
+    }
+}
+
+void ClockSaver::update_node(std::int64_t steady_ns) {
+    changes_[0] = {.uptime_ns = steady_ns + uptime_offset_ns_,
+                   .now_ns = node_.clock.utc_ns(),
+                   .steady_ns = steady_ns,
+                   .boot_id = node_.clock.boot_id()};
+}
+
+raft::IoResult<void> ClockSaver::write(const Changes& changes, std::size_t records,
+                                       bool syncs) const {
+    using enum raft::FileSystem::OpenMode;
+    auto file = files_->open(directory_ + "/clock", read_write);
+    // If the file was deleted, this write fails, and the next one has all records.
+    if (!file && raft::is_missing(file.error()) && changes.size() >= records) {
+        file = files_->open(directory_ + "/clock", create_new);
+        RAFT_RETURN_IF_FAILED(files_->sync_directory(directory_));
+    }
+    RAFT_RETURN_IF_FAILED(file);
+    for (auto [position, record] : changes) {
+        record.crc = crc_of(record);
+        const std::string_view bytes = raft::little_endian(record);
+        RAFT_RETURN_IF_FAILED((*file)->write_at(position * sizeof record, {&bytes, 1}));
+    }
+    return syncs ? (*file)->sync() : raft::IoResult<void>();
+}
+
+void ClockSaver::on_written(const raft::IoResult<void>& written) {
+    if (!written && !has_failed_) {
+        spdlog::warn("can't write {}/clock: {}; until that works, a restart can make TTLs end late",
+                     directory_, written.error().message());
+    }
+    is_writing_ = false;
+    has_failed_ = !written;
+    has_old_records_ = has_old_records_ && has_failed_;
+    if (has_failed_) {
+        update_all(node_.clock.steady_ns());
+    }
+}
+
+}  // namespace cairn::server
