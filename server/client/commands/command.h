@@ -82,6 +82,18 @@ class ClusterCommand : public Command {
     std::map<std::string, std::string*> dateless_times_;  // by option
 };
 
+// A command that changes something with a single request.
+template <class Request, class Base = ClusterCommand>
+class WriteCommand : public Base {
+ protected:
+    std::optional<CurlRequest> curl_request() const override {
+        return CurlRequest{request_.http()};
+    }
+    bool writes() const override { return true; }
+
+    Request request_;
+};
+
 class CommandSet {
  public:
     CommandSet(CLI::App& program, std::shared_ptr<Command>& chosen)

@@ -7,7 +7,7 @@
 namespace cairn::client {
 namespace {
 
-class ForgetCommand final : public ClusterCommand {
+class ForgetCommand final : public WriteCommand<Forget> {
     void add_flags(CLI::App& app) override {
         add_details(
             app, std::string(
@@ -19,20 +19,12 @@ class ForgetCommand final : public ClusterCommand {
             .required();
     }
 
-    std::optional<CurlRequest> curl_request() const override {
-        return CurlRequest{request_.http()};
-    }
-
-    bool writes() const override { return true; }
-
     int run(Session& session) override {
         request_.age = Stopwatch();
         const auto erased = call(session.endpoints, request_);
         return report_response(session, erased.asked,
                                fmt::format("erased the history up to index {}\n", erased->index));
     }
-
-    Forget request_;
 };
 
 }  // namespace

@@ -43,7 +43,7 @@ class ListMembersCommand final : public ClusterCommand {
     }
 };
 
-class AddMemberCommand final : public ClusterCommand {
+class AddMemberCommand final : public WriteCommand<AddMember> {
     void add_flags(CLI::App& app) override {
         add_member_id(app, request_.id);
         add_option(app, "ADDRESS", "", request_.raft, parse_member_address,
@@ -51,12 +51,6 @@ class AddMemberCommand final : public ClusterCommand {
             .required();
         app.add_flag("--learner", request_.is_learner, "Never give it a vote");
     }
-
-    std::optional<CurlRequest> curl_request() const override {
-        return CurlRequest{request_.http()};
-    }
-
-    bool writes() const override { return true; }
 
     int run(Session& session) override {
         const auto member = call(session.endpoints, request_);
@@ -66,43 +60,25 @@ class AddMemberCommand final : public ClusterCommand {
                         member.asked.reply.status == 201 ? "added" : "already a member:",
                         member->id, server::printable(member->raft)));
     }
-
-    AddMember request_;
 };
 
-class RemoveMemberCommand final : public ClusterCommand {
+class RemoveMemberCommand final : public WriteCommand<RemoveMember> {
     void add_flags(CLI::App& app) override { add_member_id(app, request_.id); }
-
-    std::optional<CurlRequest> curl_request() const override {
-        return CurlRequest{request_.http()};
-    }
-
-    bool writes() const override { return true; }
 
     int run(Session& session) override {
         const auto member = call(session.endpoints, request_);
         return report_response(session, member.asked, fmt::format("removed node {}\n", member->id));
     }
-
-    RemoveMember request_;
 };
 
-class LeadCommand final : public ClusterCommand {
+class LeadCommand final : public WriteCommand<MoveLeader> {
     void add_flags(CLI::App& app) override { add_member_id(app, request_.id); }
-
-    std::optional<CurlRequest> curl_request() const override {
-        return CurlRequest{request_.http()};
-    }
-
-    bool writes() const override { return true; }
 
     int run(Session& session) override {
         const auto leader = call(session.endpoints, request_);
         return report_response(session, leader.asked,
                                fmt::format("node {} is now the leader\n", leader->id));
     }
-
-    MoveLeader request_;
 };
 
 }  // namespace

@@ -45,22 +45,16 @@ class StoreCommand : public ClusterCommand {
     const std::string* store_ = nullptr;
 };
 
-class CreateStoreCommand final : public StoreCommand {
+class CreateStoreCommand final : public WriteCommand<CreateStore, StoreCommand> {
     void add_flags(CLI::App& app) override {
         add_store_name(app, request_.name);
         add_store_quota(app, request_);
-    }
-
-    std::optional<CurlRequest> curl_request() const override {
-        return CurlRequest{request_.http()};
     }
 
     int run(Session& session) override {
         const auto store = call(session.endpoints, request_);
         return report_response(session, store.asked, "created store " + request_.name + "\n");
     }
-
-    CreateStore request_;
 };
 
 class ListStoresCommand final : public ClusterCommand {
@@ -79,7 +73,7 @@ class ListStoresCommand final : public ClusterCommand {
     }
 };
 
-class UpdateStoreCommand final : public StoreCommand {
+class UpdateStoreCommand final : public WriteCommand<UpdateStore, StoreCommand> {
     void add_flags(CLI::App& app) override {
         add_store_name(app, request_.name);
         add_option(app, "--max-bytes", "SIZE", request_.max_bytes, parse_store_quota,
@@ -87,16 +81,10 @@ class UpdateStoreCommand final : public StoreCommand {
             .required();
     }
 
-    std::optional<CurlRequest> curl_request() const override {
-        return CurlRequest{request_.http()};
-    }
-
     int run(Session& session) override {
         const auto store = call(session.endpoints, request_);
         return report_response(session, store.asked, "updated store " + request_.name + "\n");
     }
-
-    UpdateStore request_;
 };
 
 class SuspendStoreCommand final : public StoreCommand {

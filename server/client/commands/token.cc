@@ -39,7 +39,7 @@ server::ParseResult<std::string> parse_common_name(const std::string& text) {
     return server::ParseResult<std::string>(text);
 }
 
-class CreateTokenCommand final : public ClusterCommand {
+class CreateTokenCommand final : public WriteCommand<CreateToken> {
     void add_flags(CLI::App& app) override {
         add_details(
             app,
@@ -79,12 +79,6 @@ class CreateTokenCommand final : public ClusterCommand {
         }
     }
 
-    std::optional<CurlRequest> curl_request() const override {
-        return CurlRequest{request_.http()};
-    }
-
-    bool writes() const override { return true; }
-
     int run(Session& session) override {
         make_new_output_private();
         auto [asked, token] = call(session.endpoints, request_);
@@ -103,8 +97,6 @@ class CreateTokenCommand final : public ClusterCommand {
         explain(asked, "certificate", "--certificate");
         return report_response(session, asked, token.secret + "\n");
     }
-
-    CreateToken request_;
 };
 
 // Adds "last_used" to the tokens that a node remembers. Complains about nodes that didn't say.
