@@ -5,7 +5,11 @@
 #include <cstdio>
 #include <cstring>
 #include <fstream>
-#include <memory>
+
+#include <sys/mman.h>
+
+#include "raft/base/descriptor.h"
+#include "server/base/printable.h"
 
 namespace cairn::server {
 namespace {
@@ -34,18 +38,80 @@ bool has_readable_name(const FileSizes& files) {
     });
 }
 
+// An encrypted name consists of blocks of 16 bytes, in base32, base64 or base32768.
+bool looks_encrypted(std::string_view name) {
+    name = name.substr(0, name.find('/'));
+    const auto is_base64 = [](unsigned char c) {
+        return std::isalnum(c) != 0 || c == '-' || c == '_';
+    };
+    const std::size_t bits =
+        std::ranges::any_of(name, [](char c) { return c >= 'A' && c <= 'Z'; }) ? 6 : 5;
+    return name.size() > 20 &&
+           (std::ranges::all_of(name, is_base64)
+                ? name.size() * bits % 128 < bits
+                : std::ranges::all_of(name, [](unsigned char c) { return c > 127; }));
+}
+
+// Collects output in memory, where neither a full disk nor other users get in the way.
+struct RcloneOutput {
+    Descriptor writer{::memfd_create("rclone", MFD_CLOEXEC)};
+    std::ifstream lines{"/proc/self/fd/" + std::to_string(writer.get())};
+};
+
 }  // namespace
 
-std::string Rclone::run(std::vector<std::string> words, std::uint64_t extra_s, int output) {
+std::string hide_remote_options(std::string text) {
+    for (std::size_t at = 0; (at = text.find(',', at)) != std::string::npos;) {
+        const std::size_t equals = text.find_first_of("=,:/ ", ++at);
+        if (equals == std::string::npos || text[equals] != '=' || text[at] < 'A' ||
+            text.compare(at, equals - at, "remote") == 0) {
+            continue;
+        }
+        at = equals + 1;
+        // Quotes are doubled in a nested remote, and rclone's messages escape them.
+        const std::string quote = text.substr(at, text.find_first_not_of("\\\"'", at) - at);
+        for (bool is_quoted = false;
+             at < text.size() && (is_quoted || (text[at] != ',' && text[at] != ':'));) {
+            const bool is_quote = !quote.empty() && text.compare(at, quote.size(), quote) == 0;
+            const std::size_t count = is_quote ? quote.size() : 1;
+            is_quoted = is_quoted != is_quote;
+            text.replace(std::exchange(at, at + count), count, count, '*');
+        }
+    }
+    return text;
+}
+
+std::string shown_remote(const std::string& remote) {
+    const std::string top = top_of_remote(remote);
+    return top.empty() ? hide_remote_options(remote)
+                       : hide_remote_options(top) + remote.substr(top.size());
+}
+
+std::string Rclone::run(std::vector<std::string> words, std::uint64_t extra_s, int output,
+                        bool is_probe) {
     constexpr int doublings_max = 6;
     const std::string subject = "rclone " + words.front();
     int& timeouts = timeouts_[subject];
     words.insert(words.begin(), "rclone");
+    if (is_probe && std::getenv("RCLONE_CRYPT_REMOTE") != nullptr) {  // it may contain secrets
+        words.insert(words.begin(), {"/bin/sh", "-c",
+                                     R"(RCLONE_ALIAS_REMOTE=$RCLONE_CRYPT_REMOTE exec "$0" "$@")"});
+    }
     words.emplace_back("--retries=1");  // the next copy is the retry
     const auto limit = time_limit_ + std::chrono::seconds(extra_s);
     const auto began_at = std::chrono::steady_clock::now();
+    RcloneOutput messages;
+    if (!messages.lines) {
+        return subject + " can't be started: " + std::strerror(errno);
+    }
     const ExternalCommand::Result result =
-        ExternalCommand{std::move(words), limit * (1 << timeouts), output}.run(stop_);
+        ExternalCommand{std::move(words), limit * (1 << timeouts), output, messages.writer.get()}
+            .run(stop_);
+    for (std::string line; !is_probe && std::getline(messages.lines, line);) {
+        if (line.find("DEBUG :") == std::string::npos) {  // such lines quote the environment
+            std::fprintf(stderr, "%s\n", hide_remote_options(line).c_str());
+        }
+    }
     if (result.is_timed_out) {
         timeouts = std::min(timeouts + 1, doublings_max);
     } else if (result.status == 0 && std::chrono::steady_clock::now() - began_at < limit / 2) {
@@ -76,21 +142,19 @@ std::string Rclone::run_on(const FileSizes& files, std::vector<std::string> word
     return run(std::move(words), files.size() + bytes / 100'000);
 }
 
-std::string Rclone::read_listing(const std::vector<std::string>& arguments, FileSizes& files) {
+std::string Rclone::read_listing(const std::vector<std::string>& arguments, FileSizes& files,
+                                 bool is_probe) {
     constexpr int directory_not_found = 3;
-    const std::string path = work_directory_ + "/listing";
-    const std::unique_ptr<std::FILE, int (*)(std::FILE*)> output(std::fopen(path.c_str(), "we"),
-                                                                 std::fclose);
-    std::ifstream listing(path);
-    if (!output || !listing) {
-        return path + ": " + std::strerror(errno);
+    RcloneOutput listing;
+    if (!listing.lines) {
+        return std::string("rclone lsf can't be started: ") + std::strerror(errno);
     }
     std::vector<std::string> words{"lsf"};
     words.insert(words.end(), arguments.begin(), arguments.end());
     words.insert(words.end(), {"--format=sp", "--separator=;"});
-    std::string error = run(std::move(words), 0, ::fileno(output.get()));
+    std::string error = run(std::move(words), 0, listing.writer.get(), is_probe);
     files.clear();
-    for (std::string line; std::getline(listing, line);) {
+    for (std::string line; std::getline(listing.lines, line);) {
         files[line.substr(line.find(';') + 1)] = std::strtoull(line.c_str(), nullptr, 10);
     }
     return last_status_ == directory_not_found && files.empty() ? "" : error;
@@ -103,27 +167,34 @@ std::string Rclone::list(FileSizes& files) {
     return error.empty() ? check_password(files) : error;
 }
 
-// A crypt remote hides the files of other passwords, and older versions of rclone say so only in
-// their debug log. A path within the remote is encrypted too, so this looks at the top.
+// A crypt remote hides the files of other passwords. As an alias, the same remote lists them all
+// by their encrypted names. A path within the remote is encrypted too, so this looks at the top.
 std::string Rclone::check_password(const FileSizes& listed) {
     const std::string top = top_of_remote(remote_);
     if (top.empty() || (is_password_checked_ && has_readable_name(listed))) {
         return {};
     }
-    const std::string path = work_directory_ + "/log";
-    std::remove(path.c_str());  // rclone appends to it
+    // The option reveals at least the folders if another remote wraps the crypt remote.
+    const std::vector<std::string> alias{top.starts_with(':')
+                                             ? ":alias" + top.substr(top.find_first_of(",:", 1))
+                                             : top.substr(0, top.size() - 1) + ",type=alias:",
+                                         "--crypt-directory-name-encryption=false"};
+    FileSizes stored;
     FileSizes names;
-    const std::string error = read_listing(
-        {top, "--verbose=0", "--quiet=false", "--log-level=DEBUG", "--log-file", path}, names);
-    std::ifstream log(path);
-    std::remove(path.c_str());  // it can contain secrets
-    bool has_other_password = false;
-    for (std::string line; std::getline(log, line);) {
-        // A name that isn't encrypted at all fails before its padding is checked.
-        has_other_password =
-            has_other_password || (line.find("undecryptable") != std::string::npos &&
-                                   line.find("PKCS#7") != std::string::npos);
+    std::string error = read_listing(alias, stored, true);
+    // The alias must work only for a crypt remote, and no other kind can encode a name.
+    if (error.empty() ||
+        !run({"backend", "encode", top, "a"}, 0, RcloneOutput().writer.get(), true).empty()) {
+        error = read_listing({top}, names);
     }
+    const auto is_encrypted = [&](const auto& each) {
+        return !names.contains(each.first) && looks_encrypted(each.first);
+    };
+    const auto is_decrypted = [&](const auto& each) {
+        return !stored.contains(each.first) && printable(each.first) == each.first;
+    };
+    const bool has_other_password = error.empty() && std::ranges::count_if(stored, is_encrypted) >
+                                                         std::ranges::count_if(names, is_decrypted);
     if (has_other_password && !has_readable_name(names) && !has_readable_name(listed)) {
         return "the remote's files are encrypted with another password; use the password of the "
                "original rclone configuration (a new backup needs another bucket)";

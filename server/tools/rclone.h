@@ -15,6 +15,12 @@
 
 namespace cairn::server {
 
+// Overwrites the values in connection strings, such as :s3,secret_access_key=VALUE:, with as many
+// asterisks. Only `remote` stays readable, because each backend has its own names for secrets.
+std::string hide_remote_options(std::string text);
+// The same for a path of rclone. The part after the remote's name stays as it is.
+std::string shown_remote(const std::string& remote);
+
 class Rclone final : public Remote {
  public:
     // It keeps temporary files in `work_directory`. Each file and each 100 KB add a second to the
@@ -36,10 +42,12 @@ class Rclone final : public Remote {
     std::string remove_empty_folders(const std::string& parent) override;
 
  private:
-    std::string read_listing(const std::vector<std::string>& arguments, FileSizes& files);
+    // A probe prints nothing, and can open a crypt remote as an alias.
+    std::string read_listing(const std::vector<std::string>& arguments, FileSizes& files,
+                             bool is_probe = false);
     std::string check_password(const FileSizes& listed);
     std::string run(std::vector<std::string> words, std::uint64_t extra_s = 0,
-                    int output = STDERR_FILENO);
+                    int output = STDERR_FILENO, bool is_probe = false);
     std::string run_on(const FileSizes& files, std::vector<std::string> words);
 
     const std::string remote_;

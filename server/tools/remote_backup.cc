@@ -75,7 +75,7 @@ bool is_remote_path(const std::string& path) {
 }
 
 RemoteBackup::RemoteBackup(const std::string& path, std::chrono::seconds time_limit)
-    : path_(path), directory_(PrivateDirectory::create(error_)) {
+    : path_(shown_remote(path)), directory_(PrivateDirectory::create(error_)) {
     if (!directory_) {
         return;
     }
@@ -94,14 +94,14 @@ RemoteBackup::RemoteBackup(const std::string& path, std::chrono::seconds time_li
     const std::string only = listing.size() == 1 ? listing.begin()->first : "";
     is_single_file_ = !only.empty() && (path.ends_with(":" + only) || path.ends_with("/" + only));
     const std::string prefix =
-        is_single_file_ ? path.substr(0, path.size() - only.size()) : path + "/";
+        is_single_file_ ? path_.substr(0, path_.size() - only.size()) : path_ + "/";
     if (is_single_file_) {
-        rclone_.emplace(prefix, directory_->path(), time_limit);
+        rclone_.emplace(path.substr(0, prefix.size()), directory_->path(), time_limit);
     }
     files_.emplace(*rclone_, listing, prefix, raft::posix_file_system(), cache,
                    std::bind_front(show_download, cache));
-    const bool has_backup = is_single_file_ || is_cluster_backup(*files_, path) ||
-                            !list_generations(*files_, path).empty();
+    const bool has_backup = is_single_file_ || is_cluster_backup(*files_, path_) ||
+                            !list_generations(*files_, path_).empty();
     state_ = has_backup ? State::has_backup : State::empty;
     error_ = has_backup ? "" : no_backup_text(listing);
 }

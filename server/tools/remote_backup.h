@@ -35,7 +35,7 @@ class RemoteBackup {
     // Otherwise it is empty.
     std::string error() const;
 
-    // Needs State::has_backup. The backup appears there under its `path`.
+    // Needs State::has_backup. The backup appears there under shown_remote(path).
     RemoteFiles& files() { return *files_; }
     bool is_single_file() const { return is_single_file_; }
 

@@ -86,8 +86,29 @@ std::string restored_state_line(const std::string& label, const fsm::StateMachin
                        local_time_text(state.utc_ns()), state.digest());
 }
 
+// Describes each token, enabled user and granted role. The values change with passwords and rights.
+std::map<std::string, std::string> describe_access(const fsm::TokenTable& table) {
+    std::map<std::string, std::string> list;
+    for (const fsm::Token* const token : table.tokens()) {
+        if (token->kind == fsm::Token::Kind::token) {
+            list[fmt::format("token \"{}\" ({:016x})", token->name, token->id)];
+        } else if (token->kind == fsm::Token::Kind::user) {
+            std::string& state = list["user \"" + token->user->name + '"'];
+            state = fmt::format("{} {}", token->user->password_hash, token->rights->is_admin());
+            for (const auto& [names, access] : token->rights->merged_grants()) {
+                state += names.first + '\0' + names.end + static_cast<char>(access);
+            }
+            for (const std::string& role : token->user->roles) {
+                list[fmt::format(R"(user "{}" in role "{}")", token->user->name, role)];
+            }
+        }
+    }
+    return list;
+}
+
 void read_continuous_backup(const std::string& path, const std::optional<Moment>& to,
-                            const std::string& store, RemoteBackup* remote, RestoreSource& source) {
+                            const std::string& store, RemoteBackup* remote, bool compares_access,
+                            RestoreSource& source) {
     BackupReader reader = remote != nullptr
                               ? BackupReader::for_restore(remote->files(), show_progress_line)
                               : BackupReader(raft::posix_file_system(), show_progress_line);
@@ -98,8 +119,20 @@ void read_continuous_backup(const std::string& path, const std::optional<Moment>
     source.has_all_stores = reader.has_all_stores();
     source.has_one_history = list_generations(reader.files(), path).size() == 1;
     const bool reads_all = source.has_all_stores && store.empty();
-    static_cast<RestoredCluster&>(source) =
-        reads_all ? reader.read_cluster(to) : RestoredCluster{reader.read_store(store, to), {}};
+    const auto read = [&](BackupReader& from, const std::optional<Moment>& at) {
+        return reads_all ? from.read_cluster(at) : RestoredCluster{from.read_store(store, at), {}};
+    };
+    // Damage at the end must not affect the restore, and a remote would need more downloads.
+    if (BackupReader other = reader; compares_access && to && remote == nullptr) {
+        if (const RestoredCluster end = read(other, {}); end.backup) {
+            const fsm::StateMachine& last = end.backup->state;
+            source.newest_tokens[store.empty() ? "default" : store] = *last.tokens();
+            for (const auto& [id, each] : end.stores) {
+                source.newest_tokens[last.catalog()->find(id)->name] = *each.state.tokens();
+            }
+        }
+    }
+    static_cast<RestoredCluster&>(source) = read(reader, to);
     if (reads_all && source.is_damaged) {
         source.error += "; cairn store restore can still restore each intact store";
     }
@@ -128,12 +161,13 @@ std::string backup_name(const std::string& file) {
     return file == "-" ? "standard input" : file;
 }
 
-std::shared_ptr<RemoteBackup> open_if_remote(const std::string& path) {
+std::shared_ptr<RemoteBackup> open_if_remote(std::string& path) {
     if (!is_remote_path(path)) {
         return nullptr;
     }
+    const std::string with_secrets = std::exchange(path, shown_remote(path));
     std::fprintf(stderr, "listing %s\n", printable(path).c_str());
-    return std::make_shared<RemoteBackup>(path);
+    return std::make_shared<RemoteBackup>(with_secrets);
 }
 
 RestoreSource read_single_file(const std::string& file, const std::string& prefix,
@@ -202,6 +236,27 @@ std::string take_etcd_users(RestoreSource& source, bool keeps_tokens, const std:
     return {};
 }
 
+void report_access(const std::string& store, const fsm::TokenTable& tokens, bool is_kept,
+                   const fsm::TokenTable* newest) {
+    std::map<std::string, std::string> lines;
+    auto later = describe_access(newest != nullptr ? *newest : tokens);
+    for (const auto& [who, state] : describe_access(tokens)) {
+        const auto found = later.extract(who);
+        lines[!is_kept ? "these aren't restored from the backup"
+              : !found ? "these were removed later, and regain access"
+              : found.mapped() != state
+                  ? "these get back an old password or old rights"
+                  : "these have access as in the backup, even if you changed it since"] +=
+            ", " + who;
+    }
+    for (const auto& [who, state] : later) {
+        lines["these were added later, and lose access"] += ", " + who;
+    }
+    for (const auto& [heading, names] : lines) {
+        print_refusal(fmt::format("store {}: {}: {}", store, heading, names.substr(2)));
+    }
+}
+
 void warn_of_revived_tokens(const fsm::StateMachine& state) {
     for (const fsm::Token* const token : state.tokens()->tokens()) {
         if (token->kind == fsm::Token::Kind::token && token->deadline_ns != 0 &&
@@ -215,8 +270,9 @@ void warn_of_revived_tokens(const fsm::StateMachine& state) {
     }
 }
 
-RestoreSource read_restore_source(const std::string& file, const std::optional<Moment>& to,
-                                  const std::string& store, const std::string& prefix) {
+RestoreSource read_restore_source(std::string file, const std::optional<Moment>& to,
+                                  const std::string& store, const std::string& prefix,
+                                  bool compares_access) {
     RestoreSource source;
     const std::shared_ptr<RemoteBackup> remote = open_if_remote(file);
     if (remote && !remote->error().empty()) {
@@ -229,13 +285,14 @@ RestoreSource read_restore_source(const std::string& file, const std::optional<M
     if (source.is_continuous && !prefix.empty()) {
         source.error = prefix_refusal(file);
     } else if (source.is_continuous) {
-        read_continuous_backup(file, to, store, remote.get(), source);
+        read_continuous_backup(file, to, store, remote.get(), compares_access, source);
     } else if (to) {
         source.error = "--to: needs the directory of cairn backup --follow, but " +
                        in_quotes(file, 1000) + " is not a directory";
     } else {
         source = read_single_file(file, prefix, remote);
     }
+    source.path = std::move(file);
     return source;
 }
 

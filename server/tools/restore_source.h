@@ -26,27 +26,34 @@ struct RestoreSource : RestoredCluster {
     std::optional<EtcdSnapshotSummary> etcd;  // set if the file is a snapshot of etcd
     EtcdUsers etcd_users;                     // not in the state; see take_etcd_users()
     std::shared_ptr<raft::FileSystem> files;  // has the file if it came from a pipe or a remote
-    std::string text;                         // lines that say what was read
+    std::string path;                         // without secrets
+    std::map<std::string, fsm::TokenTable> newest_tokens;  // by store; empty: unknown
+    std::string text;                                      // lines that say what was read
 };
 
 // Reads one store at a moment out of any backup: a file, "-" for standard input, or a directory.
 // The file or directory can be in a remote of rclone.
 // `store` chooses it in a backup of all stores, where an empty name reads them all. Other backups
 // ignore it; see BackupOrigin. The file can be a snapshot of etcd, and must be one if there is a
-// `prefix`. Prints warnings.
-RestoreSource read_restore_source(const std::string& file, const std::optional<Moment>& to,
-                                  const std::string& store, const std::string& prefix = "");
+// `prefix`. Prints warnings. `compares_access` also reads the end of a local directory.
+RestoreSource read_restore_source(std::string file, const std::optional<Moment>& to,
+                                  const std::string& store, const std::string& prefix = "",
+                                  bool compares_access = false);
 
 // Puts the users of an etcd snapshot into the state, or prints a warning that they are left out.
 // Returns an error, or an empty string. Does nothing for other backups.
 std::string take_etcd_users(RestoreSource& source, bool keeps_tokens, const std::string& prefix);
 
+// Says who has access after a restore. `newest` is from the end of the backup; null: unknown.
+void report_access(const std::string& store, const fsm::TokenTable& tokens, bool is_kept,
+                   const fsm::TokenTable* newest);
+
 // Prints a warning for each token whose time has passed since the backup ended. Dropping them by
 // this machine's clock would give the nodes of a cluster different states.
 void warn_of_revived_tokens(const fsm::StateMachine& state);
 
-// Returns null for a local path.
-std::shared_ptr<RemoteBackup> open_if_remote(const std::string& path);
+// Returns null for a local path. Otherwise, it replaces `path` with shown_remote(path).
+std::shared_ptr<RemoteBackup> open_if_remote(std::string& path);
 
 // Like read_restore_source(), for a `file` that isn't a directory. `remote` is
 // from open_if_remote().

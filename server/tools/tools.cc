@@ -128,23 +128,28 @@ std::string restore_access(RestoreSource& source, bool keeps_tokens) {
     std::ptrdiff_t tokens = 0;
     std::size_t users = 0;
     std::size_t roles = 0;
-    const auto restore = [&](fsm::StateMachine& state, bool is_store) {
+    const auto restore = [&](fsm::StateMachine& state, const std::string& name) {
+        report_access(name, *state.tokens(), keeps_tokens,
+                      source.newest_tokens.empty() ? nullptr : &source.newest_tokens[name]);
         tokens += count_access_tokens(state);
         users += state.tokens()->users().user_count();
         roles += state.tokens()->users().role_count();
         if (!keeps_tokens) {
             fsm::StateEditor(state).remove_tokens();
         }
-        if (!keeps_tokens && is_store) {
+        if (!keeps_tokens && name != fsm::default_store_name) {
             fsm::StateEditor(state).set_tokens(state.tokens()->for_store(0, 0, 0));
         }
         warn_of_revived_tokens(state);
     };
     for (auto& [id, store] : source.stores) {
-        restore(store.state, true);
+        restore(store.state, source.backup->state.catalog()->find(id)->name);
     }
     source.backup->content = content_with_stores(source.backup->content, source.stores);
-    restore(source.backup->state, false);
+    restore(source.backup->state, "default");
+    const bool is_protected = source.backup->state.tokens()->requires_credentials();
+    print_refusal(is_protected ? "newer tokens, users and passwords don't work in this cluster"
+                               : "anybody can use this cluster, unless it has --admin-token-file");
     std::string text;
     if (tokens > 0) {
         text = keeps_tokens
@@ -153,7 +158,6 @@ std::string restore_access(RestoreSource& source, bool keeps_tokens) {
                      "first token, clients need none.\n";
     }
     if (users + roles > 0) {
-        const bool is_protected = source.backup->state.tokens()->requires_credentials();
         text += keeps_tokens
                     ? fmt::format("Users kept: {}. Roles kept: {}. Authentication is {}.\n", users,
                                   roles, is_protected ? "on" : "off")
@@ -164,12 +168,13 @@ std::string restore_access(RestoreSource& source, bool keeps_tokens) {
 }
 
 // Only the catalog has the quotas, and knows which files are those of deleted stores.
-std::string left_stores_text(const fsm::Catalog& catalog, const RestoreOptions& options) {
+std::string left_stores_text(const fsm::Catalog& catalog, const std::string& path,
+                             const RestoreOptions& options) {
     std::string commands;
     for (const std::string& name : store_names(catalog)) {
         const std::uint64_t max_bytes = catalog.find(name)->max_bytes;
-        const std::string file = fmt::format("{}.stores/{}.backup",
-                                             is_piped(options.file) ? "FILE" : options.file, name);
+        const std::string file =
+            fmt::format("{}.stores/{}.backup", is_piped(path) ? "FILE" : path, name);
         commands += fmt::format("    cairn store restore {} {}{}{}\n", name, shell_word(file),
                                 max_bytes == 0 ? "" : fmt::format(" --max-bytes {}", max_bytes),
                                 options.keep_tokens ? " --keep-tokens" : "");
@@ -212,7 +217,7 @@ raft::IoResult<EtcdSnapshotSummary> save_etcd_snapshot(const fsm::StateMachine& 
 
 }  // namespace
 
-int run_verify(const VerifyOptions& options) {
+int run_verify(VerifyOptions options) {
     if (const std::shared_ptr<RemoteBackup> remote = open_if_remote(options.file)) {
         if (!remote->error().empty()) {
             return print_refusal(remote->error());
@@ -298,7 +303,8 @@ int run_restore(const RestoreOptions& options) {
     if (!directory) {
         return print_refusal(error);
     }
-    RestoreSource source = read_restore_source(options.file, options.to, "", options.prefix);
+    RestoreSource source =
+        read_restore_source(options.file, options.to, "", options.prefix, options.keep_tokens);
     source.files.reset();
     std::optional<LoadedSnapshot>& backup = source.backup;
     if (!backup) {
@@ -332,7 +338,9 @@ int run_restore(const RestoreOptions& options) {
         "The data takes {} ({} bytes); it can grow up to the new cluster's --max-data-bytes.\n",
         byte_size_text(data_bytes), data_bytes);
     text += access_text;
-    text += source.has_all_stores ? "" : left_stores_text(*backup->state.catalog(), options);
+    text += source.has_all_stores
+                ? ""
+                : left_stores_text(*backup->state.catalog(), source.path, options);
     error = fill_restore_target(*directory, [&](const std::string& path) {
         return restore_backup(files, path, *std::move(backup), options.id, options.founders,
                               {random_number(), random_number(), random_number()}, {},
@@ -356,7 +364,7 @@ int run_convert(const ConvertOptions& options) {
         return print_refusal(source.error, source.is_damaged ? 1 : 2);
     }
     if (source.etcd) {
-        return print_refusal(backup_name(options.backup) + " is already a snapshot of etcd");
+        return print_refusal(backup_name(source.path) + " is already a snapshot of etcd");
     }
     const BackupOrigin origin = BackupOrigin::of(*source.backup);
     if (!options.store.empty() && !origin.store.empty() && origin.store != options.store) {

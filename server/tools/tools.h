@@ -44,7 +44,7 @@ struct ConvertOptions {
     std::optional<Moment> to;
 };
 
-int run_verify(const VerifyOptions& options);
+int run_verify(VerifyOptions options);
 int run_dump(const DumpOptions& options);
 int run_recover(const RecoverOptions& options);
 int run_restore(const RestoreOptions& options);

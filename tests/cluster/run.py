@@ -9,8 +9,9 @@ A test asks for what it needs by the names of its parameters:
   directory     an empty directory
   name          a name for values that no other test uses
   transport     each transport of streams: the test runs once for each
-A test also fails when one of its nodes crashes, or does what its OpenAPI document doesn't say (contract.py). It can
-raise unittest.SkipTest. A test is regular, unless @harness.quick, @harness.long or @harness.nightly gives it another tier.
+A test also fails when one of its nodes crashes, or does what its OpenAPI document doesn't say (contract.py), or
+when a log has a secret (leaks.py). It can raise unittest.SkipTest.
+A test is regular, unless @harness.quick, @harness.long or @harness.nightly gives it another tier.
 One with @harness.store_variant runs again on a store other than `default`; --filter other-store selects these variants.
 
 A test that hangs or ends its process fails, and the rest of its file runs in a new process (watchdog.py).
@@ -39,6 +40,7 @@ sys.path[:0] = [os.path.join(HERE, "harness"), HERE, os.path.dirname(HERE)]
 # pylint: disable=wrong-import-position
 import cluster as harness  # noqa: E402
 import contract  # noqa: E402
+import leaks  # noqa: E402
 import standstill  # noqa: E402
 import tiers  # noqa: E402
 import tmpfs  # noqa: E402
@@ -188,6 +190,7 @@ def try_test(test, transport, label, fixtures, watch, limit):
         signal.setitimer(signal.ITIMER_REAL, 0)
     for used in fixtures.clusters():
         problems += used.problems()
+    problems += leaks.take()
     contradictions = contract.take_contradictions()
     if contradictions and not problems:
         problems.append("not what the OpenAPI document says:\n" + "\n".join(contradictions[:5]))
@@ -199,6 +202,7 @@ def try_test(test, transport, label, fixtures, watch, limit):
     except AssertionError as error:
         problems.append(str(error))
         print(error)
+    problems += leaks.take()  # what the nodes have logged since
     stood_still = watch.longest_since(began) if problems and watch else 0
     verdict = "AGAIN" if stood_still else "FAIL" if problems else "SKIP" if skipped else "PASS"
     why = problems[0].splitlines()[-1] if problems else skipped

@@ -46,6 +46,9 @@ class StoreMover {
                               (target_.stage() == Stage::arrived ||
                                (copy_quota() && take_step(target_, Stage::arrived)));
         if (is_moved) {
+            complain(
+                "the store keeps its tokens and users. The tokens, users and certificates of the "
+                "source's default store lose access, and the target's administrators gain it");
             return printed(summary());
         }
         cancel();

@@ -38,6 +38,8 @@ struct PlainBackup {
     std::unique_ptr<raft::File> file;
     std::uint64_t bytes = 0;
     std::optional<server::BackupOrigin> origin;  // none for etcd
+    fsm::TokenTable tokens;
+    std::map<std::string, fsm::TokenTable> newest;  // as in RestoreSource; at most one
 };
 
 server::ParseResult<std::unique_ptr<raft::File>> open_backup(const StoreRestoreOptions& options,
@@ -49,7 +51,8 @@ server::ParseResult<std::unique_ptr<raft::File>> open_backup(const StoreRestoreO
     }
     server::RestoreSource source = server::read_restore_source(
         options.backup_file, options.at,
-        options.from_store.empty() ? options.request.name : options.from_store, options.prefix);
+        options.from_store.empty() ? options.request.name : options.from_store, options.prefix,
+        options.request.keep_tokens);
     if (!source.backup) {
         return server::parse_error(source.error);
     }
@@ -62,6 +65,7 @@ server::ParseResult<std::unique_ptr<raft::File>> open_backup(const StoreRestoreO
             !error.empty()) {
             return server::parse_error(std::move(error));
         }
+        backup.tokens = *source.backup->state.tokens();
         std::fputs(source.text.c_str(), stderr);
         return make_backup(source.backup->state, source.backup->meta.cluster_id, "");
     }
@@ -76,12 +80,10 @@ server::ParseResult<std::unique_ptr<raft::File>> open_backup(const StoreRestoreO
                  (options.from_store.empty() ? options.request.name : options.from_store));
     }
     fsm::StateMachine& state = source.backup->state;
+    backup.tokens = *state.tokens();
+    backup.newest = std::move(source.newest_tokens);
     if (options.request.keep_tokens) {
         server::warn_of_revived_tokens(state);
-    } else if (!state.tokens()->users().empty() && !options.request.replace) {
-        complain(
-            "warning: the backup's users and roles are left out; add --keep-tokens to restore "
-            "them");
     }
     if (const auto names = server::store_names(*state.catalog());
         !names.empty() && !source.has_all_stores) {
@@ -96,9 +98,9 @@ server::ParseResult<std::unique_ptr<raft::File>> open_backup(const StoreRestoreO
     }
     backup.files = std::move(source.files);
     auto file = (backup.files ? *backup.files : raft::posix_file_system())
-                    .open(options.backup_file, raft::FileSystem::OpenMode::read);
+                    .open(source.path, raft::FileSystem::OpenMode::read);
     if (!file) {
-        return server::parse_error(options.backup_file + ": " + file.error().message());
+        return server::parse_error(source.path + ": " + file.error().message());
     }
     return *std::move(file);
 }
@@ -225,6 +227,23 @@ std::string restored_text(const Response<StoreInfo>& store) {
                        store->suspension.is_suspended ? "; it stays suspended" : "");
 }
 
+void report_store_access(const CreateStore& request, const PlainBackup& backup, bool keeps_own) {
+    const auto* const newest = backup.newest.empty() ? nullptr : &backup.newest.begin()->second;
+    server::report_access(request.name, backup.tokens, request.keep_tokens, newest);
+    complain(fmt::format(
+        "store {}: {}. The cluster's administrators have access, or anybody if it is open",
+        request.name,
+        request.keep_tokens ? "tokens, users and passwords that aren't in the backup don't work"
+        : keeps_own         ? "it keeps its present tokens and users"
+                            : "tokens, users and roles are left out without --keep-tokens"));
+    if (request.keep_tokens && backup.tokens.users().is_enabled() &&
+        (!backup.origin || backup.origin->store != request.name)) {
+        complain(
+            "its users must now name this store to sign in; etcdctl and users with only a "
+            "certificate can't, and need a token");
+    }
+}
+
 }  // namespace
 
 int restore_store(const StoreRestoreOptions& options, Session& session) {
@@ -253,6 +272,9 @@ int restore_store(const StoreRestoreOptions& options, Session& session) {
         }
     }
     const auto store = restore_from_file(request, *backup->file, backup->bytes, endpoints);
+    if (store) {
+        report_store_access(request, *backup, exists && !store->has_lost_tokens);
+    }
     return report_response(session, store.asked, restored_text(store));
 }
 

@@ -209,7 +209,7 @@ def test_a_backup_names_its_store(make_cluster, directory):
             shown += screen.read(4096)
         assert b"[y/N]" in shown and target.contents() == {"name": "tenant-2"}
     assert "warning: the backup has the store tenant-20" in cairn(cluster, *replace).stderr
-    assert cairn(cluster, *replace, "--from", "tenant-20").stderr == ""
+    assert "warning" not in cairn(cluster, *replace, "--from", "tenant-20").stderr
     cairn(cluster, *replace, "--from", "other", status=1)
 
 

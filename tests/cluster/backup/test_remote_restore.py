@@ -8,6 +8,7 @@ import subprocess
 import tempfile
 import time
 
+import leaks
 from cluster_backups import cairn, following, new_store, now, restore, wait_saved
 from offsite import files_in
 from program import needs
@@ -35,6 +36,8 @@ class Bucket:
         (self.home / "rclone").chmod(0o755)
         for name in ("offsite", "other"):
             self.rclone("config", "create", name, "crypt", f"remote={self.objects}", f"password={name}", "--obscure")
+        for password in re.findall("password = (.*)", (self.home / "rclone.conf").read_text()):
+            leaks.mark(password)
 
     def rclone(self, *words):
         return subprocess.run(["rclone", "--config", self.home / "rclone.conf", *words], capture_output=True, text=True,

@@ -12,13 +12,14 @@ import time
 
 import cluster as harness
 import conda_forge
+import leaks
 import manual
 from client import bearer, wait_until
 from lab import BACKUPS, READER, SERVERS, TOOLS, Lab, installed, needs
 
 STORES = ("default", *(f"tenant-{number}" for number in range(1, 21)))
 SCHEDULE, RESTORE = "backup.md#Schedule backups", "backup.md#Restore a backup"
-S3_ADDRESS, S3_KEY, S3_SECRET = f"{TOOLS}:9000", "drill", "only-for-the-drill"  # in the lab, all ports are free
+S3_ADDRESS, S3_KEY, S3_SECRET = f"{TOOLS}:9000", "drill", leaks.mark("only-for-the-drill")  # in the lab, all ports are free
 PLAINTEXT = "nobody reads this in the bucket"
 RCLONE = "rclone --config /etc/cairn/rclone.conf"
 ALERT_AGE_S = 15

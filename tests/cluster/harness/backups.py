@@ -3,6 +3,7 @@ import pathlib
 import subprocess
 
 import cluster as harness
+import leaks
 from client import wait_until
 from program import run
 
@@ -80,7 +81,7 @@ class Follower:
         self.process = None
 
     def __enter__(self):
-        with open(self.log, "ab") as log:
+        with open(leaks.watch(self.log), "ab") as log:
             self.process = subprocess.Popen(
                 harness.dying_with_parent([harness.binary, *self.arguments]), stdin=subprocess.DEVNULL, stdout=log,
                 stderr=log, env=harness.clean_environment(CAIRN_TOKEN=self.token, TZ="CET-1"))

@@ -21,6 +21,7 @@ import tempfile
 import threading
 import time
 
+import leaks
 from client import Client, bearer, open_stream, quoted, store_header, wait_until
 
 ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
@@ -197,6 +198,9 @@ class Node:
     def run(self, command, environment):
         assert self.process is None, f"node {self.id} runs already"
         self.cluster.started.add(self)
+        for option, path in zip(command, command[1:]):
+            if option in ("--access-log", "--audit-log") and not str(path).startswith("/dev/std"):
+                leaks.watch(path)
         with open(self.log_path, "ab") as log:
             log.write(f"--- {' '.join(command)}\n".encode())
             log.flush()
@@ -251,7 +255,7 @@ class Node:
             self.cluster.crashes.append(f"node {self.id} {_named_status(status)}:\n{self.log_tail()}")
 
     def sanitizer_report(self):
-        """What a sanitizer has written to the log since the last call, or an empty text."""
+        """What a sanitizer has written to the log since the last call, or an empty text. Also looks for secrets."""
         try:
             with open(self.log_path, "rb") as file:
                 file.seek(self.log_checked)
@@ -259,6 +263,7 @@ class Node:
         except FileNotFoundError:
             return ""
         self.log_checked += len(text)
+        leaks.check(text, f"the log of node {self.id}")
         found = _SANITIZER_REPORT.search(text)
         return text[max(found.start() - 200, 0):][:20000].decode("utf-8", "replace") if found else ""
 
@@ -368,7 +373,7 @@ class Cluster:
         return self.use_token(created["token"])
 
     def use_token(self, token):
-        self.token = token
+        self.token = leaks.mark(token)
         with open(self.token_path, "x", encoding="ascii", opener=lambda path, flags: os.open(path, flags, 0o600)) as file:
             file.write(self.token)
         return self

@@ -7,6 +7,7 @@ import tempfile
 import time
 
 import cluster as harness
+import leaks
 from stores import Store, eventually
 
 
@@ -20,7 +21,7 @@ def cairn(cluster, *arguments, status=0, token=None, wrapper=(), program=None):
     result = subprocess.run(command, env=environment_of(cluster, token), text=True,
                             stdin=subprocess.DEVNULL, capture_output=True, timeout=30 * harness.slowness, check=False)
     assert status in (None, result.returncode), result
-    return result
+    return leaks.checked(result)
 
 
 def holds_lock(pid):
@@ -33,7 +34,7 @@ def holds_lock(pid):
 def following(cluster, path, *options, token=None, program=None):
     """Yields the follower's log. At the end, the follower saves the last changes."""
     log = pathlib.Path(f"{path}.log")
-    with open(log, "ab") as output, subprocess.Popen(
+    with open(leaks.watch(log), "ab") as output, subprocess.Popen(
             harness.dying_with_parent([program or harness.binary, "backup", "--follow", str(path), *options]),
             env=environment_of(cluster, token), stdout=output, stderr=output) as process:
         try:

@@ -4,6 +4,7 @@ import signal
 import subprocess
 
 import cluster as harness
+import leaks
 from client import wait_until
 
 ALL_BYTES = bytes(range(256))
@@ -15,9 +16,9 @@ def endpoints(*ports):
 
 def cairn(ports, *arguments, stdin=b"", timeout=30.0, environment=None):
     """Runs a command; what it prints is bytes."""
-    return subprocess.run(
+    return leaks.checked(subprocess.run(
         [harness.binary, *arguments], input=stdin, capture_output=True, check=False, timeout=timeout * harness.slowness,
-        env=harness.clean_environment(CAIRN_ENDPOINT=endpoints(*ports), **(environment or {})))
+        env=harness.clean_environment(CAIRN_ENDPOINT=endpoints(*ports), **(environment or {}))))
 
 
 def done(result, status=0):

@@ -12,6 +12,7 @@ import subprocess
 import tempfile
 
 import cluster as harness
+import leaks
 from client import store_header, wait_until
 from program import MissingTool
 
@@ -179,6 +180,7 @@ class Json(Calls):
 
     def call(self, method, **request):
         """`method` is one of METHODS, or a path after /v3/."""
+        leaks.mark(request.get("password"))
         path = METHODS[method][1] if method in METHODS else method
         status, body = self.request("POST", f"/v3/{path}", json.dumps(to_json(request)).encode())
         response = json.loads(body)

@@ -7,6 +7,7 @@ import threading
 
 import cluster as harness
 import etcd
+import leaks
 
 # gRPC's handlers for fork() hang while streams are open. This turns off only some: see harness.dying_with_parent().
 os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
@@ -96,6 +97,7 @@ class Grpc(etcd.Calls):
             raise _error_for(error) from None
 
     def call(self, method, **request):
+        leaks.mark(request.get("password"))
         return decode(method, self.request(path_of(method), encode(method, request)))
 
     def chunks(self, **request):

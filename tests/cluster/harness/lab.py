@@ -10,6 +10,7 @@ import subprocess
 import unittest
 
 import cluster as harness
+import leaks
 import manual
 from deployment import CLONE_NEWNET, check, libc, make_package
 from program import needs
@@ -74,6 +75,10 @@ class Lab:
 
     def __exit__(self, failure, *details):
         try:
+            for address in () if failure else self.addresses:
+                logs = subprocess.run([*self.ssh(address), "cat /run/units/cairn*.log"], stdin=subprocess.DEVNULL,
+                                      capture_output=True, check=False)
+                leaks.check(logs.stdout, f"the logs of {address}")
             for address in self.addresses if failure not in (None, unittest.SkipTest) else ():
                 logs = self.run(address, "tail -v -n 25 /run/units/cairn*.log /var/log/nginx/error.log || true")
                 print(f"    --- {address}\n{logs}")

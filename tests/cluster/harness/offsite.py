@@ -9,6 +9,7 @@ import tempfile
 import time
 
 import cluster as harness
+import leaks
 from cluster_backups import cairn, environment_of
 from program import needs
 from stores import eventually
@@ -43,7 +44,7 @@ class Service:
         command = [harness.binary, "backup", "--follow", "--all-stores", str(self.path), "--copy-to", self.target,
                    "--after-interval", interval, *self.options, *options]
         environment = {**environment_of(self.cluster), "PATH": f"{self.home}:{os.environ['PATH']}"}
-        with self.log.open("wb") as log:
+        with leaks.watch(self.log).open("wb") as log:
             self.process = subprocess.Popen(harness.dying_with_parent(command), env=environment, stdout=log, stderr=log)
         return self
 
@@ -96,8 +97,11 @@ class EncryptedService(Service):
         return subprocess.run(["rclone", "--config", "/dev/null", *arguments], capture_output=True, text=True,
                               check=check).stdout.strip()
 
+    def obscure(self, password):
+        return leaks.mark(self.rclone("obscure", leaks.mark(password)))
+
     def set_password(self, password, path=""):
-        self.target = f":crypt,remote='{self.remote}',password={self.rclone('obscure', password)}:{path}"
+        self.target = f":crypt,remote='{self.remote}',password={self.obscure(password)}:{path}"
 
     def decrypted(self):
         """Returns a directory with the files that can be downloaded."""

@@ -8,6 +8,7 @@ import subprocess
 import unittest
 
 import cluster as harness
+import leaks
 from commands import endpoints, ports_of
 
 # Leaves the process group in every usual way, and ignores SIGTERM. One process keeps replacing itself by a child in a
@@ -96,4 +97,5 @@ class Terminal:
 def finish(process, timeout=60):
     """(exit status, standard output, standard error)"""
     out, errors = process.communicate(timeout=timeout * harness.slowness)
+    leaks.check(errors or "", "the errors of a command")
     return process.returncode, out, errors

@@ -6,12 +6,13 @@ import subprocess
 import unittest
 
 import cluster as harness
+import leaks
 
 
 def run(*arguments, environment=None, timeout=10.0):
-    return subprocess.run([harness.binary, *arguments], capture_output=True, text=True, check=False,
-                          stdin=subprocess.DEVNULL, env=harness.clean_environment(**(environment or {})),
-                          timeout=timeout * harness.slowness)
+    return leaks.checked(subprocess.run(
+        [harness.binary, *arguments], capture_output=True, text=True, check=False, stdin=subprocess.DEVNULL,
+        env=harness.clean_environment(**(environment or {})), timeout=timeout * harness.slowness))
 
 
 def refused(result, *mentioned):

@@ -7,6 +7,7 @@ import ctypes
 import functools
 
 import etcd
+import leaks
 from client import Client
 
 READ, WRITE, READWRITE = "READ", "WRITE", "READWRITE"
@@ -18,7 +19,7 @@ WRONG_PASSWORD = (etcd.INVALID_ARGUMENT, "etcdserver: authentication failed, inv
 
 def password_of(name):
     """The password that add_user() and sign_in() use by default."""
-    return f"secret-of-{name}"
+    return leaks.mark(f"secret-of-{name}")
 
 
 @functools.cache
@@ -26,7 +27,7 @@ def bcrypt(password, cost=4):
     """Python 3.13 has no crypt module, so this calls the system's library."""
     crypt = ctypes.CDLL("libcrypt.so.1").crypt
     crypt.restype = ctypes.c_char_p
-    return crypt(password.encode(), b"$2a$%02d$abcdefghijklmnopqrstuu" % cost).decode()
+    return crypt(leaks.mark(password).encode(), b"$2a$%02d$abcdefghijklmnopqrstuu" % cost).decode()
 
 
 def hashed(password):

@@ -70,7 +70,7 @@ def test_users_move_with_their_store(make_cluster, directory):
     token = sample_store(clusters[0])
     users = listed_users(clusters[0].nodes[0], clusters[0].token, "shop")
     for source, target in ((clusters[0], clusters[2]), (clusters[2], clusters[1])):
-        move(directory, source, target)
+        assert "default store lose access" in move(directory, source, target)
         node = target.nodes[0]
         assert listed_users(node, target.token, "shop") == users
         assert read_status(node, token) == 404

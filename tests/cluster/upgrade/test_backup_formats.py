@@ -70,7 +70,7 @@ def test_the_oldest_format_keeps_the_name_of_its_store(make_cluster, directory):
         request = {"name": name, "upload": stores.upload(client, body), "replace": True}
         expect(client.request("POST", f"/v1/stores{OLD_COMMAND_LINE}", request), status)
     assert blue.contents() == {"name": "blue"}
-    assert cairn(cluster, *replace, "red", file).stderr == "" and blue.contents() == {"name": "red"}
+    assert "warning" not in cairn(cluster, *replace, "red", file).stderr and blue.contents() == {"name": "red"}
     assert "couldn't check" in cairn(cluster, *replace, "blue", recorded("14", "store-backup")).stderr
 
 
