@@ -13,6 +13,7 @@
 #include "server/program/allocator.h"
 #include "server/program/app.h"
 #include "server/program/command_line.h"
+#include "server/tools/rclone.h"
 
 // Replaces glibc's, which std::random_device in Beast refers to and which needs glibc 2.36. Without
 // it, the program also runs with glibc 2.35.
@@ -23,6 +24,16 @@ extern "C" std::uint32_t arc4random() noexcept {
 int main(int argc, char** argv) {
     using cairn::server::CommandLineResult;
     const std::vector<std::string> arguments(argv + 1, argv + argc);
+    // Everybody on the machine can read the original arguments, also those of forked processes.
+    for (std::size_t at = 0; at < arguments.size(); ++at) {
+        std::string word = arguments[at];
+        if (const std::size_t kept = word.find(':') + 1; kept != 0) {
+            if (word.starts_with("--user=") || (at > 0 && arguments[at - 1] == "--user")) {
+                word.replace(kept, word.size(), word.size() - kept, '*');
+            }
+            cairn::server::hide_remote_options(word).copy(argv[at + 1], word.size());
+        }
+    }
     cairn::fsm::set_hash_secret({cairn::server::random_number(), cairn::server::random_number()});
     const CommandLineResult result = cairn::server::parse_command_line(
         arguments, cairn::server::process_environment(), cairn::server::usable_cpus());

@@ -347,9 +347,33 @@ std::shared_ptr<raft::NameLookup> HttpClient::host_of(const Address& address) {
     return host;
 }
 
+std::string HttpClient::token() const {
+    const std::lock_guard lock(renewal_->mutex);
+    return renewal_->token.empty() ? access_.token : renewal_->token;
+}
+
 HttpReply HttpClient::ask(const Endpoint& endpoint, const HttpQuestion& question,
                           const HttpPatience& patience, const BodySink& sink) {
-    HttpTransfer transfer{endpoint, access_, question, patience, sink, {}, false};
+    // Without a token, a node goes by the client's certificate, which may have fewer rights.
+    const bool has_token = !token().empty();
+    HttpReply reply = ask_once(endpoint, question, patience, sink);
+    const bool is_refused =
+        reply.status == 401 || (reply.status == 403 && !has_token && !access_.certificate.empty());
+    if (std::string fresh = is_refused && sign_in_ ? sign_in_(endpoint, patience, reply) : "";
+        !fresh.empty()) {
+        std::unique_lock lock(renewal_->mutex);
+        renewal_->token = std::move(fresh);
+        lock.unlock();
+        return ask_once(endpoint, question, patience, sink);
+    }
+    return reply;
+}
+
+HttpReply HttpClient::ask_once(const Endpoint& endpoint, const HttpQuestion& question,
+                               const HttpPatience& patience, const BodySink& sink) {
+    HttpAccess access = access_;
+    access.token = token();
+    HttpTransfer transfer{endpoint, access, question, patience, sink, {}, false};
     if (endpoint.tls) {
         std::call_once(trust_->loaded, [this] { trust_->fault = load_trust(); });
         if (!trust_->context) {

@@ -3,9 +3,9 @@
 //
 // Blocks the calling thread, which must not run an io_context of the gateway. Each request opens
 // its own connection. The size and time of a response are limited, because the server may be
-// anything. Nothing is sent twice: only the caller knows whether that is safe, and
-// HttpReply::may_have_arrived helps to decide. All addresses of a host name are tried, and one
-// that has failed comes last the next time.
+// anything. Only a request that lacked a valid token is sent twice: otherwise only the caller knows
+// whether that is safe, and HttpReply::may_have_arrived helps to decide. All addresses of a host
+// name are tried, and one that has failed comes last the next time.
 #pragma once
 
 #include <chrono>
@@ -88,6 +88,13 @@ class HttpClient {
     void choose_store(std::string name) { access_.store = std::move(name); }
     void set_token(std::string token) { access_.token = std::move(token); }
 
+    // Gets a new token after `refusal`, on any thread. If it can't, it returns an empty string, and
+    // may replace the refusal. Copies of the client share the token.
+    using SignIn =
+        std::function<std::string(const Endpoint&, const HttpPatience&, HttpReply& refusal)>;
+    void set_sign_in(SignIn sign_in) { sign_in_ = std::move(sign_in); }
+    std::string token() const;
+
     // With a sink, the body of a 200 goes there, however long it is. The token goes to `endpoint`,
     // so that must be an address that the user or the cluster named. Redirects aren't followed.
     HttpReply ask(const Endpoint& endpoint, const HttpQuestion& question,
@@ -107,11 +114,20 @@ class HttpClient {
         std::map<std::string, std::shared_ptr<raft::NameLookup>> by_address;
     };
 
+    struct Renewal {
+        std::mutex mutex;
+        std::string token;  // if not empty, it replaces that of `access_`
+    };
+
+    HttpReply ask_once(const Endpoint& endpoint, const HttpQuestion& question,
+                       const HttpPatience& patience, const BodySink& sink);
     // Returns an empty string, or what is wrong with a file of `access_`.
     std::string load_trust();
     std::shared_ptr<raft::NameLookup> host_of(const Address& address);
 
     HttpAccess access_;
+    SignIn sign_in_;
+    std::shared_ptr<Renewal> renewal_ = std::make_shared<Renewal>();
     std::shared_ptr<Trust> trust_ = std::make_shared<Trust>();
     std::shared_ptr<Hosts> hosts_ = std::make_shared<Hosts>();
 };

@@ -230,7 +230,7 @@ void add_connection_flags(CLI::App& command, Connection& connection, bool choose
     add_option(command, "--user", "NAME", connection.user, parse_user,
                "Sign in as this user instead. The password comes from the variable\n"
                "CAIRN_PASSWORD, or the terminal. NAME:PASSWORD also works, but\n"
-               "everybody on the machine can read it");
+               "everybody on the machine can read it while the command starts");
     if (chooses_store) {
         add_option(command, "--store", "STORE-NAME", connection.store, parse_store_name,
                    "Store to use\n[CAIRN_STORE, default that of the token, or the default store]");

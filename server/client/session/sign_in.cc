@@ -1,6 +1,6 @@
 #include "server/client/session/sign_in.h"
 
-#include <optional>
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -32,6 +32,26 @@ std::string ask_for_password(const std::string& user) {
     return password;
 }
 
+// Authentication can be enabled while a command runs. The password goes only to the user's
+// endpoints, and names the store that the command began with.
+server::HttpClient::SignIn late_sign_in(Session& session, const Authenticate& request) {
+    return [request, client = session.endpoints.client(), nodes = session.connection.endpoints](
+               const server::Endpoint& node, const server::HttpPatience& patience,
+               server::HttpReply& refusal) {
+        if (std::ranges::find(nodes, node) == nodes.end()) {
+            return std::string();
+        }
+        const auto reply = server::HttpClient(client).ask(node, request.http(), patience);
+        if (const Verdict verdict = judge(reply, Repeat::harmless, false); verdict.again) {
+            refusal = {.failure = "can't sign in: " + verdict.reason};
+        } else if (reply.status == 401) {
+            refusal = reply;
+        }
+        PasswordToken found;
+        return found.read(parse_json(reply.body)) ? found.token : "";
+    };
+}
+
 }  // namespace
 
 int sign_in(Session& session) {
@@ -54,6 +74,7 @@ int sign_in(Session& session) {
     // Retries would only prolong the wait after too many wrong passwords.
     const auto is_throttled = [](const Asked& asked) { return asked.reply.status == 429; };
     auto found = call(session.endpoints, request, {.is_last = is_throttled});
+    session.endpoints.client().set_sign_in(late_sign_in(session, request));
     if (found) {
         pass_on_user_token(found->token);
         session.endpoints.client().set_token(std::move(found->token));
@@ -68,6 +89,12 @@ int sign_in(Session& session) {
         return fail(session, found.asked);
     }
     // Like etcdctl, the command continues if the cluster needs no credentials. So do its children.
+    // They can sign in later only if they inherit the password.
+    if (server::variable_text(server::process_environment(), "CAIRN_PASSWORD") ==
+        request.password) {
+        pass_on_user_token("");
+        return exit_done;
+    }
     Connection anonymous = connection;
     anonymous.user.clear();
     anonymous.token.clear();
