@@ -11,6 +11,7 @@
 #include "fsm/text.h"
 #include "raft/base/descriptor.h"
 #include "server/base/printable.h"
+#include "server/client/api/call.h"
 #include "server/client/api/cluster_requests.h"
 #include "server/client/api/reason.h"
 #include "server/client/session/inherited.h"
