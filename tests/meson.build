@@ -150,7 +150,7 @@ test_files = {
     'unit/server/metrics_test.cc',
     'unit/server/node_data_test.cc',
     'unit/server/options_test.cc',
-    'unit/server/password_guard_test.cc',
+    'unit/server/password_queue_test.cc',
     'unit/server/percent_test.cc',
     'unit/server/position_exchange_test.cc',
     'unit/server/precondition_test.cc',

@@ -69,6 +69,7 @@ struct Context {
     int timeout_ms = 0;  // 0: the node's default
     int waited_ms = 0;   // for room in the front end; counts against the timeout of a write
     AnswerRoom room;
+    bool is_client_gone = false;  // ends a sign-in that waits
 
     Receipt receipt;
     std::optional<User> following;       // has a line in the audit log for its continuous backup

@@ -29,17 +29,6 @@ class RateLimit {
         ++count;
         return true;
     }
-    // Whether admits() would fail. It counts nothing.
-    bool is_reached(std::uint64_t address, TimePoint now) {
-        const std::lock_guard lock(mutex_);
-        return count_of(address, now) >= burst_;
-    }
-    // Undoes the count of one successful admits().
-    void refund(std::uint64_t address, TimePoint now) {
-        const std::lock_guard lock(mutex_);
-        double& count = count_of(address, now);
-        count = std::max(0.0, count - 1);
-    }
 
  private:
     struct Place {

@@ -10,6 +10,7 @@
 #include "fsm/write_engine.h"
 #include "server/base/name_check.h"
 #include "server/base/printable.h"
+#include "server/service/passwords/bcrypt.h"
 
 namespace cairn::server {
 namespace {
@@ -78,7 +79,7 @@ Service::Service(const Executor& executor, Backend& backend, const ServiceOption
       has_charges_(executor),
       hubs_(backend, options.streams, *options_.pool, charges_, statistics_->streams),
       worker_(executor),
-      passwords_(executor, options.passwords),
+      hasher_(executor),
       sweep_timer_(executor) {}
 
 Task Service::sweep(std::shared_ptr<Service> self) {
@@ -409,6 +410,30 @@ Awaitable<std::optional<Problem>> Service::settle(Context& context, std::string_
     co_return co_await auditor_.write(context, claim, status);
 }
 
+Awaitable<Result<std::string>> Service::hash_password(std::string password, std::string old_hash) {
+    constexpr std::size_t waiting_hashes_max = 256;
+    if (waiting_hashes_ == waiting_hashes_max) {
+        co_return passing(Cause::unavailable,
+                          "This node is busy with other passwords; retry, or use another node.");
+    }
+    const auto run = [&]() -> Result<std::string> {
+        if (is_stopped_) {
+            return problem_of(Failure::draining, {}, 0, false);
+        }
+        if (!old_hash.empty() && bcrypt(password, old_hash) == old_hash) {
+            return old_hash;
+        }
+        const std::optional<std::string> salt = bcrypt_salt(bcrypt_default_cost);
+        std::optional<std::string> hash = salt ? bcrypt(password, *salt) : std::nullopt;
+        return hash ? Result<std::string>(std::move(*hash))
+                    : passing(Cause::unavailable, bcrypt_is_missing);
+    };
+    ++waiting_hashes_;
+    Result<std::string> hash = co_await hasher_.run(true, run);
+    --waiting_hashes_;
+    co_return hash;
+}
+
 void Service::end_poll(NodeWait& wait, Failure failure) {
     if (wait.poll && wait.is_linked()) {
         backend_.submit(EndWait{std::exchange(wait.poll, nullptr), failure});
@@ -425,6 +450,7 @@ void Service::end_polls(Failure failure, const std::function<bool(Caller&, const
 }
 
 void Service::cancel(Context& context) {
+    context.is_client_gone = true;
     if (context.wait != nullptr) {
         context.wait->request->is_abandoned = true;
         end_poll(*context.wait, Failure::none);
@@ -437,7 +463,7 @@ void Service::drain() {
 }
 
 void Service::stop() {
-    if (std::exchange(is_stopped_, true)) {
+    if (is_stopped_.exchange(true)) {
         return;
     }
     is_draining_ = true;
@@ -451,7 +477,7 @@ void Service::stop() {
     charges_.cancel_all();
     has_charges_.notify();
     worker_.stop();
-    passwords_.stop();
+    hasher_.stop();
     sweep_timer_.cancel();
 }
 

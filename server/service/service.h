@@ -8,6 +8,7 @@
 #pragma once
 
 #include <algorithm>
+#include <atomic>
 #include <cstddef>
 #include <functional>
 #include <memory>
@@ -23,7 +24,7 @@
 #include "server/service/auditor.h"
 #include "server/service/call.h"
 #include "server/service/client_report.h"
-#include "server/service/passwords/password_hasher.h"
+#include "server/service/passwords/password_queue.h"
 #include "server/service/rate_limit.h"
 #include "server/service/stream_hub.h"
 #include "server/service/stream_hubs.h"
@@ -34,6 +35,10 @@ namespace cairn::server {
 inline constexpr std::string_view too_much_buffered =
     "This node has no room for more large requests and unread responses of this client; send fewer "
     "at once.";
+
+inline constexpr std::string_view bcrypt_is_missing =
+    "This node can't check passwords, because it lacks bcrypt; install libxcrypt (libcrypt1 on "
+    "Debian), and restart the node.";
 
 struct ServiceOptions {
     std::size_t max_value_bytes = std::size_t{1} << 20;
@@ -47,7 +52,7 @@ struct ServiceOptions {
     // program can't lock out others behind the same proxy.
     std::shared_ptr<RateLimit> wrong_tokens = std::make_shared<RateLimit>(20, 1);
     // Shared like `wrong_tokens`.
-    std::shared_ptr<PasswordGuard> passwords = std::make_shared<PasswordGuard>();
+    std::shared_ptr<PasswordQueue> passwords = std::make_shared<PasswordQueue>();
     // Whether the node would serve clients if the cluster required no credentials.
     bool may_run_open = true;
     int sweep_interval_ms = 250;  // how soon long polls and streams notice that a token is gone
@@ -127,7 +132,11 @@ class Service : public std::enable_shared_from_this<Service> {
     Awaitable<std::optional<Problem>> settle(Context& context, std::string_view name, int status,
                                              bool is_change);
 
-    // The client is gone: ends its long poll or waiting restore. Other calls run to their end.
+    // Returns the hash to store for a new password. That is `old_hash`, which may be empty, if the
+    // password is the same.
+    Awaitable<Result<std::string>> hash_password(std::string password, std::string old_hash);
+
+    // The client is gone: ends its long poll, sign-in or waiting restore. Other calls go on.
     void cancel(Context& context);
     // Ends long polls, now and from now on.
     void drain();
@@ -144,7 +153,6 @@ class Service : public std::enable_shared_from_this<Service> {
     const StoreView& view(const Context& context) const { return *context.caller.store().view; }
     const Executor& executor() const { return executor_; }
     Worker& worker() { return worker_; }
-    PasswordHasher& passwords() { return passwords_; }
     const std::shared_ptr<GatewayStatistics>& statistics() const { return statistics_; }
     // See StreamHub::require_leader().
     void require_leader(const Context& context, NeedsLeader& stream) {
@@ -206,11 +214,12 @@ class Service : public std::enable_shared_from_this<Service> {
     Event has_charges_;  // that wait
     StreamHubs hubs_;
     Worker worker_;
-    PasswordHasher passwords_;
+    Worker hasher_;  // for new passwords, so that administrators never wait behind sign-ins
+    std::size_t waiting_hashes_ = 0;
     Timer sweep_timer_;
     AutoUnlinkList<NodeWait> waits_;
     bool is_draining_ = false;
-    bool is_stopped_ = false;
+    std::atomic<bool> is_stopped_ = false;  // `hasher_` reads it too
 };
 
 template <class Call>

@@ -19,26 +19,40 @@ Problem wrong_password(fsm::Refusal refusal = fsm::Refusal::wrong_password) {
             .refusal = refusal};
 }
 
+bool passes_with_a_leader(Failure failure) {
+    return failure == Failure::no_leader || failure == Failure::dropped ||
+           failure == Failure::interrupted || failure == Failure::unknown ||
+           failure == Failure::timeout;
+}
+
 // The steps of sign_in().
 class PasswordSignIn {
  public:
-    PasswordSignIn(Service& service, Context& context, std::string name, std::string password)
+    PasswordSignIn(Service& service, Context& context, std::string name, std::string password,
+                   SignInWait wait)
         : service_(service),
           context_(context),
           caller_(context.caller),
           name_(std::move(name)),
-          password_(std::move(password)) {}
+          password_(std::move(password)),
+          wait_(wait) {}
 
     Awaitable<Result<std::string>> run();
     // The name for the audit log. It is empty for an unknown one, which may be a mistyped password.
     std::string_view audited_name() const { return is_name_known_ ? name_ : std::string_view(); }
 
  private:
+    using Clock = std::chrono::steady_clock;
+
+    // Returns false if the sign-in must end instead.
+    Awaitable<bool> pause(Clock::duration time);
+    Awaitable<Result<std::string>> try_once();
     // These two return nullopt unless the password is a valid token.
     std::optional<Result<std::string>> result_for_token() const;
     Awaitable<std::optional<Result<std::string>>> try_new_token();
     Awaitable<std::optional<Problem>> confirm_users();
     PasswordAttempt make_attempt();
+    Awaitable<PasswordVerdict> check(const PasswordAttempt& attempt);
     // Returns none if the password or its token has changed meanwhile.
     Awaitable<std::optional<Result<std::string>>> try_password();
     Awaitable<Problem> problem_for(PasswordVerdict::Kind verdict);
@@ -48,6 +62,7 @@ class PasswordSignIn {
     Caller& caller_;
     const std::string name_;
     const std::string password_;
+    const SignInWait wait_;
     std::string signed_in_hash_;  // the hash of the valid token that came with the request, if any
     bool is_name_known_ = false;
     bool takes_password_ = true;
@@ -57,6 +72,34 @@ Awaitable<Result<std::string>> PasswordSignIn::run() {
     caller_.refresh(service_.view().tokens);
     signed_in_hash_ = caller_.token() != nullptr ? caller_.token()->hash : "";
     caller_.identify(password_, service_.view().tokens);
+    const std::chrono::milliseconds timeout(service_.timeout_ms(context_));
+    const Clock::time_point give_up_at =
+        wait_.needs_leader ? std::min(wait_.deadline, Clock::now() + timeout) : wait_.deadline;
+    while (true) {
+        Result<std::string> token = co_await try_once();
+        if (token || !passes_with_a_leader(token.error().failure)) {
+            co_return token;
+        }
+        const bool goes_on = co_await pause(std::chrono::milliseconds(200));
+        if (service_.is_draining()) {
+            co_return problem_of(Failure::draining, {}, 0, false);
+        }
+        const auto left = std::chrono::ceil<std::chrono::milliseconds>(give_up_at - Clock::now());
+        if (!goes_on || left.count() <= 0) {
+            co_return token;
+        }
+        context_.timeout_ms = static_cast<int>(std::min(left, timeout).count());
+        context_.receipt.is_settled = false;  // the audit log still needs the final result
+    }
+}
+
+Awaitable<bool> PasswordSignIn::pause(Clock::duration time) {
+    Timer timer(service_.executor(), std::min(Clock::now() + time, wait_.deadline));
+    co_await timer.async_wait(as_value);
+    co_return !context_.is_client_gone && !service_.is_draining() && Clock::now() < wait_.deadline;
+}
+
+Awaitable<Result<std::string>> PasswordSignIn::try_once() {
     constexpr int rounds_max = 3;
     for (int round = 0; round < rounds_max; ++round) {
         if (caller_.token() != nullptr) {
@@ -142,11 +185,8 @@ PasswordAttempt PasswordSignIn::make_attempt() {
         administrator->allows(fsm::Access::admin)) {
         store = cluster;
     }
-    PasswordAttempt attempt{.name = name_,
-                            .password = password_,
-                            .address_key = context_.address_key,
-                            .deadline = std::chrono::steady_clock::now() +
-                                        std::chrono::milliseconds(service_.timeout_ms(context_))};
+    PasswordAttempt attempt{
+        .name = name_, .password = password_, .address_key = context_.address_key};
     const fsm::Token* const owner = find_in(store);
     is_name_known_ = owner != nullptr;
     if (owner == nullptr) {
@@ -165,12 +205,35 @@ PasswordAttempt PasswordSignIn::make_attempt() {
     return attempt;
 }
 
+// Polls, so that the queue's threads never refer to a gateway that may have stopped.
+Awaitable<PasswordVerdict> PasswordSignIn::check(const PasswordAttempt& attempt) {
+    using namespace std::chrono_literals;
+    PasswordQueue& queue = *service_.options().passwords;
+    const Clock::time_point began = Clock::now();
+    const std::shared_ptr<PasswordQueue::Ticket> ticket = queue.submit(attempt, began);
+    for (bool goes_on = true; !ticket->is_done;) {
+        if (!goes_on) {
+            queue.withdraw(ticket);
+            co_return PasswordVerdict{PasswordVerdict::Kind::busy};
+        }
+        goes_on =
+            co_await pause(std::clamp<Clock::duration>((Clock::now() - began) / 4, 5ms, 250ms));
+    }
+    co_return std::move(ticket->verdict);
+}
+
 Awaitable<std::optional<Result<std::string>>> PasswordSignIn::try_password() {
     if (!has_enabled_users(caller_.access())) {
         co_return wrong_password();
     }
     const PasswordAttempt attempt = make_attempt();
-    PasswordVerdict verdict = co_await service_.passwords().check(attempt);
+    PasswordVerdict verdict = co_await check(attempt);
+    caller_.refresh(service_.view().tokens);
+    if (const PasswordAttempt current = make_attempt();
+        current.password_hash != attempt.password_hash ||
+        (!attempt.token_hash.empty() && current.token_hash != attempt.token_hash)) {
+        co_return std::nullopt;
+    }
     if (verdict.kind != PasswordVerdict::Kind::right) {
         co_return co_await problem_for(verdict.kind);
     }
@@ -193,30 +256,31 @@ Awaitable<std::optional<Result<std::string>>> PasswordSignIn::try_password() {
 }
 
 Awaitable<Problem> PasswordSignIn::problem_for(PasswordVerdict::Kind verdict) {
-    if (verdict != PasswordVerdict::Kind::wrong && verdict != PasswordVerdict::Kind::throttled) {
-        co_return hashing_problem(verdict);
+    if (verdict == PasswordVerdict::Kind::no_bcrypt) {
+        co_return passing(Cause::unavailable, bcrypt_is_missing);
+    }
+    if (verdict != PasswordVerdict::Kind::wrong) {
+        // A client that retries at once would otherwise keep the gateway busy.
+        co_await pause(std::chrono::milliseconds(100));
+    }
+    if (verdict == PasswordVerdict::Kind::busy) {
+        co_return service_.is_draining()
+            ? problem_of(Failure::draining, {}, 0, false)
+            : passing(Cause::unavailable,
+                      "Other sign-ins or wrong passwords have delayed this one; retry with a "
+                      "longer timeout, or use another node.");
     }
     service_.statistics()->wrong_tokens.add();
-    if (verdict == PasswordVerdict::Kind::wrong) {
-        co_return wrong_password(takes_password_ ? fsm::Refusal::wrong_password
-                                                 : fsm::Refusal::user_without_password);
-    }
-    // A client that retries at once would otherwise keep the gateway busy.
-    Timer pause(service_.executor(), std::chrono::milliseconds(250));
-    co_await pause.async_wait(as_value);
-    Problem problem =
-        passing(Cause::too_many_attempts,
-                "There were too many wrong passwords from your address; wait 5 seconds.");
-    problem.retry_after_s = 5;
-    co_return problem;
+    co_return wrong_password(takes_password_ ? fsm::Refusal::wrong_password
+                                             : fsm::Refusal::user_without_password);
 }
 
 }  // namespace
 
 Awaitable<Result<std::string>> sign_in(Service& service, Context& context, std::string name,
-                                       std::string password) {
+                                       std::string password, SignInWait wait) {
     context.receipt = {};
-    PasswordSignIn steps(service, context, std::move(name), std::move(password));
+    PasswordSignIn steps(service, context, std::move(name), std::move(password), wait);
     Result<std::string> token = co_await steps.run();
     if (token) {
         // The response's header and the logs need the new identity.

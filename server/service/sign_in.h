@@ -1,11 +1,19 @@
 // Exchanges a name and a password for a token. For the gateway thread.
 #pragma once
 
+#include <chrono>
 #include <string>
 
 #include "server/service/service.h"
 
 namespace cairn::server {
+
+// How long a sign-in waits for its turn and for a leader. It also ends when its client is gone,
+// or the node stops.
+struct SignInWait {
+    std::chrono::steady_clock::time_point deadline;
+    bool needs_leader = false;  // it waits for a leader only for the context's timeout
+};
 
 // Returns the user's password token, or `password` itself if that is a valid token. The name is
 // looked up in the caller's chosen store, or in `default` if it has chosen none. An administrator
@@ -14,6 +22,6 @@ namespace cairn::server {
 // It replaces the context's credentials, and fills in its receipt. A wrong name or password is
 // Cause::unauthorized, and an open cluster has Refusal::auth_not_enabled.
 Awaitable<Result<std::string>> sign_in(Service& service, Context& context, std::string name,
-                                       std::string password);
+                                       std::string password, SignInWait wait);
 
 }  // namespace cairn::server

@@ -71,7 +71,7 @@ Awaitable<std::optional<Problem>> prepare_change(Service& service, Context& cont
                                ? user->password_hash
                                : "";
     Result<std::string> hash =
-        co_await service.passwords().hash(std::move(*password), std::move(old_hash));
+        co_await service.hash_password(std::move(*password), std::move(old_hash));
     if (!hash) {
         co_return hash.error();
     }

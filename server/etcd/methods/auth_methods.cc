@@ -13,16 +13,30 @@
 namespace cairn::server::etcd {
 namespace {
 
+// etcd's Go client signs in whenever it resumes a watch. Any error with one of etcd's own texts
+// then ends the watch for good, whereas it retries after Unavailable with another text.
+Reply sign_in_failure(Call& call, const Problem& problem) {
+    if (problem.failure == Failure::draining || problem.failure == Failure::overloaded) {
+        return {{GrpcCode::unavailable, "cairn: " + problem.detail}};
+    }
+    return failure(call, problem);
+}
+
 Awaitable<Reply> authenticate(Call& call, std::string_view bytes) {
     etcdserverpb::AuthenticateRequest request;
     Status status = co_await parse(call, bytes, request);
     if (status.code != GrpcCode::ok) {
         co_return Reply{std::move(status)};
     }
+    call.waiting->on_change = [call] {
+        call.context.is_client_gone = call.waiting->is_client_gone;
+    };
+    call.waiting->notify();
+    const SignInWait wait{call.waiting->deadline, call.needs_leader};
     Result<std::string> token =
-        co_await sign_in(call.service, call.context, request.name(), request.password());
+        co_await sign_in(call.service, call.context, request.name(), request.password(), wait);
     if (!token) {
-        co_return failure(call, token.error());
+        co_return sign_in_failure(call, token.error());
     }
     etcdserverpb::AuthenticateResponse response;
     response.set_token(std::move(*token));
@@ -237,9 +251,12 @@ Method reading_method(std::string_view grpc_path, std::string_view json_path) {
 std::vector<Method> auth_methods() {
     using namespace etcdserverpb;  // NOLINT(google-build-using-namespace): every type is from there
     return {
-        {"/etcdserverpb.Auth/Authenticate", "/auth/authenticate",
-         AuthenticateRequest::default_instance(), AuthenticateResponse::default_instance(),
-         authenticate},
+        {.grpc_path = "/etcdserverpb.Auth/Authenticate",
+         .json_path = "/auth/authenticate",
+         .request = AuthenticateRequest::default_instance(),
+         .response = AuthenticateResponse::default_instance(),
+         .call = authenticate,
+         .waits = true},
         changing_method<AuthEnableRequest>("/etcdserverpb.Auth/AuthEnable", "/auth/enable"),
         changing_method<AuthDisableRequest>("/etcdserverpb.Auth/AuthDisable", "/auth/disable"),
         changing_method<AuthUserAddRequest>("/etcdserverpb.Auth/UserAdd", "/auth/user/add"),

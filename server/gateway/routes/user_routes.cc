@@ -1,4 +1,5 @@
 // The routes for users: signing in with a password, and the list. The etcd API changes them.
+#include <chrono>
 #include <string>
 #include <utility>
 
@@ -34,9 +35,12 @@ Awaitable<HttpResponse> post_authenticate(ApiRequest& request) {
     if (!has_text("name") || !has_text("password") || json.size() != 2) {
         co_return invalid(R"(The body must be {"name":"alice","password":"…"}.)");
     }
+    const std::chrono::milliseconds timeout(
+        request.context.timeout_ms != 0 ? request.context.timeout_ms : timeout_ms_max);
+    const SignInWait wait{std::chrono::steady_clock::now() + timeout};
     const Result<std::string> token =
         co_await sign_in(request.service, request.context, json.at("name").get<std::string>(),
-                         json.at("password").get<std::string>());
+                         json.at("password").get<std::string>(), wait);
     co_return token ? uncached_response({{"token", *token}}) : HttpResponse(token.error());
 }
 
@@ -81,6 +85,7 @@ std::span<const Route> user_routes() {
          .inputs = Input::timeout | Input::body,
          .handle = post_authenticate,
          .is_public = true,
+         .watches_client = true,
          .only_reads = true},
         {"/v1/users", "GET", Input::timeout, get_users},
     };

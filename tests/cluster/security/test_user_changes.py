@@ -2,8 +2,6 @@
 import base64
 import contextlib
 import functools
-import http.client
-import os
 import threading
 
 import cluster as harness
@@ -19,7 +17,6 @@ from stream_socket import Socket
 from users import DENIED, INVALID_TOKEN, READ, READWRITE, WRONG_PASSWORD, on_key, on_prefix, outcome
 
 KINDS = (etcd.Json, Grpc)
-THROTTLED = "etcdserver: too many requests"
 
 
 def add_user(cluster, name, *permissions):
@@ -226,51 +223,6 @@ def test_first_sign_ins_on_all_nodes_get_one_token_and_later_ones_write_nothing(
         return {users.sign_in(node, name) for node in nodes} == {token} and admin.revision() == before
 
     stores.eventually(writes_nothing, "sign-ins write nothing", seconds=5)
-
-
-def authenticate(node, address, name, password, token=None):
-    client = users.http_client(node, token)
-    client.connection = http.client.HTTPConnection(node.host, node.http_port, 20 * harness.slowness, (address, 0))
-    with contextlib.closing(client):
-        return client.request("POST", "/v1/authenticate", {"name": name, "password": password})
-
-
-def wrong_until_throttled(attempt):
-    """Returns how many wrong passwords the node has checked."""
-    for count in range(100):
-        if attempt(count).status != 401:
-            return count
-    raise AssertionError("the node doesn't throttle")
-
-
-def is_refused_once_throttled(wrong, right):
-    """The limit recovers with time, so on a busy machine a right password can pass."""
-    for _ in range(3):
-        wrong_until_throttled(wrong)
-        if (answer := right()).status == 429:
-            return answer.json["reason"] == "too_many_attempts" and int(answer.headers["Retry-After"]) > 0
-    return False
-
-
-def test_wrong_passwords_are_throttled_by_name_and_address(make_cluster):
-    cluster = make_cluster(1, etcd=True)
-    node, (admin, token) = cluster.nodes[0], add_user(cluster, "alice", on_key(READ, "a"))
-    right, guesser = users.password_of("alice"), functools.partial(authenticate, node, "127.0.0.1")
-    assert 20 <= wrong_until_throttled(lambda number: guesser("alice", f"wrong-{number}")) < 28
-    assert is_refused_once_throttled(lambda _: guesser("alice", "wrong"), lambda: guesser("alice", right))
-    stores.eventually(lambda: THROTTLED in (outcome(users.sign_in, node, "alice", "wrong") or ()),
-                      "etcd's API is throttled too")
-    assert guesser("alice", right, token).json == authenticate(node, "127.0.0.2", "alice", right).json == {"token": token}
-    assert guesser("root", users.password_of("root")).status == 200
-    assert outcome(etcd.client(node, token=token).get, "a") is None
-    names = [f"user-{number}" for number in range(10)]
-    for name in names:
-        users.add_user(admin, name)
-    sprayer = functools.partial(authenticate, node, "127.0.0.3")
-    assert 30 <= wrong_until_throttled(lambda number: sprayer(names[number % 5], f"wrong-{number}")) < 50
-    assert is_refused_once_throttled(lambda number: sprayer(names[number % 5], f"wrong-{os.urandom(8).hex()}"),
-                                     lambda: sprayer(names[-1], users.password_of(names.pop())))
-    assert sprayer("alice", right, token).status == 200
 
 
 def test_a_dashboard_session_follows_its_user(etcd_cluster):
