@@ -259,9 +259,7 @@ Procedure<Failure> read_stream_part(StreamOpen& open, fsm::Index inherited_index
     }
     if (failure == Failure::none || (failure == Failure::timeout && !reader.is_reading())) {
         open.replay = std::move(replay->events);
-        if (!open.is_watch) {
-            reader.reads().keeper().timeline().keep_expiry_times(open.replay, open.applied_index);
-        }
+        keep_expiry_times(open, reader.reads());
         open.replayed_to = replay->place;
         open.disk_bytes = replay->bytes;
         co_return Failure::none;
@@ -303,6 +301,12 @@ HistoryRead read_past(const std::shared_ptr<StreamOpen>& open, fsm::Index inheri
                 }
                 answer(part, failure == Failure::timeout ? Failure::none : failure);
             }};
+}
+
+void keep_expiry_times(StreamOpen& open, const HistoryReads& reads) {
+    if (!open.is_watch) {
+        reads.keeper().timeline().keep_expiry_times(open.replay, open.applied_index);
+    }
 }
 
 }  // namespace cairn::server

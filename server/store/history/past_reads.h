@@ -17,4 +17,7 @@ HistoryRead read_past(const AskedPointer<ReadHistory>& read, const HistoryReads&
 // After fill_stream_part() has found that memory lacks the events.
 HistoryRead read_past(const std::shared_ptr<StreamOpen>& open, fsm::Index inherited_index);
 
+// Gives the replayed events the expiry times that they had when they happened, except in a watch.
+void keep_expiry_times(StreamOpen& open, const HistoryReads& reads);
+
 }  // namespace cairn::server

@@ -475,9 +475,7 @@ void ReadService::serve(const fsm::StateMachine& data, std::shared_ptr<StreamOpe
     if (const std::optional<std::size_t> work =
             fill_stream_part(data, inherited_index, history_.has_disk(), *open)) {
         looked_at_ += *work;
-        if (!open->is_watch) {
-            history_.keeper().timeline().keep_expiry_times(open->replay, open->applied_index);
-        }
+        keep_expiry_times(*open, history_);
         answer(open);
     } else {
         history_.start(read_past(open, inherited_index));
