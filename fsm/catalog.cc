@@ -1,6 +1,7 @@
 #include "fsm/catalog.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "cairn/server/v1/command.pb.h"
@@ -17,9 +18,10 @@ constexpr std::size_t reservations_max = 256;
 constexpr std::size_t client_addresses_bytes_max = catalog_bytes_max / 4;
 constexpr std::size_t ancestors_max = 1000;
 constexpr std::string_view ancestors_extension = "ancestors";
+constexpr std::string_view certificates_extension = "certificates";
 
 bool is_known_extension(const server::v1::Extension& extension) {
-    return extension.name() == ancestors_extension;
+    return extension.name() == ancestors_extension || extension.name() == certificates_extension;
 }
 
 // Returns nullopt unless `bytes` are the message's usual encoding. The result lacks the extensions
@@ -40,7 +42,7 @@ std::optional<server::v1::Catalog> parse_catalog(std::string_view bytes) {
     return message;
 }
 
-std::uint64_t hash_of_store_name(std::string_view name) {
+std::uint64_t hash_of_catalog_name(std::string_view name) {
     Digest digest;
     digest.add(name);
     return digest.value();
@@ -49,6 +51,10 @@ std::uint64_t hash_of_store_name(std::string_view name) {
 StoreEntry entry_of(const server::v1::Store& store) {
     return {store.id(),      store.name(),        store.max_bytes(),
             store.founder(), store.founding_id(), store.replaces()};
+}
+
+BoundCertificates certificates_of(const server::v1::BoundCertificates& message) {
+    return {{message.ids().begin(), message.ids().end()}, message.is_complete()};
 }
 
 bool is_valid_entry(const StoreEntry& store) {
@@ -65,6 +71,35 @@ bool is_store_name(std::string_view name) {
                std::string_view::npos;
 }
 
+std::uint64_t BoundCertificates::id_of(std::string_view common_name) {
+    return hash_of_catalog_name(common_name);
+}
+
+BoundCertificates BoundCertificates::of(const TokenTable& tokens) {
+    BoundCertificates found;
+    tokens.for_each_certificate([&](const auto& each) { found.ids.push_back(id_of(each.first)); });
+    std::ranges::sort(found.ids);
+    return found;
+}
+
+bool BoundCertificates::has(std::string_view common_name) const {
+    return std::ranges::binary_search(ids, id_of(common_name));
+}
+
+void BoundCertificates::add(const BoundCertificates& more) {
+    std::vector<std::uint64_t> added = more.ids;
+    std::ranges::sort(added);
+    const std::vector<std::uint64_t> old = std::exchange(ids, {});
+    std::ranges::merge(old, added, std::back_inserter(ids));
+    ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
+    is_complete = is_complete || more.is_complete;
+}
+
+void BoundCertificates::encode(server::v1::BoundCertificates& message) const {
+    message.mutable_ids()->Add(ids.begin(), ids.end());
+    message.set_is_complete(is_complete);
+}
+
 void encode_client_addresses(const ClientAddresses& addresses,
                              server::v1::ClientAddresses& message) {
     for (const auto& [id, address] : addresses) {
@@ -76,6 +111,9 @@ void encode_client_addresses(const ClientAddresses& addresses,
 }
 
 Version version_of(const server::v1::StoreCommand& command) {
+    if (command.has_certificates()) {
+        return bound_certificates_version;
+    }
     if (command.has_client_addresses()) {
         return client_addresses_version;
     }
@@ -102,7 +140,7 @@ const StoreEntry* Catalog::find(std::string_view name) const {
 
 bool Catalog::was_name_used(std::string_view name) const {
     return former_names_.size() == former_names_max || find(name) != nullptr ||
-           std::ranges::binary_search(former_names_, hash_of_store_name(name));
+           std::ranges::binary_search(former_names_, hash_of_catalog_name(name));
 }
 
 bool Catalog::has_ancestor(std::uint64_t founding_id) const {
@@ -146,6 +184,11 @@ Catalog Catalog::downgraded(Version version) const {
     Catalog copy = *this;
     for (const std::uint64_t ancestor : std::exchange(copy.ancestors_, {})) {
         copy.add_ancestor(ancestor, version);
+    }
+    // An earlier cluster version can bind a name without recording it.
+    copy.certificates_.is_complete &= version >= bound_certificates_version;
+    if (version < extensions_version) {
+        copy.certificates_ = {};
     }
     if (version < client_addresses_version) {
         copy.client_addresses_.clear();
@@ -191,7 +234,9 @@ Output Catalog::run(const server::v1::StoreCommand& command, Index index) {
     }
     if (command.has_release()) {
         reservations_.erase(command.release());
-        return {};
+        certificates_.add(certificates_of(command.certificates()));
+        const bool fits = certificates_.ids.size() <= BoundCertificates::ids_max;
+        return {.status = fits ? Status::ok : Status::store_full};
     }
     if (command.has_finish_deletion()) {
         remove(command.finish_deletion());
@@ -282,7 +327,7 @@ void Catalog::remove(StoreId id) {
     backup_times_ns_.erase(id);
     const auto removed = stores_.extract(id);
     if (removed && removed.mapped().is_published() && !was_name_used(removed.mapped().name)) {
-        const std::uint64_t hash = hash_of_store_name(removed.mapped().name);
+        const std::uint64_t hash = hash_of_catalog_name(removed.mapped().name);
         former_names_.insert(std::ranges::lower_bound(former_names_, hash), hash);
     }
     // A founding with this name may have chosen lower indexes than this store has reached. As the
@@ -297,6 +342,7 @@ void Catalog::remove(StoreId id) {
 void Catalog::end_changes() {
     std::erase_if(stores_, [](const auto& each) { return !each.second.is_published(); });
     leaving_member_ = 0;
+    certificates_.is_complete = false;  // the stores may be from a later moment
     reservations_.clear();
     client_addresses_.clear();
     backup_times_ns_.clear();
@@ -334,6 +380,13 @@ std::string Catalog::encode() const {
         extension.set_name(std::string(ancestors_extension));
         extension.set_content(content.SerializeAsString());
     }
+    if (certificates_ != BoundCertificates()) {
+        server::v1::BoundCertificates content;
+        certificates_.encode(content);
+        server::v1::Extension& extension = *message.add_extensions();
+        extension.set_name(std::string(certificates_extension));
+        extension.set_content(content.SerializeAsString());
+    }
     message.set_own_name(own_name_);
     message.set_leaving_member(leaving_member_);
     message.mutable_former_names()->Add(former_names_.begin(), former_names_.end());
@@ -344,6 +397,18 @@ bool Catalog::needs_later_release(std::string_view bytes) {
     const std::optional<server::v1::Catalog> message = parse_catalog(bytes);
     return message && !std::all_of(message->extensions().begin(), message->extensions().end(),
                                    is_known_extension);
+}
+
+bool Catalog::decode_extension(std::string_view name, const std::string& content) {
+    server::v1::Ancestors ancestors;
+    server::v1::BoundCertificates certificates;
+    if (name == ancestors_extension && ancestors.ParseFromString(content)) {
+        ancestors_.assign(ancestors.founding_ids().begin(), ancestors.founding_ids().end());
+        return true;
+    }
+    const bool is_valid = name == certificates_extension && certificates.ParseFromString(content);
+    certificates_.add(certificates_of(certificates));
+    return is_valid;
 }
 
 std::optional<Catalog> Catalog::decode(std::string_view bytes) {
@@ -374,12 +439,9 @@ std::optional<Catalog> Catalog::decode(std::string_view bytes) {
         return std::nullopt;
     }
     for (const server::v1::Extension& extension : message.extensions()) {
-        server::v1::Ancestors content;
-        if (extension.name() != ancestors_extension ||
-            !content.ParseFromString(extension.content())) {
+        if (!catalog.decode_extension(extension.name(), extension.content())) {
             return std::nullopt;
         }
-        catalog.ancestors_.assign(content.founding_ids().begin(), content.founding_ids().end());
     }
     catalog.own_name_ = is_store_name(message.own_name()) ? message.own_name() : "";
     catalog.leaving_member_ = message.leaving_member();

@@ -18,6 +18,7 @@
 #include "fsm/types.h"
 
 namespace cairn::server::v1 {
+class BoundCertificates;
 class ClientAddresses;
 class SavedBackups;
 class StoreCommand;
@@ -54,6 +55,25 @@ struct Reservation {
     std::string certificate;  // a common name; empty: all certificates and tokens, for a restore
 };
 
+class TokenTable;
+
+// The common names that are or were bound to a token of any store. Such a certificate never stands
+// for a user, so it gains nothing when its token ends.
+struct BoundCertificates {
+    static constexpr std::size_t ids_max = 40'000;  // in a catalog
+
+    static std::uint64_t id_of(std::string_view common_name);
+    static BoundCertificates of(const TokenTable& tokens);
+    bool has(std::string_view common_name) const;
+    // The ids of `more` may have any order.
+    void add(const BoundCertificates& more);
+    void encode(server::v1::BoundCertificates& message) const;
+    friend bool operator==(const BoundCertificates&, const BoundCertificates&) = default;
+
+    std::vector<std::uint64_t> ids = {};  // sorted
+    bool is_complete = false;             // no store has a binding that is missing here
+};
+
 // Where clients reach a member.
 struct ClientAddress {
     std::string http_address;  // empty: unknown
@@ -87,6 +107,9 @@ class Catalog {
     const std::map<Index, Reservation>& reservations() const { return reservations_; }
     // Otherwise the command fails with Status::conflict.
     bool can_reserve(std::string_view certificate) const;
+    // A node adds a name before it binds it. Since cluster version 23.
+    const BoundCertificates& certificates() const { return certificates_; }
+    void add_certificates(const BoundCertificates& more) { certificates_.add(more); }
 
     // The time (UTC) up to which a client has confirmed a backup of the store; none: never.
     std::optional<std::int64_t> backup_time_ns(StoreId store) const;
@@ -98,13 +121,13 @@ class Catalog {
     const ClientAddresses& client_addresses() const { return client_addresses_; }
     // Returns a copy without what later versions have added.
     Catalog downgraded(Version version) const;
-    // Returns a copy without backup times, own name and client addresses. Digests use it, because a
-    // restore must reproduce them.
+    // Returns a copy without backup times, own name, client addresses and certificates. Digests use
+    // it, because a restore must reproduce them.
     Catalog without_labels() const { return downgraded(cluster_backup_version - 1); }
 
     // Carries out the command of the entry `index`, on a copy that isn't published yet. For
     // Status::already_exists, the output's index is the id of the store that has the name.
-    // Status::store_full means that there are too many stores.
+    // Status::store_full means that there are too many stores or certificates.
     Output run(const server::v1::StoreCommand& command, Index index);
     void remove(StoreId id);
     // Prepares the catalog for a new cluster that continues from this state. That cluster has other
@@ -123,6 +146,7 @@ class Catalog {
     Output publish(StoreEntry& store, bool keeps_max_bytes);
     Output reserve(Index index, Reservation reservation);
     Output set_client_addresses(const server::v1::ClientAddresses& message);
+    bool decode_extension(std::string_view name, const std::string& content);
     void release_all_of(StoreId store);
 
     std::map<StoreId, StoreEntry> stores_;
@@ -133,6 +157,7 @@ class Catalog {
     std::map<StoreId, std::int64_t> backup_times_ns_;
     std::string own_name_;
     ClientAddresses client_addresses_;
+    BoundCertificates certificates_;
 };
 
 using SharedCatalog = std::shared_ptr<const Catalog>;

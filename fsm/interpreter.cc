@@ -283,6 +283,11 @@ Output StateMachine::Interpreter::run(const server::v1::StoreCommand& command) {
         machine_.catalog_ = std::move(next);
         return {};
     }
+    // Before the first store, this state has all bindings itself.
+    if (machine_.version_ >= bound_certificates_version && next->stores().empty() &&
+        command.has_create()) {
+        next->add_certificates({BoundCertificates::of(*machine_.tokens_).ids, true});
+    }
     Output output = next->run(command, machine_.applied_index_);
     if (output.status == Status::ok) {
         // A restored cluster has other members, and an older client can't replay a second deletion.

@@ -45,7 +45,9 @@ bool SnapshotDowngrade::rewrite_head(std::string_view piece) {
     result_.head += head->periods_and_limits;
     result_.head += snapshot::fields_record(fields);
     // A client that can't load the whole state still finds the other stores in the catalog.
-    const std::string older_catalog = catalog->downgraded(wanted_).encode();
+    // Users must not come without the bound certificates, and all who read users skip those.
+    const std::string older_catalog =
+        catalog->downgraded(version_ >= users_version ? version_ : wanted_).encode();
     snapshot::append_catalog_head(older_catalog.size(), result_.head);
     result_.head += older_catalog;
     return true;

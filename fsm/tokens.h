@@ -100,6 +100,8 @@ class TokenTable {
     const Token* find(TokenId id) const;
     // Null if there is none. No two tokens have the same one.
     const Token* find_by_certificate(std::string_view common_name) const;
+    // Calls `use` with each pair of a common name and its token's id.
+    void for_each_certificate(const auto& use) const { by_certificate_.for_each(use); }
     // Whether a token or a user has it, even a user that isn't enabled.
     bool is_id_taken(TokenId id) const { return find(id) != nullptr || users_.has_id(id); }
     // The token or user that `id` is, or has signed in with; 0: none.

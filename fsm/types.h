@@ -57,8 +57,9 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //  22  snapshots and backups have named extensions, which a reader may skip or must know
 //      (catalog.h); a move records whether an operator has suspended the store; the log on disk
 //      has checkpoints (server/store/snapshot/checkpointer.h); users and roles (users.h)
+//  23  the catalog records the certificate names that were bound to a token (catalog.h)
 using Version = std::uint32_t;
-constexpr Version latest_version = 22;
+constexpr Version latest_version = 23;
 constexpr Version tokens_version = 4;
 constexpr Version transactions_version = 5;
 constexpr Version short_turns_version = 6;
@@ -86,6 +87,7 @@ constexpr Version extensions_version = 22;
 constexpr Version suspended_move_version = 22;
 constexpr Version checkpoints_version = 22;
 constexpr Version users_version = 22;
+constexpr Version bound_certificates_version = 23;
 // The versions up to this one rise as soon as all members support them.
 constexpr Version last_undelayed_version = 20;
 // The format of backups, unless a client asks for another. It stays behind latest_version, so that

@@ -88,6 +88,7 @@ node_sources = history_sources + store_sources + files(
   'lifecycle/lifecycle.cc',
   'node/catalog/catalog_client.cc',
   'node/catalog/catalog_follower.cc',
+  'node/catalog/certificate_names.cc',
   'node/catalog/cluster_access.cc',
   'node/catalog/file_eraser.cc',
   'node/catalog/first_state.cc',

@@ -28,6 +28,7 @@ jobs:
           - --nemesis 30m
           - --fuzz 30m
           - --mutants
+          - --upgrade f36f946
           - --upgrade e08be4e
           - --upgrade 78c4762
           - --upgrade f36a9cb

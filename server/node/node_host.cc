@@ -221,6 +221,7 @@ void NodeHost::tend_stores() {
     health_.tick(steady_ns_);
     catalog_.creator.tick();
     catalog_.admin.tick();
+    catalog_.access.tick(follower_.certificates());
     if (leads_any_) {
         follow_members(stores_, metadata_, steady_ns_);
     }

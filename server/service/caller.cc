@@ -45,8 +45,9 @@ void Caller::look_up(const TokenView& tokens, bool has_same_credentials) {
     // A new token makes every stream refresh its caller, and searching all stores takes too long.
     const std::shared_ptr<const VisibleStore> home =
         has_same_credentials && home_ != nullptr ? access_->find(home_->name) : nullptr;
-    if (home && home->tokens == home_->tokens && access_->cluster_tokens &&
-        access_->cluster_tokens->requires_credentials()) {
+    if (home && home->tokens == home_->tokens &&
+        (credentials_ || access_->certificates == before->certificates) &&
+        access_->cluster_tokens && access_->cluster_tokens->requires_credentials()) {
         home_ = home.get();
         state_ = State::known;
     } else {
@@ -86,8 +87,10 @@ void Caller::authenticate_by_certificate() {
     std::tie(token_, home_) = find_in_stores(*access_, [this](const fsm::TokenTable& table) {
         return table.find_by_certificate(certificate_);
     });
-    // A store whose tokens this node lacks may have a token for the name, with fewer rights.
-    if (token_ == nullptr && !is_forwarded_ && !lacks_tokens(*access_)) {
+    // Until the names are complete, a store whose tokens this node lacks may have bound this one.
+    const fsm::BoundCertificates& bound = *access_->certificates;
+    if (token_ == nullptr && !is_forwarded_ && !bound.has(certificate_) &&
+        (bound.is_complete || !lacks_tokens(*access_))) {
         const VisibleStore* const store = access_->find(fsm::default_store_name).get();
         token_ = store->tokens->find_user(certificate_);
         home_ = token_ != nullptr ? store : nullptr;

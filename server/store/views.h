@@ -76,7 +76,8 @@ struct AccessState {
     // These turn authentication on, and include the cluster's administrators. Null: not known yet,
     // so nobody can be served who might need one.
     fsm::SharedTokens cluster_tokens;
-    std::vector<std::shared_ptr<const VisibleStore>> stores;  // by name; always has `default`
+    std::vector<std::shared_ptr<const VisibleStore>> stores;     // by name; always has `default`
+    std::shared_ptr<const fsm::BoundCertificates> certificates;  // never null
 };
 
 // The access tokens and the stores, as far as this node has applied the logs.
@@ -92,9 +93,11 @@ class TokenView {
                                                           std::move(view), tokens)});
     }
     void set(fsm::SharedTokens cluster_tokens,
-             std::vector<std::shared_ptr<const VisibleStore>> stores) {
-        auto state =
-            std::make_shared<const AccessState>(std::move(cluster_tokens), std::move(stores));
+             std::vector<std::shared_ptr<const VisibleStore>> stores,
+             std::shared_ptr<const fsm::BoundCertificates> certificates =
+                 std::make_shared<fsm::BoundCertificates>()) {
+        auto state = std::make_shared<const AccessState>(
+            std::move(cluster_tokens), std::move(stores), std::move(certificates));
         const std::lock_guard lock(mutex_);
         state_.swap(state);
         version_.fetch_add(1, std::memory_order_release);

@@ -141,6 +141,10 @@ void World::check_certificates() const {
             require(store.is_deleted() || token->certificate.empty() ||
                         bound.insert(token->certificate).second,
                     "two stores have the certificate ", token->certificate);
+            const fsm::BoundCertificates& recorded = cluster_.machine().catalog()->certificates();
+            require(store.is_deleted() || token->certificate.empty() || !recorded.is_complete ||
+                        recorded.has(token->certificate),
+                    "the catalog lacks the certificate ", token->certificate);
         }
     }
 }

@@ -233,6 +233,26 @@ Procedure<bool> CatalogClient::reserve(StoreChange& change, fsm::Reservation res
         "Another request is binding this certificate or restoring tokens; retry in a moment.");
 }
 
+Procedure<bool> CatalogClient::record(StoreChange& change, fsm::BoundCertificates names,
+                                      std::int64_t deadline_ns) {
+    if (metadata_.version() < fsm::bound_certificates_version ||
+        names == fsm::BoundCertificates()) {
+        co_return true;
+    }
+    v1::StoreCommand command;
+    command.set_release(0);
+    names.encode(*command.mutable_certificates());
+    const AskedPointer<Write> done = co_await write(command, 0, deadline_ns);
+    if (!change.check(done->failure, done->error)) {
+        co_return change.fail_without_effect();
+    }
+    co_return done->answer.output.status == fsm::Status::ok ||
+        change.check(
+            Failure::conflict,
+            fmt::format("A cluster can bind {} different certificate names; use one again.",
+                        fsm::BoundCertificates::ids_max));
+}
+
 StoreOutcome missing_store(const std::string& name) {
     return {StoreOutcome::Refusal::no_store, "The store \"" + name + "\" does not exist."};
 }

@@ -60,6 +60,11 @@ class CatalogClient {
     // The same for the metadata and then for all published stores. Calls share rounds of reads.
     Procedure<Confirmation> confirm_all(std::int64_t deadline_ns);
 
+    // Adds the names to the catalog, if the cluster version has them. Call this before binding
+    // them.
+    Procedure<bool> record(StoreChange& change, fsm::BoundCertificates names,
+                           std::int64_t deadline_ns);
+
     // These result in the finished request.
     Procedure<AskedPointer<Write>> write(fsm::StoreId store, Write query, std::int64_t deadline_ns);
     Procedure<AskedPointer<Write>> write(const v1::StoreCommand& command, fsm::TokenId sender,

@@ -6,12 +6,15 @@ namespace cairn::server {
 
 namespace {
 
-void update_visible(HostedStore& store, const std::string& name) {
+void update_visible(HostedStore& store, const std::string& name, CertificateNames& certificates) {
     const Replica* const replica = store.replica();
     fsm::SharedTokens tokens = replica != nullptr ? replica->tokens().visible() : nullptr;
     const bool is_suspended = replica != nullptr && replica->summary().is_suspended();
     if (!store.visible || store.visible->tokens != tokens ||
         store.visible->is_suspended != is_suspended) {
+        if (tokens) {
+            certificates.add(*tokens);
+        }
         store.visible = std::make_shared<const VisibleStore>(name, store.view(), std::move(tokens),
                                                              is_suspended);
     }
@@ -57,6 +60,7 @@ void CatalogFollower::turn() {
 }
 
 void CatalogFollower::tick() {
+    certificates_.tick();
     if (has_missing_) {
         open_missing();
     }
@@ -120,18 +124,21 @@ void CatalogFollower::configure() {
 }
 
 void CatalogFollower::show() {
+    certificates_.add(catalog_->certificates());
     std::vector<std::shared_ptr<const VisibleStore>> shown;
     for (const auto& [id, store] : stores_.all()) {
         const fsm::StoreEntry* const entry = metadata_.find(id);
         if (entry == nullptr || !entry->is_published()) {
             continue;
         }
-        update_visible(*store, entry->name);
+        update_visible(*store, entry->name, certificates_);
         shown.push_back(store->visible);
     }
     std::ranges::sort(shown, {}, &VisibleStore::name);
-    if (shown != node_.view.tokens.state()->stores) {
-        node_.view.tokens.set(metadata_.tokens().visible(), std::move(shown));
+    if (const auto old = node_.view.tokens.state();
+        shown != old->stores || certificates_.known() != old->certificates) {
+        node_.view.tokens.set(metadata_.tokens().visible(), std::move(shown),
+                              certificates_.known());
     }
 }
 
@@ -144,10 +151,10 @@ void CatalogFollower::show_access_changes() {
         const auto found =
             std::ranges::lower_bound(shown, store->visible->name, {}, &VisibleStore::name);
         RAFT_ASSERT(found != shown.end() && *found == store->visible);
-        update_visible(*store, (*found)->name);
+        update_visible(*store, (*found)->name, certificates_);
         *found = store->visible;
     }
-    node_.view.tokens.set(metadata_.tokens().visible(), std::move(shown));
+    node_.view.tokens.set(metadata_.tokens().visible(), std::move(shown), certificates_.known());
 }
 
 }  // namespace cairn::server

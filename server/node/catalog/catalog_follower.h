@@ -4,6 +4,7 @@
 // Owned by the node, on the Raft thread.
 #pragma once
 
+#include "server/node/catalog/certificate_names.h"
 #include "server/node/store_set.h"
 
 namespace cairn::server {
@@ -18,6 +19,7 @@ class CatalogFollower {
     void turn();
     // Call this once per heartbeat interval.
     void tick();
+    const CertificateNames& certificates() const { return certificates_; }
 
  private:
     void close_deleted();
@@ -32,6 +34,7 @@ class CatalogFollower {
     const NodeSurroundings& node_;
     NodeState& state_;
     raft::Random random_;
+    CertificateNames certificates_{metadata_, options_, node_.runner};
     // The metadata as the stores follow it.
     fsm::SharedCatalog catalog_;
     fsm::Index index_ = 0;

@@ -1,6 +1,7 @@
 // The rules about tokens that span stores.
 //
-// A certificate leads to one store, so binding it takes a reservation (fsm/catalog.h).
+// A certificate leads to one store, so binding it takes a reservation (fsm/catalog.h). The catalog
+// also records the name for good, so that it never falls back to a user.
 //
 // Stores don't know the cluster's administrators. A node lets them into a store only if it has
 // confirmed the metadata within the last lease_ns. In return, a change that locks one out succeeds
@@ -12,6 +13,7 @@
 
 #include "server/base/duration.h"
 #include "server/node/catalog/catalog_client.h"
+#include "server/node/catalog/certificate_names.h"
 
 namespace cairn::server {
 
@@ -28,8 +30,11 @@ class ClusterAccess {
     Procedure<Failure> confirm(fsm::TokenId administrator, std::int64_t deadline_ns);
     // Carries out a write with Write::spans_stores, for CatalogClient::serve().
     Procedure<bool> run(Asked<Write>& asked);
+    // Call this once per heartbeat interval. It records the bindings of earlier cluster versions.
+    void tick(const CertificateNames& names);
 
  private:
+    Procedure<> record_older_bindings(const CertificateNames& names);
     void renew_lease();
     Procedure<> confirm_metadata();
     Procedure<bool> bind(Asked<Write>& asked, v1::Command command);
@@ -40,6 +45,7 @@ class ClusterAccess {
     Clock& clock_;
     std::int64_t lease_end_ns_ = 0;  // steady time
     bool is_renewing_ = false;
+    std::int64_t next_recording_ns_ = 0;       // steady time
     Failure renewal_failure_ = Failure::none;  // of the last attempt
     std::uint64_t renewal_count_ = 0;
 };

@@ -297,7 +297,8 @@ Procedure<bool> StoreCreator::reserve_tokens(Creation& creation) {
     co_return !creation.query.keeps_tokens || !tokens->requires_credentials() ||
         (co_await node_.catalog.reserve(creation, {creation.entry.id, {}}, deadline_ns) &&
          co_await node_.catalog.confirm_tokens(creation, deadline_ns) &&
-         may_keep(creation, *tokens));
+         may_keep(creation, *tokens) &&
+         co_await node_.catalog.record(creation, fsm::BoundCertificates::of(*tokens), deadline_ns));
 }
 
 Procedure<bool> StoreCreator::freeze_replaced(Creation& creation) {

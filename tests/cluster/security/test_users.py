@@ -335,7 +335,7 @@ def test_a_certificate_stands_for_a_bound_token_or_else_a_user(make_cluster, dir
     bound = stores.expect(secure.admin().request("POST", "/v1/tokens", body), 201).json
     assert statuses() == [403, 404]
     secure.admin().request("DELETE", f"/v1/tokens/{bound['id']}")
-    assert statuses() == [404, 403]
+    assert statuses() == [401, 401]
     alice.headers["Authorization"] = alice.call("Authenticate", name="root", password=users.password_of("root"))["token"]
     assert outcome(alice.get, "token") is None
     del alice.headers["Authorization"]

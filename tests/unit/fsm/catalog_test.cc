@@ -144,6 +144,27 @@ TEST_CASE("catalog: an unknown extension is skipped unless it is critical") {
     CHECK_FALSE(Catalog::needs_later_release("damaged"));
 }
 
+TEST_CASE("catalog: bound certificates are limited, and complete only where nodes record them") {
+    cairn::server::v1::StoreCommand command;
+    command.set_release(0);
+    BoundCertificates{{BoundCertificates::id_of("root"), 1, 1}, true}.encode(
+        *command.mutable_certificates());
+    CHECK(version_of(command) == bound_certificates_version);
+    Catalog catalog;
+    REQUIRE(catalog.run(command, 5).status == Status::ok);
+    const BoundCertificates read =
+        Catalog::decode(catalog.encode()).value_or(Catalog()).certificates();
+    CHECK((read.has("root") && !read.has("alice") && read.ids.size() == 2 && read.is_complete));
+    CHECK(catalog.downgraded(users_version).certificates() == BoundCertificates{read.ids});
+    CHECK(catalog.downgraded(users_version - 1).encode() == Catalog().encode());
+    catalog.end_changes();
+    CHECK(catalog.certificates() == BoundCertificates{read.ids});
+    for (std::uint64_t id = 1; id <= BoundCertificates::ids_max; ++id) {
+        command.mutable_certificates()->add_ids(id);
+    }
+    CHECK(catalog.run(command, 6).status == Status::store_full);
+}
+
 TEST_CASE("catalog: every format has the ancestors, and the old ones have no extension") {
     Catalog old;
     old.add_ancestor(7, extensions_version - 1);

@@ -1,0 +1,51 @@
+// The certificate names that this node knows to have been bound to a token, for the gateways.
+//
+// Since cluster version 23, the catalog records a name before it is bound. Older bindings are found
+// in the stores' tokens, and wait in the file `bound-certificates` until the catalog has them.
+//
+// Owned by the node, on the Raft thread; the snapshot thread writes the file.
+#pragma once
+
+#include <memory>
+#include <set>
+#include <string>
+
+#include "server/node/cluster_metadata.h"
+#include "server/node/node_options.h"
+
+namespace cairn::server {
+
+class CertificateNames {
+ public:
+    // Reads the file, which blocks. The arguments outlive it.
+    CertificateNames(const ClusterMetadata& metadata, const NodeOptions& options,
+                     const JobRunner& runner);
+
+    // Call these before the gateways see a new catalog or new tokens.
+    void add(const fsm::BoundCertificates& more);
+    void add(const fsm::TokenTable& tokens);
+    // Call this once per heartbeat interval.
+    void tick();
+
+    // Never null. A change replaces it.
+    const std::shared_ptr<const fsm::BoundCertificates>& known() const { return known_; }
+    bool has_unrecorded() const {
+        return known_->ids.size() > metadata_.catalog()->certificates().ids.size();
+    }
+
+ private:
+    void warn_of_users();
+
+    const ClusterMetadata& metadata_;
+    const raft::DataDirectory* const directory_;  // null in tests without files
+    const JobRunner& runner_;
+    std::shared_ptr<const fsm::BoundCertificates> known_ =
+        std::make_shared<fsm::BoundCertificates>();
+    std::size_t saved_count_ = 0;
+    bool is_saving_ = false;
+    bool has_failed_ = false;
+    std::pair<fsm::Index, std::size_t> checked_;  // the users' revision, and the number of names
+    std::set<std::string> reported_users_;
+};
+
+}  // namespace cairn::server
