@@ -84,8 +84,9 @@ std::shared_ptr<PasswordQueue::Ticket> PasswordQueue::make_ticket(PasswordAttemp
     ticket->digest = token_hash(
         key_ + token_hash(fmt::format("{} {} {}", name, attempt.password_hash, attempt.password)));
     ticket->of_name = {key_of(address + " " + name), 5s, 20 * 5s};
-    // The guesses for one name never delay their whole address.
-    ticket->of_address = {key_of(address), 2s, 30 * 2s};
+    // At the default cost, the guesses for one name never delay their whole address.
+    const auto step = 2s * (1 << std::max(cost - bcrypt_default_cost, 0));
+    ticket->of_address = {key_of(address), step, 30 * 2s};
     // A step lasts about twelve hashes, so guesses get less than a tenth of one core.
     ticket->of_node = {attempt.is_signed_in ? 1U : 0U, 1ms * (1U << cost), 40s};
     ticket->attempt = std::move(attempt);
@@ -105,12 +106,16 @@ std::shared_ptr<PasswordQueue::Ticket> PasswordQueue::submit(PasswordAttempt att
     }
     // An address or a name with many waiting attempts lets others go first, but not forever.
     std::chrono::seconds handicap{0};
+    bool is_quiet = !is_delayed({ticket->of_address.key, {}, Clock::duration(1)});
     for (const auto& [position, other] : waiting_) {
         const bool shares_name =
             !ticket->attempt.is_signed_in && other->attempt.name == ticket->attempt.name;
         const bool shares_address = other->of_address.key == ticket->of_address.key;
         handicap += std::chrono::seconds((shares_name ? 1 : 0) + (shares_address ? 1 : 0));
+        is_quiet = is_quiet && !shares_address;
     }
+    // Half of the node's limit is for addresses that have no guesses and no waiting attempts.
+    ticket->of_node.limit *= is_quiet ? 2 : 1;
     waiting_.emplace(now_ + handicap, ticket);
     if (waiting_.size() > waiting_max) {
         finish_ticket(*waiting_.extract(std::prev(waiting_.end())).mapped(), {VerdictKind::busy});

@@ -250,13 +250,22 @@ TEST_CASE("passwords: an address that guesses for many names waits for hashes, n
     CHECK(node.check(from_address(attempt_of("carol", 9), 2)).kind == Verdict::right);
 }
 
+TEST_CASE("passwords: the backlog of a few addresses doesn't delay a quiet one") {
+    Guard node;
+    for (std::uint64_t address = 100; address < 104; ++address) {
+        node.guess({.name = "nobody", .password = "", .address_key = address}, 15);
+    }
+    CHECK(node.serve() == 40);
+    CHECK(node.check(attempt_of("alice", 7)).kind == Verdict::right);
+}
+
 TEST_CASE("passwords: guesses from many addresses get a hash a second, and let others go first" *
           doctest::test_suite("long")) {
     Guard node;
     for (std::uint64_t address = 100; address < 200; ++address) {
         node.guess({.name = "nobody", .password = "", .address_key = address}, 1);
     }
-    CHECK(node.serve() == 40);
+    CHECK(node.serve() == 79);
     const PasswordTicket alice = node.submit(attempt_of("alice", 7));
     CHECK(node.serve(2s) == 3);
     CHECK(alice->verdict.kind == Verdict::right);
