@@ -62,7 +62,8 @@ struct RcloneOutput {
 
 std::string hide_remote_options(std::string text) {
     for (std::size_t at = 0; (at = text.find(',', at)) != std::string::npos;) {
-        const std::size_t equals = text.find_first_of("=,:/ ", ++at);
+        at = text.find_first_not_of(' ', at + 1);
+        const std::size_t equals = text.find_first_of("=,:/ ", at);
         if (equals == std::string::npos || text[equals] != '=' || text[at] < 'A' ||
             text.compare(at, equals - at, "remote") == 0) {
             continue;
@@ -83,8 +84,10 @@ std::string hide_remote_options(std::string text) {
 
 std::string shown_remote(const std::string& remote) {
     const std::string top = top_of_remote(remote);
-    return top.empty() ? hide_remote_options(remote)
-                       : hide_remote_options(top) + remote.substr(top.size());
+    // The colon of a URL without quotes ends the options too early.
+    return top.empty() || remote.compare(top.size(), 2, "//") == 0
+               ? hide_remote_options(remote)
+               : hide_remote_options(top) + remote.substr(top.size());
 }
 
 std::string Rclone::run(std::vector<std::string> words, std::uint64_t extra_s, int output,
@@ -108,7 +111,9 @@ std::string Rclone::run(std::vector<std::string> words, std::uint64_t extra_s, i
         ExternalCommand{std::move(words), limit * (1 << timeouts), output, messages.writer.get()}
             .run(stop_);
     for (std::string line; !is_probe && std::getline(messages.lines, line);) {
-        if (line.find("DEBUG :") == std::string::npos) {  // such lines quote the environment
+        // Debug messages quote the environment.
+        if (line.find("DEBUG :") == std::string::npos &&
+            line.find(R"("level":"debug")") == std::string::npos) {
             std::fprintf(stderr, "%s\n", hide_remote_options(line).c_str());
         }
     }

@@ -23,6 +23,7 @@ def test_secrets_of_the_environment_are_not_printed(make_cluster, directory):
                 "S3_SECRET_ACCESS_KEY": leaks.mark("key-of-the-bucket")}
     run("backup", "--all-stores", service.path, "--copy-to", ":crypt:", **settings)
     assert "warning" not in run("verify", ":crypt:", LOG_LEVEL="DEBUG", **settings)
+    run("verify", ":crypt:", LOG_LEVEL="DEBUG", USE_JSON_LOG="true", **settings)
     settings["CRYPT_PASSWORD"] = service.obscure("second")
     assert "another password" in run("verify", ":crypt:", status=2, **settings)
 
@@ -36,5 +37,7 @@ def test_secrets_of_connection_strings_are_not_printed(make_cluster, directory):
     run("store", "restore", "copy", f"{service.target}file")
     for value in (key, f"'a:,''{key}'", f'"a:{key}"', f"'{key}"):
         assert "Failed to create" in run("verify", f":typo,key={value}:", status=2)
+    for remote in (f":typo,url=http://127.0.0.1,key={key}:", f":typo, key={key}:"):
+        run("verify", remote, status=2)
     config.write_text(f"[offsite]\ntype = crypt\nremote = :typo,key={key}:\npassword = {service.obscure('first')}\n")
     assert "typo" in run("verify", "offsite:", status=2, CONFIG=config)
