@@ -252,6 +252,16 @@ void report_access(const std::string& store, const fsm::TokenTable& tokens, bool
     for (const auto& [who, state] : later) {
         lines["these were added later, and lose access"] += ", " + who;
     }
+    if (is_kept) {
+        tokens.for_each_certificate([&lines](const auto& each) {
+            lines["these certificates never again stand for a user"] +=
+                ", " + in_quotes(each.first);
+        });
+    }
+    if (is_kept && store == fsm::default_store_name && tokens.users().is_enabled()) {
+        lines["these certificates have a user's rights"] =
+            ", all with a user's name, unless the backup shows that a token had it";
+    }
     for (const auto& [heading, names] : lines) {
         print_refusal(fmt::format("store {}: {}: {}", store, heading, names.substr(2)));
     }

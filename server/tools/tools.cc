@@ -131,6 +131,7 @@ std::string restore_access(RestoreSource& source, bool keeps_tokens) {
     const auto restore = [&](fsm::StateMachine& state, const std::string& name) {
         report_access(name, *state.tokens(), keeps_tokens,
                       source.newest_tokens.empty() ? nullptr : &source.newest_tokens[name]);
+        source.newest_tokens.erase(name);
         tokens += count_access_tokens(state);
         users += state.tokens()->users().user_count();
         roles += state.tokens()->users().role_count();
@@ -147,6 +148,9 @@ std::string restore_access(RestoreSource& source, bool keeps_tokens) {
     }
     source.backup->content = content_with_stores(source.backup->content, source.stores);
     restore(source.backup->state, "default");
+    for (const auto& [later_store, table] : source.newest_tokens) {
+        report_access(later_store, {}, keeps_tokens, &table);
+    }
     const bool is_protected = source.backup->state.tokens()->requires_credentials();
     print_refusal(is_protected ? "newer tokens, users and passwords don't work in this cluster"
                                : "anybody can use this cluster, unless it has --admin-token-file");

@@ -48,7 +48,8 @@ class StoreMover {
         if (is_moved) {
             complain(
                 "the store keeps its tokens and users. The tokens, users and certificates of the "
-                "source's default store lose access, and the target's administrators gain it");
+                "source's default store lose access, and the target's administrators gain it. "
+                "Certificates of its tokens never again stand for a user of the target");
             return printed(summary());
         }
         cancel();

@@ -29,11 +29,14 @@ def test_a_restore_names_those_whose_access_changes(make_cluster, directory):
         root.call("UserRevokeRole", name="demoted", role="root")
         users.revoke(root, "narrowed", everything)
         users.add_user(root, "hired")
+        new_store(cluster, "later")
+        cairn(cluster, "token", "create", "newer", "--admin", "--store", "later")
+        wait_saved(cluster)
         cairn(cluster, "token", "revoke", "leaked", "--store", "shop")
     result = try_restore(cluster, path, "--to", then, "--keep-tokens")
     assert named(result, "regain access") == {"user dismissed", "user demoted in role root", "token leaked"}, result
     assert named(result, "old password") == {"user careless", "user demoted", "user narrowed"}, result
-    assert named(result, "lose access") == {"user hired"}, result
+    assert named(result, "lose access") == {"user hired", "token newer"}, result
     assert "user hired" in named(try_restore(cluster, path, "--keep-tokens"), "as in the backup")
     result = try_restore(cluster, path)
     assert "user hired" in named(result, "aren't restored") and "anybody can use" in result.stderr, result

@@ -123,6 +123,20 @@ def test_a_certificate_that_moves_in_and_out_stands_for_no_user(make_cluster, di
         assert not secured.rights("root")
 
 
+def test_a_binding_takes_the_name_from_its_user_on_every_node(make_cluster, directory):
+    secured = Secured(make_cluster, directory, 3)
+    users.enable(secured.etcd_admin())
+    absent = secured.cluster.nodes[2]
+    absent.terminate()
+    eventually(lambda: secured.admin("red").get("a").status == 404, "there are leaders")
+    bound = expect(secured.bind("root", "red"), 201).json
+    expect(secured.admin("red").request("DELETE", f"/v1/tokens/{bound['id']}"), 200)
+    absent.start()
+    for secured.node in secured.cluster.nodes:
+        eventually(lambda: secured.admin(node=secured.node).get("a").status == 404, "the node serves")
+        assert not secured.rights("root")
+
+
 def test_a_restored_cluster_knows_the_bound_names(make_cluster, directory):
     secured, path = Secured(make_cluster, directory), pathlib.Path(directory, "backup")
 
