@@ -227,7 +227,9 @@ test_chart_goes_up_and_back.deadline_seconds = 1200
 
 @harness.with_old_release
 def test_an_old_client_never_saves_a_protected_cluster_as_an_open_one(make_cluster, directory):
-    old, cluster = old_program(14), make_cluster(1, etcd=True).require_tokens()
+    if cluster_version_of(old := old_program(14)) >= 22:
+        raise unittest.SkipTest("the old release can back up users")
+    cluster = make_cluster(1, etcd=True).require_tokens()
     node, path, file = cluster.nodes[0], pathlib.Path(directory, "continuous"), pathlib.Path(directory, "full")
     node.client().put("before", "the first user")
     follow = [old, "backup", "--follow", str(path), "--endpoint", f"{node.host}:{node.http_port}"]
