@@ -36,7 +36,8 @@ class Secured(stores.Certified):
     def rights(self, name=None, token=None):
         """The stores and targets that this certificate or token may read."""
         def status(store, target):
-            return eventually(lambda: (got := client.request("GET", target, headers={"Cairn-Store": store}).status) < 500 and got,
+            headers = {"Cairn-Store": store}
+            return eventually(lambda: (got := client.request("GET", target, None, headers).status) < 500 and got,
                               "the node decides")
 
         with contextlib.closing(StoreClient(self.node, token, tls=self.contexts[name])) as client:
@@ -156,7 +157,7 @@ def test_a_restored_cluster_knows_the_bound_names(make_cluster, directory):
     users.enable(secured.etcd_admin())
     secured.node.wait_for_log(WARNING)
     expect(secured.admin().request("DELETE", f"/v1/tokens/{bound['id']}"), 200)
-    eventually(lambda: not pathlib.Path(secured.node.data_dir, "bound-certificates").read_bytes(), "the catalog has the name")
+    eventually(lambda: not pathlib.Path(secured.node.data_dir, "bound-certificates").read_bytes(), "it is recorded")
     back_up_and_restore()
     assert not secured.rights("root")
 
@@ -164,10 +165,11 @@ def test_a_restored_cluster_knows_the_bound_names(make_cluster, directory):
 def check_damaged_store(secured, user, bound):
     expect(secured.admin("red").request("POST", "/v1/cluster/snapshot"), 200)
     secured.restart(lambda: stores.flip_bit(stores.directories(secured.node)[0]))
-    assert StoreClient(secured.node, None, tls=secured.tls(bound)).request("GET", "/v1/stores?timeout=200ms").status in (503, 504)
+    tenant = StoreClient(secured.node, None, tls=secured.tls(bound))
+    assert tenant.request("GET", "/v1/stores?timeout=200ms").status in (503, 504)
     client = StoreClient(secured.node, None, tls=secured.tls(user))
     expect(client.put("a", "x"), 201)
-    eventually(lambda: client.request("DELETE", "/v1/stores/red?force=true&timeout=2s").status == 200, "the store is deleted")
+    eventually(lambda: client.request("DELETE", "/v1/stores/red?force=true&timeout=2s").status == 200, "it is deleted")
     assert not secured.rights(bound)
 
 
