@@ -195,7 +195,9 @@ std::vector<ClockPeriod> Timeline::periods(Trust trust) const {
             }
         }
     }
-    correct_returns(all, true);
+    if (trust != Trust::first) {  // the steps that a return takes back may have been outages
+        correct_returns(all, true);
+    }
     return all;
 }
 
