@@ -69,7 +69,6 @@ store_sources = files(
   'store/snapshot/backup_download.cc',
   'store/snapshot/backup_service.cc',
   'store/snapshot/checkpointer.cc',
-  'store/snapshot/log_replay.cc',
   'store/snapshot/log_sender.cc',
   'store/snapshot/log_trimmer.cc',
   'store/snapshot/new_cluster.cc',

@@ -105,6 +105,8 @@ class Node {
     void set_log_time(std::int64_t log_ns, std::int64_t steady_ns) {
         clock_.observe(core_.term(), log_ns, steady_ns);
     }
+    // For a start that took long: log time continues from the last entry only now.
+    void restart_clock(std::int64_t steady_ns) { clock_ = ClusterClock(last_entry(), steady_ns); }
     // Call this before the first message; see ClusterClock::resume().
     void resume_clock(const ClockReading& saved, std::optional<std::int64_t> down_ns_max,
                       std::int64_t steady_ns);

@@ -58,6 +58,7 @@ class Storage {
     virtual void reset_log(GroupId group, Index log_start) = 0;
     // Reads a part of the log back. Damage shows in log_state() later.
     virtual void check_log() {}
+    virtual bool is_checking_log() const { return false; }
     virtual LogState log_state() const { return LogState::intact; }
     // Replaces the log with `content`, which has every group. It must include the effect of all
     // submitted batches, which then count as durable.

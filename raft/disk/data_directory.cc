@@ -5,7 +5,7 @@
 #include <charconv>
 #include <ranges>
 
-#include <spdlog/fmt/fmt.h>
+#include <spdlog/spdlog.h>
 #include <unistd.h>
 
 #include "raft/base/crc32c.h"
@@ -506,6 +506,11 @@ std::string DataDirectory::move_data_to(const std::string& aside) {
         if (const IoResult<void> moved = files_.rename(from, aside + "/" + name); !moved) {
             return from + ": " + moved.error().message();
         }
+    }
+    // The node would delete these files. They must not stop a repair, for example as a mount.
+    if (const IoResult<void> moved = files_.rename(path_ + "/history", aside + "/history");
+        !moved && !is_missing(moved.error())) {
+        spdlog::warn("can't move {}/history to {}: {}", path_, aside, moved.error().message());
     }
     for (const std::string& directory : {aside, path_}) {
         if (const IoResult<void> synced = files_.sync_directory(directory); !synced) {

@@ -219,6 +219,7 @@ void DiskThread::do_some() {
 }
 
 void DiskThread::check() {
+    is_checking_ = true;
     is_check_queued_ = false;
     wal_->check(check_step_bytes);
     // The next check repeats a step that a full disk has prevented.
@@ -227,6 +228,7 @@ void DiskThread::check() {
         return fail("can't replace the files of the Raft log: " + purged.error().message());
     }
     note_log();
+    is_checking_ = false;
     OldEntries old = wal_->old_entries();
     const std::lock_guard lock(mutex_);
     std::swap(old_entries_, old);

@@ -62,6 +62,7 @@ class DiskThread final : public Storage {
     void release(GroupId group, Index first_needed) override;
     void reset_log(GroupId group, Index log_start) override;
     void check_log() override;
+    bool is_checking_log() const override { return is_check_queued_ || is_checking_; }
     void purge_log(std::uint64_t number) override { purge_number_ = number; }
     LogState log_state() const override { return log_state_.load(); }
     void rewrite_log(std::vector<GroupLog> content) override;
@@ -130,6 +131,7 @@ class DiskThread final : public Storage {
     std::vector<WalAppend> parts_;
 
     std::atomic<bool> disk_full_{false};
+    std::atomic<bool> is_checking_{false};
     std::atomic<bool> is_check_queued_{false};
     std::atomic<std::uint64_t> purge_number_{0};
     std::atomic<LogState> log_state_{LogState::intact};

@@ -5,12 +5,46 @@
 
 namespace cairn::raft {
 
+namespace {
+
 RecoveryFailure missing_entries(Index first_index, Index snapshot_index) {
     return {.text = "log entries are missing: the log begins at index " +
                     std::to_string(first_index) + ", but the newest snapshot ends at index " +
                     std::to_string(snapshot_index),
             .is_damage = true};
 }
+
+RecoveryFailure unsupported_entry(Index index) {
+    return {"log entry " + std::to_string(index) +
+            " uses an unsupported format; use the version of Cairn that wrote it"};
+}
+
+// Moves the base from the snapshot to the last checkpoint, if that is newer.
+std::optional<RecoveryFailure> begin_at_checkpoint(const WalGroupState& state, CoreStart& start) {
+    const LogPosition snapshot = start.base;
+    start.stored = state.stored;
+    std::erase_if(start.stored, [&](const auto& range) { return range.last <= snapshot.index; });
+    if (start.stored.empty()) {
+        return std::nullopt;
+    }
+    if (start.stored.front().first > snapshot.index + 1) {
+        return missing_entries(start.stored.front().first, snapshot.index);
+    }
+    start.stored.front().first = snapshot.index + 1;
+    const Entry& last = state.entries.front();
+    if (start.stored.front().term < snapshot.term || last.stamp_ns < snapshot.stamp_ns) {
+        return {{"the log is older than the snapshot that it follows", true}};
+    }
+    if (const Entry& members = state.stored_configuration;
+        members.index > snapshot.index &&
+        !decode_configuration(members.payload.view(), start.configuration)) {
+        return unsupported_entry(members.index);
+    }
+    start.base = {last.index, last.term, last.stamp_ns};
+    return std::nullopt;
+}
+
+}  // namespace
 
 std::optional<RecoveredLog> recover_log(const LogPosition& snapshot,
                                         const Configuration& configuration, WalGroupState state,
@@ -21,6 +55,10 @@ std::optional<RecoveredLog> recover_log(const LogPosition& snapshot,
     const LogPosition& base = start.base;
     start.configuration = configuration;
     start.hard_state = state.hard_state;
+    if (const auto failed = begin_at_checkpoint(state, start)) {
+        failure = *failed;
+        return std::nullopt;
+    }
     // A snapshot can be durable before its last entry's term is. The node didn't vote in that term,
     // or the vote would be durable.
     if (start.hard_state.term < base.term) {
@@ -53,8 +91,7 @@ std::optional<RecoveredLog> recover_log(const LogPosition& snapshot,
         Configuration ignored;
         if (entry->kind == EntryKind::configuration &&
             !decode_configuration(entry->payload.view(), ignored)) {
-            failure.text = "log entry " + std::to_string(entry->index) +
-                           " uses an unsupported format; use the version of Cairn that wrote it";
+            failure = unsupported_entry(entry->index);
             return std::nullopt;
         }
     }

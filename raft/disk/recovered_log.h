@@ -22,12 +22,10 @@ struct RecoveryFailure {
     bool is_damage = false;
 };
 
-// The log begins at `first_index`, which is too late for the snapshot.
-RecoveryFailure missing_entries(Index first_index, Index snapshot_index);
-
 // `base` and `configuration` are the newest snapshot's; without one, empty and the founders'.
 // Returns nothing and fills `failure` if entries between snapshot and log are missing, or have an
 // unknown format. `committed` is the data directory's; it counts only if the log has that entry.
+// If the log has a checkpoint, that becomes the base, and the caller applies `start.stored`.
 std::optional<RecoveredLog> recover_log(const LogPosition& base, const Configuration& configuration,
                                         WalGroupState state, RecoveryFailure& failure,
                                         const CommittedEntry& committed = {});

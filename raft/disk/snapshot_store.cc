@@ -241,10 +241,15 @@ void SnapshotStore::mark_damaged(const SnapshotId& id, const std::string& detail
     }
 }
 
-IoResult<void> SnapshotWriter::create(const SnapshotMeta& meta) {
+IoResult<void> SnapshotWriter::create(const SnapshotMeta& meta, std::uint64_t expected_bytes) {
     abandon();
     if (const error_code refusal = store_.refusal_of(meta)) {
         return refusal;
+    }
+    // The log and other stores need space meanwhile.
+    if (expected_bytes != 0 &&
+        store_.files_.free_bytes(store_.path_).value_or(UINT64_MAX) / 2 < expected_bytes) {
+        store_.delete_older();
     }
     return abandon_if_failed(begin(meta));
 }
@@ -400,7 +405,7 @@ IoResult<void> SnapshotWriter::read_back(const SnapshotContent& expected) {
 IoResult<std::uint64_t> SnapshotReceiver::begin(const SnapshotMeta& meta,
                                                 const SnapshotContent& content) {
     if (!is_receiving() || meta != meta_ || content != announced_) {
-        RAFT_RETURN_IF_FAILED(writer_.create(meta));
+        RAFT_RETURN_IF_FAILED(writer_.create(meta, content.bytes));
         writer_.close();
         meta_ = meta;
         announced_ = content;

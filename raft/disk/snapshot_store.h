@@ -3,8 +3,8 @@
 // Used by one thread at a time: the one that opens the store, then the snapshot thread.
 //
 // A snapshot is written to a temporary file, synced and renamed, and the directory is synced. Only
-// then does it exist. The store keeps the newest one and its predecessor. When the disk is full it
-// deletes the predecessor too, to make room for the next attempt. No error is a reason to end the
+// then does it exist. The store keeps the newest one and its predecessor. When space is short it
+// deletes the predecessor too, to make room for the next one. No error is a reason to end the
 // process: nothing relies on a snapshot before commit(), and what it left is deleted, at the latest
 // by the next open().
 //
@@ -51,7 +51,8 @@ class SnapshotWriter {
 
     // Begins a snapshot and abandons an unfinished one. After an error of this or any function
     // below, nothing is being written and no file is left.
-    IoResult<void> create(const SnapshotMeta& meta);
+    // `expected_bytes` is about its size, for which the store makes room.
+    IoResult<void> create(const SnapshotMeta& meta, std::uint64_t expected_bytes = 0);
     IoResult<void> append(std::string_view bytes);
     // Makes it the group's newest snapshot, durably, and deletes those that are no longer needed.
     // `expected`: reads the file back first and verifies that it has this content.

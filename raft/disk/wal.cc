@@ -35,19 +35,6 @@ std::uint64_t in_whole_blocks(std::uint64_t bytes) {
     return (bytes + block - 1) / block * block;
 }
 
-std::string check_options(const WalOptions& options) {
-    if (options.segment_bytes <= wal_segment_header_bytes) {
-        return "segment_bytes must be more than " + std::to_string(wal_segment_header_bytes);
-    }
-    if (options.segment_bytes % wal_segment_header_bytes != 0) {
-        return "segment_bytes must be a multiple of " + std::to_string(wal_segment_header_bytes);
-    }
-    if (options.record_bytes_max >= std::uint64_t{1} << 31) {
-        return "record_bytes_max must be less than 2 GiB";
-    }
-    return {};
-}
-
 class WalImpl final : public Wal {
  public:
     // Every segment gets a salt of its own.
@@ -134,7 +121,12 @@ class WalImpl final : public Wal {
     void check(std::uint64_t bytes_max) override {
         if (!failed_ && damage_.empty()) {
             forget_missing_reserves();
+            while (log_.reserves.size() > reserves_max() && give_up_reserve(0)) {
+            }
             damage_ = scrubber_.step(log_, bytes_max);
+            if (!damage_.empty()) {
+                static_cast<void>(delete_reserves());  // the repair may need room for snapshots
+            }
         }
     }
 
@@ -374,8 +366,8 @@ class WalImpl final : public Wal {
         const WalSegmentContent& oldest = log_.segments.front();
         const std::string path = path_of(wal_segment_name(oldest.number));
         const std::size_t reserves = log_.reserves.size() + (filling_ == nullptr ? 0 : 1);
-        const bool keep = !is_purging() && oldest.segment_bytes == segment_bytes_ &&
-                          reserves < options_.reserves_max;
+        const bool keep =
+            !is_purging() && oldest.segment_bytes == segment_bytes_ && reserves < reserves_max();
         const std::string reserve = wal_reserve_name(++log_.reserve_number);
         RAFT_RETURN_IF_FAILED(keep ? files_.rename(path, path_of(reserve)) : files_.remove(path));
         if (keep) {
@@ -414,6 +406,13 @@ class WalImpl final : public Wal {
     }
 
     // ---- reserves
+
+    // On a short disk, snapshots need the space more.
+    std::size_t reserves_max() const {
+        const bool is_short =
+            files_.free_bytes(directory_).value_or(no_limit) < 64 * segment_bytes_;
+        return std::min(options_.reserves_max, is_short ? 2 : SIZE_MAX);
+    }
 
     // An operator who needs room may delete or empty them. That is no damage.
     void forget_missing_reserves() {
@@ -567,10 +566,6 @@ std::unique_ptr<Wal> Wal::open(FileSystem& files, const std::string& directory,
                                std::map<GroupId, WalGroupState>& recovered,
                                WalOpenFailure& failure) {
     recovered.clear();
-    if (const std::string wrong = check_options(options); !wrong.empty()) {
-        failure = {.error = WalOpenError::io, .detail = directory + ": " + wrong};
-        return nullptr;
-    }
     WalState state;
     std::map<GroupId, WalGroupState> groups;
     if (!recover_wal(files, directory, options, state, groups, failure)) {

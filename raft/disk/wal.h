@@ -53,6 +53,8 @@ struct WalOptions {
     std::uint64_t salt = 0;
     // The last index in each group's snapshot. open() checks earlier entries but doesn't keep them.
     std::map<GroupId, Index> snapshot_index = {};
+    // Optional. Says which groups can't use their entries, so that open() keeps no payload of them.
+    std::function<bool(GroupId)> is_skipped = {};
     // Optional. open() calls it for each intact segment.
     std::function<void(const WalReader&)> on_segment = {};
 };
@@ -83,6 +85,7 @@ struct WalGroupState {
     // The committed entries up to the last checkpoint. `entries` has only the last of them; a
     // WalEntryReader reads the others.
     std::vector<EntryRange> stored = {};
+    Entry stored_configuration = {};  // the newest one among them; index 0: none
 };
 
 enum class WalOpenError {

@@ -35,6 +35,19 @@ IoResult<std::vector<Entry>> WalEntryReader::read(GroupId group, const EntryRang
     return std::vector<Entry>();
 }
 
+IoResult<void> WalEntryReader::read_all(GroupId group, std::span<const EntryRange> ranges,
+                                        const std::function<void(std::span<const Entry>)>& use) {
+    for (EntryRange rest : ranges) {
+        while (rest.first <= rest.last) {
+            const IoResult<std::vector<Entry>> entries = read(group, rest, step_bytes);
+            RAFT_RETURN_IF_FAILED(entries);
+            rest.first += entries->size();
+            use(*entries);
+        }
+    }
+    return {};
+}
+
 IoResult<std::vector<Entry>> WalEntryReader::read_run(File& file, std::uint32_t seed,
                                                       const Run& run, GroupId group,
                                                       const EntryRange& wanted,

@@ -9,9 +9,11 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -38,6 +40,9 @@ class WalEntryReader {
     // bad_message if the log doesn't have the first one intact.
     IoResult<std::vector<Entry>> read(GroupId group, const EntryRange& wanted,
                                       std::size_t bytes_max);
+    // Passes all these entries to `use`, in small parts and in order.
+    IoResult<void> read_all(GroupId group, std::span<const EntryRange> ranges,
+                            const std::function<void(std::span<const Entry>)>& use);
     // Indexes the segment that `reader` has just read, so that it needs no search.
     void add_segment(const WalReader& reader);
 

@@ -30,10 +30,16 @@ void take_checkpoint(Index index, WalGroupState& state) {
     }
     for (;; entries.pop_front()) {
         const Entry& entry = entries.front();
+        if (state.stored.empty()) {
+            state.stored_configuration = {};
+        }
         if (state.stored.empty() || state.stored.back().term != entry.term) {
             state.stored.push_back({entry.index, entry.index, entry.term});
         }
         state.stored.back().last = entry.index;
+        if (entry.kind == EntryKind::configuration) {
+            state.stored_configuration = entry;
+        }
         if (entry.index == index) {
             return;
         }
@@ -142,8 +148,15 @@ std::string WalReplay::apply(const WalRecord& record) {
     entries.push_back({.index = header.index,
                        .term = header.term,
                        .stamp_ns = header.stamp_ns,
-                       .kind = header.kind,
-                       .payload = payloads_.copy_of(record.payload)});
+                       .kind = header.kind});
+    constexpr std::size_t entries_for_block_min = 64;  // an idle group would waste most of one
+    if (is_skipped && is_skipped(header.group)) {
+        take_checkpoint(header.index, state);
+    } else {
+        entries.back().payload = entries.size() < entries_for_block_min
+                                     ? Payload::copy_of(record.payload)
+                                     : payloads_[header.group].copy_of(record.payload);
+    }
     return {};
 }
 

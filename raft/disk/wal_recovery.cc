@@ -22,6 +22,19 @@ std::size_t end_of_content(std::string_view bytes) {
     return bytes.find_last_not_of('\0') + 1;
 }
 
+std::string check_options(const WalOptions& options) {
+    if (options.segment_bytes <= wal_segment_header_bytes) {
+        return "segment_bytes must be more than " + std::to_string(wal_segment_header_bytes);
+    }
+    if (options.segment_bytes % wal_segment_header_bytes != 0) {
+        return "segment_bytes must be a multiple of " + std::to_string(wal_segment_header_bytes);
+    }
+    if (options.record_bytes_max >= std::uint64_t{1} << 31) {
+        return "record_bytes_max must be less than 2 GiB";
+    }
+    return {};
+}
+
 class Recovery {
  public:
     Recovery(FileSystem& files, const std::string& directory, const WalOptions& options,
@@ -32,6 +45,7 @@ class Recovery {
           state_(state),
           reader_(files, directory, WalOwner{options.cluster_id, options.node_id}) {
         replay_.first_kept = options.snapshot_index;
+        replay_.is_skipped = options.is_skipped;
     }
 
     bool run(std::map<GroupId, WalGroupState>& groups, WalOpenFailure& failure) {
@@ -274,6 +288,10 @@ OldEntries WalState::old_entries(const std::map<GroupId, Index>& released,
 bool recover_wal(FileSystem& files, const std::string& directory, const WalOptions& options,
                  WalState& state, std::map<GroupId, WalGroupState>& groups,
                  WalOpenFailure& failure) {
+    if (const std::string wrong = check_options(options); !wrong.empty()) {
+        failure = {.error = WalOpenError::io, .detail = directory + ": " + wrong};
+        return false;
+    }
     return Recovery(files, directory, options, state).run(groups, failure);
 }
 

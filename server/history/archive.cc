@@ -85,11 +85,42 @@ void Archive::open(const fsm::TimedCursor& state) {
         adopt(name);
     }
     while (!sealed_.empty() && sealed_.back().last.place > state.place) {
+        later_.push_front(sealed_.back());
+        unlist(later_.front());
+    }
+    // Don't rewrite changes that were deleted to free space.
+    const bool skips =
+        is_short_ && sealed_.empty() && !later_.empty() && later_.front().after.place > state.place;
+    begin_newest(skips ? later_.front().after : state);
+    set_short(is_short_ && options_.keep_ns > 0);
+}
+
+void Archive::truncate(const fsm::TimedCursor& state) {
+    for (; !later_.empty(); later_.pop_front()) {
+        insert(later_.front());
+    }
+    while (!sealed_.empty() && sealed_.back().last.place > state.place) {
         const Span span = sealed_.back();
         span.after.place < state.place ? cut(span, span.after.place, state) : remove(span);
     }
-    begin_newest(state);
-    set_short(is_short_ && options_.keep_ns > 0);
+    if (end().place != state.place) {
+        begin_newest(state);
+    }
+}
+
+bool Archive::reuse_until(const fsm::Cursor& place) {
+    for (; !later_.empty() && later_.front().after.place < place; later_.pop_front()) {
+        const Span& span = later_.front();
+        if (end().place < span.after.place) {
+            newest_->advance(span.after);
+        }
+        note_write(seal(newest_));
+        insert(span);
+        if (end().place < span.last.place) {
+            begin_newest(span.last);
+        }
+    }
+    return place <= end().place;
 }
 
 // The names come in order.
@@ -178,13 +209,13 @@ void Archive::unlist(const Span& span) {
 
 void Archive::append(const Applied& applied) {
     timeline_.add(applied.timeline);
-    if (applied.after.place != end().place) {
+    if (applied.after.place > end().place) {
         note_write(seal(newest_));
         begin_newest(applied.after);
     } else if (newest_->after().time_ns == 0 && newest_->bytes() == 0) {
         begin_newest({newest_->after().place, applied.after.time_ns});  // a new cluster's time
     }
-    if (allowance_.disk_bytes == 0 && applied.last.place != end().place) {
+    if (allowance_.disk_bytes == 0 && applied.last.place > end().place) {
         gave_way_until_ = applied.last.place;
         return begin_newest(applied.last);
     }
@@ -207,8 +238,10 @@ IoResult<void> Archive::write(const Applied& applied) {
     std::optional<Record> next = take_record(side_effects);
     const auto add_side_effects = [&](fsm::Index until) -> IoResult<void> {
         for (; next && next->end.index <= until; next = take_record(side_effects)) {
-            RAFT_RETURN_IF_FAILED(make_room(newest_, *next));
-            RAFT_RETURN_IF_FAILED(newest_->add(*next));
+            if (!reuse_until(next->end)) {
+                RAFT_RETURN_IF_FAILED(make_room(newest_, *next));
+                RAFT_RETURN_IF_FAILED(newest_->add(*next));
+            }
         }
         return {};
     };
@@ -216,12 +249,16 @@ IoResult<void> Archive::write(const Applied& applied) {
         for (const fsm::Event& event : *events) {
             const Record record = record_of(event);
             RAFT_RETURN_IF_FAILED(add_side_effects(event.at_index));
-            RAFT_RETURN_IF_FAILED(make_room(newest_, record));
-            RAFT_RETURN_IF_FAILED(newest_->add(record, event));
+            if (!reuse_until(record.end)) {
+                RAFT_RETURN_IF_FAILED(make_room(newest_, record));
+                RAFT_RETURN_IF_FAILED(newest_->add(record, event));
+            }
         }
     }
     RAFT_RETURN_IF_FAILED(add_side_effects(UINT64_MAX));
-    newest_->advance(applied.last);
+    if (!reuse_until(applied.last.place)) {
+        newest_->advance(applied.last);
+    }
     ++progress_;
     return applied.seals ? seal(newest_) : IoResult<void>();
 }

@@ -2,7 +2,7 @@
 //
 // Only the files that lead up to the present without a hole are used; older ones wait for the hole
 // to be filled from another node. The newest file is sealed before each snapshot. So a start needs
-// no recovery: it deletes what is newer than the snapshot, and the log brings those changes again.
+// no recovery: the log brings all later changes again, and the archive writes those that it lacks.
 //
 // A file that can't be written, is damaged, or can't be opened at the start makes a hole, with a
 // warning in the log. A read error deletes a file only if it proves damage.
@@ -83,8 +83,12 @@ class Archive {
 
     explicit Archive(ArchiveOptions options);
 
-    // First of all. `state`: the snapshot that the node starts with.
+    // Call this first, with the snapshot that the node starts with. Files with later changes stay
+    // on the disk, and append() uses them instead of writing those changes again.
     void open(const fsm::TimedCursor& state);
+    // Deletes the later changes that open() has kept. Call this before reading, and before
+    // appending entries that an earlier run may not have applied.
+    void truncate(const fsm::TimedCursor& state);
     // If it doesn't follow the last one, there is a hole before it.
     void append(const Applied& applied);
     void retain(const Retention& retention);
@@ -111,6 +115,9 @@ class Archive {
     std::string path_of(const Span& span) const;
     IoResult<void> open_sealed(const Span& span, ReadCache::File& cached) const;
     void adopt(const std::string& name);
+    // Returns whether the changes up to `place` need no writing. It adopts the kept files that
+    // begin before `place`.
+    bool reuse_until(const fsm::Cursor& place);
     IoResult<void> write(const Applied& applied);
     // Seals the file if it is full or old, so that `record` begins the next one.
     IoResult<void> make_room(Writer& writer, const Record& record);
@@ -138,6 +145,7 @@ class Archive {
 
     ArchiveOptions options_;
     std::deque<Span> sealed_;  // in order; they don't overlap
+    std::deque<Span> later_;   // the files that open() has kept and append() hasn't reached
     std::uint64_t sealed_bytes_ = 0;
     // Where the files begin that wait for the next start, unless they expire or are erased first.
     std::set<fsm::Cursor> unreadable_;

@@ -47,9 +47,9 @@ NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions o
                    NodeSurroundings surroundings)
     : options_(std::move(options)),
       node_(std::move(surroundings)),
+      stores_(core, std::move(data), options_, node_, state_),
       steady_ns_(node_.clock.steady_ns()),
       started_utc_ns_(node_.clock.utc_ns()),
-      stores_(core, std::move(data), options_, node_, state_),
       metadata_(stores_),
       follower_(stores_, metadata_, options_, node_, state_),
       resources_(stores_, metadata_, options_, node_, state_, steady_ns_),

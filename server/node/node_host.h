@@ -36,6 +36,7 @@ class NodeHost final : public raft::TransportReceiver {
     void turn();
     void tick();
     void on_persisted(raft::GroupId group, raft::Sequence sequence);
+    bool may_stop() { return resources_.disk.may_stop(steady_ns_); }
     // Before it stops: hands over all stores that it leads, and takes no more.
     void hand_over_leadership();
     bool is_handing_over() const;
@@ -108,11 +109,11 @@ class NodeHost final : public raft::TransportReceiver {
 
     NodeOptions options_;
     const NodeSurroundings node_;
+    NodeState state_;
+    StoreSet stores_;
     std::int64_t steady_ns_;  // when the current turn or tick began
     const std::int64_t started_utc_ns_;
     std::int64_t boot_utc_ns_ = started_utc_ns_ - steady_ns_;  // changes when the wall clock is set
-    NodeState state_;
-    StoreSet stores_;
     ClusterMetadata metadata_;
     CatalogFollower follower_;
     NodeResources resources_;

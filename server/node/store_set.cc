@@ -25,9 +25,17 @@ StoreSet::StoreSet(const raft::CoreOptions& core, StoredData data, const NodeOpt
         }
         HostedStore& store = add(id, std::move(stored.snapshots));
         store.damage = std::move(stored.damage);
+        const std::vector<raft::EntryRange> ranges = stored.log.start.stored;
         start(store, std::move(stored.log.start), std::move(stored.state));
-        store.replica()->snapshots().on_applied(stored.replay_bytes);
+        if (!ranges.empty()) {
+            store.replica()->replay(*data.reader, ranges);
+        }
     }
+    // Nobody could renew a TTL or elect a leader during the replays.
+    for_each([now_ns = node.clock.steady_ns()](Replica& replica) {
+        replica.node().restart_clock(now_ns);
+        replica.leadership().restart_wait(now_ns);
+    });
     for (const fsm::StoreId id : data.deleted_stores) {
         deleted_[id] = nullptr;
     }
@@ -53,14 +61,14 @@ HostedStore& StoreSet::add(fsm::StoreId id, std::shared_ptr<raft::SnapshotStore>
 }
 
 void StoreSet::start(HostedStore& store, raft::CoreStart log, fsm::StateMachine state) {
-    store.start(std::move(log), std::move(state), state_, options_.disk.stall_ns);
-    running_.insert(std::ranges::upper_bound(running_, store.id(), {}, &HostedStore::id), &store);
-    ++version_;
-    awake_[store.id()] = &store;
     if (!store.shares_heartbeat()) {
         always_due_.push_back(&store);
         store.is_due = true;
     }
+    store.start(std::move(log), std::move(state), state_, options_.disk.stall_ns);
+    running_.insert(std::ranges::upper_bound(running_, store.id(), {}, &HostedStore::id), &store);
+    ++version_;
+    awake_[store.id()] = &store;
     has_changed_ = true;
     request_turn(store);
 }

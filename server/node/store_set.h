@@ -20,7 +20,8 @@ class StoreSet final : private StoreScheduler {
     using Stores = std::map<fsm::StoreId, std::unique_ptr<HostedStore>>;
     using Tombstones = std::map<fsm::StoreId, fsm::Index>;
 
-    // Starts the stores in `data`. The last three arguments outlive it.
+    // Starts the stores in `data`, and blocks while they apply their logs up to the checkpoints.
+    // The last three arguments outlive it.
     StoreSet(const raft::CoreOptions& core, StoredData data, const NodeOptions& options,
              const NodeSurroundings& node, NodeState& state);
 

@@ -7,7 +7,6 @@
 #include <spdlog/spdlog.h>
 
 #include "server/node/cluster_metadata.h"
-#include "server/store/snapshot/log_replay.h"
 #include "server/store/snapshot/state_loader.h"
 
 namespace cairn::server {
@@ -74,9 +73,9 @@ raft::Configuration founding_configuration(const raft::Identity& identity) {
 }
 
 // `configuration` counts if there is no snapshot.
-OpenResult restore_log(const raft::DataDirectory& directory, raft::WalEntryReader& reader,
-                       fsm::StoreId store, raft::Configuration configuration,
-                       raft::WalGroupState recovered, StoreData& data) {
+OpenResult restore_log(const raft::DataDirectory& directory, fsm::StoreId store,
+                       raft::Configuration configuration, raft::WalGroupState recovered,
+                       StoreData& data) {
     const auto& committed = directory.identity()->committed;
     raft::LogPosition base;
     if (const raft::SnapshotFile* latest = data.snapshots->latest()) {
@@ -84,17 +83,15 @@ OpenResult restore_log(const raft::DataDirectory& directory, raft::WalEntryReade
                 latest->meta.last_included_stamp_ns};
         configuration = latest->meta.configuration;
     }
-    LogReplay replay{store, data.state, base, std::move(configuration)};
     raft::RecoveryFailure failure;
     std::optional<raft::RecoveredLog> log =
-        replay.recover(reader, std::move(recovered), failure,
-                       committed.contains(store) ? committed.at(store) : raft::CommittedEntry());
+        raft::recover_log(base, configuration, std::move(recovered), failure,
+                          committed.contains(store) ? committed.at(store) : raft::CommittedEntry());
     if (!log) {
         return open_failure(store_directory_of(directory.path(), store) + ": " + failure.text,
                             failure.is_damage);
     }
     data.log = std::move(*log);
-    data.replay_bytes = replay.replay_bytes;
     return std::nullopt;
 }
 
@@ -176,7 +173,17 @@ class Opener {
                 options.snapshot_index[id] = store.snapshots->latest()->meta.last_included_index;
             }
         }
-        options.on_segment = [this](const raft::WalReader& log) { reader_.add_segment(log); };
+        // A deleted or damaged store has no snapshot that bounds its part of the log.
+        options.is_skipped = [this](raft::GroupId group) {
+            const auto failure = failures_.find(group);
+            return group != ClusterMetadata::group() &&
+                   (failure == failures_.end() || failure->second ||
+                    data_.stores.at(group).snapshots->latest() == nullptr ||
+                    directory_.identity()->tombstones.contains(group));
+        };
+        data_.reader =
+            std::make_unique<raft::WalEntryReader>(directory_.files(), directory_.wal_directory());
+        options.on_segment = [this](const raft::WalReader& log) { data_.reader->add_segment(log); };
         // Both take long. The state stays on this thread, whose memory pool later replaces its
         // values.
         raft::WalOpenFailure failure;
@@ -188,8 +195,6 @@ class Opener {
         if (OpenResult unloaded = load_newest_snapshot(directory_, id, data_.stores[id])) {
             return unloaded;
         }
-        snapshot_index_ = data_.metadata().state.applied_index();
-        snapshot_catalog_ = data_.metadata().state.catalog();
         data_.wal = opened.get();
         if (!data_.wal) {
             return failure.error == raft::WalOpenError::foreign
@@ -202,19 +207,22 @@ class Opener {
                 failures_[group] = was_deleted(group) ? OpenResult() : open_folder(group);
             }
         }
-        return restore_log(directory_, reader_, id, founding_configuration(*directory_.identity()),
+        return restore_log(directory_, id, founding_configuration(*directory_.identity()),
                            std::move(logs_[id]), data_.stores[id]);
     }
 
+    // A deletion that only the log has removes no files yet.
     bool was_deleted(fsm::StoreId id) const {
+        const fsm::StateMachine& snapshot = data_.metadata().state;
         return directory_.identity()->tombstones.contains(id) ||
-               (id <= snapshot_index_ && snapshot_catalog_->find(id) == nullptr);
+               (id <= snapshot.applied_index() && snapshot.catalog()->find(id) == nullptr);
     }
 
     OpenResult load_store(fsm::StoreId id, OpenResult failure) {
         if (was_deleted(id)) {
             data_.deleted_stores.push_back(id);
             data_.stores.erase(id);
+            logs_.erase(id);
             return std::nullopt;
         }
         StoreData& store = data_.stores[id];
@@ -224,8 +232,7 @@ class Opener {
         const raft::HardState hard_state = logs_[id].hard_state;
         const raft::LogEnd end = end_of_log(logs_[id], *store.snapshots);
         failure = failure ? failure : load_newest_snapshot(directory_, id, store);
-        failure = failure ? failure
-                          : restore_log(directory_, reader_, id, {}, std::move(logs_[id]), store);
+        failure = failure ? failure : restore_log(directory_, id, {}, std::move(logs_[id]), store);
         if (failure && failure->kind != OpenFailure::Kind::damaged) {
             return failure;
         }
@@ -252,10 +259,6 @@ class Opener {
     raft::DataDirectory& directory_;
     const StorageOptions& options_;
     StoredData& data_;
-    raft::WalEntryReader reader_{directory_.files(), directory_.wal_directory()};
-    // These are from the metadata's snapshot, because a deletion in the log removes no files yet.
-    fsm::Index snapshot_index_ = 0;
-    fsm::SharedCatalog snapshot_catalog_;
     std::map<raft::GroupId, raft::WalGroupState> logs_;
     std::map<raft::GroupId, raft::LogEnd> lost_ = directory_.identity()->lost;
     std::map<fsm::StoreId, OpenResult> failures_;  // has each store that is still to be loaded

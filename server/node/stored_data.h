@@ -1,4 +1,4 @@
-// Reads what a node has on disk: its snapshots, its log and the state that they result in.
+// Reads what a node has on disk: its snapshots and its log. The replicas apply that log.
 //
 // Blocks the calling thread, before anything else uses the directory.
 //
@@ -21,16 +21,16 @@
 #include "raft/disk/recovered_log.h"
 #include "raft/disk/snapshot_store.h"
 #include "raft/disk/wal.h"
+#include "raft/disk/wal_entry_reader.h"
 #include "server/lifecycle/lifecycle.h"
 
 namespace cairn::server {
 
 struct StoreData {
     std::shared_ptr<raft::SnapshotStore> snapshots;
-    fsm::StateMachine state;
+    fsm::StateMachine state;  // as the newest snapshot has it
     raft::RecoveredLog log;
-    std::string damage = {};         // one line; empty: its files are intact
-    std::uint64_t replay_bytes = 0;  // of the entries that `state` has beyond the snapshot
+    std::string damage = {};  // one line; empty: its files are intact
 };
 
 struct StoredData {
@@ -38,6 +38,7 @@ struct StoredData {
     const StoreData& metadata() const;
 
     std::unique_ptr<raft::Wal> wal;
+    std::unique_ptr<raft::WalEntryReader> reader;  // for the entries in raft::CoreStart::stored
     std::map<fsm::StoreId, StoreData> stores;
     // These were deleted, but files or entries are left.
     std::vector<fsm::StoreId> deleted_stores;

@@ -303,12 +303,7 @@ std::optional<StartRefusal> App::open_data(const std::optional<Retirement>& earl
     if (std::optional<StartRefusal> refusal = wait_for_cluster(raft)) {
         return refusal;
     }
-    if (std::optional<StartRefusal> refusal = node_data_.open(options_)) {
-        return refusal;
-    }
-    // Looking for tokens reads the whole log, and most nodes don't depend on the answer.
-    const bool needs_tokens = check_exposure(options_, raft, false).has_value();
-    return check_exposure(options_, raft, needs_tokens && node_data_.may_have_tokens());
+    return node_data_.open(options_);
 }
 
 std::optional<StartRefusal> App::wait_for_cluster(const Address& raft) {
@@ -357,6 +352,11 @@ std::optional<StartRefusal> App::start() {
     }
     raft_ = std::make_unique<RaftThread>(raft_options(), node_data_.take_data(),
                                          node_data_.directory(), view_);
+    if (std::optional<StartRefusal> refusal =
+            check_exposure(options_, node_data_.listen_address(options_),
+                           raft_->node().metadata().tokens().may_exist())) {
+        return refusal;
+    }
     build_gateways();
     return listen();
 }
@@ -450,8 +450,8 @@ void App::wait_for_signal() {
             reload();
         } else if (std::exchange(is_told_to_stop_, true)) {
             std::_Exit(1);
-        } else {
-            begin_drain();
+        } else if (!view_.draining) {
+            raft_->after_repair([this] { begin_drain(); });
         }
     });
 }
@@ -502,9 +502,11 @@ void App::gateway_drained() {
     if (--draining_gateways_ > 0) {
         return;
     }
-    raft_->stop();
-    signals_->cancel();
-    raft_->context().stop();
+    raft_->after_repair([this] {  // damage may have been found during the drain
+        raft_->stop();
+        signals_->cancel();
+        raft_->context().stop();
+    });
 }
 
 App::~App() {

@@ -5,7 +5,6 @@
 
 #include <spdlog/spdlog.h>
 
-#include "fsm/command.h"
 #include "fsm/types.h"
 #include "raft/disk/wal_format.h"
 #include "server/base/random_number.h"
@@ -104,17 +103,6 @@ std::optional<StartRefusal> NodeData::claim(const ServeOptions& options,
     return step_.action == LifeStep::Action::exit
                ? std::optional(StartRefusal{step_.exit_status, step_.reason})
                : std::nullopt;
-}
-
-bool NodeData::may_have_tokens() const {
-    // A node that joined, or lost its disk, has yet to get its data from the others.
-    const bool is_empty =
-        data_.metadata().state.applied_index() == 0 && data_.metadata().log.start.entries.empty();
-    return data_.metadata().state.tokens()->requires_credentials() ||
-           (is_empty && (identity().joined || identity().replaced_disk_id != 0)) ||
-           std::ranges::any_of(data_.metadata().log.start.entries, [](const raft::Entry& entry) {
-               return fsm::changes_tokens(entry.payload.view());
-           });
 }
 
 Address NodeData::listen_address(const ServeOptions& options) const {

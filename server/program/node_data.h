@@ -35,8 +35,6 @@ class NodeData {
     const raft::Identity& identity() const { return *directory_->identity(); }
     // Whether the directory has no data yet, after claim().
     bool is_new() const { return !directory_->identity(); }
-    // Whether the cluster may have access tokens, as far as this node's data shows.
-    bool may_have_tokens() const;
     // The Raft address to listen on, after claim(), and the one that others use, after open().
     Address listen_address(const ServeOptions& options) const;
     Address advertised_address(const ServeOptions& options) const;

@@ -251,6 +251,7 @@ void RaftThread::schedule_tick() {
         node_->tick();
         check_hand_over();
         schedule_tick();
+        check_repair();
     });
 }
 
@@ -263,6 +264,17 @@ void RaftThread::observe_delay() {
     const std::chrono::nanoseconds late = std::chrono::steady_clock::now() - tick_timer_.expiry();
     delays_.observe(std::min<std::int64_t>(late.count(), cpu_ns - cpu_ns_));
     cpu_ns_ = cpu_ns;
+}
+
+void RaftThread::after_repair(std::function<void()> done) {
+    on_repaired_ = std::move(done);
+    check_repair();
+}
+
+void RaftThread::check_repair() {
+    if (on_repaired_ && node_->may_stop()) {
+        std::exchange(on_repaired_, nullptr)();
+    }
 }
 
 void RaftThread::hand_over(std::function<void()> done) {

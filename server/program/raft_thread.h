@@ -45,6 +45,8 @@ class RaftThread {
     // Starts to listen and to tick. Other nodes are told the two addresses; `etcd_url` may be
     // empty. Returns an error or an empty string.
     std::string start(const std::string& http_address, const std::string& etcd_url);
+    // Calls `done` once DiskMonitor::may_stop() allows it. It replaces an earlier call that waits.
+    void after_repair(std::function<void()> done);
     // Hands over leadership if this node leads, then calls `done`, also if nobody takes it.
     void hand_over(std::function<void()> done);
     // Fails all pending requests, closes the connections to other nodes and ends the tick.
@@ -67,6 +69,7 @@ class RaftThread {
     void request_turn_in(std::chrono::nanoseconds delay);
     void schedule_tick();
     void observe_delay();
+    void check_repair();
     void check_hand_over();
 
     RaftThreadOptions options_;
@@ -92,6 +95,7 @@ class RaftThread {
     std::int64_t cpu_ns_ = 0;  // that the thread had used at the last tick
     bool turn_requested_ = false;
     bool stopped_ = false;
+    std::function<void()> on_repaired_;
     std::function<void()> handed_over_;
     int hand_over_ticks_ = 0;
 };

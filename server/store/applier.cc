@@ -116,6 +116,17 @@ raft::Index Applier::same_tokens_index(const fsm::TokenTable& tokens) {
     return index;
 }
 
+void Applier::prefetch(const fsm::StateMachine& data, std::span<const raft::Entry> entries) {
+    if (entries.front().index > prefetched_index_) {
+        std::array<std::string_view, fsm::StateMachine::prefetched_max> commands;
+        entries = entries.first(std::min(entries.size(), commands.size()));
+        std::ranges::transform(entries, commands.begin(),
+                               [](const raft::Entry& entry) { return entry.payload.view(); });
+        prefetched_index_ = entries.back().index;
+        data.prefetch(std::span(commands).first(entries.size()));
+    }
+}
+
 void Applier::prefetch_from(const fsm::StateMachine& data, raft::Index first) {
     std::array<std::string_view, fsm::StateMachine::prefetched_max> commands;
     prefetched_index_ = std::min(core_.commit_index(), first + commands.size() - 1);

@@ -37,6 +37,8 @@ class Applier {
     bool has_long_result() const { return long_result_ != nullptr; }
     // See StateMachine::apply().
     fsm::Output apply(fsm::StateMachine& data, const raft::Entry& entry, bool is_awaited);
+    // Speeds up apply() for the first of these entries, which the log in memory doesn't have.
+    void prefetch(const fsm::StateMachine& data, std::span<const raft::Entry> entries);
     // The events of the last entry.
     std::span<const fsm::Event> last_events() const {
         return std::span(events_).subspan(first_event_);

@@ -54,6 +54,9 @@ class Leadership {
     }
     // The number of leaders that this node has seen.
     std::uint64_t changes() const { return changes_; }
+    // Requests wait for a leader from now on, as after a start.
+    void restart_wait(std::int64_t now_ns) { leaderless_since_ns_ = now_ns; }
+    std::int64_t next_turn_ns() const { return next_turn::each_tick_if(leader_ == 0); }
 
  private:
     Procedure<> transfer(AskedPointer<TransferLeadership> asked);

@@ -13,6 +13,7 @@
 #include "fsm/types.h"
 #include "raft/core/node.h"
 #include "raft/core/transport.h"
+#include "server/store/next_turn.h"
 
 namespace cairn::server {
 
@@ -49,6 +50,7 @@ class Lineage {
     // If this node can't serve because other members have other data: what happened and what to do,
     // in sentences. Otherwise empty.
     std::string refusal() const;
+    std::int64_t next_turn_ns() const { return next_turn::each_tick_if(!may_lead()); }
 
  private:
     std::string survivors_refusal(const std::vector<raft::PeerStatus>& peers) const;

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "fsm/limits.h"
+#include "raft/core/invariant.h"
 #include "raft/core/types.h"
 #include "raft/disk/wal_entry_reader.h"
 #include "server/store/backend.h"
@@ -21,7 +22,21 @@ namespace cairn::server {
 class Replica;
 
 struct MemoryUse {
+    // Updates one store's part of these sums.
+    void replace(const MemoryUse& old_use, const MemoryUse& new_use) {
+        for (const auto part :
+             {&MemoryUse::data_bytes, &MemoryUse::peak_data_bytes, &MemoryUse::unapplied_bytes,
+              &MemoryUse::log_bytes, &MemoryUse::write_bytes, &MemoryUse::event_bytes,
+              &MemoryUse::backlog_bytes, &MemoryUse::token_bytes, &MemoryUse::versions_bytes,
+              &MemoryUse::outcomes, &MemoryUse::outcome_bytes, &MemoryUse::changed_bytes,
+              &MemoryUse::history_disk_bytes, &MemoryUse::refused_history_writes}) {
+            RAFT_ASSERT(this->*part >= old_use.*part);
+            this->*part += new_use.*part - old_use.*part;
+        }
+    }
+
     std::uint64_t data_bytes = 0;       // fsm::Usage::bytes
+    std::uint64_t peak_data_bytes = 0;  // SnapshotService::peak_data_bytes()
     std::uint64_t unapplied_bytes = 0;  // of the log; about what it can add to the data
     std::uint64_t log_bytes = 0;        // with the values that are kept for a snapshot
     std::uint64_t write_bytes = 0;      // WriteQueue::memory_bytes()

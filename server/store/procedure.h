@@ -13,6 +13,8 @@
 #include <type_traits>
 #include <utility>
 
+#include "server/store/next_turn.h"
+
 namespace cairn::server {
 
 // A coroutine that begins when it is awaited or spawned, and is destroyed with this object.
@@ -89,6 +91,7 @@ class Procedures {
     void stop();
 
     std::size_t size() const { return running_.size(); }
+    std::int64_t next_turn_ns() const { return next_turn::each_tick_if(!running_.empty()); }
     // The time of the last turn.
     std::int64_t now_ns() const { return now_ns_; }
 

@@ -12,7 +12,6 @@
 #include "fsm/snapshot.h"
 #include "raft/core/invariant.h"
 #include "server/base/duration.h"
-#include "server/store/snapshot/log_replay.h"
 
 namespace cairn::server {
 
@@ -23,6 +22,19 @@ constexpr std::int64_t sweep_interval_ns = 20 * ns_per_ms;
 constexpr std::int64_t idle_turn_interval_ns = 1000 * ns_per_ms;
 // For a quiescent store, that interval grows up to this.
 constexpr std::int64_t quiescent_turn_interval_ns = 60 * ns_per_s;
+
+bool is_replaying(const raft::Core& core, const fsm::StateSummary& state) {
+    const raft::Log& log = core.log();
+    return log.first_stored_index() < log.first_index() && state.applied_index() < log.base().index;
+}
+
+HistoryKeeper::Start history_start(const raft::Core& core, const fsm::StateSummary& state) {
+    using enum HistoryKeeper::Start;
+    if (core.lacks_lost_entries() && state.applied_index() == 0) {
+        return without_data;
+    }
+    return is_replaying(core, state) ? replaying : from_state;
+}
 
 }  // namespace
 
@@ -40,7 +52,8 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
       admission_(node_.core(), transport_, state_, options.writes,
                  options.snapshots.log_memory_bytes_max),
       writes_(node_, transport_, state_, admission_, options.writes, options.random_seed >> 2U),
-      history_keeper_(state_, options.disk_history, clock_, request_turn_),
+      history_keeper_(state_, options.disk_history, clock_, request_turn_,
+                      history_start(node_.core(), summary())),
       history_reads_(state_, history_keeper_, procedures_, host_.permits),
       history_copier_(node_, transport_, history_keeper_, history_reads_, procedures_),
       reads_(node_, state_, lender_, history_reads_, view_, clock_, options.reads,
@@ -79,6 +92,27 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
         writes_.gathering().enable();
         reads_.gathering().enable();
     }
+}
+
+void Replica::replay(raft::WalEntryReader& reader, std::span<const raft::EntryRange> stored) {
+    // The node can't share the memory for recent changes among its stores yet.
+    data_to_apply().limit_history({.events_max = 0});
+    const auto read = reader.read_all(id(), stored, [this](std::span<const raft::Entry> rest) {
+        for (; !rest.empty(); rest = rest.subspan(1)) {
+            applier_.prefetch(data_to_apply(), rest);
+            if (!on_committed(rest.front()) || rest.size() == 1) {
+                publish_events();
+            }
+        }
+    });
+    if (!read) {
+        return options_.on_unsupported(
+            fmt::format("can't read log entry {} of store {}: {}; check the data with cairn verify",
+                        summary().applied_index() + 1, id(), read.error().message()));
+    }
+    history_keeper_.end_replay();
+    adopt_state(data_to_apply());
+    view_.loaded = loaded_values();
 }
 
 // ---- requests
@@ -180,6 +214,8 @@ void Replica::open_backup(AskedPointer<CreateBackup> asked, Failure failure) {
 
 // ---- turns
 
+// The order matters in three places. The lender comes first, because it may return the data. Writes
+// and reads start before apply_committed(), which sends them. The other parts need its result.
 void Replica::turn() {
     steady_ns_ = clock_.steady_ns();
     procedures_.set_time(steady_ns_);
@@ -197,10 +233,7 @@ void Replica::turn() {
     snapshots_.turn(steady_ns_, !lender_.is_busy(), host_.is_disk_short);
     log_sender_.turn(steady_ns_);
     lineage_.turn(summary().version(), steady_ns_);
-
-    if (versions_.turn(steady_ns_)) {
-        request_turn_();
-    }
+    versions_.turn(steady_ns_);
     view_.founding_id.store(lineage_.founding_id(), std::memory_order_relaxed);
     serve_reads();
     procedures_.turn(steady_ns_);
@@ -220,25 +253,21 @@ bool Replica::apply_committed() {
         applier_.has_long_result() ||
         (state_.data() != nullptr && admission_.may_apply() && history_keeper_.may_apply()));
     RAFT_ASSERT(!applier_.has_long_result());
-    const std::size_t event_bytes = applier_.end_turn();
-    auto events = reads_.publish(applier_.events(), steady_ns_);
-    if (events && lender_.is_long(events->size())) {
-        lender_.dispose(events);
-    }
-    history_keeper_.append(std::move(events), event_bytes);
+    publish_events();
     return has_more;
 }
 
-void Replica::report_use(const MemoryUse& use) {
-    for (const auto part :
-         {&MemoryUse::data_bytes, &MemoryUse::unapplied_bytes, &MemoryUse::log_bytes,
-          &MemoryUse::write_bytes, &MemoryUse::event_bytes, &MemoryUse::backlog_bytes,
-          &MemoryUse::token_bytes, &MemoryUse::versions_bytes, &MemoryUse::outcomes,
-          &MemoryUse::outcome_bytes, &MemoryUse::changed_bytes, &MemoryUse::history_disk_bytes,
-          &MemoryUse::refused_history_writes}) {
-        RAFT_ASSERT(host_.used.*part >= reported_.*part);
-        host_.used.*part += use.*part - reported_.*part;
+void Replica::publish_events() {
+    const std::size_t event_bytes = applier_.end_turn();
+    auto events = reads_.publish(applier_.events(), steady_ns_);
+    if (events && !is_replaying(core(), summary()) && lender_.is_long(events->size())) {
+        lender_.dispose(events);
     }
+    history_keeper_.append(std::move(events), event_bytes);
+}
+
+void Replica::report_use(const MemoryUse& use) {
+    host_.used.replace(reported_, use);
     reported_ = use;
 }
 
@@ -251,6 +280,7 @@ void Replica::show_state() {
     view_.applied_index.store(summary().applied_index(), std::memory_order_relaxed);
     const fsm::StateSizes size = sizes();
     report_use({.data_bytes = size.usage.bytes,
+                .peak_data_bytes = snapshots_.peak_data_bytes(),
                 .unapplied_bytes = log_memory_bytes(core.log(), core.handed_out_commit()),
                 .log_bytes = log_memory_bytes(core.log()) + state_.excess_bytes(),
                 .write_bytes = writes_.memory_bytes(),
@@ -274,10 +304,6 @@ void Replica::show_state() {
         is_damaged_ = false;
         spdlog::warn("{}repaired with the data of the leader", log_prefix());
     }
-    idle_until_ns_ = core.options().shares_heartbeat
-                         ? std::min({next_deadline_ns(), reads_.next_probe_ns(),
-                                     busy_tick_ns_ + idle_turn_interval_ns})
-                         : 0;
 }
 
 LoadedValues Replica::loaded_values() const {
@@ -302,38 +328,29 @@ bool Replica::may_have_ttl() const {
            (core().leader_id() == 0 && summary().applied_index() < core().log().last_index());
 }
 
-// The steady time at which it needs a turn although nothing has happened.
-std::int64_t Replica::next_deadline_ns() {
-    const bool is_idle = procedures_.size() == 0 && lender_.is_idle() && writes_.idle() &&
-                         writes_.reply_bytes() == 0 && snapshots_.is_idle() &&
-                         log_sender_.is_idle() && history_reads_.is_idle() &&
-                         leadership_.leader() != 0 && tokens_.are_known();
-    const std::int64_t deadline_ns = leads() ? state_.next_deadline_ns() : 0;
-    const std::int64_t left_ns =
-        deadline_ns == 0 ? INT64_MAX : deadline_ns - node_.log_time_ns(steady_ns_);
-    return is_idle ? std::min(reads_.next_deadline_ns(),
-                              steady_ns_ + std::min(left_ns, quiescent_turn_interval_ns))
-                   : 0;
+std::int64_t Replica::next_turn_ns() {
+    std::int64_t next_ns = next_turn::never;
+    for_each_part([&](const auto& part) { next_ns = std::min(next_ns, part.next_turn_ns()); });
+    return next_ns;
 }
 
 std::int64_t Replica::quiescent_until_ns() {
     // The node's sweeps finish a freeze, and record a missing name.
     const bool lacks_name =
         version_ >= fsm::cluster_backup_version && summary().store_name().empty();
-    if (core().needs_ticks_for(core().id()) || !has_caught_up_ || !lineage_.may_lead() ||
-        !versions_.is_idle() || snapshots_.is_failing() || summary().freeze().is_frozen() ||
+    if (core().needs_ticks_for(core().id()) || !has_caught_up_ || summary().freeze().is_frozen() ||
         lacks_name) {
         return 0;
     }
-    // Rare turns retry what has failed, and keep the log time of followers from drifting. They are
+    // Rare turns keep the log time and the time of day from drifting. They are
     // spread, because all stores become idle together after a start.
     const std::int64_t idle_ns = steady_ns_ - active_ns_;
     const std::int64_t pause_ns = quiescent_turn_interval_ns / (idle_ns < 10 * ns_per_s ? 3 : 1);
     const auto spread_ns =
         static_cast<std::int64_t>(options_.random_seed % 1024) * (pause_ns / 2048);
-    return std::min({next_deadline_ns(), history_keeper_.next_turn_ns(),
-                     steady_ns_ + (idle_ns < idle_turn_interval_ns ? idle_turn_interval_ns
-                                                                   : pause_ns - spread_ns)});
+    return std::min(
+        {next_turn_ns(), steady_ns_ + (idle_ns < idle_turn_interval_ns ? idle_turn_interval_ns
+                                                                       : pause_ns - spread_ns)});
 }
 
 void Replica::wake() {
@@ -352,15 +369,18 @@ void Replica::serve_reads() {
     if (state_.is_lent()) {
         reads_.serve_without_values(applier_.same_tokens_index(*summary().tokens()));
     }
-    if (history_reads_.turn(steady_ns_, history_copier_.is_copying()) || reads_.has_ranges()) {
-        request_turn_();
-    }
+    history_reads_.turn(steady_ns_, history_copier_.is_copying());
 }
 
 void Replica::request_next_turn(bool has_more) {
     const std::int64_t until_ns =
         std::min(writes_.gathering().until_ns(), reads_.gathering().until_ns());
-    if (has_more || writes_.wants_turn()) {
+    const std::int64_t next_ns = next_turn_ns();
+    idle_until_ns_ =
+        core().options().shares_heartbeat
+            ? std::min({next_ns, reads_.next_probe_ns(), busy_tick_ns_ + idle_turn_interval_ns})
+            : 0;
+    if (has_more || next_ns == next_turn::at_once) {
         request_turn_();
     } else if (until_ns != INT64_MAX) {
         options_.request_turn_in(std::max<std::int64_t>(until_ns - clock_.steady_ns(), 0));
@@ -493,20 +513,7 @@ void Replica::install(std::optional<fsm::StateMachine> state, const std::string&
 
 std::shared_ptr<EventBatch> Replica::events_after(const fsm::Cursor& place,
                                                   std::size_t events_max) const {
-    const fsm::StateMachine* const data = state_.data();
-    if (data == nullptr) {
-        return nullptr;
-    }
-    auto batch = std::make_shared<EventBatch>();
-    batch->history_lost =
-        !data->history().replay(place.index, place.position, "", true, batch->events, events_max);
-    batch->is_late = true;
-    batch->store = id();
-    batch->utc_offset_ns = summary().utc_offset_ns();
-    const bool has_all = batch->events.size() < events_max;
-    // The entry of the last one may have more events.
-    batch->applied_index = has_all ? summary().applied_index() : batch->events.back().at_index - 1;
-    return batch;
+    return state_.data() == nullptr ? nullptr : late_batch(*state_.data(), id(), place, events_max);
 }
 
 // ---- other nodes
@@ -569,17 +576,20 @@ void Replica::on_peer_disconnected(raft::NodeId peer) {
 
 void Replica::stop() {
     stopped_ = true;
-    writes_.fail_all();
-    versions_.stop();
-    history_reads_.stop();
-    reads_.stop();
-    procedures_.stop();
+    for_each_part([](auto& part) {
+        if constexpr (requires { part.stop(); }) {
+            part.stop();
+        }
+    });
 }
 
 void Replica::close() {
     stop();
-    snapshots_.close();
-    log_sender_.close();
+    for_each_part([](auto& part) {
+        if constexpr (requires { part.close(); }) {
+            part.close();
+        }
+    });
     report_use({});
 }
 

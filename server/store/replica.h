@@ -100,9 +100,12 @@ struct ReplicaSurroundings {
 
 class Replica final : public raft::NodeHandler {
  public:
-    // `state` is the state at the beginning of the core's log.
+    // `state` is the snapshot that the core's log continues.
     Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions& options,
             ReplicaSurroundings surroundings);
+    // Applies the entries of raft::CoreStart::stored, and blocks meanwhile. If there are any, call
+    // this before anything else.
+    void replay(raft::WalEntryReader& reader, std::span<const raft::EntryRange> stored);
 
     // Any request but those that the node answers itself (server/node/node_host.h).
     void submit(AnyRequest request, ReplyChannel& channel);
@@ -203,6 +206,16 @@ class Replica final : public raft::NodeHandler {
     }
 
  private:
+    // All parts that can wait for a time (next_turn.h). They stop and close in this order.
+    template <class Use>
+    void for_each_part(const Use& use) {
+        [&use](auto&... part) { (use(part), ...); }(lender_, clock_keeper_, writes_, versions_,
+                                                    history_keeper_, history_copier_,
+                                                    history_reads_, reads_, snapshots_, log_sender_,
+                                                    lineage_, leadership_, tokens_, procedures_);
+    }
+    std::int64_t next_turn_ns();
+
     void admit(const EndWait& end, ReplyChannel& channel);
     void admit(const EndStreams& end, ReplyChannel& channel);
     template <class SomeRequest>
@@ -221,6 +234,7 @@ class Replica final : public raft::NodeHandler {
 
     // Returns whether more entries wait for the next turn.
     bool apply_committed();
+    void publish_events();
     // apply_committed() asks for entries only while the data is here.
     fsm::StateMachine& data_to_apply() {
         RAFT_ASSERT(state_.data() != nullptr);
@@ -231,7 +245,6 @@ class Replica final : public raft::NodeHandler {
     void show_state();
     LoadedValues loaded_values() const;
     void request_next_turn(bool has_more);
-    std::int64_t next_deadline_ns();
     void serve_reads();
     // Prepares a state machine that was loaded or installed.
     void adopt_state(fsm::StateMachine& data);

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "server/store/job_runner.h"
+#include "server/store/next_turn.h"
 #include "server/store/store_state.h"
 
 namespace cairn::server {
@@ -47,7 +48,9 @@ class StateLender {
 
     // At the beginning of each turn.
     void turn();
-    bool is_idle() const { return !is_busy() && garbage_.empty(); }
+    std::int64_t next_turn_ns() const {
+        return next_turn::each_tick_if(is_busy() || !garbage_.empty());
+    }
 
  private:
     struct Loan {

@@ -11,6 +11,7 @@
 
 #include "raft/core/core.h"
 #include "server/store/backend.h"
+#include "server/store/next_turn.h"
 #include "server/store/store_state.h"
 
 namespace cairn::server {
@@ -41,6 +42,11 @@ class TokenKeeper {
     // a timeout ends the wait, because the node can still serve the other tokens.
     bool awaits_operator_token() const;
     bool revokes_operator_token(const Write& write) const;
+    std::int64_t next_turn_ns() const { return next_turn::each_tick_if(!are_known()); }
+    // At a start: whether the state or the log has tokens, or the data is still to be copied.
+    bool may_exist() const {
+        return !are_known() || state_.summary().tokens()->requires_credentials();
+    }
 
  private:
     void maybe_create_operator_token(std::int64_t steady_ns);

@@ -15,7 +15,6 @@
 #include "server/base/printable.h"
 #include "server/node/stored_data.h"
 #include "server/store/apply_entry.h"
-#include "server/store/snapshot/log_replay.h"
 #include "server/store/snapshot/state_loader.h"
 
 namespace cairn::server {
@@ -213,7 +212,7 @@ void StoreVerifier::check_fit(raft::WalGroupState logged, bool is_log_sound) {
         newest_snapshot_ ? std::move(newest_snapshot_->state) : fsm::StateMachine();
     raft::RecoveryFailure failure;
     const std::optional<raft::RecoveredLog> log =
-        LogReplay{id_, state, base, configuration}.recover(shared_.log, std::move(logged), failure);
+        raft::recover_log(base, configuration, std::move(logged), failure);
     if (!log) {
         shared_.damage(directory_, std::nullopt, failure.text);
         return;
@@ -244,9 +243,22 @@ void StoreVerifier::apply_log(const raft::CoreStart& start) {
     result_.last = start.base;
     result_.configuration = start.configuration;
     std::vector<fsm::Event> events;
+    const auto apply = [&](std::span<const raft::Entry> entries) {
+        for (const raft::Entry& entry : entries) {
+            apply_entry(entry, state, events, false);
+            events.clear();
+        }
+    };
+    if (!start.stored.empty()) {
+        state.limit_history({.events_max = 0});  // as a node's start does
+    }
+    if (const auto read = shared_.log.read_all(id_, start.stored, apply); !read) {
+        log_damage("can't read the entries before the checkpoint: " + read.error().message());
+        result_.fits = false;
+        return;
+    }
     for (const raft::Entry& entry : start.entries) {
-        apply_entry(entry, state, events);
-        events.clear();
+        apply({&entry, 1});
         result_.last = {entry.index, entry.term, entry.stamp_ns};
         if (entry.kind == raft::EntryKind::configuration &&
             !raft::decode_configuration(entry.payload.view(), result_.configuration)) {

@@ -21,6 +21,7 @@ sim_library = static_library(
     'faults_rejoin.cc',
     'faults_status.cc',
     'forget_check.cc',
+    'history_check.cc',
     'history_client.cc',
     'judge.cc',
     'lives.cc',

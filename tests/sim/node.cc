@@ -115,6 +115,7 @@ void SimNode::arm_tick() {
     }
     schedule(tick_due_ns_ - now_ns, [this] {
         host_->tick();
+        check_quiescent_stores();
         arm_tick();
     });
 }
@@ -276,7 +277,7 @@ void SimNode::add_handlers(server::NodeOptions& options) {
     options.on_unsupported = [this, version = options.supported_version](const std::string& why) {
         const bool is_unreadable =
             (flipped_ || has_failing_disk_) &&
-            has_replica([](const server::Replica& each) { return each.state().is_discarded(); });
+            (!host_ || has_replica([](const auto& each) { return each.state().is_discarded(); }));
         require(version < fsm::latest_version || is_unreadable, "node ", id_, " stops: ", why);
         world_.trace.sometimes(is_unreadable ? "snapshot unreadable" : "old program left behind");
         die();
@@ -376,6 +377,7 @@ void SimNode::start() {
             on_damaged(store, stored.damage);
         }
     }
+    delete_replayable_history(data);
     flipped_ = false;
     tampered_.reset();
     world_.trace.note(
@@ -484,6 +486,7 @@ void SimNode::end_process() {
     world_.observers.on_stop(id_);
     for (auto& [store, each] : tracked_) {
         each.forget_check.on_stop();
+        each.history_check.on_stop();
         each.skipped.clear();
     }
     paused_ = false;
@@ -556,6 +559,8 @@ void SimNode::on_closed(ConnectionId connection) {
 
 void SimNode::finished(std::shared_ptr<server::Request> request) {
     tracked(request->store).forget_check.on_answer(*request);
+    tracked(request->store).history_check.on_answer(*request);
+    ++responses_;
     answers_.emplace_back([answered = std::move(request)] {
         if (const auto done = std::exchange(answered->on_done, nullptr)) {
             in_store(answered->store, done);

@@ -21,6 +21,7 @@
 #include "server/store/replica.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/forget_check.h"
+#include "tests/sim/history_check.h"
 #include "tests/sim/network.h"
 #include "tests/sim/observers.h"
 #include "tests/sim/transport.h"
@@ -202,6 +203,7 @@ class SimNode final : public Host,
     // What the node keeps track of for each store.
     struct Tracked {
         ForgetCheck forget_check;
+        HistoryCheck history_check;
         std::size_t applied_in_turn = 0;  // entries and events
         fsm::Index applied_index = 0;
         std::vector<std::pair<fsm::Index, fsm::Index>> skipped = {};
@@ -216,6 +218,7 @@ class SimNode final : public Host,
     void observe(const server::Replica& replica);
     void on_applied(fsm::StoreId store, const raft::Entry& entry, const fsm::Output& output,
                     std::span<const fsm::Event> events);
+    void check_quiescent_stores();
     void on_send(const raft::Message& message);
     void on_request(const server::AnyRequest& request);
 
@@ -236,6 +239,7 @@ class SimNode final : public Host,
     void add_handlers(server::NodeOptions& options);
     server::DiskHistoryOptions history_options();
     void begin_history_job();
+    void delete_replayable_history(const server::StoredData& data);
     void save(std::function<std::string(raft::DataDirectory&)> write);
     // Ends by itself, and is started again.
     void die();
@@ -249,12 +253,14 @@ class SimNode final : public Host,
     Random random_;
     const Random random_of_program_ = random_.stream("program");
     const Random random_of_limits_ = random_.stream("limits");
+    Random random_of_checks_ = random_.stream("checks");
     std::unique_ptr<raft::test::MemoryFileSystem> files_;
     std::unique_ptr<raft::DataDirectory> directory_;
     DurableDisk durable_;
     std::optional<Checks> tampered_;  // the counts at that time; empty: repaired
     bool flipped_ = false;
     bool has_failing_disk_ = false;
+    bool may_lose_history_ = false;  // because of an injected fault
     bool broken_storage_ = false;
     bool mischief_ = true;
 
@@ -275,6 +281,7 @@ class SimNode final : public Host,
     bool turn_requested_ = false;
     std::int64_t turn_at_ns_ = 0;  // the last steady time for which a turn was scheduled
     std::vector<std::function<void()>> answers_;
+    std::uint64_t responses_ = 0;
 
     std::deque<HistoryJob> history_jobs_;  // the first one is running
     std::map<fsm::StoreId, Tracked> tracked_;

@@ -44,6 +44,7 @@ server::DiskHistoryOptions SimNode::history_options() {
 // gives up on them.
 void SimNode::begin_history_job() {
     const bool is_stuck = mischief_ && world_.swarm.every.disk_stall_ns != 0 && random_.chance(10);
+    may_lose_history_ = may_lose_history_ || is_stuck;
     schedule(random_.around(is_stuck ? 4 * second : world_.swarm.write_ns), [this] {
         std::exchange(history_jobs_.front().work, nullptr)();
         schedule(random_.between(0, 100 * us), [this] {
@@ -55,6 +56,22 @@ void SimNode::begin_history_job() {
             done();
         });
     });
+}
+
+// An earlier release deletes such files before it refuses to start. The log has their changes.
+void SimNode::delete_replayable_history(const server::StoredData& data) {
+    const bool deletes = random_of_checks_.chance(5000);
+    for (const std::string& path : deletes ? files_->paths() : std::vector<std::string>()) {
+        for (const auto& [id, store] : data.stores) {
+            const std::string folder = server::store_directory_of(data_directory, id) + "/history/";
+            const std::vector<raft::EntryRange>& stored = store.log.start.stored;
+            if (!stored.empty() && path.starts_with(folder) && path.ends_with(".changes") &&
+                std::stoull(path.substr(folder.size())) >= stored.front().first &&
+                random_of_checks_.chance(5000)) {
+                files_->remove_all(path);
+            }
+        }
+    }
 }
 
 void SimNode::start_on_old_disk() {
@@ -87,11 +104,12 @@ void SimNode::stall_disk(std::int64_t ns) {
 }
 
 void SimNode::fail_disk_soon() {
-    has_failing_disk_ = true;
+    has_failing_disk_ = may_lose_history_ = true;
     files_->fail_at(files_->operations() + 1 + random_.below(6), boost::system::errc::io_error);
 }
 
 void SimNode::fill_disk() {
+    may_lose_history_ = true;
     std::uint64_t bytes = 0;
     for (const std::string& path : files_->paths()) {
         bytes += files_->content(path).size();
@@ -204,6 +222,7 @@ void SimNode::tamper() {
         files_->damage(path, random_.below(used));
     }
     flipped_ = true;
+    may_lose_history_ = may_lose_history_ || how == 2 || is_history(path);
     tampered_ = Checks{host_->disk().check_count(), storage_->check_count()};
     world_.trace.note(id_, "files tampered with", how, hash_of(path));
     world_.trace.sometimes("files damaged while running");

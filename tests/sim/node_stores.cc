@@ -51,7 +51,9 @@ bool SimNode::has_skipped(fsm::StoreId store, fsm::Index index) const {
 
 SimNode::Tracked& SimNode::tracked(fsm::StoreId store) {
     const Reference& reference = world_.observers.of(store).reference();
-    return tracked_.try_emplace(store, Tracked{{reference, world_.trace}}).first->second;
+    return tracked_
+        .try_emplace(store, Tracked{{reference, world_.trace}, {reference, world_.swarm}})
+        .first->second;
 }
 
 // The store must still know its term and vote.
@@ -71,7 +73,7 @@ void SimNode::on_opened(fsm::StoreId store, const raft::CoreStart& start,
     Durable& durable = durable_.stores[store];
     world_.observers.on_start(store, id_, start, state, durable);
     durable.hard_state = start.hard_state;
-    durable.snapshot_index = state.applied_index();
+    durable.snapshot_index = start.stored.empty() ? state.applied_index() : start.base.index;
     if (!start.stored.empty()) {
         world_.trace.sometimes("started from a checkpoint");
     }
@@ -101,6 +103,12 @@ void SimNode::observe(const server::Replica& replica) {
         tracked(store).is_damaged = replica.is_damaged();
     }
     in_store(store, [&] { observer.on_step(id_, replica, steady_ns()); });
+    if (HistoryCheck& check = tracked(store).history_check;
+        !may_lose_history_ && !observer.looks_away()) {
+        check.excuse_until(
+            std::max(observer.snapshot_sent_to(id_), observer.reference().origin_index()));
+        in_store(store, [&] { check.on_step(replica, world_.queue.now_ns()); });
+    }
     if (host_->stores().find(store)->quiescent) {
         world_.trace.sometimes("store quiescent");
         const Reference& reference = observer.reference();
@@ -113,9 +121,50 @@ void SimNode::observe(const server::Replica& replica) {
     }
 }
 
+// A turn that a quiescent store hasn't asked for must find no work.
+void SimNode::check_quiescent_stores() {
+    for (const server::HostedStore* const store : host_->stores().running()) {
+        if (!store->quiescent || !random_of_checks_.chance(50)) {
+            continue;
+        }
+        server::Replica& replica = *store->replica();
+        // Only the rare turns correct a clock that has drifted.
+        const std::int64_t offset_ns = utc_ns() - replica.node().log_time_ns(steady_ns());
+        if (std::abs(offset_ns - replica.summary().utc_offset_ns()) >
+            server::ClockKeeper::utc_tolerance_ns) {
+            continue;
+        }
+        const auto work = [&] {
+            return std::map<std::string, std::uint64_t>{
+                {"proposal", replica.core().log().last_index()},
+                {"apply", replica.summary().applied_index()},
+                {"trim", replica.core().log().first_stored_index()},
+                {"snapshot", replica.snapshots().is_taking()},
+                {"message", transport_->application_sends},
+                {"read", replica.reads().waiting()},
+                {"response", responses_}};
+        };
+        const auto before = work();
+        replica.request_turn();
+        replica.turn();
+        for (const auto& [kind, count] : work()) {
+            require(count == before.at(kind), "the quiescent store ", store->id(), " on node ", id_,
+                    " has an overdue ", kind);
+        }
+    }
+}
+
 void SimNode::on_applied(fsm::StoreId store, const raft::Entry& entry, const fsm::Output& output,
                          std::span<const fsm::Event> events) {
     Tracked& own = tracked(store);
+    if (!host_) {  // the start applies the entries up to a checkpoint
+        const Observer& observer = world_.observers.of(store);
+        require(observer.looks_away() ||
+                    digest_of(output, events) == observer.reference().at(entry.index).outcome,
+                "node ", id_, " replays entry ", entry.index, " with another result");
+        own.applied_index = entry.index;
+        return;
+    }
     require(own.applied_in_turn < world_.swarm.applied_per_turn_max, "node ", id_,
             " applies too much in one turn");
     own.applied_in_turn += 1 + events.size();
@@ -149,6 +198,7 @@ void SimNode::on_request(const server::AnyRequest& request) {
             if (const server::Replica* const replica = replica_of(asked->store)) {
                 tracked(asked->store)
                     .forget_check.on_request(request, replica->summary().applied_index());
+                tracked(asked->store).history_check.on_request(request);
             }
         }
     };

@@ -258,6 +258,10 @@ void Observer::on_send(raft::NodeId id, const raft::Core& core, const raft::Mess
         return;
     }
     check_promise(id, message);
+    if (const auto* const chunk = std::get_if<raft::InstallSnapshot>(&message)) {
+        raft::Index& sent = nodes_[chunk->header.to].sent_snapshot;
+        sent = std::max(sent, chunk->last_included.index);
+    }
     const auto found = nodes_.find(id);
     if (found == nodes_.end() || found->second.durable == nullptr) {
         return;

@@ -54,6 +54,10 @@ class Observer {
         on_entry_ = std::move(on_entry);
     }
 
+    bool looks_away() const { return on_entry_ != nullptr; }
+    // The index of the newest snapshot that a leader has begun to send to this node.
+    raft::Index snapshot_sent_to(raft::NodeId id) { return nodes_[id].sent_snapshot; }
+
     Reference& reference() { return reference_; }
     const Reference& reference() const { return reference_; }
     raft::Term newest_term() const { return leaders_.empty() ? 0 : leaders_.rbegin()->first; }
@@ -76,6 +80,7 @@ class Observer {
         bool is_restored = false;            // its state began as a snapshot
         bool leading = false;
         raft::Index last_index = 0;
+        raft::Index sent_snapshot = 0;
         std::uint64_t truncations = 0;
         raft::Configuration configuration;
         std::uint64_t configuration_version = 0;

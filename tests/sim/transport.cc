@@ -139,6 +139,7 @@ void SimTransport::send(const raft::Message& message) {
 }
 
 bool SimTransport::send_application(raft::NodeId to, std::string_view bytes) {
+    ++application_sends;
     return has_room(to, bytes.size()) &&
            link_to(to)->encoder->encode_application(bytes, *link_to(to)->outbox) ==
                raft::EncodeOutcome::queued;

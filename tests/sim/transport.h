@@ -65,6 +65,8 @@ class SimTransport final : public raft::Transport {
     // Raft's messages are lost, doubled and overtake each other only until then.
     void stop_mischief() { mischief_ = false; }
 
+    std::uint64_t application_sends = 0;  // counts the calls of send_application()
+
  private:
     enum class State : std::uint8_t { down, dialling, up };
     struct Link {  // ours to a peer

@@ -6,14 +6,18 @@
 
 #include <spdlog/spdlog.h>
 
+#include "raft/core/quorum.h"
 #include "server/base/duration.h"
 #include "server/node/store_set.h"
 
 namespace cairn::server {
 
-DiskMonitor::DiskMonitor(StoreSet& stores, raft::Storage& storage, const JobRunner& runner,
-                         DiskOptions options, std::int64_t now_ns)
+DiskMonitor::DiskMonitor(StoreSet& stores, const NodeState& node, const raft::Transport& transport,
+                         raft::Storage& storage, const JobRunner& runner, DiskOptions options,
+                         std::int64_t now_ns)
     : stores_(stores),
+      node_(node),
+      transport_(transport),
       storage_(storage),
       runner_(runner),
       options_(std::move(options)),
@@ -32,10 +36,72 @@ void DiskMonitor::tick(std::int64_t now_ns) {
         ++damage_count_;
         next_check_ns_ = now_ns;
     }
-    if (options_.directory != nullptr && now_ns >= next_check_ns_ && !is_checking_) {
+    rewrites_ = is_damaged ? rewrites_ : 0;
+    warn_of_loss();
+    // Fast writers could fill a small disk within one interval.
+    const bool has_grown =
+        node_.used.changed_bytes >
+        checked_change_bytes_ + std::max<std::uint64_t>(free_bytes_ / 8, 8U << 20);
+    if (options_.directory != nullptr && (now_ns >= next_check_ns_ || has_grown) && !is_checking_) {
+        checked_change_bytes_ = node_.used.changed_bytes;
         next_check_ns_ = now_ns + options_.check_interval_ns;
         begin_check();
     }
+}
+
+bool DiskMonitor::has_damage() const {
+    return storage_.log_state() != raft::LogState::intact || is_directory_damaged_ ||
+           std::ranges::any_of(stores_.awake(), [](const auto& each) {
+               return each.second->replica()->snapshots().is_damaged();
+           });
+}
+
+bool DiskMonitor::has_repair_failed() const {
+    return has_failing_store_ || checks_.is_stalled() || !directory_error_.empty() || rewrites_ > 1;
+}
+
+bool DiskMonitor::can_peers_repair() const {
+    const raft::Core& core = stores_.replica_of(ClusterMetadata::group())->core();
+    const std::vector<raft::PeerStatus> peers = transport_.peers();
+    return raft::has_quorum(core.configuration(), [&](raft::NodeId id) {
+        const auto peer = std::ranges::find(peers, id, &raft::PeerStatus::id);
+        return peer != peers.end() && peer->connected && node_.is_healthy(id);
+    });
+}
+
+void DiskMonitor::warn_of_loss() {
+    const bool is_at_risk = has_repair_failed() && has_damage() && !can_peers_repair();
+    if (!std::exchange(has_warned_, is_at_risk) && is_at_risk) {
+        spdlog::critical(
+            "{}this node can't repair its files, and no majority can replace them: only its memory "
+            "has the data, so don't kill it. "
+            "Free some space or fix the disk, and it repairs them. Until then, save each store on "
+            "another disk with: cairn export --store NAME > FILE",
+            stopping_since_ns_ ? "not stopping: " : "");
+    }
+}
+
+bool DiskMonitor::may_stop(std::int64_t now_ns) {
+    // The next start can get the data from the others, so a slow repair isn't worth a kill.
+    constexpr std::int64_t wait_with_peers_ns = 10 * ns_per_s;
+    if (!stopping_since_ns_) {
+        stopping_since_ns_ = next_check_ns_ = now_ns;
+        last_check_ = check_count_ + (is_checking_ ? 2 : 1);
+        has_warned_ = false;
+    }
+    const std::int64_t waited_ns = now_ns - *stopping_since_ns_;
+    if (!has_damage()) {
+        return (check_count_ >= last_check_ && !storage_.is_checking_log()) || waited_ns > ns_per_s;
+    }
+    if (can_peers_repair() && (has_repair_failed() || waited_ns > wait_with_peers_ns)) {
+        return true;
+    }
+    if (!std::exchange(is_stop_delayed_, true)) {
+        spdlog::warn(
+            "repairing the damaged files before shutting down; a second signal stops the node at "
+            "once, and loses its data");
+    }
+    return false;
 }
 
 void DiskMonitor::watch_stalls(std::int64_t now_ns) {
@@ -69,7 +135,7 @@ void DiskMonitor::begin_check() {
         std::shared_ptr<raft::SnapshotStore> snapshots;
         std::uint64_t bytes = 0;
     };
-    constexpr std::size_t listed_stores = 32;
+    const std::size_t listed_stores = stopping_since_ns_ ? stores_.running().size() : 32;
     constexpr std::size_t read_stores = 2;
     const std::vector<HostedStore*>& running = stores_.running();
     std::map<fsm::StoreId, Checked> all;
@@ -82,7 +148,8 @@ void DiskMonitor::begin_check() {
     }
     storage_.check_log();
     const auto findings = std::make_shared<Findings>();
-    const auto check = [findings, directory = options_.directory, all = std::move(all)] {
+    const auto check = [findings, directory = options_.directory, all = std::move(all),
+                        makes_room = node_.is_disk_short] {
         findings->directory = directory->check_and_repair();
         findings->free_bytes =
             directory->files().free_bytes(directory->wal_directory()).value_or(UINT64_MAX);
@@ -100,6 +167,8 @@ void DiskMonitor::begin_check() {
             }
             if (!damage.empty()) {
                 findings->snapshot_damage[store] = std::move(damage);
+            } else if (makes_room && snapshots->damaged().empty()) {
+                snapshots->delete_older();  // another store's next snapshot may need the space
             }
         }
     };
@@ -115,6 +184,7 @@ void DiskMonitor::on_checked(const Findings& findings) {
         return;
     }
     const std::string last_error = std::exchange(directory_error_, error);
+    is_directory_damaged_ = !damage.empty() && !error.empty();
     if (!damage.empty() && last_error.empty()) {
         ++damage_count_;
         spdlog::error("the data directory is damaged: {}", damage);
@@ -133,6 +203,7 @@ void DiskMonitor::on_checked(const Findings& findings) {
             replica->snapshots().on_damaged(detail);
         }
     }
+    free_bytes_ = findings.free_bytes;
     stores_.set_free_disk_bytes(findings.free_bytes);
     is_rewrite_due_ = is_log_damaged_;
 }
@@ -140,6 +211,7 @@ void DiskMonitor::on_checked(const Findings& findings) {
 void DiskMonitor::turn() {
     if (std::exchange(is_rewrite_due_, false) && storage_.log_state() == raft::LogState::damaged &&
         stores_.prepare_logs()) {
+        ++rewrites_;
         storage_.rewrite_log(stores_.logs());
     }
 }

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 
 #include "fsm/catalog.h"
@@ -35,17 +36,22 @@ struct DiskOptions {
 };
 
 class StoreSet;
+struct NodeState;
 
 class DiskMonitor {
  public:
-    DiskMonitor(StoreSet& stores, raft::Storage& storage, const JobRunner& runner,
-                DiskOptions options, std::int64_t now_ns);
+    DiskMonitor(StoreSet& stores, const NodeState& node, const raft::Transport& transport,
+                raft::Storage& storage, const JobRunner& runner, DiskOptions options,
+                std::int64_t now_ns);
 
     void tick(std::int64_t now_ns);
     // A write of the log has ended.
     void on_persisted() { ++persisted_count_; }
     // After the stores' turns.
     void turn();
+    // Call this with each tick once the node should stop. Returns false during a last check
+    // of the files and their repair, and for as long as only this node's memory has the data.
+    bool may_stop(std::int64_t now_ns);
 
     DiskState state() const;
     bool is_stalled() const { return log_writes_.is_stalled(); }
@@ -62,24 +68,38 @@ class DiskMonitor {
         std::uint64_t free_bytes = 0;  // free space on the log's disk
     };
 
+    bool has_damage() const;
+    bool has_repair_failed() const;
+    bool can_peers_repair() const;
+    void warn_of_loss();
     void watch_stalls(std::int64_t now_ns);
     void begin_check();
     void on_checked(const Findings& findings);
 
     StoreSet& stores_;
+    const NodeState& node_;
+    const raft::Transport& transport_;
     raft::Storage& storage_;
     const JobRunner& runner_;
     const DiskOptions options_;
     StallDetector log_writes_;
     StallDetector checks_;
     std::int64_t next_check_ns_;
-    std::uint64_t check_count_ = 0;  // finished ones
+    std::uint64_t check_count_ = 0;           // finished ones
+    std::uint64_t free_bytes_ = 0;            // at the last check
+    std::uint64_t checked_change_bytes_ = 0;  // MemoryUse::changed_bytes then
     bool is_checking_ = false;
     std::uint64_t persisted_count_ = 0;
     bool has_failing_store_ = false;
     std::string directory_error_;  // of the last check
     bool is_log_damaged_ = false;
+    bool is_directory_damaged_ = false;
     bool is_rewrite_due_ = false;
+    int rewrites_ = 0;  // attempts since the log was last intact
+    bool has_warned_ = false;
+    std::optional<std::int64_t> stopping_since_ns_;
+    std::uint64_t last_check_ = 0;  // the number of the check that a stop waits for
+    bool is_stop_delayed_ = false;
     std::uint64_t damage_count_;
 };
 

@@ -21,7 +21,7 @@ struct NodeResources {
           clocks(stores, options, node),
           memory(stores, metadata, options, node.storage, state),
           history_space(stores, options, node.storage, state),
-          disk(stores, node.storage, node.runner, options.disk, now_ns) {}
+          disk(stores, state, node.transport, node.storage, node.runner, options.disk, now_ns) {}
 
     CommitSaver commits;
     ClockSaver clocks;

@@ -95,6 +95,7 @@ void StoreMemory::evict(std::int64_t steady_ns) {
 }
 
 void StoreMemory::tick(std::int64_t steady_ns) {
+    replace_large_snapshots();
     // The list of old entries can name every store, and changes only with a check of the disk.
     if (steady_ns >= next_release_ns_ || has_old_entries_) {
         next_release_ns_ = steady_ns + options_.disk.check_interval_ns / 4;
@@ -122,6 +123,24 @@ void StoreMemory::tick(std::int64_t steady_ns) {
         }
     });
     shorten_logs();
+}
+
+// A start loads all snapshots before it applies the logs. So deleted values take memory
+// again, which other stores may be using by now.
+void StoreMemory::replace_large_snapshots() {
+    const auto is_too_much = [](std::uint64_t peak, std::uint64_t bytes) {
+        return peak - peak / 16 > bytes;
+    };
+    if (is_too_much(state_.used.peak_data_bytes,
+                    std::max(state_.data_bytes_max, state_.used.data_bytes))) {
+        stores_.for_each([&](Replica& replica) {
+            SnapshotService& snapshots = replica.snapshots();
+            if (!snapshots.is_taking() &&
+                is_too_much(snapshots.peak_data_bytes(), replica.sizes().usage.bytes)) {
+                snapshots.take_including(replica.summary().applied_index());
+            }
+        });
+    }
 }
 
 // A single store keeps old segments only for a member, and can free them without a new snapshot.

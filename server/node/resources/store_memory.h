@@ -35,6 +35,7 @@ class StoreMemory {
     std::uint64_t level_of(std::uint64_t limit, const SizeOf& size_of) const;
     void evict(std::int64_t steady_ns);
     void release_old_entries();
+    void replace_large_snapshots();
     void shorten_logs();
     std::size_t log_due_bytes() const { return options_.snapshots.log_memory_bytes_max / 8 * 3; }
 

@@ -42,29 +42,43 @@ Procedure<Failure> send_history_part(raft::Transport& transport, raft::NodeId me
 }  // namespace
 
 void HistoryCopier::turn(fsm::Version cluster_version, std::int64_t now_ns) {
+    next_round_ns_ = next_turn::never;
     const history::ArchiveStatus& status = keeper_.status();
     if (peer_ != 0 || !keeper_.is_on() || !status.missing_after || !keeper_.is_status_current() ||
         cluster_version < fsm::history_version) {
         return;
     }
     if (std::exchange(until_, status.oldest.place) != until_) {
-        ask_again_ns_.clear();
+        retries_.clear();
     }
-    if (now_ns < next_round_ns_ && !ask_again_ns_.empty()) {
-        return;
-    }
-    for (const raft::NodeId member : node_.core().configuration().members()) {
-        if (peer_ == 0 && member != node_.core().id() && now_ns >= ask_again_ns_[member]) {
-            procedures_.spawn(copy_from(member, *status.missing_after));
+    const raft::Configuration& members = node_.core().configuration();
+    for (const std::vector<raft::NodeId>* const some : {&members.voters, &members.learners}) {
+        for (const raft::NodeId member : *some) {
+            if (peer_ != 0 || member == node_.core().id()) {
+                continue;
+            }
+            if (now_ns >= retries_[member].at_ns) {
+                procedures_.spawn(copy_from(member, *status.missing_after));
+            }
+            next_round_ns_ = std::min(next_round_ns_, retries_[member].at_ns);
         }
     }
-    next_round_ns_ = peer_ != 0 ? 0 : now_ns + 100 * ns_per_ms;
+}
+
+// A hole that no member can fill must not keep an idle store awake.
+void HistoryCopier::back_off(std::int64_t pause_ns_min) {
+    Retry& retry = retries_[peer_];
+    retry.pause_ns = std::clamp(2 * retry.pause_ns, pause_ns_min, 6 * copy_retry_ns);
+    retry.at_ns = procedures_.now_ns() + retry.pause_ns;
 }
 
 Procedure<> HistoryCopier::copy_from(raft::NodeId peer, fsm::Cursor after) {
     peer_ = peer;
-    for (bool is_first = true; (is_first || after != until_) && ask(after, is_first);
-         is_first = false) {
+    for (bool is_first = true; is_first || after != until_; is_first = false) {
+        if (!ask(after, is_first)) {
+            back_off(100 * ns_per_ms);
+            break;
+        }
         co_await procedures_.until(
             [this] { return part_ || procedures_.now_ns() - asked_ns_ > copy_timeout_ns; });
         const auto is_taken = std::make_shared<bool>(false);
@@ -76,7 +90,7 @@ Procedure<> HistoryCopier::copy_from(raft::NodeId peer, fsm::Cursor after) {
             });
         }
         if (!*is_taken) {
-            ask_again_ns_[peer] = procedures_.now_ns() + copy_retry_ns;
+            back_off(copy_retry_ns);
             break;
         }
     }

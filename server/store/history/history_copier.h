@@ -27,6 +27,7 @@ class HistoryCopier {
           procedures_(procedures) {}
 
     void turn(fsm::Version cluster_version, std::int64_t now_ns);
+    std::int64_t next_turn_ns() const { return next_round_ns_; }
     // Otherwise no member that can be reached has more for this node.
     bool is_copying() const { return peer_ != 0 || !keeper_.is_status_current(); }
 
@@ -34,10 +35,16 @@ class HistoryCopier {
     void on_part(raft::NodeId from, v1::HistoryPart part);
     // A large message from it is arriving.
     void on_receiving(raft::NodeId peer);
-    void on_connected(raft::NodeId peer) { ask_again_ns_.erase(peer); }
+    void on_connected(raft::NodeId peer) { retries_.erase(peer); }
     void on_disconnected(raft::NodeId peer);
 
  private:
+    struct Retry {
+        std::int64_t at_ns = 0;
+        std::int64_t pause_ns = 0;
+    };
+
+    void back_off(std::int64_t pause_ns_min);
     Procedure<> copy_from(raft::NodeId peer, fsm::Cursor after);
     bool ask(const fsm::Cursor& after, bool may_skip);
 
@@ -52,8 +59,8 @@ class HistoryCopier {
     std::optional<v1::HistoryPart> part_;  // the response; an empty one: the member has nothing
     // Steady times.
     std::int64_t asked_ns_ = 0;
-    std::int64_t next_round_ns_ = 0;
-    std::map<raft::NodeId, std::int64_t> ask_again_ns_;  // of members that couldn't help
+    std::int64_t next_round_ns_ = next_turn::never;
+    std::map<raft::NodeId, Retry> retries_;  // for members that couldn't help
 };
 
 }  // namespace cairn::server

@@ -32,22 +32,43 @@ fsm::TimedCursor beginning_at(fsm::Index index, std::int64_t utc_ns) {
 }  // namespace
 
 HistoryKeeper::HistoryKeeper(const StoreState& state, DiskHistoryOptions options, Clock& clock,
-                             std::function<void()> request_turn)
+                             std::function<void()> request_turn, Start start)
     : state_(state),
       options_(std::move(options)),
       clock_(clock),
       request_turn_(std::move(request_turn)),
+      start_(start),
       archive_(std::make_shared<history::Archive>(options_.archive)),
       now_ns_(clock.steady_ns()) {
-    const fsm::TimedCursor start =
+    const fsm::TimedCursor first =
         beginning_at(state.summary().applied_index(), state.summary().utc_ns());
-    status_.oldest = pending_.after = pending_.last = start;
+    status_.oldest = pending_.after = pending_.last = first;
     retention_.erased_index = state.summary().forgotten_index();
-    if (options_.runner.run) {
+    if (is_on()) {
         ++unreported_holes_;
-        submit([start](history::Archive& archive) { archive.open(start); },
-               [this] { --unreported_holes_; });
+        const auto open = [first, start](history::Archive& archive) {
+            archive.open(first);
+            if (start == Start::from_state) {
+                archive.truncate(first);
+            }
+        };
+        submit(open, [this] { --unreported_holes_; });
     }
+}
+
+void HistoryKeeper::end_replay() {
+    now_ns_ = clock_.steady_ns();
+    seal();
+    start_ = Start::from_state;
+    if (is_on()) {
+        truncate();
+    }
+}
+
+void HistoryKeeper::truncate() {
+    ++unreported_holes_;
+    submit([end = pending_.last](history::Archive& archive) { archive.truncate(end); },
+           [this] { --unreported_holes_; });
 }
 
 void HistoryKeeper::note_entry(const fsm::StateMachine& data, std::string_view command) {
@@ -100,6 +121,12 @@ void HistoryKeeper::append(std::shared_ptr<const std::vector<fsm::Event>> events
         pending_bytes_ += bytes;
         pending_.events.push_back(std::move(events));
     }
+    if (start_ == Start::replaying) {
+        if (status_.refused_writes != 0) {  // the disk is full
+            pending_ = {pending_.last, pending_.last};
+        }
+        flush();
+    }
 }
 
 void HistoryKeeper::skip_to(fsm::Index index, std::int64_t utc_ns) {
@@ -108,6 +135,9 @@ void HistoryKeeper::skip_to(fsm::Index index, std::int64_t utc_ns) {
     if (is_on()) {
         flush();
         pending_.after = pending_.last = beginning_at(index, utc_ns);
+        if (std::exchange(start_, Start::from_state) == Start::without_data) {
+            truncate();
+        }
         flush(true);
     }
 }
@@ -116,6 +146,10 @@ void HistoryKeeper::turn(std::int64_t now_ns, fsm::Index inherited_index) {
     now_ns_ = now_ns;
     inherited_index_ = inherited_index;
     if (!is_on()) {
+        // This deletes the files of an earlier run, which a refused start must not do.
+        if (options_.runner.run && !std::exchange(has_deleted_files_, true)) {
+            submit([end = pending_.last](history::Archive& archive) { archive.open(end); }, [] {});
+        }
         return;
     }
     if (std::exchange(progress_, archive_->progress()) != progress_) {
@@ -142,10 +176,13 @@ void HistoryKeeper::turn(std::int64_t now_ns, fsm::Index inherited_index) {
 
 std::int64_t HistoryKeeper::next_turn_ns() const {
     if (!is_on()) {
-        return INT64_MAX;
+        return next_turn::never;
     }
     if (pending_.last.place != pending_.after.place) {
         return flushed_ns_ + history_flush_interval_ns;
+    }
+    if (status_.index_bytes > idle_index_bytes_max) {
+        return flushed_ns_ + options_.idle_interval_ns;
     }
     return flushed_ns_ + std::max(options_.idle_interval_ns, options_.archive.keep_ns / 100);
 }
@@ -193,9 +230,11 @@ void HistoryKeeper::flush(bool is_after_hole) {
     auto applied =
         std::make_shared<history::Applied>(std::exchange(pending_, {pending_.last, pending_.last}));
     submit(
-        [applied, retention = retention_](history::Archive& archive) {
+        [applied, retention = retention_, start = start_](history::Archive& archive) {
             archive.append(std::exchange(*applied, {}));  // this thread also frees the events
-            archive.retain(retention);
+            if (start != Start::replaying) {  // it doesn't know the present, and may be refused
+                archive.retain(retention);
+            }
         },
         [this, holes, seals] {
             unreported_holes_ -= holes;
@@ -208,7 +247,13 @@ void HistoryKeeper::submit(std::function<void(history::Archive&)> work,
                            std::function<void()> done) {
     progress_ns_ = jobs_++ == 0 ? clock_.steady_ns() : progress_ns_;
     const auto status = std::make_shared<history::ArchiveStatus>();
-    options_.runner.run(
+    static const JobRunner blocking{[](const JobRunner::Job& job, const JobRunner::Job& on_done) {
+        job();
+        on_done();
+        return true;
+    }};
+    const JobRunner& runner = start_ == Start::replaying ? blocking : options_.runner;
+    runner.run(
         [archive = archive_, work = std::move(work), status] {
             work(*archive);
             *status = archive->status();

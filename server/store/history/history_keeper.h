@@ -17,6 +17,7 @@
 #include "server/budget/fair_share.h"
 #include "server/history/archive.h"
 #include "server/store/job_runner.h"
+#include "server/store/next_turn.h"
 #include "server/store/store_state.h"
 
 namespace cairn::server {
@@ -33,8 +34,16 @@ struct DiskHistoryOptions {
 
 class HistoryKeeper {
  public:
+    // What happens to the files that are newer than the state.
+    enum class Start : std::uint8_t {
+        from_state,    // they are deleted, because the log brings their changes again
+        replaying,     // they are used until end_replay(), and jobs run on the caller's thread
+        without_data,  // they stay until skip_to(), because the snapshot may be put back
+    };
+
     HistoryKeeper(const StoreState& state, DiskHistoryOptions options, Clock& clock,
-                  std::function<void()> request_turn);
+                  std::function<void()> request_turn, Start start = Start::from_state);
+    void end_replay();
 
     bool is_on() const { return options_.runner.run && options_.archive.keep_ns > 0; }
 
@@ -86,6 +95,7 @@ class HistoryKeeper {
  private:
     void note_entry(const fsm::StateMachine& data, std::string_view command);
     std::string record_clock_step(std::string_view command);
+    void truncate();
     void flush(bool is_after_hole = false);
     void submit(std::function<void(history::Archive&)> work, std::function<void()> done);
     bool is_stuck() const;
@@ -94,6 +104,7 @@ class HistoryKeeper {
     const DiskHistoryOptions options_;
     Clock& clock_;
     std::function<void()> request_turn_;
+    Start start_;
     const std::shared_ptr<history::Archive> archive_;
     history::ArchiveStatus status_;
     history::Retention retention_;
@@ -110,6 +121,7 @@ class HistoryKeeper {
     std::size_t jobs_ = 0;
     std::size_t seals_ = 0;
     std::size_t unreported_holes_ = 0;
+    bool has_deleted_files_ = false;
     bool has_dropped_ = false;  // events, since the last job
     std::uint64_t progress_ = 0;
     // Steady times.

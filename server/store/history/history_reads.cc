@@ -103,11 +103,11 @@ fsm::TimedCursor HistoryReads::oldest() const {
                                                                                        : in_memory);
 }
 
-bool HistoryReads::turn(std::int64_t now_ns, bool is_copying) {
+void HistoryReads::turn(std::int64_t now_ns, bool is_copying) {
     is_copying_ = is_copying;
-    if (is_idle()) {
+    if (next_turn_ns() == next_turn::never) {
         work_left_ = past_work_per_turn;
-        return false;
+        return;
     }
     if (now_ns - expired_ns_ >= past_expiry_interval_ns) {
         expired_ns_ = now_ns;
@@ -120,7 +120,7 @@ bool HistoryReads::turn(std::int64_t now_ns, bool is_copying) {
         }
     }
     admit();
-    return std::exchange(work_left_, past_work_per_turn) == 0;
+    has_more_work_ = std::exchange(work_left_, past_work_per_turn) == 0;
 }
 
 void HistoryReads::fail_waiting(std::int64_t due_ns, Failure failure) {

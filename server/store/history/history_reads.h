@@ -79,12 +79,16 @@ class HistoryReads {
 
     // It begins in the next turn() or later. The pool for clients limits the number of reads.
     void start(HistoryRead read);
-    // Call this after the turn's events were published. Returns whether it needs another turn.
-    bool turn(std::int64_t now_ns, bool is_copying);
+    // Call this after the turn's events were published.
+    void turn(std::int64_t now_ns, bool is_copying);
     // Fails the reads that wait. Those that run end with Procedures::stop().
     void stop();
 
-    bool is_idle() const { return waiting_.empty() && active_.empty() && parked_.empty(); }
+    std::int64_t next_turn_ns() const {
+        return has_more_work_ ? next_turn::at_once
+                              : next_turn::each_tick_if(!waiting_.empty() || !active_.empty() ||
+                                                        !parked_.empty());
+    }
     const StoreState& state() const { return state_; }
     const HistoryKeeper& keeper() const { return keeper_; }
     bool has_disk() const { return keeper_.is_on(); }
@@ -119,7 +123,8 @@ class HistoryReads {
     std::vector<HistoryRead> parked_;  // reads that wait for history that is being copied
     fsm::Cursor parked_at_;            // the oldest place on the disk at the last turn
     std::int64_t expired_ns_ = 0;
-    std::size_t work_left_ = 0;  // for all reads, until the end of the next turn()
+    std::size_t work_left_ = 0;   // for all reads, until the end of the next turn()
+    bool has_more_work_ = false;  // the last turn ended at its limit
     bool is_copying_ = true;
 };
 

@@ -9,11 +9,26 @@
 #include <memory>
 #include <vector>
 
-#include "fsm/state_summary.h"
+#include "fsm/state_machine.h"
 #include "server/base/duration.h"
 #include "server/store/backend.h"
 
 namespace cairn::server {
+
+// Returns the next events after `place` from memory, for a channel that has missed them.
+inline std::shared_ptr<EventBatch> late_batch(const fsm::StateMachine& data, fsm::StoreId store,
+                                              const fsm::Cursor& place, std::size_t events_max) {
+    auto batch = std::make_shared<EventBatch>();
+    batch->history_lost =
+        !data.history().replay(place.index, place.position, "", true, batch->events, events_max);
+    batch->is_late = true;
+    batch->store = store;
+    batch->utc_offset_ns = data.utc_offset_ns();
+    const bool has_all = batch->events.size() < events_max;
+    // The entry of the last one may have more events.
+    batch->applied_index = has_all ? data.applied_index() : batch->events.back().at_index - 1;
+    return batch;
+}
 
 class EventPublisher {
  public:

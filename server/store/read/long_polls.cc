@@ -109,11 +109,14 @@ void ReadService::end_wait(const EndWait& end) {
     }
 }
 
-std::int64_t ReadService::next_deadline_ns() const {
-    if (!queue_.idle() || !etcd_.is_idle()) {
-        return 0;
+std::int64_t ReadService::next_turn_ns() const {
+    if (etcd_.wants_turn()) {
+        return next_turn::at_once;
     }
-    return polls_.empty() ? INT64_MAX : (*polls_.get<by_deadline>().begin())->deadline_ns;
+    if (!queue_.idle() || !etcd_.is_idle()) {
+        return next_turn::each_tick;
+    }
+    return polls_.empty() ? next_turn::never : (*polls_.get<by_deadline>().begin())->deadline_ns;
 }
 
 void ReadService::sweep_polls() {

@@ -91,11 +91,9 @@ class ReadService {
         std::uint64_t failed = 0;
     };
     const Statistics& statistics() const { return statistics_; }
-    // A range of the etcd API wants another turn.
-    bool has_ranges() const { return etcd_.wants_turn(); }
     std::size_t waiting() const { return queue_.waiting(); }
-    // The steady time at which it needs a turn although nothing has happened.
-    std::int64_t next_deadline_ns() const;
+    std::int64_t next_turn_ns() const;
+    // A quiescent store needs no probes, because the heartbeats confirm it.
     std::int64_t next_probe_ns() const { return is_probed() ? probe_at_ns_ : INT64_MAX; }
     const ReadLimits& limits() const { return limits_; }
     std::int64_t now_utc_ns() const;

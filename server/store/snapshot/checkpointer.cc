@@ -29,6 +29,7 @@ void Checkpointer::begin(const SnapshotPreparation& preparation) {
 
 Procedure<> Checkpointer::run(SnapshotPreparation preparation) {
     const raft::Index index = state_.summary().applied_index();
+    // Releases with cluster version 22 can't rebuild the history from the log, so sync it first.
     preparation.begin();
     co_await procedures_.next_turn();  // after a wait, another turn follows and writes the record
     co_await procedures_.until(

@@ -1,12 +1,13 @@
 // Lets a store with much data free its log's memory without the cost of a snapshot.
 //
-// A checkpoint is a record in the log. It says that the entries up to an index are committed, and
-// that the history on disk has their changes. Only the disk keeps these entries. Members get them
-// from there (log_sender.h), and a start applies them as it reads them (log_replay.h).
+// A checkpoint is a record in the log. It says that the entries up to an index are committed. Only
+// the disk keeps these entries. Members get them from there (log_sender.h), and a start applies
+// them as it reads them (Replica::replay()).
 //
 // Owned by the snapshot service, on the Raft thread.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 
@@ -16,6 +17,12 @@
 #include "server/store/store_state.h"
 
 namespace cairn::server {
+
+// Returns the entry's replay cost: the bytes of a snapshot that take about as long to load.
+inline std::uint64_t replay_bytes_of(const raft::Entry& entry, std::size_t event_count) {
+    constexpr std::uint64_t bytes_per_change = 512;
+    return entry.payload.size() + bytes_per_change * std::max<std::size_t>(event_count, 1);
+}
 
 // Makes data durable before a snapshot or a checkpoint frees the log. Both call `begin`, and don't
 // finish while `is_running` returns true.

@@ -33,7 +33,7 @@ class LogSender {
           log_prefix_(log_prefix) {}
 
     void turn(std::int64_t now_ns);
-    bool is_idle() const { return !is_member_behind_; }
+    std::int64_t next_turn_ns() const { return next_turn::each_tick_if(is_member_behind_); }
     // Call this when the store is deleted. A job may still be running.
     void close() { permit_.reset(); }
 

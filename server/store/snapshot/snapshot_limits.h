@@ -20,6 +20,8 @@ struct SnapshotLimits {
     // Checkpoints replace snapshots until the log is this large compared with the data. A larger
     // factor saves writes, but a start takes longer.
     double log_per_data = 0.75;
+    // On a short disk, a log of this size can make a snapshot due although it fits into memory.
+    std::size_t short_disk_log_bytes = 16U << 20;
     std::uint64_t trimmed_per_turn_max = 2'000;  // entries
     std::size_t slice_bytes = 64U << 10;         // of the state machine, in one step
     std::size_t unwritten_bytes_max = 4U << 20;

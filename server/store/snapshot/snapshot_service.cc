@@ -48,6 +48,9 @@ void SnapshotService::turn(std::int64_t now_ns, bool may_load, bool is_disk_shor
     if (state_.data() != nullptr) {
         const LogNeeds needs = log_needs(is_disk_short || storage_.is_full());
         maybe_begin(needs.snapshot);
+        if (is_disk_short) {  // the disk keeps all entries that are in memory
+            trimmer_.shrink(last_index_, limits_.short_disk_log_bytes / 4);
+        }
         if (needs.checkpoint) {
             checkpointer_.begin(preparation);
         }
@@ -152,8 +155,12 @@ SnapshotService::LogNeeds SnapshotService::log_needs(bool is_disk_short) const {
     const bool needs_memory =
         unfreed_index_ > freeable_index() || is_reached(trimmer_.fill(last_index_));
     const bool has_checkpoint = freeable_index() > last_index_ && trimmer_.continues(last_index_);
-    const bool needs_disk =
-        (needs_memory || has_checkpoint) && (is_disk_short || is_reached(checkpointer_.fill()));
+    // With much memory, the log alone could take the space that its snapshot needs.
+    const bool crowds_disk = is_disk_short &&
+                             checkpointer_.replay_bytes() > limits_.short_disk_log_bytes &&
+                             is_reached(2 * checkpointer_.fill());
+    const bool needs_disk = crowds_disk || ((needs_memory || has_checkpoint) &&
+                                            (is_disk_short || is_reached(checkpointer_.fill())));
     const bool checkpoint =
         needs_memory && !is_disk_short && !has_failed_ && checkpointer_.is_possible(last_index_);
     return {.snapshot = needs_disk || (needs_memory && !checkpoint) ||
@@ -182,8 +189,12 @@ Procedure<> SnapshotService::take_snapshot() {
     taking->replay_bytes = checkpointer_.replay_bytes();
     preparation.begin();
     state_.data()->begin_snapshot();
+    const fsm::StateSizes sizes = state_.sizes();
+    older_peak_bytes_ = peak_data_bytes();
+    recent_peak_bytes_ = sizes.usage.bytes;
+    const std::uint64_t bytes = sizes.usage.bytes + sizes.versions_bytes + sizes.event_bytes;
     co_await queue_write(
-        [taking](raft::SnapshotWriter& file) { return file.create(taking->meta); });
+        [taking, bytes](raft::SnapshotWriter& file) { return file.create(taking->meta, bytes); });
     co_await write_slices();
     co_await procedures_.until([&] { return !taking->goes_on() || !preparation.is_running(); });
     if (taking->goes_on()) {
@@ -264,6 +275,7 @@ void SnapshotService::finish_taking(const Taking& taking, std::int64_t began_ns)
     if (error.empty()) {
         note_written(taking.meta.last_included_index);
         checkpointer_.on_snapshot(taking.replay_bytes);
+        older_peak_bytes_ = 0;
         ++statistics_.taken;
         statistics_.last_bytes = taking.bytes;
         statistics_.last_duration_ns = now_ns_ - began_ns;
@@ -413,6 +425,8 @@ Procedure<> SnapshotService::load(std::unique_ptr<raft::SnapshotReader> reader) 
     }
     loading_ = nullptr;
     if (loading->state) {
+        older_peak_bytes_ = 0;
+        recent_peak_bytes_ = loading->state->values().usage().bytes;
         ++statistics_.installed;
         spdlog::info("{}installed the leader's snapshot at index {}", log_prefix,
                      loading->state->applied_index());

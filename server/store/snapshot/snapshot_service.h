@@ -51,7 +51,14 @@ class SnapshotService {
     // `may_load` is false while a job still has the old state. See NodeState::is_disk_short.
     void turn(std::int64_t now_ns, bool may_load = true, bool is_disk_short = false);
     // With the replay_bytes_of() of each applied entry.
-    void on_applied(std::uint64_t replay_bytes) { checkpointer_.on_applied(replay_bytes); }
+    void on_applied(std::uint64_t replay_bytes) {
+        checkpointer_.on_applied(replay_bytes);
+        recent_peak_bytes_ = std::max(recent_peak_bytes_, state_.data()->values().usage().bytes);
+    }
+    // The most data that the store has had since its newest snapshot, and so needs at a start.
+    std::uint64_t peak_data_bytes() const {
+        return std::max(older_peak_bytes_, recent_peak_bytes_);
+    }
     // Takes a snapshot now. `done` gets its index, or 0 and an error. There is no timeout.
     using Taken = std::function<void(raft::Index index, const std::string& error)>;
     void take(Taken done);
@@ -65,9 +72,9 @@ class SnapshotService {
     // For a store that is deleted, after its procedures were stopped. Jobs may still be running.
     void close();
     bool is_taking() const { return permit_ != nullptr; }
-    // Whether it needs no turns, apart from those for its procedures.
-    bool is_idle() const {
-        return !is_taking() && !is_failing() && !install_permit_ && trimmer_.is_idle();
+    std::int64_t next_turn_ns() const {
+        return next_turn::each_tick_if(is_taking() || is_failing() || is_damaged_ ||
+                                       install_permit_ || !trimmer_.is_idle());
     }
     // Frees entries up to freeable_index(), down to about this memory.
     void shrink_log(std::size_t kept_bytes) {
@@ -77,6 +84,7 @@ class SnapshotService {
 
     // The newest snapshot can't be read; `detail` is one line for the log.
     void on_damaged(const std::string& detail);
+    bool is_damaged() const { return is_damaged_; }
     // Whether the last attempt to write a snapshot, own or received, has failed.
     bool is_failing() const { return has_failed_ || now_ns_ < receiving_fails_until_ns_; }
 
@@ -183,6 +191,9 @@ class SnapshotService {
     bool is_damaged_ = false;           // the newest snapshot
     bool has_failed_ = false;           // the last one that was taken
     std::int64_t receiving_fails_until_ns_ = 0;
+    // The most data before and after the beginning of the last attempt to take a snapshot.
+    std::uint64_t older_peak_bytes_ = 0;
+    std::uint64_t recent_peak_bytes_ = state_.sizes().usage.bytes;
     LogTrimmer trimmer_;
     Checkpointer checkpointer_;
     Statistics statistics_;

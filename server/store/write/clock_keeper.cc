@@ -1,5 +1,6 @@
 #include "server/store/write/clock_keeper.h"
 
+#include <algorithm>
 #include <cstdlib>
 #include <utility>
 
@@ -9,6 +10,7 @@ namespace cairn::server {
 
 void ClockKeeper::turn(bool may_propose, bool must_set_clock, std::int64_t steady_ns) {
     const raft::Core& core = node_.core();
+    turn_ns_ = steady_ns;
     // A new leader checks at once: after an outage, the first writes would keep a wrong time.
     if (core.is_leader() && std::exchange(checked_term_, core.term()) != core.term()) {
         proposed_index_ = 0;
@@ -33,6 +35,14 @@ void ClockKeeper::turn(bool may_propose, bool must_set_clock, std::int64_t stead
         proposed_index_ = core.log().last_index();
         is_after_outage_ = false;
     }
+}
+
+std::int64_t ClockKeeper::next_turn_ns() const {
+    const std::int64_t deadline_ns = node_.core().is_leader() ? state_.next_deadline_ns() : 0;
+    if (deadline_ns == 0) {
+        return next_turn::never;
+    }
+    return turn_ns_ + std::min(deadline_ns - node_.log_time_ns(turn_ns_), next_turn::never / 2);
 }
 
 }  // namespace cairn::server

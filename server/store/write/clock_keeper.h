@@ -9,6 +9,7 @@
 #include "raft/core/node.h"
 #include "server/base/clock.h"
 #include "server/base/duration.h"
+#include "server/store/next_turn.h"
 #include "server/store/store_state.h"
 #include "server/store/write/write_queue.h"
 
@@ -26,6 +27,7 @@ class ClockKeeper {
     // replicates the time of day however small the difference is, which marks where a restored
     // history begins.
     void turn(bool may_propose, bool must_set_clock, std::int64_t steady_ns);
+    std::int64_t next_turn_ns() const;
 
  private:
     raft::Node& node_;
@@ -35,6 +37,7 @@ class ClockKeeper {
     raft::Term checked_term_ = 0;     // the last in which this node, as leader, checked the clock
     raft::Index proposed_index_ = 0;  // its last entry in that term; 0: none
     bool is_after_outage_ = false;    // and no entry has recorded that yet
+    std::int64_t turn_ns_ = 0;        // the steady time of the last turn
 };
 
 }  // namespace cairn::server

@@ -105,12 +105,17 @@ void VersionKeeper::submit(AskedPointer<Write> write, bool revokes_operator_toke
     waiting_.push_back({std::move(write), needed, refusal, until_ns});
 }
 
-bool VersionKeeper::turn(std::int64_t now_ns) {
-    bool has_passed_on = false;
+std::int64_t VersionKeeper::next_turn_ns() const {
+    const fsm::StateSummary& state = state_.summary();
+    const bool is_behind = state.version() < cluster_version_.value_or(0) ||
+                           (wanted_limits_ && *wanted_limits_ != state.limits());
+    return next_turn::each_tick_if(!waiting_.empty() || (is_behind && node_.core().is_leader()));
+}
+
+void VersionKeeper::turn(std::int64_t now_ns) {
     for (Waiting& waiting : std::exchange(waiting_, {})) {
         if (state_.summary().version() >= waiting.needed) {
             writes_.submit(std::move(waiting.write), now_ns);
-            has_passed_on = true;
         } else if (now_ns >= waiting.until_ns) {
             waiting.write->error = std::string(waiting.refusal);
             answer(waiting.write, Failure::unsupported);
@@ -118,7 +123,6 @@ bool VersionKeeper::turn(std::int64_t now_ns) {
             waiting_.push_back(std::move(waiting));
         }
     }
-    return has_passed_on;
 }
 
 // For a member that has never connected to this process. Only a new cluster doesn't wait for it:

@@ -13,6 +13,7 @@
 #include "raft/core/node.h"
 #include "raft/core/transport.h"
 #include "server/store/backend.h"
+#include "server/store/next_turn.h"
 #include "server/store/store_state.h"
 #include "server/store/write/write_queue.h"
 
@@ -39,15 +40,10 @@ class VersionKeeper {
     }
     // Makes it follow the version that the cluster has decided on, instead of asking the members.
     void follow(fsm::Version cluster_version) { cluster_version_ = cluster_version; }
-    // After the turn's entries have been applied. Returns whether writes were passed on.
-    bool turn(std::int64_t now_ns);
+    // After the turn's entries have been applied.
+    void turn(std::int64_t now_ns);
+    std::int64_t next_turn_ns() const;
     // Answers everything that waits.
-    // Whether no write waits, and the store has the version and the limits that it should have.
-    bool is_idle() const {
-        const fsm::StateSummary& state = state_.summary();
-        return waiting_.empty() && state.version() >= cluster_version_.value_or(0) &&
-               wanted_limits_.value_or(state.limits()) == state.limits();
-    }
     void stop();
 
  private:

@@ -167,10 +167,13 @@ Gathering::Round WriteQueue::last_round() const {
                : Gathering::Round::under_way;
 }
 
-bool WriteQueue::wants_turn() const {
+std::int64_t WriteQueue::next_turn_ns() const {
     const raft::Core& core = node_.core();
-    return core.is_leader() && !core.is_transferring() && gathering_.until_ns() == INT64_MAX &&
-           (!queued_.empty() || (has_applied_ && !waiting_.empty()));
+    const bool can_propose = core.is_leader() && !core.is_transferring() &&
+                             gathering_.until_ns() == INT64_MAX &&
+                             (!queued_.empty() || (has_applied_ && !waiting_.empty()));
+    return can_propose ? next_turn::at_once
+                       : next_turn::each_tick_if(!idle() || reply_bytes() != 0);
 }
 
 // Moves writes to starting_ and their commands to payloads_. The others wait in their lines.
@@ -433,7 +436,7 @@ void WriteQueue::sweep(std::int64_t now_ns, std::int64_t leaderless_ns) {
     std::erase_if(forwarded_, [](const Pending& write) { return write.is_answered(); });
 }
 
-void WriteQueue::fail_all() {
+void WriteQueue::stop() {
     refuse_queued(Failure::draining, [](const Pending&) { return true; });
     for (std::deque<Pending>* started : {&committing_, &forwarded_}) {
         for (Pending& write : *started) {

@@ -26,6 +26,7 @@
 #include "server/budget/fair_queue.h"
 #include "server/store/backend.h"
 #include "server/store/gathering.h"
+#include "server/store/next_turn.h"
 #include "server/store/store_state.h"
 #include "server/store/write/admission.h"
 #include "server/store/write/held_replies.h"
@@ -50,8 +51,7 @@ class WriteQueue {
 
     // Whether the forwarded writes of a turn can share a message, and their replies, too.
     void allow_batches(bool is_allowed) { has_batches_ = is_allowed; }
-    // Whether start_turn() would propose something.
-    bool wants_turn() const;
+    std::int64_t next_turn_ns() const;
     Gathering& gathering() { return gathering_; }
 
     // Proposes or forwards what is queued. With `disk_full` a leader proposes only commands that
@@ -69,7 +69,7 @@ class WriteQueue {
     // is how long no leader has been known; 0 while one is.
     void sweep(std::int64_t now_ns, std::int64_t leaderless_ns);
     // Answers everything: queued writes as not applied, the others as unknown.
-    void fail_all();
+    void stop();
 
     bool idle() const { return queued() == 0 && committing_.empty() && forwarded_.empty(); }
     std::size_t queued() const { return queued_.size() + waiting_.size(); }

@@ -284,3 +284,18 @@ def test_a_recorded_token_for_backups(make_cluster):
     statuses = [cluster.leader().client().request("GET", path, headers=headers).status
                 for path in ("/v1/cluster/backup", "/v1/values/text")]
     assert statuses == [200, 403]
+
+
+def test_a_recorded_checkpoint_opens_with_its_history(make_cluster):
+    cluster = make_cluster(1, start=False)
+    node = cluster.nodes[0]
+    unpack(recorded("22", "checkpoint.tar.xz"), node.data_dir)
+    node.data_dir = os.path.join(node.data_dir, "data")
+    start(cluster, [node], "--raft", node.raft_address)
+    cluster.wait_ready()
+    for name in ("default", "tenant"):
+        store = stores.Store(cluster, name)
+        client, index = store.client(), store.on(node).status()["snapshot_index"]
+        for number in range(0, 200, 7):
+            for query, text in (("", "new" if number < 130 else "old"), (f"?at={index}", "old")):
+                assert client.request("GET", f"/v1/raw/v{number}{query}").body == f"{text} {number}".encode().ljust(100_000)

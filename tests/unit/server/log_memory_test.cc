@@ -308,7 +308,13 @@ TEST_CASE("log memory: a checkpoint frees it, unless something calls for a snaps
     write_with_version(20);
     write_with_version(21);
     REQUIRE(rig.service.statistics().taken == 2);
+    // The release with cluster version 22 relies on the history being synced first.
+    int checks_until_synced = 0;
+    rig.service.preparation = {
+        .begin = [&] { checks_until_synced = 2; },
+        .is_running = [&] { return checks_until_synced > 0 && --checks_until_synced > 0; }};
     write_with_version(22);
+    CHECK(checks_until_synced == 0);
     REQUIRE(rig.service.statistics().taken == 2);
     CHECK(rig.node.storage.released == rig.service.last_index() + 1);
     SUBCASE("a short disk") {

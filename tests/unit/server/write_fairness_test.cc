@@ -244,9 +244,9 @@ TEST_CASE("write fairness: little of one token's work is ahead of a new write") 
         rig.turn();
         CHECK(rig.queue.committing() == 1);
     }
-    CHECK_FALSE(rig.queue.wants_turn());
+    CHECK(rig.queue.next_turn_ns() != next_turn::at_once);
     rig.node.acknowledge_all();
-    CHECK(rig.queue.wants_turn());
+    CHECK(rig.queue.next_turn_ns() == next_turn::at_once);
 }
 
 TEST_CASE("write fairness: a write that waits at the leader is refused before its deadline") {

@@ -61,7 +61,7 @@ TEST_CASE("writes: small ones pass large ones, which wait for each other") {
     rig.queue.start_turn(now);
     CHECK(rig.queue.committing() == 3);
     CHECK(rig.queue.queued() == 1);
-    CHECK_FALSE(rig.queue.wants_turn());  // when the others are committed
+    CHECK(rig.queue.next_turn_ns() != next_turn::at_once);  // when the others are committed
     rig.node.settle();
     CHECK(rig.port.done.size() == 3);
     rig.admission.start_turn(now, {}, {});
@@ -80,7 +80,7 @@ TEST_CASE("writes: nothing asks for turns while writes wait for a new leader") {
     rig.submit("a");
     rig.queue.start_turn(now);
     CHECK(rig.queue.queued() == 1);
-    CHECK_FALSE(rig.queue.wants_turn());
+    CHECK(rig.queue.next_turn_ns() != next_turn::at_once);
 }
 
 TEST_CASE("writes: large ones don't wait for a follower that the majority doesn't need") {
@@ -99,7 +99,7 @@ TEST_CASE("writes: a proposal doesn't wait for the previous one") {
     Leader rig;
     for (const char* command : {"a", "b"}) {
         rig.submit(command);
-        CHECK(rig.queue.wants_turn());
+        CHECK(rig.queue.next_turn_ns() == next_turn::at_once);
         rig.turn();
         CHECK(rig.queue.queued() == 0);
     }

@@ -204,7 +204,7 @@ TEST_CASE("writes: without a leader they are bounded in bytes; each end gives ro
     CHECK(rig.queue.committing() == 3);
     rig.submit("1234567890");
     CHECK(rig.queue.held_bytes() == 10);
-    rig.queue.fail_all();
+    rig.queue.stop();
     CHECK(rig.queue.held_bytes() == 0);
 }
 
@@ -563,7 +563,7 @@ TEST_CASE("writes: at the end what was queued is not applied, what was begun is 
     rig.forwarded_from(3, 80);
     rig.queue.start_turn(now);
     rig.submit("queued");
-    rig.queue.fail_all();
+    rig.queue.stop();
     REQUIRE(rig.port.done.size() == 2);
     CHECK(rig.port.write(0).query.command == "queued");
     CHECK(rig.port.done[0]->failure == Failure::draining);
