@@ -1,7 +1,5 @@
 """The pages for operators, followed literally on the machines of lab.py, with the Debian package of the tested program."""
-import http.client
 import json
-import socket
 import ssl
 
 import websocket
@@ -11,39 +9,8 @@ import manual
 from client import wait_until
 from deployment import make_package
 from lab import BACKUPS, PROXY, READER, SERVERS, TOOLS, Lab, installed
-from manual_pages import GUIDES, REFERENCE, install_client, signal_node, wait_for_output
+from manual_pages import GUIDES, NAME, REFERENCE, Proxy, install_client, signal_node, wait_for_output
 from program import needs
-
-NAME = "cairn.example.com"
-
-
-class Proxy:
-    """A client of nginx, with one connection."""
-
-    def __init__(self, lab):
-        self.lab = lab
-        self.token = lab.run(READER, "cat certs/admin.token").strip()
-        self.connection = http.client.HTTPConnection(NAME)
-        self.connection.auto_open = False
-        with lab.network():
-            plain = socket.create_connection((PROXY, 443), 20 * harness.slowness)
-        trust = ssl.create_default_context(cadata=lab.run(READER, "cat certs/ca.crt"))
-        self.connection.sock = trust.wrap_socket(plain, server_hostname=NAME)
-
-    def send(self, method, target, body=None, **headers):
-        headers = {"Authorization": f"Bearer {self.token}", **{key.replace("_", "-"): text for key, text in headers.items()}}
-        self.connection.request(method, target, body, {key: text for key, text in headers.items() if text})
-
-    def receive(self):
-        answer = self.connection.getresponse()
-        answer.body = answer.read()
-        return answer
-
-    def ask(self, *request, status=200, **headers):
-        self.send(*request, **headers)
-        answer = self.receive()
-        assert answer.status == status, (request[:2], answer.status, answer.body[:300])
-        return answer
 
 
 def check_streams_through_proxy(lab):
