@@ -548,3 +548,19 @@ scenario("client: an error has the node's reason; that of an older node comes fr
   server.close();
   same(reasons, ["unknown_member", "unknown_member", "newer", "none"], "reasons");
 });
+
+scenario("client: a slow watch skips values, keeps transactions whole and notices a lost node", async () => {
+  const value = (name, index, more) => ({ type: "value", name, value: String(index), index, cursor: String(index), more });
+  const messages = [value("a", 1), { type: "synced", cursor: "1" }, value("a", 2, true), value("b", 2), value("a", 3)];
+  const bodies = [messages.map((message) => `${JSON.stringify(message)}\n`).join("")];
+  const cairn = connect("http://a", { fetch: async () => new Response(bodies.pop() ?? "") });
+  const seen = [];
+  let failure = null;
+  const options = { prefix: true, onSynced: () => seen.push("synced"), onConnection: (error) => void (failure = error) };
+  for await (const { name, index, more } of cairn.watch("", options)) {
+    seen.push(`${name}${index}${more ? "+" : ""}`);
+    if (index === 1) await new Promise((done) => setTimeout(done, 1200));
+    if (index === 3) break;
+  }
+  same([seen, failure !== null], [["a1", "synced", "b2+", "a3"], true], "the updates, and the report of the failure");
+});

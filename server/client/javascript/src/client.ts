@@ -12,7 +12,8 @@ import {
   check,
   checkedOptions,
 } from "./arguments.js";
-import { stopwatch } from "./attempt.js";
+import { Attempt, stopwatch } from "./attempt.js";
+import { Backlog } from "./backlog.js";
 import {
   changesPageOf,
   changesRequest,
@@ -341,18 +342,20 @@ export class Client {
   async *watch(name: string, given: WatchOptions = {}): AsyncGenerator<Update> {
     check("watch()", "the name", name, a_name);
     const { onSynced, ...options } = checkedOptions("watch()", given, watch_rules);
-    const watched = new Watched(options.prefix ?? false);
-    for await (const message of follow(this.nodes, "watch", name, options)) {
-      yield* watched.take(message);
-      if (message.type === "synced") onSynced?.();
+    const reading = new Attempt(options.signal);
+    const messages = follow(this.nodes, "watch", name, { ...options, signal: reading.signal });
+    try {
+      yield* new Backlog(reading.signal).updates(messages, new Watched(options.prefix ?? false), onSynced);
+    } finally {
+      reading.end();
     }
   }
 
   /** Every change from now on, or after `cursor`. */
-  async *events(name: string, given: WatchOptions & { cursor?: string } = {}): AsyncGenerator<Change> {
+  async *events(name: string, given: WatchOptions & { cursor?: string; cluster?: string } = {}): AsyncGenerator<Change> {
     check("events()", "the name", name, a_name);
-    const { cursor, onSynced, ...options } = checkedOptions("events()", given, events_rules);
-    for await (const message of follow(this.nodes, "events", name, options, cursor)) {
+    const { cursor, cluster, onSynced, ...options } = checkedOptions("events()", given, events_rules);
+    for await (const message of follow(this.nodes, "events", name, options, cursor, cluster)) {
       const change = changeOf(message);
       if (change) yield change;
       if (message.type === "synced") onSynced?.();

@@ -96,16 +96,50 @@ async function waitUntilFree({ client, name, signal }: Campaign, limit_ms: numbe
   }
 }
 
+/**
+ * Waits until a write has a chance. Each refused write costs a log entry, so a waiter that has lost `races` pauses for a
+ * random time and reads first. After some seconds it joins a race again, or it could starve.
+ */
+async function waitForChance(campaign: Campaign, races: number, limit_ms: number): Promise<void> {
+  const { client, name, signal, timeout } = campaign;
+  const waited = stopwatch();
+  // The next write reports a failure.
+  const exists = () => client.get(name, { signal, timeout }).catch(() => null);
+  do {
+    await waitUntilFree(campaign, limit_ms - waited());
+    if (waited() >= Math.min(races * 1000, 10_000, limit_ms)) return;
+    await pause(Math.min(Math.random() * Math.min(1000, 16 * 4 ** races), limit_ms - waited()), signal);
+  } while ((await exists()) && waited() < limit_ms);
+}
+
+/** After a late response, little of the ttl may be left, or none. A renewal shows which. Null: the lock can't be used. */
+async function confirm({ client, name, ttl, signal, timeout }: Campaign, { index, age }: Acquired): Promise<Acquired | null> {
+  const times = lockTimes(parseDuration(ttl));
+  // A renewal can be late too.
+  for (let tries = 0; tries < 3 && age() >= (tries === 0 ? times.renew : times.stop); tries += 1) {
+    const sent = stopwatch();
+    try {
+      await client.renew(name, ttl, index, { signal, timeout });
+      age = sent;
+    } catch (error) {
+      if (hasStatus(error, 404, 412)) return null;
+      if (age() >= times.stop) throw error;
+    }
+  }
+  return age() < times.stop ? { index, age } : null;
+}
+
 async function acquire(campaign: Campaign, wait_ms: number): Promise<Acquired> {
   const { client, name, holder, ttl, signal, timeout } = campaign;
   const waited = stopwatch();
+  let races = 0;
   while (true) {
     const age = stopwatch();
     try {
       const { index } = await client.set(name, holder, { create: true, ttl, signal, timeout });
       campaign.has_reached_cluster = true;
-      // After so long, the lock may have expired.
-      if (age() < lockTimes(parseDuration(ttl)).stop) return { index, age };
+      const acquired = await confirm(campaign, { index, age });
+      if (acquired) return acquired;
     } catch (error) {
       const left_ms = wait_ms - waited();
       const is_taken = hasStatus(error, 412);
@@ -117,7 +151,7 @@ async function acquire(campaign: Campaign, wait_ms: number): Promise<Acquired> {
       campaign.has_reached_cluster ||= is_taken;
       if (needs_room || isTlsFault(error)) await pause(full_pause_ms, signal);
       if (left_ms <= 0) throw is_taken ? new CairnError(`${JSON.stringify(name)} is locked.`, error) : error;
-      if (is_taken) await waitUntilFree(campaign, left_ms);
+      if (is_taken) await waitForChance(campaign, races++, left_ms);
     }
     signal?.throwIfAborted();
   }

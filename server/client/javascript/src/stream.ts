@@ -46,11 +46,11 @@ export async function* follow(
   name: string,
   options: StreamOptions,
   cursor?: string,
+  cluster = "0",
 ): AsyncGenerator<StreamMessage> {
   const { prefix = false, signal, timeout, onConnection } = options;
   const timeout_ms = nodes.callTime(timeout);
   const transaction = new TransactionBuffer();
-  let cluster = "0";
   let lost: string | undefined;
   // Connections that fell silent since the stream last got on.
   let fruitless = 0;
@@ -73,6 +73,7 @@ export async function* follow(
         // A first `progress` that only names the cluster must not move a new stream to the beginning of the history.
         if (has_place || message.type !== "progress") cursor = message.cursor;
         cluster = message.cluster ?? cluster;
+        if (cluster !== "0") message.cluster = cluster;
         yield* transaction.take(message, text.length);
       }
     } catch (error) {
@@ -152,6 +153,8 @@ export interface Change extends Expiry {
   previous?: { value: Bytes | null; index: number };
   /** Pass it to events() to get everything after this change. */
   cursor: string;
+  /** Pass it with `cursor`, to get a gap if the cluster was recreated. Older nodes send none. */
+  cluster?: string;
 }
 
 /** Null for messages that only keep the stream alive. */
@@ -160,6 +163,7 @@ export function changeOf(message: StreamMessage): Change | null {
   if (type === "subscribed" || type === "progress" || type === "synced") return null;
   const change: Change = { type, name, value: decodeValue(message), index: deleted_index ?? index, cursor };
   Object.assign(change, expiryOf(message));
+  if (message.cluster) change.cluster = message.cluster;
   if (message.more) change.more = true;
   if (expired) change.expired = true;
   if (prev_value) change.previous = { value: decodeValue(prev_value), index: prev_value.index };
