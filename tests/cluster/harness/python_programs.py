@@ -10,6 +10,7 @@ import cluster as harness
 from client import wait_until
 
 SOURCE = os.path.join(harness.ROOT, "server", "client", "python")
+PYTHONPATH = os.pathsep.join(filter(None, [SOURCE, os.environ.get("PYTHONPATH")]))
 sys.path.insert(0, SOURCE)
 import cairn_client  # noqa: E402
 
@@ -38,11 +39,10 @@ def eventually(condition):
 
 
 @contextlib.contextmanager
-def program(nodes, text, **variables):
+def program(nodes, text, prelude="", **variables):
     """Yields a running program that has a client named `cairn`. Its input and output are pipes."""
-    code = "import cairn_client, os, sys\ncairn = cairn_client.connect()\n" + textwrap.dedent(text)
-    path = os.pathsep.join(filter(None, [SOURCE, os.environ.get("PYTHONPATH")]))
-    environment = harness.clean_environment(**{"CAIRN_ENDPOINT": urls(nodes), "PYTHONPATH": path, **variables})
+    code = prelude + "\nimport cairn_client, os, sys\ncairn = cairn_client.connect()\n" + textwrap.dedent(text)
+    environment = harness.clean_environment(**{"CAIRN_ENDPOINT": urls(nodes), "PYTHONPATH": PYTHONPATH, **variables})
     with subprocess.Popen(harness.dying_with_parent([sys.executable, "-Buc", code]), env=environment, text=True, cwd="/",
                           stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         try:

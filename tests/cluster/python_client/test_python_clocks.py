@@ -77,7 +77,7 @@ def test_a_heartbeat_from_before_sleep_confirms_nothing(directory):
     with StandIn(respond) as node, running(node, clock, """
             cairn_client._errors.log.disabled = True
             folder = cairn.follow("app/")
-            while sys._current_frames()[folder._thread.ident].f_code.co_name != "_transfer":
+            while sys._current_frames()[folder._thread.ident].f_code.co_name != "do_poll":
                 os.sched_yield()
             input("loaded\\n")
             while not (is_current := folder.is_current()) and not folder.error:

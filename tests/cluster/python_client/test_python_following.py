@@ -3,6 +3,8 @@ import operator
 import os
 import shutil
 import signal
+import threading
+import time
 
 import cluster as harness
 import commands
@@ -62,6 +64,7 @@ def test_outage_and_recreated_cluster(make_cluster):
         folder, events = cairn.follow("app/"), cairn.events("app/", prefix=True)
         watch = cairn.watch("app/", prefix=True, on_synced=lambda: synced.append(True))
         assert next(watch).more
+        saved = next(cairn.events("app/", cursor=cairn.get("app/old").index - 1))
         node.kill()
         eventually(lambda: not folder.is_current())
         assert folder.values == {"old": "1"}
@@ -71,6 +74,7 @@ def test_outage_and_recreated_cluster(make_cluster):
             cairn.set("app/new", "2")
         eventually(lambda: folder.is_current() and folder.values == {"new": "2"})
         assert [next(events).type for _ in range(2)] == ["gap", "value"]
+        assert next(cairn.events("app/", cursor=saved.cursor, cluster=saved.cluster)).type == "gap"
         assert [(item.name, item.value) for item in (next(watch), next(watch))] == [("app/new", "2"), ("app/old", None)]
         cairn.delete("app/new")
         assert not next(watch).more and synced
@@ -154,7 +158,7 @@ def test_fork(cluster):
                 threading.Thread(target=read_forever, daemon=True).start()
                 for number in "123":
                     if os.fork() == 0:
-                        assert not lock.is_valid() and inherited and not inherited & sockets()
+                        assert not lock.is_valid() and inherited
                         cairn.set("fork/n", number)
                         wait_for(number)
                         break
@@ -162,3 +166,49 @@ def test_fork(cluster):
                     wait_for(number)
                     print(cairn.get("forked").index == lock.index, inherited <= sockets())""") as process:
         assert output_of(process) == ["True True"] * 3
+
+
+def test_slow_callback_skips_to_the_newest_values(make_cluster):
+    def on_change(values):
+        seen.append(values.get("n"))
+        if values:
+            may_return.wait()
+
+    nodes, seen, may_return = make_cluster(1).nodes, [], threading.Event()
+    with connect(nodes) as cairn, cairn.follow("app/", on_change) as folder, logs("cairn_client"):
+        for number in range(100):
+            cairn.set("app/n", str(number))
+        eventually(lambda: folder.values == {"n": "99"} and folder.is_current())
+        nodes[0].kill()
+        eventually(lambda: folder.error and not folder.is_current())
+        may_return.set()
+        eventually(lambda: seen[-1] == "99")
+    assert len(seen) <= 3, seen
+
+
+def test_a_lock_can_be_used_again(cluster, name):
+    cairn = connect(cluster.nodes)
+    lock = cairn.lock(name)
+    job = lock(lambda: cairn.get(name).index)
+    assert job() < job()
+    for _ in range(2):
+        assert not lock.is_valid() and lock.acquire()
+        assert failure(lock.acquire).status == failure(job).status == 412
+        assert lock.is_valid() and lock.index == cairn.get(name).index
+        lock.release()
+    raises(RuntimeError, lock.release)
+    assert cairn.get(name) is None
+
+
+@harness.long
+def test_late_success_of_a_lock(make_cluster):
+    def job():
+        with connect([node]).lock("job", ttl=5) as lock:
+            return lock.is_valid()
+
+    (node,) = make_cluster(1).nodes
+    node.kill()
+    finish = harness.in_background(job)
+    time.sleep(4)  # more than two thirds of the TTL
+    node.start()
+    assert finish()

@@ -10,9 +10,13 @@ from datetime import datetime, timedelta, timezone
 from unittest import mock
 
 import cluster as harness
+import commands
+import etcd
 import stores
+import users
 from deployment import make_package
-from python_programs import SOURCE, cairn_client, connect, failure, output_of, program, raises, urls
+from python_programs import PYTHONPATH, SOURCE, cairn_client, connect, failure, output_of, program, raises, urls
+from stand_in import StandIn
 
 
 @harness.store_variant
@@ -103,6 +107,44 @@ def test_certificates_and_stores(make_cluster, directory):
     for untrusting in (connect(url, ca=""), connect(url.replace("127.0.0.1", "localhost"), ca=secure.ca)):
         error = failure(untrusting.set, "a", "1")
         assert (error.reason, error.outcome) == ("tls_failed", "not_applied"), error
+
+
+def test_replaced_ca_and_certificate(make_cluster, directory):
+    secure = stores.Certified(make_cluster, directory, 1, ["shop"])
+    secure.add_tenant("shop")
+    (node,), (certificate, key) = secure.cluster.nodes, secure.files("shop")
+    cairn = connect(urls([node], "https"), ca=secure.ca, client_cert=certificate, client_key=key)
+    cairn.set("a", "1")
+    shutil.rmtree(secure.certs)
+    assert next(cairn.watch("a")).value == "1", "the last usable files still count"
+    node.kill()
+    for arguments in (["127.0.0.1"], ["--client", "shop"]):
+        assert stores.run("certs", secure.certs, *arguments).returncode == 0
+    node.start()
+    assert cairn.get("a").value == "1"
+
+
+def test_passwords(make_cluster):
+    cluster, password = make_cluster(1, etcd=True), users.password_of("root")
+    (node,) = cluster.nodes
+    writer, watcher = (connect([node], user="root", password=password) for _ in range(2))
+    writer.set("a", "1")
+    assert watcher.get("a").value == "1"
+    with etcd.Json(node.etcd_port, node.host) as admin:
+        users.enable(admin)
+    assert writer.set("a", "2").index == next(watcher.watch("a")).index
+    error = failure(connect([node], user="root", password="wrong").set, "a", "3")
+    assert (error.reason, error.outcome) == ("invalid_password", "not_applied")
+    result = commands.cairn([node.http_port], "lock", "job", "--user", "root", "--", "env", "-u", "CAIRN_PASSWORD",
+                            sys.executable, "-Bc", "import cairn_client; print(cairn_client.connect().get('a').value)",
+                            environment={"PYTHONPATH": PYTHONPATH, "CAIRN_PASSWORD": password})
+    assert result.stdout == b"2\n", result
+
+
+def test_response_for_another_name():
+    with StandIn(lambda request: request.answer(200, {"name": names.pop(), "value": "", "index": 1})) as node:
+        names = ["mine", "other"]
+        assert connect(f"127.0.0.1:{node.port}").get("mine").name == "mine"
 
 
 def check_installation(cluster, directory, source):

@@ -1,10 +1,7 @@
 """The client's methods."""
 import math
-import os
 import re
-import socket
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import AbstractContextManager
 from typing import Any
 
 from ._arguments import (DURATION, Consistency, Duration, Moment, Name, bytes_of, check_type, duration_text,
@@ -12,9 +9,9 @@ from ._arguments import (DURATION, Consistency, Duration, Moment, Name, bytes_of
 from ._connection import stopwatch
 from ._errors import CairnError, is_missing
 from ._folder import Folder, Values
-from ._lock import Lock
+from ._lock import Lock, Tenure
 from ._nodes import Nodes, new_key
-from ._settings import File, authorization, default_endpoints, parse_endpoints, tls_context
+from ._settings import File, resolve
 from ._stream import Stream
 from ._values import (Change, Json, TransactionResult, Value, Written, change_of, decode, decode_name, result_of,
                       value_of)
@@ -30,7 +27,7 @@ class Client:
             timeout: Duration | None = None) -> Value | None:
         """Returns None if there is no value. `at` reads an earlier moment."""
         path = with_query(name_path("values", name), at=moment_text(at), consistency=consistency)
-        return self._value("GET", path, timeout, {})
+        return self._value(name, "GET", path, timeout, {})
 
     def set(self, name: Name, value: str | bytes, *, ttl: Duration | None = None, lease: Name | None = None,
             keep_expiry: bool = False, create: bool = False, index: int | None = None,
@@ -53,7 +50,7 @@ class Client:
 
     def delete(self, name: Name, *, index: int | None = None, timeout: Duration | None = None) -> Value | None:
         """Returns the deleted value, or None. Raises ConflictError if the value doesn't have `index`."""
-        return self._value("DELETE", name_path("values", name), timeout, new_key() | if_match(index))
+        return self._value(name, "DELETE", name_path("values", name), timeout, new_key() | if_match(index))
 
     def delete_prefix(self, prefix: Name, *, timeout: Duration | None = None) -> int:
         """Deletes all values whose names start with the prefix, and returns their number."""
@@ -105,7 +102,7 @@ class Client:
 
     def follow(self, prefix: Name, on_change: Callable[[Values], object] | None = None, *,
                timeout: Duration | None = None) -> Folder:
-        """Loads a folder and keeps it current. Calls on_change(values) now, and from a thread after each change."""
+        """Loads a folder and keeps it current. Calls on_change(values) now, and from a thread with the newest values."""
         return Folder(self._nodes, prefix, on_change, self._nodes.call_seconds(timeout))
 
     def watch(self, name: Name, *, prefix: bool | None = None, on_synced: Callable[[], object] | None = None,
@@ -113,21 +110,22 @@ class Client:
         """Iterates over the current value and its updates. The timeout applies only to the first connection."""
         return Stream(self._nodes, "watch", name, prefix, None, self._nodes.call_seconds(timeout), on_synced)
 
-    def events(self, name: Name, *, prefix: bool | None = None, cursor: str | int | None = None,
+    def events(self, name: Name, *, prefix: bool | None = None, cursor: str | int | None = None, cluster: str | None = None,
                on_synced: Callable[[], object] | None = None, timeout: Duration | None = None) -> Stream:
-        """Iterates over every change after this call, or after `cursor`, which can also be an index."""
+        """Iterates over every change after this call, or after `cursor` or an index. Another `cluster` causes a gap."""
         check_type("cursor", cursor, str, int, type(None))
-        return Stream(self._nodes, "events", name, prefix, moment_text(cursor), self._nodes.call_seconds(timeout), on_synced)
+        return Stream(self._nodes, "events", name, prefix, moment_text(cursor), self._nodes.call_seconds(timeout), on_synced,
+                      cluster)
 
     def lock(self, name: Name, *, ttl: Duration = 15, wait: Duration | None = 0, holder: str | None = None,
-             timeout: Duration | None = None) -> AbstractContextManager[Lock]:
-        """Holds a lock during one `with` block. Raises ConflictError after `wait`; None waits forever."""
-        holder = f"{socket.gethostname()} pid {os.getpid()}" if holder is None else holder
-        return Lock(self._nodes, name, holder, ttl, timeout)._hold(math.inf if wait is None else seconds_of("wait", wait, 0))
+             timeout: Duration | None = None) -> Lock:
+        """Returns a lock that isn't held yet. Acquiring it raises ConflictError after `wait`; None waits forever."""
+        wait_seconds = math.inf if wait is None else seconds_of("wait", wait, 0)
+        return Lock(lambda: Tenure(self._nodes, name, holder, ttl, timeout), wait_seconds)
 
     def elect(self, name: Name, candidate: str, *, ttl: Duration = 15,
-              timeout: Duration | None = None) -> AbstractContextManager[Lock]:
-        """Waits until this program is the leader, and leads during one `with` block."""
+              timeout: Duration | None = None) -> Lock:
+        """Returns a lock that waits until this program is the leader."""
         return self.lock(name, ttl=ttl, wait=None, holder=candidate, timeout=timeout)
 
     def request(self, method: str, path: str, body: Json | bytes | None = None, *,
@@ -154,16 +152,16 @@ class Client:
     def __repr__(self) -> str:
         return f"<cairn_client.Client {','.join(url.geturl() for url in self._nodes.urls)} store={self._nodes.store!r}>"
 
-    def _value(self, method: str, path: str, timeout: Duration | None, headers: dict[str, str]) -> Value | None:
+    def _value(self, name: Name, method: str, path: str, timeout: Duration | None, headers: dict[str, str]) -> Value | None:
         try:
-            return value_of(self._nodes.call(method, path, timeout, None, headers))
+            return value_of(self._nodes.call(method, path, timeout, None, headers, name=name))
         except CairnError as error:
             if is_missing(error):
                 return None
             raise
 
     def _write(self, name: Name, body: Json, condition: dict[str, str], timeout: Duration | None) -> Written:
-        response = self._nodes.call("PUT", name_path("values", name), timeout, body, new_key() | condition)
+        response = self._nodes.call("PUT", name_path("values", name), timeout, body, new_key() | condition, name=name)
         previous = response.get("prev_value")
         return Written(response["index"], value_of(previous, decode_name(response)) if previous else None)
 
@@ -179,12 +177,8 @@ class Client:
 
 def connect(endpoints: str | Iterable[str] | None = None, *, token: str | Callable[[], str] | None = None,
             ca: File | None = None, client_cert: File | None = None, client_key: File | None = None,
-            store: str | None = None, timeout: Duration = 10) -> Client:
+            user: str | None = None, password: str | None = None, store: str | None = None,
+            timeout: Duration = 10) -> Client:
     """Returns a client without contacting a node. Missing arguments come from CAIRN_ENDPOINT, CAIRN_TOKEN and so on."""
-    token = os.environ.get("CAIRN_TOKEN", "") if token is None else token
-    store = os.environ.get("CAIRN_STORE", "") if store is None else store
-    check_type("store", store, str)
-    has_token = callable(token) or bool(authorization(token))
-    urls = parse_endpoints(default_endpoints() if endpoints is None else endpoints, has_token)
-    tls = tls_context(ca, client_cert, client_key) if any(url.scheme == "https" for url in urls) else None
-    return Client(Nodes(urls, tls, token, store or None, seconds_of("timeout", timeout)))
+    settings = resolve(endpoints, token, user, password, ca, client_cert, client_key, store)
+    return Client(Nodes(settings, seconds_of("timeout", timeout)))

@@ -1,36 +1,33 @@
-"""HTTP connections with deadlines. Waits poll for cancellation, so that threads share no mutex that a fork could strand."""
+"""Adds deadlines and cancellation to urllib3. Waits poll, so that threads share no mutex that a fork could strand."""
+import contextlib
 import http.client
 import io
+import json
 import os
+import queue
 import socket
 import ssl
+import sys
 import threading
 import time
 import weakref
-from collections.abc import Callable
+from collections import deque
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future, wait
-from typing import Any
+from contextvars import ContextVar
+from dataclasses import dataclass
+from typing import Any, ClassVar
 from urllib.parse import SplitResult
 
-import urllib3.connection
-import urllib3.exceptions
+import urllib3
 
 from ._errors import UnavailableError
 
 Cancelled = Callable[[], bool]
-FAILURES = (OSError, ValueError, http.client.HTTPException, urllib3.exceptions.HTTPError)
+Tls = Callable[[], ssl.SSLContext] | None
 _POLL_SECONDS = 0.1
-_sockets: dict[int, weakref.ref[socket.socket]] = {}  # by descriptor, which limits its size
-
-
-def _close_inherited_sockets() -> None:
-    for reference in _sockets.values():
-        if inherited := reference():
-            inherited.close()  # unlike shutdown(), this doesn't affect the parent
-
-
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_close_inherited_sockets)
+_IDLE_CONNECTIONS_MAX = 32  # for each node
+_urllib3: Any = urllib3  # only version 2 has complete types
 
 
 def stopwatch(counts_jumps: bool = True) -> Callable[[], float]:
@@ -54,41 +51,123 @@ def pause(seconds: float, cancelled: Cancelled) -> None:
         time.sleep(min(left, _POLL_SECONDS))
 
 
-def unreachable(url: SplitResult, failure: Exception) -> UnavailableError:
-    # Other messages quote the response, in which a wrong server may have repeated the token.
-    text = str(failure) if isinstance(failure, (OSError, urllib3.exceptions.HTTPError)) else "invalid or partial response"
-    is_tls = isinstance(failure, ssl.SSLError) and any(word in text for word in ("CERTIFICATE", "_CA", "WRONG_VERSION"))
-    return UnavailableError(f"{url.geturl()}: {text}", reason="tls_failed" if is_tls else None)
+def start_thread(name: str, function: Callable[..., None], *arguments: object) -> threading.Thread:
+    def run() -> None:
+        function(*arguments)
+        threading.current_thread()  # registers a greenlet that survived a fork, or its end would print a KeyError
+
+    thread = threading.Thread(target=run, name=name, daemon=True)
+    thread.start()
+    return thread
 
 
-class _TimedSocket(io.RawIOBase):
-    """The socket that http.client sees. An ordinary timeout would start again with each byte of a slow response."""
+class NetworkFailure(http.client.HTTPException):
+    """Has a message or the socket's error. A bare OSError comes from the program's signal handler instead."""
 
-    def __init__(self, opened: socket.socket) -> None:
-        self.socket, self.deadline, self.silence_seconds = opened, 0.0, 0.0
-        self.cancelled: Cancelled | None = None
-        _sockets[opened.fileno()] = weakref.ref(opened)
 
-    def _transfer(self, operation: Callable[[Any], int], buffer: Any) -> int:
-        deadline = time.monotonic() + self.silence_seconds if self.silence_seconds else self.deadline
-        while (left := deadline - time.monotonic()) > 0 and not (self.cancelled and self.cancelled()):
-            self.socket.settimeout(min(left, _POLL_SECONDS))
+class _Interrupted(urllib3.exceptions.HTTPError):
+    """Carries a signal handler's exception through libraries that would catch it."""
+
+
+@dataclass
+class _Exchange:
+    connect_deadline: float
+    deadline: float
+    cancelled: Cancelled
+    silence_seconds: float
+    has_sent: bool = False
+
+
+_exchange: ContextVar[_Exchange] = ContextVar("cairn_exchange")
+
+
+@contextlib.contextmanager
+def exchange(url: SplitResult, deadline: float, cancelled: Cancelled, silence_seconds: float = 0) -> Iterator[_Exchange]:
+    """Limits the block's I/O, and raises its failures as UnavailableError. `silence_seconds` replaces the deadline."""
+    state, outer = _Exchange(deadline, deadline, cancelled, silence_seconds), sys.exc_info()[1]
+    previous = _exchange.set(state)
+    try:
+        yield state
+    except (http.client.HTTPException, urllib3.exceptions.HTTPError, json.JSONDecodeError, UnicodeDecodeError) as failure:
+        cause: BaseException = failure
+        while isinstance(cause, urllib3.exceptions.HTTPError) and (inner := cause.__context__) and inner is not outer:
+            if isinstance(cause, _Interrupted) or (isinstance(inner, OSError) and type(inner).__module__ != "http.client"):
+                raise inner from None
+            cause = inner
+        # Other messages quote the response, in which a wrong server may have repeated the token.
+        text = str(cause) if isinstance(cause, (NetworkFailure, OSError)) else "invalid or partial response"
+        is_tls = "[SSL" in text and any(word in text for word in ("CERTIFICATE", "_CA", "WRONG_VERSION"))
+        raise UnavailableError(f"{url.geturl()}: {text}", reason="tls_failed" if is_tls else None,
+                               outcome="unknown" if state.has_sent else "not_applied") from None
+    finally:
+        _exchange.reset(previous)
+
+
+def _identity(opened: socket.socket) -> tuple[int, int] | None:
+    """Changes after a fork, and when a daemon has closed the descriptor and reused its number."""
+    try:
+        return os.getpid(), os.fstat(opened.fileno()).st_ino if os.name == "posix" else 0
+    except OSError as error:
+        if error.errno is None:
+            raise
+        return None
+
+
+def _disconnect(opened: socket.socket, identity: object) -> None:
+    if _identity(opened) != identity:
+        opened.detach()
+        return
+    with opened, contextlib.suppress(OSError):
+        opened.shutdown(socket.SHUT_RDWR)  # children may still have the descriptor
+
+
+class TimedSocket(io.RawIOBase):
+    """The socket that urllib3 sees. An ordinary timeout would start again with each byte of a slow response."""
+
+    def __init__(self, opened: socket.socket, identity: object) -> None:
+        opened.setblocking(False)
+        self._socket, self._identity = opened, identity
+        self.backlog_age = stopwatch()  # since there was last nothing to read
+        self.disconnect = weakref.finalize(self, _disconnect, opened, identity)
+        self.disconnect.atexit = False
+
+    def _transfer(self, operation: Callable[[Any], int], buffer: Any, wait_until_ready: Callable[..., bool]) -> int:
+        limits = _exchange.get()
+        deadline = time.monotonic() + limits.silence_seconds if limits.silence_seconds else limits.deadline
+        while (left := deadline - time.monotonic()) > 0 and not limits.cancelled():
+            if _identity(self._socket) != self._identity:
+                raise NetworkFailure("the connection is closed")
             try:
                 return operation(buffer)
-            except TimeoutError:
-                continue
-        raise TimeoutError("the node did not respond in time")
+            except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+                self.backlog_age = stopwatch()
+            except OSError as error:
+                raise _Interrupted() if error.errno is None else NetworkFailure(error)
+            try:
+                wait_until_ready(self._socket, min(left, _POLL_SECONDS))
+            except Exception:
+                raise _Interrupted()
+        self.disconnect()
+        raise NetworkFailure("the node did not respond in time")
 
     def sendall(self, data: bytes) -> None:
-        rest = memoryview(data)
-        while rest:
-            rest = rest[self._transfer(self.socket.send, rest):]
+        rest, _exchange.get().has_sent = memoryview(data), True
+        try:
+            while rest:
+                rest = rest[self._transfer(self._socket.send, rest, _urllib3.util.wait_for_write):]
+        except NetworkFailure as failure:
+            # The node may have rejected the request early; otherwise reading fails too.
+            if not isinstance(failure.args[0], (ConnectionError, ssl.SSLEOFError)):
+                raise
 
     def readinto(self, buffer: Any) -> int:
-        return self._transfer(self.socket.recv_into, buffer)
+        return self._transfer(self._socket.recv_into, buffer, _urllib3.util.wait_for_read)
 
     def readable(self) -> bool:
         return True
+
+    def fileno(self) -> int:
+        return self._socket.fileno()
 
     def makefile(self, mode: str) -> io.BufferedReader:
         return io.BufferedReader(self)
@@ -97,63 +176,74 @@ class _TimedSocket(io.RawIOBase):
         """The deadline replaces urllib3's timeout."""
 
     def close(self) -> None:
-        """Each response calls this, but the socket belongs to Connection."""
-
-    def __del__(self) -> None:
-        self.socket.close()
+        """Each response calls this. The socket closes with its last reference, or with disconnect()."""
 
 
-class Connection:
-    """For one thread at a time. It uses no proxy, follows no redirect, and raises one of FAILURES."""
+class _Connection(urllib3.connection.HTTPConnection):
+    sock: Any
 
-    def __init__(self, url: SplitResult, tls: ssl.SSLContext | None, deadline: float, cancelled: Cancelled) -> None:
-        self._tls = tls if url.scheme == "https" else None
-        kind: Any = urllib3.connection.HTTPConnection  # only version 2 has complete types
-        self._http = kind(url.hostname, url.port or (443 if self._tls else 80),
-                          timeout=max(deadline - time.monotonic(), 0.01))
-        opened: Future[_TimedSocket] = Future()
+    def __init__(self, tls: Tls, **options: Any) -> None:
+        self._tls, self._address = tls, (options["host"], options["port"])
+        _urllib3.connection.HTTPConnection.__init__(self, **options)
+
+    def connect(self) -> None:
+        limits = _exchange.get()
+        deadline = limits.connect_deadline
+        opened: Future[TimedSocket] = Future()
         try:
             # A DNS lookup has no timeout and can't be interrupted.
-            threading.Thread(target=self._connect, args=(opened,), name="cairn-connect", daemon=True).start()
+            start_thread("cairn-connect", self._open, opened, deadline)
         except RuntimeError:
-            self._connect(opened)  # Python may refuse new threads in atexit handlers
+            self._open(opened, deadline)  # Python may refuse new threads in atexit handlers
         while not wait([opened], min(deadline - time.monotonic(), _POLL_SECONDS)).done:
-            if cancelled() or time.monotonic() >= deadline:
-                raise TimeoutError("the node did not accept the connection in time")
-        self._http.sock = self._timed = opened.result()
+            if limits.cancelled() or time.monotonic() >= deadline:
+                raise NetworkFailure("the node did not accept the connection in time")
+        self.sock = opened.result()
 
-    def _connect(self, opened: Future[_TimedSocket]) -> None:
+    def _open(self, opened: Future[TimedSocket], deadline: float) -> None:
         try:
-            self._http.connect()
+            pid, made = os.getpid(), socket.create_connection(self._address, max(deadline - time.monotonic(), 0.01))
+            made.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if self._tls:  # urllib3 1.26 fails if a context has to verify an IP address
-                self._http.sock = self._tls.wrap_socket(self._http.sock, server_hostname=self._http.host)
-            opened.set_result(_TimedSocket(self._http.sock))
+                made = self._tls().wrap_socket(made, server_hostname=self.host)
+            opened.set_result(TimedSocket(made, pid == os.getpid() and _identity(made)))  # a greenlet survives a fork
         except Exception as failure:
-            self._http.close()
-            opened.set_exception(failure)
+            opened.set_exception(NetworkFailure(failure))
 
-    def is_reusable(self) -> bool:
-        try:
-            self._timed.socket.settimeout(0)
-            self._timed.socket.recv(1)
-        except OSError as error:
-            return isinstance(error, (BlockingIOError, ssl.SSLWantReadError)) and self._http.sock is not None
-        return False
 
-    def send(self, method: str, path: str, body: bytes | None, headers: dict[str, str], deadline: float,
-             cancelled: Cancelled) -> http.client.HTTPResponse:
-        """The deadline also applies to reading the response's body."""
-        self._timed.deadline, self._timed.cancelled = deadline, cancelled
-        try:
-            self._http.request(method, path, body, headers)
-        except (ConnectionError, ssl.SSLEOFError):
-            pass  # the node may have rejected the request early; otherwise reading fails too
-        # urllib3's own method differs between versions 1 and 2.
-        return http.client.HTTPConnection.getresponse(self._http)
+class _IdleConnections:
+    """urllib3's queue has a mutex, which would block a signal handler's call or the exit of a child."""
 
-    def allow_silence(self, seconds: float) -> None:
-        """Replaces the deadline with a timeout for each read of a stream."""
-        self._timed.silence_seconds = seconds
+    def __init__(self, size: int) -> None:
+        self._items: deque[object] = deque(maxlen=size)
 
-    def close(self) -> None:
-        self._timed.socket.close()
+    def put(self, item: object, **_: object) -> None:
+        self._items.append(item)
+
+    def get(self, **_: object) -> object:
+        with contextlib.suppress(IndexError):
+            return self._items.pop()
+        raise queue.Empty
+
+
+class _Pool(urllib3.HTTPConnectionPool):
+    ConnectionCls: ClassVar[Any] = _Connection
+    QueueCls: ClassVar[Any] = _IdleConnections
+
+
+def _options(url: SplitResult, tls: Tls) -> dict[str, Any]:
+    is_secure = url.scheme == "https"
+    return {"host": url.hostname, "port": url.port or (443 if is_secure else 80), "tls": tls if is_secure else None}
+
+
+def new_pool(url: SplitResult, tls: Tls) -> Any:
+    """Returns a pool for one process, to use inside exchange()."""
+    return _Pool(maxsize=_IDLE_CONNECTIONS_MAX, retries=False, **_options(url, tls))
+
+
+def open_stream(url: SplitResult, tls: Tls, path: str,
+                headers: dict[str, str]) -> tuple[TimedSocket, http.client.HTTPResponse]:
+    """Use it inside exchange(). Unlike urllib3's response, this one can read lines as they arrive."""
+    connection = _Connection(**_options(url, tls))
+    connection.request("GET", path, headers=headers)
+    return connection.sock, http.client.HTTPConnection.getresponse(connection)

@@ -1,4 +1,5 @@
-"""A folder that a background thread keeps in memory."""
+"""A folder that one thread keeps in memory, while another runs its callback."""
+import _thread
 import contextlib
 import math
 import os
@@ -8,7 +9,7 @@ from collections.abc import Callable, Mapping
 from types import MappingProxyType
 
 from ._arguments import Name, bytes_of, check_callback
-from ._connection import pause, stopwatch
+from ._connection import pause, start_thread, stopwatch
 from ._errors import CairnError, UnavailableError, log
 from ._nodes import Nodes
 from ._stream import Subscription, stream_path
@@ -19,10 +20,18 @@ _folders: set["Folder"] = set()
 
 
 def _restart_in_child() -> None:
+    """Callbacks must continue in a worker that never reads its folder."""
+    def restart() -> None:
+        time.sleep(0.1)  # most children call exec or close their descriptors first
+        for folder in list(_folders):
+            folder._resume()
+
     for folder in list(_folders):
-        # A callback that forks keeps its thread.
-        if folder._thread is not threading.current_thread():
-            folder._start(None)
+        if folder._reporter == (folder._pid, threading.get_ident()):  # a callback that forks keeps its thread
+            folder._reporter = os.getpid(), threading.get_ident()
+    if _folders:
+        # Thread.start() waits, and gevent would then run the parent's other greenlets in the child.
+        _thread.start_new_thread(restart, ())
 
 
 if hasattr(os, "register_at_fork"):
@@ -30,7 +39,7 @@ if hasattr(os, "register_at_fork"):
 
 
 class Folder:
-    """The result of follow(). Reading never waits.
+    """The result of follow().
 
     `values` is an immutable mapping of one moment, whose names lack the prefix.
     `error` is the failure of the connection or of the last callback, or None.
@@ -38,28 +47,59 @@ class Folder:
 
     def __init__(self, nodes: Nodes, prefix: Name, on_change: Callable[[Values], object] | None, seconds: float) -> None:
         check_callback("on_change", on_change)
-        self.values: Values = MappingProxyType({})
+        self._values: Values = MappingProxyType({})
         self._nodes, self._on_change, self._seconds = nodes, on_change, seconds
         self._path, self._prefix = stream_path("watch", prefix, True), bytes_of("prefix", prefix)
         self._closed, self._current_seconds, self._age = False, 0.0, stopwatch()
         self._connection_error: Exception | None = None
         self._callback_error: BaseException | None = None
+        self._pid, self._changed, self._reporter = os.getpid(), threading.Event(), (0, 0)  # its process and thread
+        self._claims = {self._pid: self._changed}
         subscription = self._load()
-        self._reported: Values = self.values
-        if on_change is not None:
-            on_change(self.values)
-        self._start(subscription)
+        self._reported: Values = self._values
+        self._start_reader(subscription)
+        try:
+            self._reporter = self._pid, threading.get_ident()
+            if on_change is not None:
+                on_change(self._reported)
+            self._start_reporter()
+        except BaseException:
+            self.close()
+            raise
+
+    @property
+    def values(self) -> Values:
+        self._catch_up()
+        return self._values
 
     @property
     def error(self) -> BaseException | None:
+        self._resume()
         return self._connection_error or self._callback_error
 
     def is_current(self) -> bool:
         """Whether a node has confirmed the values within the last three heartbeats."""
+        self._catch_up()
         return self._age() < self._current_seconds and not self._is_closed()
 
     def _is_closed(self) -> bool:
         return self._closed or self._nodes.is_closed
+
+    def _catch_up(self) -> None:
+        if self._resume():  # a worker's first request may come hours after the fork
+            pause(1, lambda: self.is_current() or self._connection_error is not None)
+
+    def _resume(self) -> bool:
+        """Starts the threads in a child. Returns True for the one caller that did so."""
+        if (pid := os.getpid()) == self._pid or self._is_closed() or self not in _folders:
+            return False
+        if self._claims.setdefault(pid, changed := threading.Event()) is not changed:
+            return False
+        self._changed, self._pid = changed, pid
+        self._start_reader(None)
+        if self._reporter[0] != pid:
+            self._start_reporter()
+        return True
 
     def _load(self) -> Subscription:
         deadline = time.monotonic() + self._seconds
@@ -82,12 +122,12 @@ class Folder:
         draft: dict[str, str | bytes] | None = None if is_synced else {}
         while True:
             waited, message = stopwatch(), subscription.read()
-            if is_synced and waited() > subscription.silence_seconds:
-                raise UnavailableError("The stream was interrupted, so its next messages may be old.")
+            if is_synced and max(waited(), subscription.socket.backlog_age()) > subscription.silence_seconds:
+                raise UnavailableError("The stream was interrupted or is behind, so its next messages may be old.")
             if message["type"] == "gap":
                 draft, is_synced, self._current_seconds = {}, False, 0
             elif message["type"] == "value":
-                draft = dict(self.values.items()) if draft is None else draft
+                draft = dict(self._values.items()) if draft is None else draft
                 name = bytes_of("name", decode_name(message))[len(self._prefix):].decode(errors="surrogateescape")
                 if (value := decode(message)) is None:
                     draft.pop(name, None)
@@ -95,30 +135,42 @@ class Folder:
                     draft[name] = value
                 if is_synced and not message.get("more"):
                     break
-            elif message["type"] == "synced" or draft is None:
+            elif message["type"] == "synced":
+                subscription.socket.backlog_age = stopwatch()
                 break
-        if draft is not None and draft != self.values:
-            self.values = MappingProxyType(draft)
-        self._connection_error, self._age, self._current_seconds = None, stopwatch(), subscription.silence_seconds
+            elif draft is None:
+                break
+        if draft is not None and draft != self._values:
+            self._values = MappingProxyType(draft)
+        self._age, self._current_seconds = subscription.socket.backlog_age, subscription.silence_seconds
+        self._connection_error = None
 
-    def _start(self, subscription: Subscription | None) -> None:
-        self._thread = threading.Thread(target=self._run, args=(subscription,), name="cairn-follow", daemon=True)
+    def _start_reader(self, subscription: Subscription | None) -> None:
         _folders.add(self)
-        self._thread.start()
+        self._nodes.after_fork.add(self._resume)
+        self._thread = start_thread("cairn-follow", self._run, subscription, self._pid)
 
-    def _run(self, subscription: Subscription | None) -> None:
-        while not self._is_closed():
+    def _start_reporter(self) -> None:
+        self._reporter = 0, 0
+        if self._on_change is not None:
+            start_thread("cairn-callback", self._report, self._on_change, self._pid)
+
+    def _run(self, subscription: Subscription | None, pid: int) -> None:
+        def must_stop() -> bool:
+            return self._is_closed() or pid != os.getpid()  # a greenlet survives a fork
+
+        while not must_stop():
             try:
                 # A new connection reads the whole folder, because a resumed one doesn't say when it has caught up.
                 is_synced = subscription is not None
-                subscription = subscription or Subscription(self._nodes, self._path, self._seconds, self._is_closed)
+                subscription = subscription or Subscription(self._nodes, self._path, self._seconds, must_stop)
                 with contextlib.closing(subscription):
-                    while not self._is_closed():
+                    while not must_stop():
                         self._advance(subscription, is_synced)
                         is_synced = True
-                        self._report()
+                        self._changed.set()
             except Exception as error:
-                if self._is_closed():
+                if must_stop():
                     break
                 subscription, self._current_seconds, is_outage = None, 0, isinstance(error, UnavailableError)
                 (log.warning if is_outage else log.error)("Keeping the last values of %s: %s", self._path, error)
@@ -128,17 +180,30 @@ class Folder:
                     log.error("Stopped following %s, because its token was rejected", self._path)
                     break
                 pause(0.1 if isinstance(error, UnavailableError) and not error.reason else 2, self._is_closed)
-        _folders.discard(self)
+        if pid == os.getpid():
+            _folders.discard(self)
+            self._nodes.after_fork.discard(self._resume)
+            self._changed.set()
 
-    def _report(self) -> None:
-        if self._on_change is not None and self._reported is not self.values and not self._is_closed():
+    def _report(self, on_change: Callable[[Values], object], pid: int) -> None:
+        if pid == os.getpid():
+            self._reporter = pid, threading.get_ident()
+        while self._reporter == (os.getpid(), threading.get_ident()) and not self._is_closed():
+            self._resume()
+            self._changed.clear()
+            is_following, values = self in _folders, self._values
+            if values is self._reported:
+                if not is_following:
+                    return
+                self._changed.wait(1)
+                continue
             try:
-                self._on_change(self.values)
+                on_change(values)
                 self._callback_error = None
             except (Exception, SystemExit) as error:
                 log.exception("The callback for %s failed", self._path)
                 self._callback_error = error
-        self._reported = self.values
+            self._reported = values
 
     def close(self) -> None:
         """Stops following, and keeps the last values. It doesn't wait for a running callback."""

@@ -1,24 +1,21 @@
 """Sends a request to one node after the other, until one can serve it or the time is up."""
-import contextlib
 import itertools
 import json
 import os
 import random
 import re
-import ssl
 import time
-from collections import deque
 from collections.abc import Callable, Mapping
 from typing import Any, Literal
 from urllib.parse import SplitResult
 
-from ._arguments import Duration, duration_text, seconds_of, with_query
-from ._connection import FAILURES, Cancelled, Connection, pause, stopwatch, unreachable
+from ._arguments import Duration, Name, bytes_of, duration_text, seconds_of, with_query
+from ._connection import Cancelled, NetworkFailure, exchange, new_pool, pause, stopwatch
 from ._errors import CairnError, UnavailableError, error_of, is_missing
-from ._settings import authorization
-from ._values import Json, parse_json
+from ._settings import Settings, authorization
+from ._values import Json, decode_name, parse_json
 
-_IDLE_CONNECTIONS_MAX = 32  # for each node
+Attempt = Callable[[SplitResult, float, Cancelled], Any]
 _RETRY_SECONDS_MAX = 540  # nodes remember an idempotency key for 10 minutes
 
 
@@ -29,19 +26,52 @@ def new_key() -> dict[str, str]:
 class Nodes:
     """Thread-safe, because it changes shared state only with atomic operations."""
 
-    def __init__(self, urls: list[SplitResult], tls: ssl.SSLContext | None, token: str | Callable[[], str],
-                 store: str | None, timeout_seconds: float) -> None:
-        self.urls, self.current, self.tls, self.store = urls, urls[0], tls, store
-        self.is_closed, self.rotates_token = False, callable(token)
-        self._token, self._timeout_seconds = token, timeout_seconds
-        self._idle: dict[SplitResult, deque[Connection]] = {url: deque(maxlen=_IDLE_CONNECTIONS_MAX) for url in urls}
+    def __init__(self, settings: Settings, timeout_seconds: float) -> None:
+        self.urls, self.current, self.tls, self.store = settings.urls, settings.urls[0], settings.tls, settings.store
+        self.is_closed, self.rotates_token = False, callable(settings.token)
+        self.after_fork: set[Callable[[], object]] = set()  # run at the first call in a child
+        self._settings, self._token, self._timeout_seconds = settings, settings.token, timeout_seconds
+        self._pid, self._is_signed_in = os.getpid(), False
+        self._pools: dict[SplitResult, Any] = {}
 
     def close(self) -> None:
-        self.is_closed = True
-        for idle in self._idle.values():
-            with contextlib.suppress(IndexError):
-                while True:
-                    idle.pop().close()
+        self.is_closed, self._pools, pools = True, {}, self._pools
+        for pool in list(pools.values()):
+            pool.close()
+
+    def _send(self, url: SplitResult, method: str, target: str, body: bytes | None, headers: dict[str, str]) -> Any:
+        if self._pid != os.getpid():  # uWSGI forks without Python's hooks
+            self._pools, self._pid = {}, os.getpid()
+            for resume in list(self.after_fork):
+                resume()
+        pools = {} if self.is_closed else self._pools
+        pool = pools.get(url) or pools.setdefault(url, new_pool(url, self.tls))
+        return pool.urlopen(method, target, body, headers, redirect=False, assert_same_host=False, decode_content=False)
+
+    def _signed_in(self, attempt: Attempt, url: SplitResult, deadline: float, must_stop: Cancelled) -> Any:
+        """A user signs in before the first attempt, and again when a node rejects the token."""
+        if self._is_signed_in or not self._settings.sign_in:
+            try:
+                return attempt(url, deadline, must_stop)
+            except CairnError as error:
+                if error.status != 401 or not self._settings.sign_in:
+                    raise
+        try:
+            with exchange(url, deadline, must_stop):
+                response = self._send(url, "POST", with_query("/v1/authenticate", store=self.store),
+                                      json.dumps(self._settings.sign_in).encode(), {"Content-Type": "application/json"})
+                if response.status != 200:
+                    raise error_of(response.status, response.data)
+                self._token = parse_json(response.data)["token"]
+        except CairnError as error:
+            error.outcome = "not_applied"
+            if error.status == 429:  # retries would prolong the wait after wrong passwords
+                raise CairnError(str(error), 429, error.code, reason=error.reason) from None
+            if error.reason != "wrong_state" and not is_missing(error):
+                raise
+            self._token = ""  # the cluster has no passwords yet
+        self._is_signed_in = True
+        return attempt(url, deadline, must_stop)
 
     def authorization(self) -> dict[str, str]:
         return authorization(self._token() if callable(self._token) else self._token)
@@ -49,7 +79,7 @@ class Nodes:
     def call_seconds(self, timeout: Duration | None) -> float:
         return self._timeout_seconds if timeout is None else seconds_of("timeout", timeout)
 
-    def retry(self, attempt: Callable[[SplitResult, float, Cancelled], Any], seconds: float, cancelled: Cancelled,
+    def retry(self, attempt: Attempt, seconds: float, cancelled: Cancelled,
               repeat: Literal["harmless", "keyed", "unsafe"] = "harmless") -> Any:
         """Calls attempt(url, deadline, must_stop) until it raises no UnavailableError. An unsafe write has no key."""
         deadline, count = time.monotonic() + seconds, len(self.urls)
@@ -66,7 +96,7 @@ class Nodes:
         for tried in itertools.takewhile(lambda _: not must_stop(), itertools.count(1)):
             url, began, age = self.current, time.monotonic(), age if is_unknown else stopwatch()
             try:
-                return attempt(url, min(deadline, began + attempt_seconds), must_stop)
+                return self._signed_in(attempt, url, min(deadline, began + attempt_seconds), must_stop)
             except UnavailableError as failure:
                 if failure.reason == "tls_failed":
                     untrusted.add(url)
@@ -94,6 +124,7 @@ class Nodes:
         if error is None or cancelled():
             error = CairnError("The client or stream is closed.", code="CLOSED")
         error.outcome = None if repeat == "harmless" else "unknown" if is_unknown else "not_applied"
+        error.__context__ = None  # it may quote a response that has the token
         raise error
 
     def leave(self, url: SplitResult) -> None:
@@ -101,14 +132,18 @@ class Nodes:
             self.current = self.urls[(self.urls.index(url) + 1) % len(self.urls)]
 
     def call(self, method: str, path: str, timeout: Duration | None, body: Json | bytes | None = None,
-             headers: Mapping[str, str] | None = None, *, cancelled: Cancelled | None = None, raw: bool = False) -> Any:
-        """Returns the response's JSON. With `raw`, the request can be of any kind, and other responses are bytes or None."""
+             headers: Mapping[str, str] | None = None, *, cancelled: Cancelled | None = None, raw: bool = False,
+             name: Name | None = None) -> Any:
+        """Returns the response's JSON, which must be about `name`. With `raw`, other responses are bytes or None."""
         fields, seconds = dict(headers or {}), self.call_seconds(timeout)
         is_cancelled, end = cancelled or (lambda: self.is_closed), time.monotonic() + seconds
         content = json.dumps(body, ensure_ascii=False).encode() if isinstance(body, dict) else body
         if isinstance(body, dict):
             fields.setdefault("Content-Type", "application/json")
         is_read, is_api = method in ("GET", "HEAD"), path.startswith("/v1/")
+        if (ignored := self._settings.ignored_variable) and not is_read:
+            raise ValueError(f"{ignored} has other credentials than the context of the parent command; "
+                             "pass --context to that command, or pass your credentials to connect()")
         is_unsafe = raw and not is_read and "Idempotency-Key" not in fields
         # Unlike the header, the parameter makes a node that is too old for stores reject the request.
         if is_api and not path.startswith("/v1/stores"):
@@ -118,39 +153,22 @@ class Nodes:
         has_own_timeout = raw and re.search("[?&](wait|timeout)=", path)
 
         def attempt(url: SplitResult, deadline: float, must_stop: Cancelled) -> Any:
-            connection, all_fields = None, self.authorization() | fields
-            try:
-                connection = self._idle_connection(url) or Connection(url, self.tls, deadline, must_stop)
-                deadline = end if is_unsafe or has_own_timeout else deadline
-                left = min(deadline - time.monotonic(), 60)
-                node_timeout = duration_text(max(left - 0.25, left / 2, 0.001))  # leaves time for the response
-                target = with_query(path, timeout=node_timeout) if is_api and not has_own_timeout else path
-                response = connection.send(method, target, content, all_fields, deadline, must_stop)
-                data = response.read()
-                is_success = response.status < 300 or response.status == 304
-                is_json = not raw or (data and response.getheader("Content-Type", "").startswith("application/json"))
-                result = parse_json(data) if is_success and is_json else data or None
-                if not self.is_closed:
-                    idle, connection = connection, None
-                    self._idle[url].append(idle)
-            except FAILURES as failure:
-                error: CairnError = unreachable(url, failure)
-                error.outcome = "unknown" if connection else "not_applied"
-            else:
-                if is_success:
-                    return result
-                error = error_of(response.status, data)
-            finally:
-                if connection:
-                    connection.close()
-            raise error  # outside of `except`, so that no chained exception can contain the token
+            all_fields, response_deadline = self.authorization() | fields, end if is_unsafe or has_own_timeout else deadline
+            left = min(response_deadline - time.monotonic(), 60)
+            node_timeout = duration_text(max(left - 0.25, left / 2, 0.001))  # leaves time for the response
+            target = with_query(path, timeout=node_timeout) if is_api and not has_own_timeout else path
+            with exchange(url, response_deadline, must_stop) as limits:
+                limits.connect_deadline = deadline
+                response = self._send(url, method, target, content, all_fields)
+                data = response.data or b""
+                if response.status >= 300 and response.status != 304:
+                    raise error_of(response.status, data)
+                if raw and not (data and response.headers.get("Content-Type", "").startswith("application/json")):
+                    return data or None
+                result = parse_json(data)
+                if name and bytes_of("name", decode_name(result) or name) != bytes_of("name", name):
+                    self._pools.pop(url, None)
+                    raise NetworkFailure("the response is for another name")
+                return result
 
         return self.retry(attempt, seconds, is_cancelled, "harmless" if is_read else "unsafe" if is_unsafe else "keyed")
-
-    def _idle_connection(self, url: SplitResult) -> Connection | None:
-        try:
-            while not (connection := self._idle[url].pop()).is_reusable():
-                connection.close()
-        except IndexError:
-            return None
-        return connection

@@ -1,16 +1,83 @@
 """Endpoints and credentials, from arguments or from the variables of the command line."""
+import contextlib
+import hashlib
 import json
 import os
 import re
 import ssl
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import SplitResult, urlsplit
 
-from ._arguments import check_type
+from ._arguments import bytes_of, check_type
+from ._connection import Tls
+from ._values import Json, decode_name
 
 File = str | os.PathLike[str]
 _LOCAL_NODE = "http://127.0.0.1:8080"
+
+
+@dataclass(repr=False)
+class Settings:
+    urls: list[SplitResult]
+    tls: Tls
+    store: str | None
+    token: str | Callable[[], str]
+    sign_in: Json | None  # the body of the request
+    ignored_variable: str  # has other credentials than the parent's context, which forbids writes
+
+
+def _parent(endpoints: list[str] | None) -> tuple[Json, dict[str, str]]:
+    """Returns the connection of a command such as `cairn lock`, and the variables that it hasn't applied or overruled.
+
+    The rules are those of resolve_connection() in commands/connection_flags.cc; arguments count as options.
+    """
+    def addresses(texts: list[str]) -> set[object]:
+        return {(url.scheme, url.hostname, url.port or (443 if url.scheme == "https" else 80))
+                for url in parse_endpoints(texts, False)}
+
+    with contextlib.suppress(ValueError, TypeError, KeyError):
+        parent = json.loads(os.environ["CAIRN_PARENT"])
+        known = addresses(parent["endpoints"])
+        changed = {name: text for name, text in os.environ.items() if name.startswith("CAIRN_")
+                   and bytes_of(name, decode_name(parent, name)) != hashlib.sha256(os.fsencode(text)).digest()[:8]}
+        is_redirected = changed.get("CAIRN_CONTEXT") or changed.get("CAIRN_ENDPOINT")
+        if not is_redirected and (endpoints is None or addresses(endpoints) <= known):
+            return parent, changed
+    return {}, dict(os.environ)
+
+
+def resolve(endpoints: str | Iterable[str] | None, token: str | Callable[[], str] | None, user: str | None,
+            password: str | None, ca: File | None, cert: File | None, key: File | None, store: str | None) -> Settings:
+    for what, given in (("store", store), ("user", user), ("password", password)):
+        check_type(what, given, str, type(None))
+    if (user and token) or (password and not user):
+        raise ValueError("pass either token, or user and password")
+    endpoints = None if endpoints is None else endpoints.split(",") if isinstance(endpoints, str) else list(endpoints)
+    (parent, variables), ignored = _parent(endpoints), ""
+    store = variables.get("CAIRN_STORE") or parent.get("store") if store is None else store
+    ca = variables.get("CAIRN_CA") or decode_name(parent, "ca") if ca is None else ca
+    cert = variables.get("CAIRN_CLIENT_CERT") or None if cert is None else cert
+    key = variables.get("CAIRN_CLIENT_KEY") if key is None else key
+    password = variables.get("CAIRN_PASSWORD") if password is None else password
+    if token is None:
+        token = "" if user else variables.get("CAIRN_TOKEN", "")
+        if not (token or user or cert):
+            ignored = parent.get("ignored", "")
+            if path := decode_name(parent, "token_file"):
+                token = Path(path).read_text(encoding="utf-8")
+            elif user := parent.get("user"):
+                token = variables.get("CAIRN_PARENT_TOKEN", "")
+    if user and not (password or token):
+        raise ValueError("user needs a password; pass password, or set CAIRN_PASSWORD")
+    if cert is None and not key:
+        cert, key = decode_name(parent, "certificate"), decode_name(parent, "key")
+    has_secret = callable(token) or bool(authorization(token) or user)
+    urls = parse_endpoints(parent.get("endpoints") or default_endpoints() if endpoints is None else endpoints, has_secret)
+    tls = _TlsFiles(ca, cert, key).context if any(url.scheme == "https" for url in urls) else None
+    sign_in = {"name": user, "password": password} if user and not token else None
+    return Settings(urls, tls, store or None, token, sign_in, ignored)
 
 
 def default_endpoints() -> str:
@@ -22,8 +89,7 @@ def default_endpoints() -> str:
         return endpoints
     contexts = Path(os.environ.get("XDG_CONFIG_HOME") or os.path.expanduser("~/.config"), "cairn", "contexts.toml")
     has_context = os.access(contexts, os.R_OK) and re.search(rb"(?m)^\s*current\s*=", contexts.read_bytes())
-    parent = json.loads(os.environ.get("CAIRN_PARENT") or "{}")  # set by commands such as `cairn lock`
-    if has_context or _LOCAL_NODE not in parent.get("endpoints", [_LOCAL_NODE]):
+    if has_context:
         raise ValueError("cairn_client doesn't read the command line's context; set CAIRN_ENDPOINT, or pass endpoints")
     return _LOCAL_NODE
 
@@ -53,10 +119,25 @@ def authorization(token: str) -> dict[str, str]:
     return {"Authorization": f"Bearer {token}"} if token else {}
 
 
-def tls_context(ca: File | None, client_cert: File | None, client_key: File | None) -> ssl.SSLContext:
-    ca = os.environ.get("CAIRN_CA") if ca is None else ca
-    client_cert = os.environ.get("CAIRN_CLIENT_CERT") if client_cert is None else client_cert
-    client_key = os.environ.get("CAIRN_CLIENT_KEY") if client_key is None else client_key
+class _TlsFiles:
+    """Loads the files again when they change. While they are unusable, as during a copy, the last ones count."""
+
+    def __init__(self, *files: File | None) -> None:
+        self._paths = [str(Path(file).absolute()) if file else "" for file in files]
+        self._loaded = self._versions(), _tls_context(*self._paths)
+
+    def _versions(self) -> object:
+        paths = filter(os.path.isfile, [*self._paths, ssl.get_default_verify_paths().cafile or ""])
+        return [(each.st_ino, each.st_ctime_ns, each.st_mtime_ns, each.st_size) for each in map(os.stat, paths)]
+
+    def context(self) -> ssl.SSLContext:
+        with contextlib.suppress(OSError, ValueError):
+            if (versions := self._versions()) != self._loaded[0]:
+                self._loaded = versions, _tls_context(*self._paths)
+        return self._loaded[1]
+
+
+def _tls_context(ca: str, client_cert: str, client_key: str) -> ssl.SSLContext:
     if client_key and not client_cert:
         raise ValueError("client_key needs client_cert, the certificate that it belongs to")
     try:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from urllib.parse import SplitResult
 
 from ._arguments import Name, bytes_of, check_callback, check_type, name_path, with_query
-from ._connection import FAILURES, Cancelled, Connection, pause, unreachable
+from ._connection import Cancelled, NetworkFailure, TimedSocket, exchange, open_stream, pause
 from ._errors import CairnError, UnavailableError, error_of, log
 from ._nodes import Nodes
 from ._values import Change, Json, change_of, parse_json
@@ -22,10 +22,10 @@ def stream_path(kind: str, name: Name, prefix: bool) -> str:
 class Subscription:
     """The messages of one connection to the first node that accepts it. For one thread at a time."""
     _response: http.client.HTTPResponse
+    socket: TimedSocket
 
     def __init__(self, nodes: Nodes, path: str, seconds: float, cancelled: Cancelled, cluster: str = "0") -> None:
         self._nodes, self._cancelled, self._url = nodes, cancelled, nodes.current
-        self._connection: Connection | None = None
         self.silence_seconds = 3.0  # three heartbeats
         path = with_query(path, store=nodes.store)
 
@@ -41,53 +41,51 @@ class Subscription:
 
     def _open(self, url: SplitResult, path: str, deadline: float, silence_seconds: float) -> Json:
         self._url, self.silence_seconds, headers = url, silence_seconds, self._nodes.authorization()
-        try:
-            self._connection = Connection(url, self._nodes.tls, deadline, self._cancelled)
-            self._response = self._connection.send("GET", path, None, headers, deadline, self._cancelled)
-            if self._response.status == 200:
+        with exchange(url, deadline, self._cancelled):
+            self.socket, self._response = open_stream(url, self._nodes.tls, path, headers)
+            try:
+                if self._response.status != 200:
+                    raise error_of(self._response.status, self._response.read())
                 first = self._read_line()
                 if first["type"] == "progress" and "cursor=" not in path:  # it only names the cluster
                     first = {"cluster": first.get("cluster")} | self._read_line()
-                self._connection.allow_silence(silence_seconds)
                 return first
-            error = error_of(self._response.status, self._response.read())
-        except FAILURES as failure:
-            error = unreachable(url, failure)
-        self.close()
-        raise error
+            except BaseException:
+                self.close()
+                raise
 
     def _read_line(self) -> Json:
         if not (line := self._response.readline()):
-            raise ConnectionError("the node ended the stream")
+            raise NetworkFailure("the node ended the stream")
         return parse_json(line)
 
     def read(self) -> Json:
         """Raises UnavailableError when the connection fails or is cancelled."""
         first, self._first = self._first, None
         try:
-            return first or self._read_line()
-        except FAILURES as failure:
-            error = unreachable(self._url, failure)
-        self.close()
-        if not self._cancelled():
-            self._nodes.leave(self._url)
-        raise error
+            with exchange(self._url, 0, self._cancelled, self.silence_seconds):
+                return first or self._read_line()
+        except UnavailableError as error:
+            self.close()
+            if not self._cancelled():
+                self._nodes.leave(self._url)
+            error.outcome = None
+            raise
 
     def close(self) -> None:
-        if self._connection:
-            self._connection.close()
+        self.socket.disconnect()
 
 
 class Stream(Iterator[Change]):
     """The iterator of watch() and events(). One thread reads it, and any thread may close it."""
 
     def __init__(self, nodes: Nodes, kind: str, name: Name, prefix: bool | None, cursor: str | None, seconds: float,
-                 on_synced: Callable[[], object] | None) -> None:
+                 on_synced: Callable[[], object] | None, cluster: str | None = None) -> None:
         check_callback("on_synced", on_synced)
         prefix = bytes_of("name", name).endswith(b"/") if prefix is None else prefix
         self._nodes, self._path, self._seconds = nodes, stream_path(kind, name, prefix), seconds
         self._is_watch, self._is_prefix, self._on_synced = kind == "watch", prefix, on_synced
-        self._cursor, self._cluster, self._pid = cursor, "0", os.getpid()
+        self._cursor, self._cluster, self._pid = cursor, cluster, os.getpid()
         self._pending: deque[Change] = deque()
         self._versions: dict[str, int] = {}
         self._unconfirmed: set[str] = set()  # the names that the node hasn't sent again since a gap
@@ -124,14 +122,14 @@ class Stream(Iterator[Change]):
             if self._is_watch and self._cursor == "0":  # the current values were incomplete
                 self._cursor, self._unconfirmed = None, set(self._versions)
             path, self._pid = with_query(self._path, cursor=self._cursor), os.getpid()
-            subscription = Subscription(self._nodes, path, self._seconds, self._is_closed, self._cluster)
+            subscription = Subscription(self._nodes, path, self._seconds, self._is_closed, self._cluster or "0")
         message = subscription.read()
+        cursor, cluster = message.get("cursor", self._cursor), message.get("cluster") or self._cluster
         if self._is_watch:
             self._pending.extend(self._updates(message))
         if message["type"] in (("synced",) if self._is_watch else _EVENT_TYPES):
-            self._pending.append(change_of(message))
-        self._cursor, self._cluster = message.get("cursor", self._cursor), message.get("cluster") or self._cluster
-        self._subscription = subscription
+            self._pending.append(change_of(message | {"cluster": cluster}))
+        self._cursor, self._cluster, self._subscription = cursor, cluster, subscription
 
     def _updates(self, message: Json) -> Iterator[Change]:
         if message["type"] == "gap":

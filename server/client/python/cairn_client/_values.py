@@ -43,6 +43,7 @@ class Change:
     cursor: str | None = None
     time: datetime | None = None
     by: str | None = None
+    cluster: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +63,7 @@ class TransactionResult:
 def parse_json(text: bytes) -> Json:
     parsed = json.loads(text)
     if not isinstance(parsed, dict):
-        raise ValueError("expected a JSON object")
+        raise json.JSONDecodeError("expected a JSON object", "", 0)
     return parsed
 
 
@@ -93,7 +94,7 @@ def change_of(item: Json) -> Change:
     return Change(item["type"], name, decode(item), item.get("deleted_index", item.get("index", 0)),
                   value_of(previous, name) if previous else None, _time(item.get("expire")),
                   decode_name(item, "lease") or None, item.get("expired", False), item.get("more", False),
-                  item.get("cursor"), _time(item.get("time")), item.get("by"))
+                  item.get("cursor"), _time(item.get("time")), item.get("by"), item.get("cluster"))
 
 
 def result_of(operation: Json, result: Json) -> Value | int | None:
