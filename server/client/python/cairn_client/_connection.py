@@ -238,7 +238,7 @@ def _options(url: SplitResult, tls: Tls) -> dict[str, Any]:
 
 def new_pool(url: SplitResult, tls: Tls) -> Any:
     """Returns a pool for one process, to use inside exchange()."""
-    return _Pool(maxsize=_IDLE_CONNECTIONS_MAX, retries=False, **_options(url, tls))
+    return _Pool(maxsize=_IDLE_CONNECTIONS_MAX, retries=_urllib3.Retry(False), **_options(url, tls))
 
 
 def open_stream(url: SplitResult, tls: Tls, path: str,

@@ -46,7 +46,8 @@ class Nodes:
                 resume()
         pools = {} if self.is_closed else self._pools
         pool = pools.get(url) or pools.setdefault(url, new_pool(url, self.tls))
-        return pool.urlopen(method, target, body, headers, redirect=False, assert_same_host=False, decode_content=False)
+        return pool.urlopen(method, target, body, headers, pool.retries, redirect=False, assert_same_host=False,
+                            decode_content=False)
 
     def _signed_in(self, attempt: Attempt, url: SplitResult, deadline: float, must_stop: Cancelled) -> Any:
         """A user signs in before the first attempt, and again when a node rejects the token."""
@@ -166,7 +167,8 @@ class Nodes:
                 if raw and not (data and response.headers.get("Content-Type", "").startswith("application/json")):
                     return data or None
                 result = parse_json(data)
-                if name and bytes_of("name", decode_name(result) or name) != bytes_of("name", name):
+                found = decode_name(result)
+                if name and found not in ("", name) and bytes_of("name", found) != bytes_of("name", name):
                     self._pools.pop(url, None)
                     raise NetworkFailure("the response is for another name")
                 return result
