@@ -49,7 +49,8 @@ class StreamReader {
     Endpoints& endpoints_;
     const MessageSink& sink_;
     Endpoints::Clock::time_point end_at_;
-    std::string cluster_ = "0";  // that gave out the cursor; "0": unknown
+    // The cluster that gave out the cursor; "0": unknown.
+    std::string cluster_ = request_.cluster.empty() ? "0" : request_.cluster;
     bool is_done_ = false;
     // These describe the current connection.
     bool names_cluster_ = false;
@@ -147,7 +148,13 @@ bool StreamReader::take_cluster(Json& message) {
 bool StreamReader::deliver(const Json& message, std::string_view line) {
     request_.cursor = string_of(message, "cursor");
     has_delivered_ = true;
-    is_done_ = !sink_(message, line);
+    if (request_.cluster.empty()) {
+        is_done_ = !sink_(message, line);
+    } else {
+        Json named = message;
+        named["cluster"] = cluster_;
+        is_done_ = !sink_(named, named.dump());
+    }
     return !is_done_;
 }
 

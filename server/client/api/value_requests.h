@@ -240,6 +240,8 @@ struct Subscribe {
     std::string name = {};
     bool is_prefix = false;
     std::string cursor = {};
+    // The id of the cluster that gave out the cursor, or "0". If set, each message has the id.
+    std::string cluster = {};
 
     server::HttpQuestion http() const;
 };

@@ -37,6 +37,9 @@ class WatchCommand final : public ClusterCommand {
                      "Follow all names that start with NAME; '' follows every name");
         add_option(app, "--cursor", "CURSOR", options_.stream.cursor, any_text,
                    "Resume after the message with this cursor");
+        add_option(app, "--cluster", "ID", options_.stream.cluster, any_text,
+                   "Id of the cluster that --cursor came from, to detect a recreated\n"
+                   "one. Pass 0 at first; --json then prints the id");
         if (options_.stream.kind == Subscribe::Kind::watch) {
             add_option(app, "--exec", "COMMAND", options_.script, parse_shell_command,
                        "Run this shell command for the current value and for each update,\n"
@@ -51,7 +54,7 @@ class WatchCommand final : public ClusterCommand {
                          "transaction, with the changed values as lines of JSON on its\n"
                          "standard input")
                 ->needs("--exec", "--prefix")
-                ->excludes("--cursor");
+                ->excludes("--cursor", "--cluster");
             add_stop_timeout(app, options_.stop_timeout).needs("--exec");
         }
         add_option(app, "--count", "N", options_.limit, parse_count,
@@ -59,6 +62,15 @@ class WatchCommand final : public ClusterCommand {
     }
 
     void check(const CLI::App& /*app*/) override {
+        const std::string& cluster = options_.stream.cluster;
+        if (!cluster.empty() && cluster != "0" &&
+            (cluster.size() != 16 ||
+             cluster.find_first_not_of("0123456789abcdef") != std::string::npos)) {
+            throw CLI::ValidationError("--cluster", "must be 0, or the id from an earlier message");
+        }
+        if (is_curl() && !cluster.empty()) {
+            throw CLI::ValidationError("--curl", "can't be used with --cluster");
+        }
         if (is_curl() && options_.script.empty() && options_.limit != 0) {
             throw CLI::ValidationError("--curl", "can't be used with --count");
         }

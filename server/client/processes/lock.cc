@@ -16,6 +16,7 @@
 #include "server/base/clock.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
+#include "server/base/random_number.h"
 #include "server/client/api/endpoints.h"
 #include "server/client/api/reason.h"
 #include "server/client/api/stopwatch.h"
@@ -98,6 +99,29 @@ bool wait_for_change(const LockOptions& options, std::uint64_t index, millisecon
     return has_changed;
 }
 
+// Waits until a write has a chance, or until `give_up_at_ns`. Each refused write costs a log entry,
+// so a waiter that has lost `races` pauses for a random time and reads first. After some seconds it
+// joins a race again, or it could starve.
+void wait_until_free(const LockOptions& options, std::uint64_t index, int races,
+                     std::int64_t give_up_at_ns, Endpoints& endpoints) {
+    const Stopwatch since_attempt;
+    const auto left = [&] { return milliseconds((give_up_at_ns - now_ns()) / ns_per_ms + 1); };
+    const unsigned window_ms = races < 3 ? 16U << (2U * races) : 1000;
+    while (left().count() > 0 &&
+           wait_for_change(options, index, std::min(left(), wait_per_stream), endpoints) &&
+           since_attempt.elapsed_ns() < races * server::ns_per_s) {
+        endpoints.pause(std::min(left(), milliseconds(server::random_number() % window_ms)));
+        if (left().count() <= 0) {
+            return;
+        }
+        const auto found = call(endpoints, GetValue{options.name});
+        if (!found) {
+            return;
+        }
+        index = number_of(parse_json(found.asked.reply.body), "index");
+    }
+}
+
 // None, after complain(), if somebody else has the value for too long.
 std::optional<Held> acquire(const LockOptions& options, std::int64_t give_up_at_ns,
                             Session& session) {
@@ -107,6 +131,7 @@ std::optional<Held> acquire(const LockOptions& options, std::int64_t give_up_at_
     const PutValue create{
         .name = options.name, .bytes = holder, .ttl = options.ttl, .create = true};
     bool was_full = false;
+    int races = 0;
     while (true) {
         Held held;
         const auto [asked, created] = call(endpoints, create);
@@ -143,9 +168,9 @@ std::optional<Held> acquire(const LockOptions& options, std::int64_t give_up_at_
             return std::nullopt;
         }
         if (is_taken) {
-            const milliseconds left(left_ns / ns_per_ms + 1);
-            wait_for_change(options, number_of(answer, "current_index"),
-                            std::min(left, wait_per_stream), endpoints);
+            wait_until_free(options, number_of(answer, "current_index"), races, give_up_at_ns,
+                            endpoints);
+            races = std::min(races + 1, 10);
         }
     }
 }

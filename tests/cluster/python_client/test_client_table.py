@@ -213,7 +213,7 @@ def saved_cursor_ahead_of_a_new_cluster(scene):
     assert [event["type"] for event in events] == ["gap", "value", "value"], events
 
 
-@row(but=["command_line"])  # it has no --cluster
+@row()
 def saved_cursor_behind_a_new_cluster(scene):
     def resume(last):
         events = scene.start("events", "app/", saved["cursor"], saved.get("cluster") or "0").events_until(last)
@@ -256,11 +256,11 @@ def check_log_entries(scene, waiters):
     assert entries < waiters * (8 + seconds / 5)
 
 
-@row(but=["command_line"])
+@row()
 def lock_with_20_waiters(scene):
     check_log_entries(scene, 20)
 
 
-@row(but=["command_line"], tier=harness.long)
+@row(tier=harness.long)
 def lock_with_80_waiters(scene):
     check_log_entries(scene, 80)
