@@ -316,7 +316,9 @@ void check_json_value(std::string_view text) {
 void run_input(std::string_view input) {
     check_json_value(input);
     std::string flag;
-    require(append_flag("a", input, "u", flag) || nlohmann::json::accept(flag), "a flag is JSON");
+    require(append_flag("a", input, parse_flag_context(input).value_or(FlagContext{"u"}), flag) ||
+                nlohmann::json::accept(flag),
+            "a flag is JSON");
     const QuietLog log;
     std::vector<DueAnswer> all_due;
     std::string rest(input);

@@ -172,8 +172,9 @@ void check_exclude_patterns(const FolderOptions& options) {
 }
 
 void add_validate(CLI::App& app, bool& validates) {
-    app.add_flag("--validate", validates,
-                 "Write nothing if JSON, YAML or TOML has broken syntax\n[default only warn]");
+    app.add_flag(
+        "--validate", validates,
+        "Write nothing if JSON, YAML, TOML or a flag has broken syntax\n[default only warn]");
 }
 
 }  // namespace cairn::client

@@ -99,17 +99,16 @@ class SetCommand final : public ClusterCommand {
     }
 
     // The check runs after the write, so that it can't delay the write or make it fail. A plain
-    // word on the command line isn't worth another request.
+    // word on the command line isn't worth another request, except for a flag.
     void warn_of_syntax(Session& session, const Response<WrittenValue>& written) const {
         std::string previous = written->previous.bytes;
         if (!is_update_ && written.asked.reply.status != 201 &&
-            (!file_.empty() || starts_like_json(value_)) &&
+            (!file_.empty() || starts_like_json(value_) || may_break_flag(request_.name, value_)) &&
             needs_previous_value(request_.name, value_)) {
             auto found =
                 call(session.endpoints,
                      GetBytes{.name = request_.name, .at = std::to_string(written->index - 1)});
-            // If the node no longer has that moment, it is unknown whether the value should
-            // be JSON.
+            // If the node no longer has that moment, the value's syntax is unknown.
             previous = found ? std::move(found.asked.reply.body) : "";
         }
         if (const auto error = find_syntax_error(request_.name, value_, previous)) {

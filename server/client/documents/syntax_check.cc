@@ -5,6 +5,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "server/base/flag_text.h"
 #include "server/base/printable.h"
 #include "server/client/documents/document.h"
 #include "server/client/documents/utf16.h"
@@ -52,12 +53,33 @@ bool is_json_container(std::string_view bytes) {
            (root->kind == DocumentNode::Kind::table || root->kind == DocumentNode::Kind::list);
 }
 
+bool may_break_json(std::string_view name, std::string_view bytes) {
+    const std::string extension = extension_of(name);
+    return !syntax_of_extension(extension) &&
+           std::ranges::count(unchecked_extensions, extension) == 0 &&
+           certain_error(Syntax::json, bytes);
+}
+
+bool is_switch_or_percentage(std::string_view bytes) {
+    const std::string_view text = server::flag_text(bytes);
+    return server::flag_switch(text).has_value() || server::flag_percentage(text).has_value();
+}
+
 }  // namespace
+
+bool may_break_flag(std::string_view name, std::string_view bytes) {
+    return name.starts_with(server::default_flag_folder) && !is_switch_or_percentage(bytes);
+}
 
 std::optional<std::string> find_syntax_error(std::string_view name, std::string_view bytes,
                                              std::string_view previous) {
+    if (may_break_flag(name, bytes) && is_switch_or_percentage(previous)) {
+        return server::in_quotes(name) +
+               " is not true, false or a percentage such as 25%, unlike its previous value: "
+               "programs would use their default";
+    }
     const std::optional<Syntax> named = syntax_of_extension(extension_of(name));
-    if (!named && !(needs_previous_value(name, bytes) && is_json_container(previous))) {
+    if (!named && !(may_break_json(name, bytes) && is_json_container(previous))) {
         return std::nullopt;
     }
     const std::optional<DocumentError> error = certain_error(named.value_or(Syntax::json), bytes);
@@ -72,10 +94,7 @@ std::optional<std::string> find_syntax_error(std::string_view name, std::string_
 }
 
 bool needs_previous_value(std::string_view name, std::string_view bytes) {
-    const std::string extension = extension_of(name);
-    return !syntax_of_extension(extension) &&
-           std::ranges::count(unchecked_extensions, extension) == 0 &&
-           certain_error(Syntax::json, bytes);
+    return may_break_flag(name, bytes) || may_break_json(name, bytes);
 }
 
 bool starts_like_json(std::string_view text) {

@@ -1,4 +1,4 @@
-// Finds broken JSON, YAML and TOML in values before programs read them. Pure functions, any thread.
+// Finds broken JSON, YAML, TOML and flags before programs read them. Pure functions, any thread.
 #pragma once
 
 #include <optional>
@@ -15,6 +15,9 @@ std::optional<std::string> find_syntax_error(std::string_view name, std::string_
 
 // Whether find_syntax_error() needs `previous` for this value.
 bool needs_previous_value(std::string_view name, std::string_view bytes);
+
+// Whether find_syntax_error() objects if `previous` is a switch or a percentage.
+bool may_break_flag(std::string_view name, std::string_view bytes);
 
 // Whether UTF-8 text begins with a brace or a bracket.
 bool starts_like_json(std::string_view text);

@@ -15,13 +15,19 @@ struct FlagError {
     std::string_view details;
 };
 
-// Returns the targetingKey of {"context":{…}}, which is empty if the body or a member is missing.
-// Returns nullopt if the body is invalid. Other attributes are skipped, whatever their size.
-std::optional<std::string> parse_targeting_key(std::string_view body);
+using TargetingKey = std::optional<std::string>;  // empty: missing; nullopt: of the wrong type
+
+struct FlagContext {
+    TargetingKey targeting_key = "";
+};
+
+// Returns nullopt unless the body is empty or has the shape {"context":{…}}. Other attributes are
+// skipped, whatever their size and content.
+std::optional<FlagContext> parse_flag_context(std::string_view body);
 
 // Appends the result of the flag whose value is `bytes`. After an error, `out` is unchanged.
 std::optional<FlagError> append_flag(std::string_view key, std::string_view bytes,
-                                     std::string_view targeting_key, std::string& out);
+                                     const FlagContext& context, std::string& out);
 
 // `key` is nullopt for an error that concerns all flags.
 void append_flag_error(std::optional<std::string_view> key, const FlagError& error,

@@ -5,6 +5,7 @@
 
 #include "fsm/name_hash.h"
 #include "fsm/write_engine.h"
+#include "server/base/flag_text.h"
 #include "server/gateway/formats/flag_json.h"
 #include "server/gateway/routes/route.h"
 #include "server/service/value_calls.h"
@@ -17,7 +18,7 @@ constexpr std::size_t flags_max = 10'000;
 std::string flag_folder(const ApiRequest& request) {
     const std::string_view given = request.http.header("Cairn-Prefix");
     if (given.data() == nullptr) {
-        return "flags/";
+        return std::string(default_flag_folder);
     }
     return std::string(given) + (given.empty() || given.ends_with('/') ? "" : "/");
 }
@@ -48,21 +49,20 @@ bool has_flags(const fsm::Page& page) {
 }
 
 HttpResponse flags_response(const ApiRequest& request, const Get::Answer& found,
-                            std::string_view targeting_key) {
+                            const FlagContext& context) {
     if (!found.value) {
         const Problem missing = missing_value(one_flag_query(request).name);
         return flag_failure(request, {"FLAG_NOT_FOUND", missing.detail}, Cause::not_found);
     }
     HttpResponse response;
-    if (const auto error =
-            append_flag(request.name, *found.value->bytes, targeting_key, response.body)) {
+    if (const auto error = append_flag(request.name, *found.value->bytes, context, response.body)) {
         return flag_failure(request, *error);
     }
     return response;
 }
 
 HttpResponse flags_response(const ApiRequest& request, const fsm::Page& page,
-                            std::string_view targeting_key) {
+                            const FlagContext& context) {
     if (!page.next.empty() || value_bytes(page) > fsm::returned_bytes_max) {
         return flag_failure(request, {"GENERAL",
                                       "The folder has more than 10,000 flags or 4 MiB; choose a "
@@ -76,7 +76,7 @@ HttpResponse flags_response(const ApiRequest& request, const fsm::Page& page,
             continue;  // some tools store a value for the folder itself
         }
         body += body.back() == '[' ? "" : ",";
-        if (const auto error = append_flag(key, *item.value.bytes, targeting_key, body)) {
+        if (const auto error = append_flag(key, *item.value.bytes, context, body)) {
             append_flag_error(key, *error, body);
         }
     }
@@ -102,13 +102,12 @@ Awaitable<HttpResponse> evaluate_flags(ApiRequest& request) {
     if (!request.is_name_valid) {
         co_return flag_failure(request, {"GENERAL", "Write a % in the flag's key as %25."});
     }
-    const auto parse = [](const ApiRequest& whole) { return parse_targeting_key(whole.http.body); };
-    const std::optional<std::string> targeting_key = co_await request.parse(parse);
-    if (!targeting_key) {
+    const auto parse = [](const ApiRequest& whole) { return parse_flag_context(whole.http.body); };
+    const std::optional<FlagContext> context = co_await request.parse(parse);
+    if (!context) {
         co_return flag_failure(
             request, {"INVALID_CONTEXT",
-                      "The body must be JSON such as {\"context\":{\"targetingKey\":\"u1\"}}, with "
-                      "a string as the key."});
+                      "The body must be JSON such as {\"context\":{\"targetingKey\":\"u1\"}}."});
     }
     const auto read = [&request](bool is_local) {
         auto query = make_query(request);
@@ -128,7 +127,7 @@ Awaitable<HttpResponse> evaluate_flags(ApiRequest& request) {
     }
     // Flags are small, so a byte of them costs much more than a byte of other results.
     const bool is_large = request.context.receipt.answer_bytes > Worker::small_result_bytes_max / 8;
-    const auto render = [&] { return flags_response(request, *found, *targeting_key); };
+    const auto render = [&] { return flags_response(request, *found, *context); };
     co_return co_await request.service.worker().run(is_large, render);
 }
 

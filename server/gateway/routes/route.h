@@ -89,8 +89,10 @@ struct ApiRequest {
     }
     // Whether the body is declared as JSON, or comes from a program with the default type of
     // `curl -d`. A web page's form has that type too, but browsers send it with an Origin.
+    // The default type of fetch() counts with the methods that no form can use.
     bool has_json_body() const {
         return http.header("Content-Type") == json_type || has_content_type(json_type) ||
+               (has_content_type("text/plain") && http.method != "POST") ||
                (has_content_type("application/x-www-form-urlencoded") && http.count("Origin") == 0);
     }
     // Of the last call: UTC = log time (deadlines of values) + this.

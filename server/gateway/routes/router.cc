@@ -244,6 +244,8 @@ ApiRequest::ApiRequest(const HttpRequest& http_request, const ApiOptions& api_op
       context(of_session),
       is_secure(has_tls) {
     std::tie(path, query) = split_target(http.target);
+    // OpenFeature's providers append their path to a base URL, also to one with a final slash.
+    path.remove_prefix(path.starts_with("//ofrep/") ? 1 : 0);
     routes = find_routes(path);
     route = find_method(routes, http.method);
     is_write = http.is_write() && (route == nullptr || !route->only_reads);

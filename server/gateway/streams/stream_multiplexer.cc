@@ -137,6 +137,9 @@ Task StreamMultiplexer::subscribe(std::uint64_t id, const v1::Subscribe& subscri
         answer(error_message(id, request.error(), encoding_));
         co_return;
     }
+    // A value's name can end with a slash, so this is no error.
+    const bool needs_hint =
+        encoding_ == StreamEncoding::json && !subscribe.prefix() && subscribe.name().ends_with('/');
     context_.method = "SUBSCRIBE";
     auto subscription = co_await service_.subscribe(context_, std::move(*request));
     context_.method = "COMMAND";
@@ -145,7 +148,7 @@ Task StreamMultiplexer::subscribe(std::uint64_t id, const v1::Subscribe& subscri
         co_return;
     }
     (*subscription)->on_ready = [this, id] { mark_ready(id); };
-    channels_.emplace(id, Channel{std::move(*subscription)});
+    channels_.emplace(id, Channel{std::move(*subscription), needs_hint});
     mark_ready(id);
 }
 
@@ -305,7 +308,12 @@ std::optional<Outgoing> StreamMultiplexer::take_from(std::uint64_t id, Channel& 
         }
         const std::string_view rest =
             std::string_view(*message).substr(encoding_ == StreamEncoding::json ? 1 : 0);
-        return Outgoing{id_prefix(id, encoding_), rest, std::move(message)};
+        std::string head = id_prefix(id, encoding_);
+        if (std::exchange(channel.needs_hint, false)) {
+            head +=
+                R"("hint":"This follows one value. To follow the folder, set prefix to true.",)";
+        }
+        return Outgoing{std::move(head), rest, std::move(message)};
     }
     if (subscription.state() == Subscription::State::failed) {
         std::string error =

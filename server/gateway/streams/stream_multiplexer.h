@@ -49,7 +49,8 @@ class StreamMultiplexer : public StreamSource {
  private:
     struct Channel {
         std::unique_ptr<Subscription> subscription;
-        bool is_ready = false;  // is in ready_
+        bool needs_hint = false;  // its next message says how to follow a folder
+        bool is_ready = false;    // is in ready_
     };
 
     struct Command {

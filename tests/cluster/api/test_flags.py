@@ -1,4 +1,6 @@
 """The routes of OpenFeature's protocol. tests/browser uses them through the real providers."""
+import contextlib
+import http.client
 import json
 import pathlib
 
@@ -26,7 +28,7 @@ def test_values_become_flags(cluster, name):
                 for text in ("", "tRue", "01234", "null", "101%", "2.5%", "05%", "%", "1\0x", '1,"a":2', "{", "é")}}
     for number, text in enumerate(texts):
         client.put(f"{name}/a/{number:02}", text)
-    for key, value in (("bytes", b"\xff"), ("deep", "[" * 9999 + "]" * 9999), ("share", "100%\n")):
+    for key, value in (("bytes", b"\xff"), ("deep", "[" * 9999 + "]" * 9999), ("share", "99%\n")):
         client.put(f"{name}/{key}", value)
     client.put(f"{name}-other", "true")
     *results, binary, deep, share = evaluate(client, body={}, folder=name).json["flags"]
@@ -35,25 +37,44 @@ def test_values_become_flags(cluster, name):
         assert evaluate(client, f"a%2F{number:02}", folder=f"{name}/").json == result
     for failed, code in ((binary, "PARSE_ERROR"), (deep, "PARSE_ERROR"), (share, "TARGETING_KEY_MISSING")):
         assert failed["errorCode"] == code and expect(evaluate(client, failed["key"], {}, name), 400).json == failed
+    client.put(f"{name}/share", "100%")
     assert evaluate(client, "share", folder=name).json == {"key": "share", "value": True, "reason": "SPLIT", "variant": "on"}
     assert expect(evaluate(client, "none", folder=name), 404).json["errorCode"] == "FLAG_NOT_FOUND"
 
 
 def test_any_context_is_accepted_and_only_its_key_counts(cluster, name):
     client = cluster.leader().client()
-    client.put(f"{name}/a", "100%")
+    client.put(f"{name}/a", "50%")
     large = {"user_id": 1, "userId": 2, "groups": list(range(50_000)), "deep": json.loads("[" * 50 + "]" * 50)}
-    assert evaluate(client, "a", {"context": {**large, "targetingKey": "ü" * 512}, "more": 1}, name).json["value"]
+    assert evaluate(client, "a", {"context": {**large, "targetingKey": "ü" * 512}, "more": 1}, name).status == 200
     for body in (b"", {"context": None}, {"targetingKey": "a"},
                  {"context": {"targetingKey": None, "org": {"targetingKey": "a"}}}):
         assert evaluate(client, "a", body, name).json["errorCode"] == "TARGETING_KEY_MISSING", body
-    for body in (b"{", b"[]", {"context": "a"}, {"context": []}, {"context": {"targetingKey": 7}}):
+    for body in (b"{", b"[]", {"context": "a"}, {"context": []}, b"{}{}"):
         for key in ("a", None):
             assert expect(evaluate(client, key, body, name), 400).json["errorCode"] == "INVALID_CONTEXT", body
     assert evaluate(client, "a", {"context": {"targetingKey": "x" * 1025}}, name).json["errorCode"] == "INVALID_CONTEXT"
     for key in ("%", "x" * 5000):
         assert expect(evaluate(client, key), 400).json["errorCode"] == "GENERAL"
     expect(client.request("POST", f"{FLAGS}?flagConfigEtag=a&flagConfigLastModified=1", {}), 200)
+
+
+def test_a_context_fails_only_the_flags_that_need_it(cluster, name):
+    client = cluster.leader().client()
+    for key, value in enumerate(("false", "0%", "100%", "blue", *["50%"] * 20)):
+        client.put(f"{name}/{key:02}", value)
+
+    def results(members):
+        # The usual client would refuse requests that the OpenAPI document doesn't allow.
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", client.port, timeout=15)) as connection:
+            connection.request("POST", FLAGS, b'{"context":{%s}}' % members, {"Cairn-Prefix": name})
+            return [each.get("value", each.get("errorCode")) for each in json.load(connection.getresponse())["flags"]]
+    for key in (b"true", b"[1]", b'{"a":1}', b'"%s"' % (b"x" * 2000), rb'"\ud83d"'):
+        assert results(b'"targetingKey":' + key)[:5] == [False, False, True, "blue", "INVALID_CONTEXT"]
+    assert results(b"")[:5] == [False, False, True, "blue", "TARGETING_KEY_MISSING"]
+    expected = results(b'"targetingKey":"42"')
+    for other in (b"1", b"NaN", b"-Infinity", b"1e999", rb'"\ud83d"', b'"\xff"', rb'"\"}\\"', b'[{"targetingKey":1}]'):
+        assert results(b'"a":%s, "targetingKey" : 42,"z":%s' % (other, other)) == expected != results(b'"targetingKey":43')
 
 
 def test_the_tag_follows_the_results(cluster, name):
@@ -64,7 +85,6 @@ def test_the_tag_follows_the_results(cluster, name):
     cluster.wait_caught_up()
     for node, known in zip(cluster.nodes, (tag, f"W/{tag}", f'"x", {tag}')):
         assert expect(evaluate(node.client(), folder=name, If_None_Match=known), 304).headers["ETag"] == tag
-    expect(evaluate(client, body={}, folder=name, If_None_Match=tag), 200)
     expect(evaluate(client, folder=name, If_None_Match="?"), 200)
     client.put(f"{name}/a", "0%")
     expect(evaluate(client, folder=name, If_None_Match=tag), 200)

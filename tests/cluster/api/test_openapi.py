@@ -243,5 +243,6 @@ def test_media_types_of_the_document_are_taken(cluster, name):
             wanted = (409,) if operation["operationId"] in REFUSED else (200, 201)
             assert answer.status in wanted, (method, path, media, answer)
         if described and "*/*" not in described:
-            answer = ask(cluster.leader(), method, target, body, {"Content-Type": "text/plain"})
+            wrong = "text/plain" if method.upper() == "POST" else "text/html"
+            answer = ask(cluster.leader(), method, target, body, {"Content-Type": wrong})
             assert answer.status == 415 and answer.json["code"] == "UNSUPPORTED_MEDIA_TYPE", (method, path, answer)

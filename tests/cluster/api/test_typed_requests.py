@@ -190,3 +190,32 @@ def test_a_waiting_node_has_the_rules_of_a_member(make_cluster, directory):
                            ("Filler: " + "x" * 50_000, 431)):
         assert curl(node, "POST", "/v1/cluster/init", None, bearer, header)[0] == status, header[:30]
     assert curl(node, "GET", "/v1/cluster/init", None, bearer)[1]["state"] == "empty"
+
+
+def test_a_put_takes_the_default_type_of_fetch(cluster, name):
+    node, plain = cluster.nodes[0], "Content-Type: text/plain;charset=UTF-8"
+    for method, body, status in (("PUT", '{"value":"x"}', 201), ("PATCH", '{"ttl":"1h"}', 200), ("POST", '{"get":{}}', 415)):
+        assert curl(node, method, f"/v1/values/{name}", body, plain, "Origin: https://other.example")[0] == 403
+        assert curl(node, method, f"/v1/values/{name}", body, plain)[0] == status
+    assert "/v1/raw" in curl(node, "PUT", f"/v1/values/{name}", "hello", plain)[1]["detail"]
+
+
+def test_a_subscription_to_a_folder_without_prefix_gets_a_hint(cluster, name):
+    for kind in ("watch", "events"):
+        socket = Socket(cluster.nodes[0])
+        assert "prefix" in socket.ask(id=1, subscribe={"kind": kind, "name": f"{name}/"})["hint"]
+        cluster.nodes[0].client().request("PUT", f"/v1/values/?name={name}/", {"value": kind})
+        assert "hint" not in (message := socket.hear()) and message["value"] == kind
+        assert "hint" not in socket.ask(id=2, subscribe={"kind": kind, "name": f"{name}/", "prefix": True})
+
+
+def test_a_flag_survives_slips_of_typing(cluster, name):
+    flag, ports = f"flags/{name}", ports_of(cluster)
+    for before, after in (("true\n", "off"), ("40%", "50"), ("False", "")):
+        assert cairn(ports, "set", flag, before).stderr == b""
+        assert cairn(ports, "set", flag, after, "--validate").returncode == 1
+        assert b"warning" in cairn(ports, "set", flag, after).stderr
+    for value in ("blue", "true", "10%", "FALSE"):
+        assert cairn(ports, "set", flag, value, "--validate").returncode == 0
+    cluster.wait_caught_up()
+    assert curl(cluster.nodes[0], "POST", f"//ofrep/v1/evaluate/flags/{name}", "{}")[1]["value"] is False

@@ -15,7 +15,7 @@ from program import needs
 CONTEXT = '{"context":{"targetingKey":"user-1"}}'
 # Method, target, body, and a part of the response.
 READS = (("POST", "/ofrep/v1/evaluate/flags/kill", CONTEXT, b'"value":true'),
-         ("POST", "/ofrep/v1/evaluate/flags", CONTEXT, b'"value":true'),
+         ("POST", "//ofrep/v1/evaluate/flags", CONTEXT, b'"value":true'),
          ("GET", "/v1/raw/greeting", None, b"hello"))
 BROWSER = {"Sec_Fetch_Site": "none"}
 

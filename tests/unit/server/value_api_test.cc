@@ -223,13 +223,14 @@ TEST_CASE("PUT: content type") {
     ApiHarness api;
     for (const char* type :
          {"application/json", "Application/JSON", "application/json;charset=utf-8",
-          "application/json ; charset=\"UTF-8\"", "application/json; x=y"}) {
+          "application/json ; charset=\"UTF-8\"", "application/json; x=y",
+          "text/plain;charset=UTF-8"}) {
         CAPTURE(type);
         CHECK(api.send("PUT", "/v1/values/a", {{"Content-Type", type}}, put_x).status < 300);
     }
     for (const char* type :
-         {"multipart/form-data", "text/plain", "", "json", "application/json; charset=latin1",
-          "application/jsonx", "text/plain; application/json"}) {
+         {"multipart/form-data", "text/html", "", "json", "application/json; charset=latin1",
+          "application/jsonx", "text/html; application/json"}) {
         CAPTURE(type);
         CHECK(api.status("PUT", "/v1/values/a", {{"Content-Type", type}}, put_x) == 415);
         CHECK(api.code() == "UNSUPPORTED_MEDIA_TYPE");
