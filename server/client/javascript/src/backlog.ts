@@ -12,15 +12,12 @@ const sizeOf = ({ value }: Update) => 1600 + (value?.length ?? 0);
 interface Entry {
   update: Update;
   received_at: number;
-  is_overwritten?: boolean;
 }
 
 export class Backlog {
-  private readonly entries: (Entry | "synced")[] = [];
-  /** The newest entry of each name since the last "synced". */
-  private readonly newest = new Map<string, Entry>();
-  /** Names whose newer value is still to come. Until then, a transaction may be incomplete. */
-  private readonly skipped = new Set<string>();
+  private entries: (Entry | "synced")[] = [];
+  /** How many entries the loop gets before more are skipped. Otherwise a busy name would never have its turn. */
+  private batch_left = 0;
   private size = 0;
   private wakeLoop = () => {};
   private wakeReader = () => {};
@@ -40,10 +37,11 @@ export class Backlog {
     reading.then(end, end);
     while (!has_ended || this.entries.length > 0) {
       this.signal.throwIfAborted();
+      if (this.batch_left <= 0) this.skipOverwritten();
       const entry = this.entries.shift();
       if (!entry) await new Promise<void>((done) => (this.wakeLoop = done));
       else if (entry === "synced") onSynced?.();
-      else yield* this.take(entry);
+      else yield this.take(entry);
     }
     await reading;
   }
@@ -51,33 +49,40 @@ export class Backlog {
   private async read(messages: AsyncIterable<StreamMessage>, watched: Watched): Promise<void> {
     for await (const message of messages) {
       for (const update of watched.take(message)) {
-        const entry = { update, received_at: performance.now() };
-        const older = this.newest.get(update.name);
-        if (older) older.is_overwritten = true;
-        this.newest.set(update.name, entry);
-        this.entries.push(entry);
+        this.entries.push({ update, received_at: performance.now() });
         this.size += sizeOf(update);
       }
-      if (message.type === "synced") {
-        this.entries.push("synced");
-        this.newest.clear();
-      }
+      if (message.type === "synced") this.entries.push("synced");
       this.wakeLoop();
       while (this.size >= size_max && !this.signal.aborted) await new Promise<void>((done) => (this.wakeReader = done));
       this.signal.throwIfAborted();
     }
   }
 
-  private take(entry: Entry): Update[] {
-    const { update, received_at, is_overwritten } = entry;
+  /** If the loop lags, merges the whole transactions before the next "synced" into one. */
+  private skipOverwritten(): void {
+    const first = this.entries[0];
+    if (!first || first === "synced" || performance.now() - first.received_at <= lag_ms_max) return;
+    const synced_at = this.entries.indexOf("synced");
+    const batch = this.entries.slice(0, synced_at < 0 ? undefined : synced_at) as Entry[];
+    this.batch_left = batch.length;
+    while (batch[batch.length - 1]?.update.more) batch.pop();
+    const newest = new Map(batch.map((entry) => [entry.update.name, entry]));
+    if (newest.size === batch.length) return;
+    const kept: Entry[] = [];
+    for (const entry of batch) {
+      if (newest.get(entry.update.name) === entry) kept.push(entry);
+      else this.size -= sizeOf(entry.update);
+    }
+    for (const entry of kept.slice(0, -1)) entry.update = { ...entry.update, more: true };
+    this.entries = [...kept, ...this.entries.slice(batch.length)];
+    this.batch_left = kept.length;
+  }
+
+  private take({ update }: Entry): Update {
+    this.batch_left -= 1;
     this.size -= sizeOf(update);
     this.wakeReader();
-    if (this.newest.get(update.name) === entry) this.newest.delete(update.name);
-    if (is_overwritten && performance.now() - received_at > lag_ms_max) {
-      this.skipped.add(update.name);
-      return [];
-    }
-    this.skipped.delete(update.name);
-    return [this.skipped.size > 0 ? { ...update, more: true } : update];
+    return update;
   }
 }
