@@ -5,6 +5,7 @@ import shutil
 import signal
 import threading
 import time
+from unittest import mock
 
 import cluster as harness
 import commands
@@ -41,6 +42,19 @@ def test_a_slash_means_a_folder_and_async_callbacks_are_rejected(cluster, name):
         assert [next(folder).value, next(single).value] == ["in the folder", "the name itself"]
         raises(TypeError, cairn.follow, f"{name}/", callback)
         raises(TypeError, lambda: cairn.watch(name, on_synced=callback))
+
+
+def test_a_folder_can_be_mocked(cluster, name):
+    with connect(cluster.nodes) as cairn, cairn.follow(f"{name}/") as folder:
+        for member in ("values", "error"):
+            original = getattr(folder, member)
+            with mock.patch.object(folder, member, "mocked"):
+                assert getattr(folder, member) == "mocked"
+            assert getattr(folder, member) is original
+            for value in ("mocked", original):  # like pytest's monkeypatch
+                setattr(folder, member, value)
+        cairn.set(f"{name}/a", "1")
+        eventually(lambda: folder.values == {"a": "1"})
 
 
 def test_revoked_token(make_cluster):

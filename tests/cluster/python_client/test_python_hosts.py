@@ -75,9 +75,62 @@ def test_callbacks_in_gunicorn(cluster, name, directory):
         check_workers(cluster, name, get, "callback")
 
 
-def test_gevent_runs_work_once(cluster):
+def needs_gevent():
     if importlib.util.find_spec("gevent") is None:
         raise MissingTool("python3-gevent is not installed")
+
+
+def test_gevent_in_gunicorn(cluster, name, directory):
+    needs_gevent()
+    with serving(cluster, name, directory, "gunicorn --preload -k gevent --log-level error app --bind") as get:
+        check_workers(cluster, name, get, "callback")
+        check_workers(cluster, name, get, "folder")
+
+
+def test_gevent_patches_at_any_time(cluster, name):
+    needs_gevent()
+    for moment in ("imported", "following", "forked", "resumed"):
+        with program(cluster.nodes, """
+                import gevent.monkey, time
+                def reach(moment):
+                    if moment == os.environ["MOMENT"]:
+                        gevent.monkey.patch_all(ssl=False)
+                reach("imported")
+                prefix, seen = os.environ["FOLDER"], []
+                cairn.follow(prefix, lambda values: seen.append(values.get("n")))
+                reach("following")
+                if child := os.fork():
+                    os._exit(os.waitpid(child, 0)[1] != 0)
+                reach("forked")
+                time.sleep(0.3)
+                reach("resumed")
+                for value in "123":
+                    cairn.set(prefix + "n", value)
+                    deadline = time.monotonic() + 10
+                    while value not in seen:
+                        assert time.monotonic() < deadline, os.environ["MOMENT"]
+                        time.sleep(0.01)
+                print(*seen)""", MOMENT=moment, FOLDER=f"{name}/{moment}/") as process:
+            assert output_of(process) == ["None 1 2 3"], moment
+
+
+def test_all_threads_of_a_worker_catch_up(cluster, name):
+    with program(cluster.nodes, """
+            import concurrent.futures, ctypes, time
+            prefix = os.environ["FOLDER"]
+            folder = cairn_client.connect(token=lambda: time.sleep(0.1) or "").follow(prefix)
+            time.sleep(0.05)
+            if ctypes.PyDLL(None).fork():  # without Python's hooks, like uWSGI
+                sys.exit(os.wait()[1] != 0)
+            cairn.set(prefix + "n", "new")
+            time.sleep(3.1)
+            print(*concurrent.futures.ThreadPoolExecutor(4).map(lambda _: folder.values.get("n"), range(4)))
+            """, FOLDER=f"{name}/") as process:
+        assert output_of(process) == ["new new new new"]
+
+
+def test_gevent_runs_work_once(cluster):
+    needs_gevent()
     with program(cluster.nodes, """
             import gevent, queue, subprocess
             seen = queue.Queue()
@@ -140,3 +193,36 @@ def test_settings_of_a_parent_command(make_cluster, directory):
         result = commands.cairn(commands.ports_of(secure.cluster), "lock", "job", "--endpoint", url, "--ca", secure.ca,
                                 *options, sys.executable, "-Bc", code, environment={"PYTHONPATH": PYTHONPATH, **variables})
         assert result.stdout.strip() == expected, result
+
+
+def test_unreadable_token_file_of_a_parent_command(directory):
+    parent = json.dumps({"endpoints": ["127.0.0.1:1"], "token_file": str(directory)})  # even root can't read a directory
+    with program([], """
+            os.environ["CAIRN_PARENT"] = os.environ["PARENT"]
+            del os.environ["CAIRN_ENDPOINT"]
+            cairn_client.connect(token="x")
+            try:
+                cairn_client.connect()
+            except ValueError as error:
+                print(error)""", CAIRN_ENDPOINT="127.0.0.1:1", PARENT=parent) as process:
+        (message,) = output_of(process)
+        assert str(directory) in message and "pass token" in message, message
+
+
+def test_no_writes_if_a_context_overruled_the_token(make_cluster, directory):
+    def run(*arguments, **variables):
+        environment = {"XDG_CONFIG_HOME": directory, "PYTHONPATH": PYTHONPATH, **variables}
+        return commands.cairn([], *arguments, environment=environment)
+
+    cluster, path = make_cluster(1), pathlib.Path(directory, "token")
+    cluster.require_tokens()
+    path.touch(0o600)
+    path.write_text(cluster.token)
+    admin = connect(cluster.nodes, token=cluster.token)
+    admin.set("app/a", "old")
+    run("context", "add", "admin", "--endpoint", urls(cluster.nodes), "--token-file", str(path))
+    code = "import cairn_client; cairn = cairn_client.connect(); print(cairn.get('app/a').value); cairn.set('app/a', 'new')"
+    result = run("run", "app/", "--", sys.executable, "-Bc", code, CAIRN_CONTEXT="admin",
+                 CAIRN_TOKEN=cluster.create_token("read app/")[0])
+    assert result.stdout.strip() == b"old" and b"CAIRN_TOKEN" in result.stderr.partition(b"Traceback")[2], result
+    assert admin.get("app/a").value == "old"

@@ -1,5 +1,6 @@
 """A folder that one thread keeps in memory, while another runs its callback."""
 import _thread
+import atexit
 import contextlib
 import math
 import os
@@ -7,6 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Mapping
 from types import MappingProxyType
+from typing import Any, Generic, TypeVar, cast
 
 from ._arguments import Name, bytes_of, check_callback
 from ._connection import pause, start_thread, stopwatch
@@ -16,26 +18,82 @@ from ._stream import Subscription, stream_path
 from ._values import decode, decode_name
 
 Values = Mapping[str, str | bytes]
+_Member = TypeVar("_Member")
+_StartThread = Callable[..., object]
+_CATCH_UP_SECONDS = 1
 _folders: set["Folder"] = set()
+
+
+class _ChildThreads:
+    """Starts the kind of thread that was in use at the fork.
+
+    gevent may patch the child later. A Thread is then a greenlet, which dies with the native thread that started it.
+    """
+
+    def __init__(self) -> None:
+        self._start, self._pid = _thread.start_new_thread, os.getpid()
+        self._running: set[object] = set()
+        atexit.register(self._stop)
+
+    def start(self, _name: str, function: Callable[..., None], *arguments: object) -> None:
+        def run() -> None:
+            try:
+                function(*arguments)
+            finally:
+                self._running.discard(run)
+
+        self._running.add(run)
+        self._start(run, ())  # Thread.start() waits, and gevent would then run the parent's other greenlets in the child
+
+    def _stop(self) -> None:
+        """gevent crashes at exit while native threads use it."""
+        if self._pid == os.getpid() and self._start is not _thread.start_new_thread and self._running:
+            for folder in list(_folders):
+                folder.close()
+            pause(2, lambda: not self._running)
 
 
 def _restart_in_child() -> None:
     """Callbacks must continue in a worker that never reads its folder."""
-    def restart() -> None:
+    def restart(start: _StartThread) -> None:
         time.sleep(0.1)  # most children call exec or close their descriptors first
         for folder in list(_folders):
-            folder._resume()
+            folder._resume(start)
 
     for folder in list(_folders):
         if folder._reporter == (folder._pid, threading.get_ident()):  # a callback that forks keeps its thread
             folder._reporter = os.getpid(), threading.get_ident()
     if _folders:
-        # Thread.start() waits, and gevent would then run the parent's other greenlets in the child.
-        _thread.start_new_thread(restart, ())
+        threads = _ChildThreads()
+        threads.start("cairn-restart", restart, threads.start)
 
 
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_restart_in_child)
+
+
+class _MockableProperty(Generic[_Member]):
+    """A test can assign a replacement. To undo that, unittest.mock deletes it, and pytest assigns the original."""
+
+    def __init__(self, read: Callable[[Any], _Member]) -> None:
+        self._read, self._name, self._original = read, read.__name__, f"_original_{read.__name__}"
+
+    def __get__(self, instance: object, owner: object = None) -> _Member:
+        if instance is None:
+            return cast(_Member, self)
+        return cast(_Member, vars(instance)[self._name]) if self._name in vars(instance) else self._read(instance)
+
+    def __set__(self, instance: object, value: _Member) -> None:
+        members = vars(instance)
+        if self._name not in members:
+            members[self._original], members[self._name] = self._read(instance), value
+        elif value is members[self._original]:
+            del members[self._name]
+        else:
+            members[self._name] = value
+
+    def __delete__(self, instance: object) -> None:
+        vars(instance).pop(self._name, None)
 
 
 class Folder:
@@ -54,7 +112,7 @@ class Folder:
         self._connection_error: Exception | None = None
         self._callback_error: BaseException | None = None
         self._pid, self._changed, self._reporter = os.getpid(), threading.Event(), (0, 0)  # its process and thread
-        self._claims = {self._pid: self._changed}
+        self._claims = {self._pid: (self._changed, -math.inf)}  # with each process's deadline for catching up
         subscription = self._load()
         self._reported: Values = self._values
         self._start_reader(subscription)
@@ -67,12 +125,12 @@ class Folder:
             self.close()
             raise
 
-    @property
+    @_MockableProperty
     def values(self) -> Values:
         self._catch_up()
         return self._values
 
-    @property
+    @_MockableProperty
     def error(self) -> BaseException | None:
         self._resume()
         return self._connection_error or self._callback_error
@@ -80,26 +138,31 @@ class Folder:
     def is_current(self) -> bool:
         """Whether a node has confirmed the values within the last three heartbeats."""
         self._catch_up()
+        return self._is_current()
+
+    def _is_current(self) -> bool:
         return self._age() < self._current_seconds and not self._is_closed()
 
     def _is_closed(self) -> bool:
         return self._closed or self._nodes.is_closed
 
     def _catch_up(self) -> None:
-        if self._resume():  # a worker's first request may come hours after the fork
-            pause(1, lambda: self.is_current() or self._connection_error is not None)
+        """A worker's first requests may come hours after the fork. They all wait until the same deadline."""
+        self._resume()
+        if (claim := self._claims.get(os.getpid())) and (left := claim[1] - time.monotonic()) > 0:
+            pause(left, lambda: self._is_current() or self._connection_error is not None or self._is_closed())
 
-    def _resume(self) -> bool:
-        """Starts the threads in a child. Returns True for the one caller that did so."""
+    def _resume(self, start: _StartThread = start_thread) -> None:
+        """Starts the threads in a child, once."""
         if (pid := os.getpid()) == self._pid or self._is_closed() or self not in _folders:
-            return False
-        if self._claims.setdefault(pid, changed := threading.Event()) is not changed:
-            return False
-        self._changed, self._pid = changed, pid
-        self._start_reader(None)
+            return
+        claim = threading.Event(), time.monotonic() + _CATCH_UP_SECONDS
+        if self._claims.setdefault(pid, claim) is not claim:
+            return
+        self._changed, self._pid = claim[0], pid
+        self._start_reader(None, start)
         if self._reporter[0] != pid:
-            self._start_reporter()
-        return True
+            self._start_reporter(start)
 
     def _load(self) -> Subscription:
         deadline = time.monotonic() + self._seconds
@@ -145,15 +208,15 @@ class Folder:
         self._age, self._current_seconds = subscription.socket.backlog_age, subscription.silence_seconds
         self._connection_error = None
 
-    def _start_reader(self, subscription: Subscription | None) -> None:
+    def _start_reader(self, subscription: Subscription | None, start: _StartThread = start_thread) -> None:
         _folders.add(self)
         self._nodes.after_fork.add(self._resume)
-        self._thread = start_thread("cairn-follow", self._run, subscription, self._pid)
+        self._thread = start("cairn-follow", self._run, subscription, self._pid)
 
-    def _start_reporter(self) -> None:
+    def _start_reporter(self, start: _StartThread = start_thread) -> None:
         self._reporter = 0, 0
         if self._on_change is not None:
-            start_thread("cairn-callback", self._report, self._on_change, self._pid)
+            start("cairn-callback", self._report, self._on_change, self._pid)
 
     def _run(self, subscription: Subscription | None, pid: int) -> None:
         def must_stop() -> bool:
@@ -186,9 +249,9 @@ class Folder:
             self._changed.set()
 
     def _report(self, on_change: Callable[[Values], object], pid: int) -> None:
-        if pid == os.getpid():
-            self._reporter = pid, threading.get_ident()
-        while self._reporter == (os.getpid(), threading.get_ident()) and not self._is_closed():
+        while pid == os.getpid() and not self._is_closed():
+            thread = threading.get_ident()  # changes when gevent patches the process
+            self._reporter = pid, thread
             self._resume()
             self._changed.clear()
             is_following, values = self in _folders, self._values
@@ -204,6 +267,8 @@ class Folder:
                 log.exception("The callback for %s failed", self._path)
                 self._callback_error = error
             self._reported = values
+            if self._reporter == (os.getpid(), thread):  # the callback may have forked
+                pid = os.getpid()
 
     def close(self) -> None:
         """Stops following, and keeps the last values. It doesn't wait for a running callback."""

@@ -48,6 +48,13 @@ def _parent(endpoints: list[str] | None) -> tuple[Json, dict[str, str]]:
     return {}, dict(os.environ)
 
 
+def _read_parent_token(path: str) -> str:
+    try:
+        return Path(path).read_text(encoding="utf-8")
+    except OSError as error:
+        raise ValueError(f"can't read the parent command's token file {path!r}: {error.strerror}; pass token") from None
+
+
 def resolve(endpoints: str | Iterable[str] | None, token: str | Callable[[], str] | None, user: str | None,
             password: str | None, ca: File | None, cert: File | None, key: File | None, store: str | None) -> Settings:
     for what, given in (("store", store), ("user", user), ("password", password)):
@@ -66,7 +73,7 @@ def resolve(endpoints: str | Iterable[str] | None, token: str | Callable[[], str
         if not (token or user or cert):
             ignored = parent.get("ignored", "")
             if path := decode_name(parent, "token_file"):
-                token = Path(path).read_text(encoding="utf-8")
+                token = _read_parent_token(path)
             elif user := parent.get("user"):
                 token = variables.get("CAIRN_PARENT_TOKEN", "")
     if user and not (password or token):
