@@ -15,9 +15,12 @@ const cairn = connect([process.argv[2]]), prefix = process.argv[3], seen = {};
     await sleep(20);
   }
 })();
+let unfinished = 0;
 for await (const update of cairn.watch(prefix, { prefix: true })) {
   seen[update.name] = Number(update.value);
-  if (seen[prefix + "rare"] >= 100 && !update.more) process.exit(0);
+  unfinished = update.more ? unfinished + 1 : 0;
+  if (unfinished > 1) throw new Error("two names need at most two updates");
+  if (seen[prefix + "rare"] >= 160 && !update.more) process.exit(0);
   await sleep(300);
 }
 process.exit(1);
