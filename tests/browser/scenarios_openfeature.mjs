@@ -31,12 +31,13 @@ quickScenario("OpenFeature's provider for Node.js gets each type and each error"
   const cairn = connect(cluster.base, { token: cluster.token });
   const values = { "new-checkout": "100%", "a/on": "True\n", pool: "20", color: "blue", limits: '{"a":[1]}', bad: Uint8Array.of(255) };
   for (const [key, value] of Object.entries(values)) await cairn.set(`flags/${key}`, value);
-  const flags = await serverClient(cluster);
+  await cairn.set("flags/half", "50%");
+  const flags = await serverClient({ ...cluster, base: `${cluster.base}/` });
   equal(await flags.getBooleanValue("a/on", false), true, "a boolean");
   equal(await flags.getNumberValue("pool", 0), 20, "a number");
   equal(await flags.getStringValue("color", ""), "blue", "a string");
   deepEqual(await flags.getObjectValue("limits", {}), { a: [1] });
-  const errors = { none: "FLAG_NOT_FOUND", bad: "PARSE_ERROR", "new-checkout": "TARGETING_KEY_MISSING", pool: "TYPE_MISMATCH" };
+  const errors = { none: "FLAG_NOT_FOUND", bad: "PARSE_ERROR", half: "TARGETING_KEY_MISSING", pool: "TYPE_MISMATCH" };
   for (const [key, code] of Object.entries(errors)) equal((await flags.getBooleanDetails(key, false)).errorCode, code, key);
 
   const env = { ...process.env, CAIRN_TOKEN: cluster.token };
