@@ -310,9 +310,12 @@ TEST_CASE("log memory: a checkpoint frees it, unless something calls for a snaps
     REQUIRE(rig.service.statistics().taken == 2);
     // The release with cluster version 22 relies on the history being synced first.
     int checks_until_synced = 0;
-    rig.service.preparation = {
-        .begin = [&] { checks_until_synced = 2; },
-        .is_running = [&] { return checks_until_synced > 0 && --checks_until_synced > 0; }};
+    rig.service.preparation = {.begin = [&] { checks_until_synced = 2; },
+                               .is_running =
+                                   [&] {
+                                       checks_until_synced = std::max(checks_until_synced - 1, 0);
+                                       return checks_until_synced > 0;
+                                   }};
     write_with_version(22);
     CHECK(checks_until_synced == 0);
     REQUIRE(rig.service.statistics().taken == 2);
