@@ -46,12 +46,14 @@ class Bytes {
     // Starts to load the size and the first bytes into the CPU's cache.
     void prefetch() const { __builtin_prefetch(block_); }
 
-    // Replaces them by a copy, unless they are so large that they have pages of their own.
-    void relocate() {
-        constexpr std::size_t own_pages_bytes_min = std::size_t{16} << 10U;
-        if (block_ != nullptr && size() < own_pages_bytes_min) {
-            *this = Bytes(**this);
+    // Replaces them by a copy, unless that needs an allocation of more than `allocation_bytes_max`.
+    // Returns how many bytes it has copied.
+    std::size_t relocate(std::size_t allocation_bytes_max) {
+        if (block_ == nullptr || sizeof(Block) + size() > allocation_bytes_max) {
+            return 0;
         }
+        *this = Bytes(**this);
+        return size();
     }
 
     std::string_view or_empty() const { return block_ == nullptr ? std::string_view() : **this; }

@@ -38,12 +38,14 @@ void Past::clear() {
     next_ = 0;
 }
 
-void Past::relocate() {
+std::size_t Past::relocate(std::size_t allocation_bytes_max) {
     ring_ = std::vector<PastValue>(ring_);
+    std::size_t copied_bytes = 0;
     for (PastValue& version : ring_) {
-        version.bytes.relocate();
-        version.lease.relocate();
+        copied_bytes += version.bytes.relocate(allocation_bytes_max) +
+                        version.lease.relocate(allocation_bytes_max);
     }
+    return copied_bytes;
 }
 
 std::int64_t EarlierVersions::remember(const Context& context, PastValue old, Past& past) {

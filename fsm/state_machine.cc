@@ -237,18 +237,21 @@ std::unique_ptr<Stored> StateMachine::extract(const Stored& stored) {
     return extracted;
 }
 
-std::string StateMachine::relocate(std::string_view after, std::size_t count) {
+std::string StateMachine::relocate(std::string_view after, std::size_t count,
+                                   std::size_t allocation_bytes_max) {
+    constexpr std::size_t bytes_per_value = std::size_t{16} << 10U;
     std::string last(after);
-    for (; count > 0; --count) {
+    for (std::size_t counted = 0; counted < count; ++counted) {
         const StoredValues::Iterator next = values_.upper_bound(last);
         if (next == values_.end()) {
             return {};
         }
         last = next->name();
         StoredValue value = extract(*next)->take();
-        value.bytes.relocate();
-        value.lease.relocate();
-        value.past.relocate();
+        const std::size_t copied_bytes = value.bytes.relocate(allocation_bytes_max) +
+                                         value.lease.relocate(allocation_bytes_max) +
+                                         value.past.relocate(allocation_bytes_max);
+        counted += copied_bytes / bytes_per_value;
         track(values_.insert(last, std::move(value)));
     }
     return last;

@@ -150,7 +150,9 @@ class StateMachine : public StateSummary {
 
     // Copies the next `count` values after the name `after` to new memory, so that the allocator
     // can close its holes. Changes nothing else. Returns the next `after`; empty: that was all.
-    std::string relocate(std::string_view after, std::size_t count);
+    // A large value counts as several. Allocations above `allocation_bytes_max` stay in place.
+    std::string relocate(std::string_view after, std::size_t count,
+                         std::size_t allocation_bytes_max);
 
     // Hash of the whole state. O(n).
     std::uint64_t digest() const;

@@ -139,8 +139,8 @@ class Past {
     // There is one.
     PastValue take_oldest();
     void clear();
-    // See StateMachine::relocate().
-    void relocate();
+    // See StateMachine::relocate(). Returns how many bytes it has copied.
+    std::size_t relocate(std::size_t allocation_bytes_max);
     std::size_t size() const { return ring_.size(); }
     // 0: the newest.
     const PastValue& at(std::size_t age) const {

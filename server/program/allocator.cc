@@ -4,8 +4,10 @@
 #include <cstddef>
 #include <cstdio>
 #include <cstdlib>
+#include <string>
 
 #include <pthread.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
 
 #include "server/base/machine.h"
@@ -66,9 +68,13 @@ bool has_jemalloc() {
     return mallctl != nullptr;
 }
 
-// What one thread frees, others can't use until it is returned. A small machine can't wait a second
-// for that. And a value of 16 KiB gets 24 KiB, whose unused end costs nothing only on fresh pages.
 void fit_allocator_to_machine() {
+    // One byte in use would keep a huge page in memory: 2 MiB, or 512 MiB on some arm64 kernels.
+    // Only emulators and sandboxes refuse this call, and a node runs there all the same.
+    ::prctl(PR_SET_THP_DISABLE, 1UL, 0UL, 0UL, 0UL);
+
+    // What one thread frees, others can't use until it is returned. A small machine can't wait a
+    // second for that. And the unused end of a large allocation costs nothing only on fresh pages.
     constexpr std::uint64_t ample_bytes = std::uint64_t{4} << 30U;
     if (!has_jemalloc() || usable_memory_bytes() >= ample_bytes) {
         return;
@@ -107,6 +113,18 @@ std::uint64_t heap_holes_bytes() {
                           mallctl("stats.active", &active, &size, nullptr, 0) == 0 &&
                           mallctl("stats.allocated", &allocated, &size, nullptr, 0) == 0;
     return is_known ? active - std::min(active, allocated) : 0;
+}
+
+std::size_t slab_item_bytes_max() {
+    unsigned bins = 0;
+    std::size_t size = sizeof bins;
+    if (!has_jemalloc() || mallctl("arenas.nbins", &bins, &size, nullptr, 0) != 0) {
+        return 0;
+    }
+    const std::string largest = "arenas.bin." + std::to_string(bins - 1) + ".size";
+    std::size_t bytes = 0;
+    size = sizeof bytes;
+    return mallctl(largest.c_str(), &bytes, &size, nullptr, 0) == 0 ? bytes : 0;
 }
 
 bool use_thread_cache(bool is_used) {

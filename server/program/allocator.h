@@ -3,14 +3,15 @@
 // For any thread. With another allocator, such as a sanitizer's, these functions change nothing.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 
 namespace cairn::server {
 
 bool has_jemalloc();
 
-// On a small machine, makes freed memory return to the system at once. Call it before any other
-// thread starts.
+// Turns off transparent huge pages for the process. On a small machine, it also makes freed memory
+// return to the system at once. Call it before any other thread starts.
 void fit_allocator_to_machine();
 
 // Makes the calling thread allocate from the main thread's pages, so that each can fill the holes
@@ -22,6 +23,10 @@ void purge_heap();
 
 // The unused part of the pages that are in use. 0 if the allocator has no statistics.
 std::uint64_t heap_holes_bytes();
+
+// The size of the largest allocations that share their pages with others: 14 KiB if jemalloc was
+// built for pages of 4 KiB, and 224 KiB with 64 KiB, as in Debian for arm64. 0 without jemalloc.
+std::size_t slab_item_bytes_max();
 
 // Turns the calling thread's cache of freed objects on or off. Returns whether it was on.
 bool use_thread_cache(bool is_used);

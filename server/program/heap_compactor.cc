@@ -51,7 +51,9 @@ void HeapCompactor::relocate_some() {
     // The cache would put each value into the hole that the one before it has left.
     const bool had_cache = use_thread_cache(false);
     const std::optional<std::string> reached =
-        replica != nullptr ? replica->relocate_values(relocated_up_to_, relocated_per_turn) : "";
+        replica != nullptr
+            ? replica->relocate_values(relocated_up_to_, relocated_per_turn, slab_item_bytes_max())
+            : "";
     use_thread_cache(had_cache);
     // Waiting for data that is away would let one store keep the holes of all others.
     has_skipped_ = has_skipped_ || !reached;

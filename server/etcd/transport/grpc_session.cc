@@ -268,7 +268,8 @@ void GrpcSession::drain() {
 // An entry of the client's header table takes about four times its nominal size.
 std::size_t GrpcSession::buffer_bytes() const {
     return 4 * nghttp2_session_get_hd_inflate_dynamic_table_size(http2_.get()) +
-           header_block_bytes_ + without(output_.capacity(), output_charge_.bytes());
+           header_block_bytes_ + without(output_.capacity(), output_charge_.bytes()) +
+           Http2Memory::large_page_bytes();
 }
 
 void GrpcSession::trim() {

@@ -50,9 +50,14 @@ void Http2Memory::trim() {
     }
 }
 
+std::size_t Http2Memory::large_page_bytes() {
+    return std::min(memory_page_bytes(), frame_buffer_bytes) - 4096;
+}
+
 void* Http2Memory::resize(void* block, std::size_t bytes, void* self) {
     Http2Memory& memory = *static_cast<Http2Memory*>(self);
-    if (memory.is_creating_ && block == nullptr && bytes == frame_buffer_bytes) {
+    if (memory.is_creating_ && block == nullptr && bytes == frame_buffer_bytes &&
+        memory_page_bytes() <= bytes) {
         memory.frame_ = allocate_pages(bytes);
         return_pages(memory.frame_);  // most frames touch only the first page
         return memory.frame_.data();

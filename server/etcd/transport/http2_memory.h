@@ -1,6 +1,6 @@
 // The allocator of one libnghttp2 session. The library keeps a buffer of 16 KiB for the frame that
 // it sends, and some versions a table of 4 KiB for streams. These get pages of their own, which an
-// idle connection returns to the kernel.
+// idle connection returns to the kernel, unless one page is larger than they are.
 //
 // For one thread. It outlives its session.
 #pragma once
@@ -19,6 +19,8 @@ class Http2Memory {
                     void* user, const nghttp2_option* options);
     // Only while nghttp2_session_want_write() is false, and not within a callback.
     void trim();
+    // How much more a session needs on this kernel than on one with pages of 4 KiB.
+    static std::size_t large_page_bytes();
 
  private:
     // Like realloc(3), calloc(3) and free(3).

@@ -190,16 +190,15 @@ def test_millions_of_small_values_in_2_gib(make_cluster):
     with_small_values(Machines(make_cluster, LARGE), ttl="1h")
 
 
-@nightly
-def test_values_that_leave_holes_in_the_memory(make_cluster):
+def with_holes(make_cluster, sizes):
     """An allocator keeps objects of a size together. One in sixteen stays, and the next size can't use the rest."""
     machines = Machines(lambda **options: make_cluster(size=1, **options), SMALL)
     client = machines.nodes[0].client()
-    for size in (3500, 2500, 1750, 1250, 7000, 5000, 870, 620, 2000, 1000, 3000, 1500, 430):
-        value = "x" * size
+    for size in sizes:
+        value, count = "x" * size, min(900_000 // size, 128)
         for batch in itertools.count():
-            puts = [{"put": {"name": f"{'gone' if i % 16 else 'kept'}/{size}/{batch // 64}/{batch}/{i}", "value": value}}
-                    for i in range(128)]
+            puts = [{"put": {"name": f"{'gone' if i % 16 else 'kept'}/{size}/{batch // 64}/{i}", "value": value}}
+                    for i in range(batch * count, (batch + 1) * count)]
             if (status := client.request("POST", "/v1/txn", json.dumps({"operations": puts}), JSON).status) != 200:
                 break
         assert status == 507
@@ -207,6 +206,23 @@ def test_values_that_leave_holes_in_the_memory(make_cluster):
             assert client.request("DELETE", f"/v1/values?prefix=gone/{size}/{part}/").status == 200
         machines.check(f"after values of {size} bytes")
     print(f"    at most {machines.peak_bytes >> 20} MiB")
+
+
+@nightly
+def test_values_that_leave_holes_in_the_memory(make_cluster):
+    with_holes(make_cluster, (3500, 2500, 1750, 1250, 7000, 5000, 870, 620, 2000, 1000, 3000, 1500, 430))
+
+
+@nightly
+def test_values_that_leave_holes_in_large_pages(make_cluster):
+    """These share pages only if the allocator's pages have 64 KiB, as in Debian's jemalloc for arm64."""
+    with_holes(make_cluster, (20_000, 24_000, 28_000, 40_000, 48_000, 56_000, 80_000, 95_000, 110_000, 160_000, 225_000))
+
+
+def test_a_node_refuses_transparent_huge_pages(cluster):
+    """One byte in use would keep a whole huge page in memory."""
+    with open(f"/proc/{cluster.nodes[0].process.pid}/status", encoding="ascii") as file:
+        assert "THP_enabled:\t1\n" not in file.readlines()
 
 
 def test_a_full_node_goes_on_and_restarts(make_cluster):

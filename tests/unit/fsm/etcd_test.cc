@@ -372,7 +372,7 @@ TEST_CASE("etcd: a token with max_bytes can't fill the store with leases") {
     CHECK(teams.send(limited.id, grant_command(2, 100)) == Status::ok);
     CHECK(teams.send(limited.id, grant_command(3)) == Status::grant_full);
     CHECK(teams.send(team, grant_command(3)) == Status::ok);
-    teams.machine.relocate({}, 10);
+    teams.machine.relocate({}, 10, SIZE_MAX);
     teams.reload();
     CHECK(teams.send(limited.id, grant_command(4)) == Status::grant_full);
     CHECK(teams.send(limited.id, revoke_command(2)) == Status::ok);

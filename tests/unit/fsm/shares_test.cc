@@ -255,7 +255,7 @@ TEST_CASE("shares: a node that starts from a snapshot, or moves its values, forg
         std::string relocated_up_to;
         for (const std::string& command : commands) {
             restarted.apply(command);
-            relocated_up_to = restarted.machine.relocate(relocated_up_to, 3);
+            relocated_up_to = restarted.machine.relocate(relocated_up_to, 3, SIZE_MAX);
         }
         REQUIRE(restarted.machine.digest() == live.machine.digest());
         REQUIRE(restarted.machine.sizes().versions_bytes == live.machine.sizes().versions_bytes);

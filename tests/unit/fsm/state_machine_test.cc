@@ -5,6 +5,7 @@
 #include <limits>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -497,4 +498,25 @@ TEST_CASE("state machine: every part of the state is in the digest") {
     }
     std::sort(digests.begin(), digests.end());
     CHECK(std::adjacent_find(digests.begin(), digests.end()) == digests.end());
+}
+
+TEST_CASE("relocation: it copies the values that share pages, and a few large ones in each step") {
+    constexpr std::size_t value_bytes = 40'000;
+    Machine one;
+    for (const char* name : {"a", "b", "c"}) {
+        one.set(name, std::string(value_bytes, 'x'));
+    }
+    const auto bytes_of = [&](std::string_view name) { return one.machine.get(name)->bytes; };
+    const Bytes first = bytes_of("a");
+    const Bytes second = bytes_of("b");
+    const std::uint64_t digest = one.machine.digest();
+
+    // With its header, the value needs a little more than its size.
+    CHECK(one.machine.relocate("", 4, value_bytes).empty());
+    CHECK(static_cast<const void*>(bytes_of("a").data()) == first.data());
+
+    CHECK(one.machine.relocate("", 3, 2 * value_bytes) == "a");
+    CHECK(static_cast<const void*>(bytes_of("a").data()) != first.data());
+    CHECK(static_cast<const void*>(bytes_of("b").data()) == second.data());
+    CHECK(one.machine.digest() == digest);
 }
