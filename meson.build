@@ -9,6 +9,8 @@ project(
     'warning_level=3',
     'b_ndebug=false',
     'default_library=static',
+    'b_staticpic=false',
+    'b_pie=true',
     # Several files are compiled as one: a third of the time, because each reads the same headers.
     # So names are unique within raft, fsm and server, also those in anonymous namespaces.
     'unity=on',
@@ -34,6 +36,7 @@ add_project_arguments(
     '-Wimplicit-fallthrough',
     '-Wunused',
     '-Wno-missing-designated-field-initializers',
+    '-Wno-pass-failed',  # loops that libstdc++ wants unrolled, in code that is optimized for size
     '-fno-strict-aliasing',
   ),
   language: 'cpp',
@@ -61,9 +64,13 @@ if get_option('b_sanitize').contains('undefined')
 endif
 
 # Most of the time of an optimized build goes into templates, which every unit instantiates and optimizes again. So a
-# release compiles each library as one unit. Other builds keep small units, which are faster after a change.
+# release compiles each library as one unit, unless there are cores for more (-Dsplit_units). Other builds keep small
+# units, which are faster after a change.
 is_release = get_option('buildtype') == 'release'
-as_one_unit = is_release ? ['unity_size=1000'] : []
+# -O3 only makes the program larger, and slower to compile.
+optimization = get_option('optimization') == '3' ? ['optimization=2'] : []
+as_one_unit = optimization + (is_release ? ['unity_size=1000'] : [])
+pch_arguments = compiler.get_supported_arguments('-fpch-instantiate-templates')
 
 root_include = include_directories('.')
 
@@ -76,7 +83,13 @@ cli11 = dependency('CLI11', include_type: 'system')
 # Its pkg-config file links a shared library, which servers would need; the header alone is enough.
 compiler.has_header('toml++/toml.h', required: true)
 openssl = dependency('openssl', version: '>=3.0', include_type: 'system')
-boost_headers = dependency('boost', version: '>=1.81', include_type: 'system')
+# Meson looks for Boost only in the usual places, and the compiler may know another, as in a conda environment.
+boost_headers = dependency('boost', version: '>=1.81', include_type: 'system', required: false)
+if not boost_headers.found()
+  boost_version = '#include <boost/version.hpp>\nstatic_assert(BOOST_VERSION >= 108100);'
+  assert(compiler.compiles(boost_version), 'The headers of Boost 1.81 or newer were not found; install them, or set BOOST_ROOT.')
+  boost_headers = declare_dependency()
+endif
 
 # The program needs only glibc and OpenSSL, which servers update themselves; all other libraries are linked in.
 # With sanitizers, or if one of them can't be linked in, they are all shared: a process must have one C++ runtime.
@@ -100,7 +113,7 @@ if is_self_contained
     'spdlog',
     'raft/base/spdlog_source.cc',
     dependencies: spdlog_headers,
-    override_options: ['unity=off'] + (get_option('optimization') == '3' ? ['optimization=2'] : []),
+    override_options: ['unity=off'] + (is_release ? ['optimization=s'] : []),
   )
   spdlog = declare_dependency(link_with: spdlog_library, dependencies: [spdlog_headers, threads])
 endif
@@ -108,10 +121,11 @@ endif
 # Faster than glibc's allocator, without its pauses and its 8 bytes per allocation. Sanitizers bring their own.
 jemalloc = declare_dependency()
 if not has_sanitizer
-  jemalloc = declare_dependency(
-    dependencies: dependency('jemalloc', static: is_self_contained),
-    link_args: '-Wl,--undefined=mallctl',
-  )
+  jemalloc = dependency('jemalloc', static: is_self_contained, required: false)
+  if not jemalloc.found()
+    jemalloc = compiler.find_library('jemalloc')  # not every package has a file for pkg-config
+  endif
+  jemalloc = declare_dependency(dependencies: jemalloc, link_args: '-Wl,--undefined=mallctl')
 endif
 
 # Asio and Beast are compiled once each (raft/peers/asio_source.cc, server/connections/beast_source.cc).

@@ -14,9 +14,10 @@ namespace cairn::fsm {
 template <class Message, std::size_t InlineBytes>
 class ArenaMessage {
  public:
+    // Arena::Create() tells a message about its arena only since protobuf 26; New() always does.
     ArenaMessage()
         : arena_(block_.data(), block_.size()),
-          message_(google::protobuf::Arena::CreateMessage<Message>(&arena_)) {}
+          message_(Message::default_instance().New(&arena_)) {}
 
     Message& get() { return *message_; }
 

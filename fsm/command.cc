@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <tuple>
 #include <utility>
 
 #include <google/protobuf/duration.pb.h>
@@ -9,6 +10,7 @@
 
 #include "cairn/server/v1/command.pb.h"
 #include "fsm/etcd/txn.h"
+#include "fsm/serialize.h"
 #include "fsm/state_machine.h"
 #include "fsm/text.h"
 #include "fsm/user_command.h"
@@ -78,7 +80,7 @@ void append_command(std::string_view name, bool create_only, const Idempotency& 
         last.set_create_only(create_only);
         last.set_idempotency_key(idempotency.key.data(), idempotency.key.size());
         last.set_idempotency_fingerprint(idempotency.fingerprint);
-        last.AppendToString(&tail);
+        append_serialized(last, tail);
     }
     const std::size_t size =
         string_bytes(name) + header_bytes(input_bytes) + input_bytes + tail.size();
@@ -109,7 +111,7 @@ void append_write(int field, std::string_view name, std::string_view value,
         append_header(field, size, out);
         append_string(Input::kValueFieldNumber, value, out);
         if (rest_bytes != 0) {
-            input.AppendToString(&out);
+            append_serialized(input, out);
         }
     };
     append_command(name, create_only, idempotency, header_bytes(size) + size, append_input, out);
@@ -175,7 +177,7 @@ void encode_transaction(const server::v1::Transaction& transaction, std::string&
     *message.mutable_transaction() = transaction;
     message.set_idempotency_key(idempotency.key.data(), idempotency.key.size());
     message.set_idempotency_fingerprint(idempotency.fingerprint);
-    command.AppendToString(&out);
+    append_serialized(command, out);
 }
 
 void encode_clock(std::optional<std::int64_t> utc_offset_ns, std::string& out,
@@ -187,19 +189,19 @@ void encode_clock(std::optional<std::int64_t> utc_offset_ns, std::string& out,
         clock.set_cause(is_after_outage ? server::v1::ClockStep::OUTAGE
                                         : server::v1::ClockStep::CHANGE);
     }
-    command.AppendToString(&out);
+    append_serialized(command, out);
 }
 
 void encode_forget(Index index, std::string& out) {
     server::v1::Command command;
     command.set_forget(index);
-    command.AppendToString(&out);
+    append_serialized(command, out);
 }
 
 void encode_version(Version version, std::string& out) {
     server::v1::Command command;
     command.mutable_version()->set_version(version);
-    command.AppendToString(&out);
+    append_serialized(command, out);
 }
 
 void encode_version(Version version, const Limits& limits, const StateSummary& machine,
@@ -221,7 +223,7 @@ void encode_version(Version version, const Limits& limits, const StateSummary& m
             message.add_revoked_tokens(id);
         }
     }
-    command.AppendToString(&out);
+    append_serialized(command, out);
 }
 
 void encode_create_tokens(std::span<const Token> tokens, std::string& out) {
@@ -229,20 +231,20 @@ void encode_create_tokens(std::span<const Token> tokens, std::string& out) {
     for (const Token& token : tokens) {
         encode_token(token, *command.mutable_tokens()->add_create());
     }
-    command.AppendToString(&out);
+    append_serialized(command, out);
 }
 
 void encode_revoke_token(TokenId id, std::string& out) {
     server::v1::Command command;
     command.mutable_tokens()->set_revoke(id);
-    command.AppendToString(&out);
+    append_serialized(command, out);
 }
 
 void encode_operator_token(const Token& token, std::string& out) {
     server::v1::Command command;
     encode_token(token, *command.mutable_tokens()->add_create());
     command.mutable_tokens()->set_by_operator(true);
-    command.AppendToString(&out);
+    append_serialized(command, out);
 }
 
 std::optional<PlainSet> read_plain_set(std::string_view command) {
@@ -257,7 +259,7 @@ std::optional<PlainSet> read_plain_set(std::string_view command) {
     command.remove_prefix(*size);
     constexpr char sender_tag = Command::kSenderFieldNumber << 3 | 1;  // see append_sender()
     if (command.size() == 1 + sizeof set.sender && command.front() == sender_tag) {
-        google::protobuf::io::CodedInputStream::ReadLittleEndian64FromArray(
+        std::ignore = google::protobuf::io::CodedInputStream::ReadLittleEndian64FromArray(
             reinterpret_cast<const std::uint8_t*>(command.data() + 1), &set.sender);
     } else if (!command.empty()) {
         return std::nullopt;
@@ -280,7 +282,7 @@ std::optional<PlainSet> read_plain_set(std::string_view command) {
 void append_sender(TokenId sender, std::string& command) {
     server::v1::Command last;
     last.set_sender(sender);
-    last.AppendToString(&command);
+    append_serialized(last, command);
 }
 
 void append_administrator(std::string_view token_name, std::string& command) {
@@ -290,7 +292,7 @@ void append_administrator(std::string_view token_name, std::string& command) {
 void append_cluster_full(std::string& command) {
     server::v1::Command last;
     last.set_is_cluster_full(true);
-    last.AppendToString(&command);
+    append_serialized(last, command);
 }
 
 bool is_etcd_command(std::string_view command) {

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <tuple>
 
 #include <google/protobuf/io/coded_stream.h>
 
@@ -240,7 +241,7 @@ TokenId sender_of(std::string_view command) {
     const std::string_view bytes = find_field(command, Command::kSenderFieldNumber).bytes;
     TokenId sender = 0;
     if (bytes.size() == sizeof sender) {
-        google::protobuf::io::CodedInputStream::ReadLittleEndian64FromArray(
+        std::ignore = google::protobuf::io::CodedInputStream::ReadLittleEndian64FromArray(
             reinterpret_cast<const std::uint8_t*>(bytes.data()), &sender);
     }
     return sender;

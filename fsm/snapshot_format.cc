@@ -7,6 +7,7 @@
 
 #include "cairn/server/v1/command.pb.h"
 #include "fsm/invariant.h"
+#include "fsm/serialize.h"
 #include "fsm/state_machine.h"
 #include "fsm/text.h"
 
@@ -113,7 +114,7 @@ std::string fields_record(const server::v1::SnapshotFields& fields) {
     std::string record;
     if (const std::size_t bytes = fields.ByteSizeLong(); bytes > 0) {
         append<1, 2>(record, fields_tag, bytes);
-        fields.AppendToString(&record);
+        append_serialized(fields, record);
     }
     return record;
 }

@@ -21,25 +21,17 @@ foreach generated : proto_generated
   proto_headers += generated[1]
 endforeach
 
-proto_sources = proto_generated
-if is_release
-  proto_sources = proto_headers + custom_target(
-    input: proto_generated,
-    output: 'all.pb.cc',
-    command: [find_program('join_sources'), '@INPUT@'],
-    capture: true,
-  )
-endif
-
 # Generated code's warnings are its generator's business.
 proto_library = static_library(
   'cairn_proto',
-  proto_sources,
-  include_directories: is_release ? include_directories('.', '..') : include_directories('.'),
+  proto_generated,
+  include_directories: include_directories('.'),
+  cpp_pch: 'pch/precompiled.h',
   # Protobuf's debug checks run for every field, and keep its parser from being inlined.
-  cpp_args: is_release ? ['-DNDEBUG'] : [],
+  cpp_args: pch_arguments + (is_release ? ['-DNDEBUG'] : []),
   dependencies: protobuf,
-  override_options: ['warning_level=0', 'werror=false', 'unity=off'],
+  # Each source has private names that the others have too, so they can't be compiled as one.
+  override_options: optimization + ['warning_level=0', 'werror=false', 'unity=off'],
 )
 
 proto = declare_dependency(

@@ -24,6 +24,7 @@ base_sources = files(
   'base/rfc3339.cc',
   'base/shell_word.cc',
   'base/token_text.cc',
+  'base/worker.cc',
 )
 
 # what the program can be told, and from where
@@ -338,6 +339,7 @@ version_library = static_library(
 dashboard_library = static_library(
   'cairn_dashboard',
   dashboard_source,
+  cpp_args: '-Wno-overlength-strings',
   include_directories: root_include,
   implicit_include_directories: false,
 )
@@ -345,73 +347,58 @@ dashboard_library = static_library(
 library_options = {
   'include_directories': root_include,
   'implicit_include_directories': false,
+  'cpp_pch': 'base/precompiled.h',
+  'cpp_args': pch_arguments,
   'dependencies': [boost_asio, openssl, nghttp2, libyaml, proto, nlohmann_json, cli11, spdlog],
 }
-# -O3 only makes it larger and slower to compile.
-optimization = get_option('optimization') == '3' ? ['optimization=2'] : []
-if is_release
-  # What reads options, waits for a cluster or talks to people is optimized for size, which compiles much faster.
-  # Only these files of it are busy: they run a node, parse text for the client, or import etcd's keys.
-  busy_names = ['allocator.cc', 'app.cc', 'heap_compactor.cc', 'node_data.cc', 'raft_thread.cc']
-  busy_names += ['decoding.cc', 'json_reader.cc', 'text.cc']
-  busy_names += ['etcd_import.cc', 'etcd_key_batch.cc', 'etcd_snapshot_reader.cc']
-  busy_sources = []
-  command_sources = []
-  foreach source : settings_sources + backup_sources + tools_sources + client_sources + program_sources
-    if import('fs').name(source) in busy_names
-      busy_sources += source
-    else
-      command_sources += source
-    endif
-  endforeach
 
-  # Three units, each with files that use the same templates.
-  fast_libraries = [
-    static_library(
-      'cairn_gateway',
-      connection_sources + gateway_sources + etcd_transport_sources,
-      override_options: as_one_unit + optimization,
-      kwargs: library_options,
-    ),
-    static_library(
-      'cairn_node',
-      base_sources + node_sources + observe_sources + budget_sources + etcd_method_sources + service_sources + busy_sources,
-      openapi_source,
-      override_options: as_one_unit + optimization,
-      kwargs: library_options,
-    ),
-  ]
-  last_library = static_library(
-    'cairn_commands',
-    command_sources,
-    override_options: as_one_unit + 'optimization=s',
-    kwargs: library_options,
-  )
-else
-  fast_libraries = []
-  last_library = static_library(
-    'cairn_server',
-    base_sources
-    + settings_sources
-    + node_sources
-    + observe_sources
-    + etcd_method_sources
-    + budget_sources
-    + service_sources
-    + connection_sources
-    + gateway_sources
-    + etcd_transport_sources
-    + backup_sources
-    + tools_sources
-    + client_sources
-    + program_sources
-    + openapi_source,
-    cpp_pch: 'base/precompiled.h',
-    cpp_args: compiler.get_supported_arguments('-fpch-instantiate-templates'),
-    override_options: optimization,
-    kwargs: library_options,
-  )
-endif
+# What reads options, waits for a cluster or talks to people is optimized for size, which compiles faster.
+# Only these files of it are busy: they run a node, parse text for the client, or import etcd's keys.
+busy_names = ['allocator.cc', 'app.cc', 'heap_compactor.cc', 'node_data.cc', 'raft_thread.cc']
+busy_names += ['decoding.cc', 'json_reader.cc', 'text.cc']
+busy_names += ['etcd_import.cc', 'etcd_key_batch.cc', 'etcd_snapshot_reader.cc']
+busy_sources = []
+command_sources = []
+foreach source : settings_sources + backup_sources + tools_sources + client_sources + program_sources
+  if import('fs').name(source) in busy_names
+    busy_sources += source
+  else
+    command_sources += source
+  endif
+endforeach
+
+# Each library has files that use the same templates. On two cores, the first takes about as long as the other two.
+# `split_size` is the number of files in a unit with -Dsplit_units. It is a multiple of the size of small units, so each
+# unit begins where tests/small_units has shown that a file includes what it uses.
+parts = {
+  'gateway': {
+    'sources': [
+      connection_sources,
+      gateway_sources,
+      etcd_transport_sources,
+      etcd_method_sources,
+      service_sources,
+      budget_sources,
+      observe_sources,
+      base_sources,
+      busy_sources,
+    ],
+    'split_size': 16,
+  },
+  'node': {'sources': [node_sources, openapi_source], 'split_size': 24},
+  'commands': {'sources': command_sources, 'split_size': 40},
+}
+libraries = []
+foreach name, part : parts
+  options = optimization
+  if is_release
+    options = name == 'commands' ? ['optimization=s'] : optimization
+    options += 'unity_size=@0@'.format(get_option('split_units') ? part['split_size'] : 1000)
+  endif
+  libraries += static_library('cairn_' + name, part['sources'], override_options: options, kwargs: library_options)
+endforeach
+fast_libraries = [libraries[0], libraries[1]]
+last_library = libraries[2]
 
 # Of a template that several units instantiate, the linker keeps the first copy. That must be one optimized for speed, so
 # the commands come last, and the program takes the others before anything asks for them.
@@ -424,6 +411,7 @@ server = declare_dependency(
 executable(
   'cairn',
   'program/main.cc',
+  is_self_contained ? ['program/old_glibc.cc'] : [],
   link_whole: fast_libraries,
   dependencies: [jemalloc, cpp_runtime, server],
   install: true,

@@ -224,7 +224,7 @@ if get_option('unity') == 'on' and get_option('optimization') not in ['plain', '
 endif
 
 # With fast asserts, an exception in a CHECK fails and ends the test case.
-test_arguments = ['-DDOCTEST_CONFIG_SUPER_FAST_ASSERTS', compiler.get_supported_arguments('-fpch-instantiate-templates')]
+test_arguments = ['-DDOCTEST_CONFIG_SUPER_FAST_ASSERTS', pch_arguments]
 
 busy_core_tests = static_library(
   'busy_core_tests',

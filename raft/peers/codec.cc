@@ -478,8 +478,9 @@ EncodeOutcome FrameEncoder::encode(const Message& message, Outbox& outbox) {
     FrameWriter writer(outbox, FrameType::raft, header.group, body_bytes);
     put_little_endian(writer.extend(sizeof(std::uint32_t)),
                       static_cast<std::uint32_t>(message_bytes));
-    wire.SerializeWithCachedSizesToArray(
-        reinterpret_cast<std::uint8_t*>(writer.extend(message_bytes)));
+    auto* const begin = reinterpret_cast<std::uint8_t*>(writer.extend(message_bytes));
+    const std::uint8_t* const end = wire.SerializeWithCachedSizesToArray(begin);
+    RAFT_ASSERT(end == begin + message_bytes);
     if (append != nullptr) {
         for (const Entry& entry : append->entries) {
             put_little_endian(writer.extend(entry_header_bytes),

@@ -9,6 +9,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "fsm/serialize.h"
 #include "raft/base/crc32c.h"
 #include "raft/core/little_endian.h"
 #include "raft/disk/snapshot_reader.h"
@@ -122,7 +123,7 @@ bool is_valid_part(const v1::HistoryPart& part) {
 
 std::string encode_changes(const v1::HistoryPart& part) {
     std::string bytes(sizeof(std::uint32_t), '\0');
-    part.AppendToString(&bytes);
+    fsm::append_serialized(part, bytes);
     raft::put_little_endian(bytes.data(),
                             raft::crc32c(std::string_view(bytes).substr(sizeof(std::uint32_t))));
     return bytes;

@@ -6,12 +6,11 @@
 #pragma once
 
 #include <cstddef>
-#include <exception>
+#include <functional>
 #include <optional>
 #include <type_traits>
 #include <utility>
 
-#include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/thread_pool.hpp>
 
 #include "server/base/coroutine.h"
@@ -34,7 +33,8 @@ class Worker {
             co_return work();
         }
         std::optional<std::invoke_result_t<Work&>> result;
-        co_await hand_over([&] { result.emplace(work()); });
+        const auto keep_result = [&] { result.emplace(work()); };
+        co_await hand_over(keep_result);
         co_return std::move(*result);
     }
 
@@ -46,34 +46,9 @@ class Worker {
     }
 
  private:
-    // Completes on the event loop, with the exception that `work` threw, if any.
-    template <class Work>
-    auto hand_over(Work work) {
-        return net::async_initiate<const net::deferred_t, void(std::exception_ptr)>(
-            [this](auto handler, Work started) {
-                this->start(std::move(started), std::move(handler));
-            },
-            net::deferred, std::move(work));
-    }
-
-    template <class Work, class Handler>
-    void start(Work work, Handler handler) {
-        if (!thread_) {
-            thread_.emplace(1);
-        }
-        net::post(*thread_, [loop = net::make_work_guard(executor_), work = std::move(work),
-                             handler = std::move(handler)]() mutable {
-            std::exception_ptr exception;
-            try {
-                work();
-            } catch (...) {
-                exception = std::current_exception();
-            }
-            net::post(loop.get_executor(), [exception, handler = std::move(handler)]() mutable {
-                std::move(handler)(exception);
-            });
-        });
-    }
+    // Resumes on the event loop, and throws what `work` threw. It is no template, because each
+    // copy of Asio's machinery takes half a second to compile.
+    Awaitable<void> hand_over(std::function<void()> work);
 
     Executor executor_;
     std::optional<net::thread_pool> thread_;  // once it is needed

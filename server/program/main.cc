@@ -1,7 +1,6 @@
 // The program: reads the command line and does what it says.
 
 #include <csignal>
-#include <cstdint>
 #include <cstdio>
 #include <cstdlib>
 #include <string>
@@ -14,12 +13,6 @@
 #include "server/program/app.h"
 #include "server/program/command_line.h"
 #include "server/tools/rclone.h"
-
-// Replaces glibc's, which std::random_device in Beast refers to and which needs glibc 2.36. Without
-// it, the program also runs with glibc 2.35.
-extern "C" std::uint32_t arc4random() noexcept {
-    return static_cast<std::uint32_t>(cairn::server::random_number());
-}
 
 int main(int argc, char** argv) {
     using cairn::server::CommandLineResult;

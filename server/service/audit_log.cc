@@ -45,7 +45,7 @@ void append_audit_name(std::string_view name, std::size_t bytes_max, std::string
 }  // namespace
 
 std::string audit_text(const AuditLine& line) {
-    constexpr std::size_t method_bytes_max = 32;
+    constexpr std::size_t audited_method_bytes_max = 32;
     std::string text = "{\"time\":\"";
     append_rfc3339(line.utc_ns, text);
     text += '"';
@@ -57,7 +57,7 @@ std::string audit_text(const AuditLine& line) {
         append_audit_member("token_name", line.token_name, text);
     }
     append_audit_member("address", line.remote, text);
-    append_audit_member("method", line.method.substr(0, method_bytes_max), text);
+    append_audit_member("method", line.method.substr(0, audited_method_bytes_max), text);
     append_audit_member("route", line.route, text);
     append_audit_name(line.name, line.name_bytes_max, text);
     std::string_view before = ",\"operations\":[";

@@ -157,8 +157,8 @@ const fsm::Event* Subscription::peek() {
     if (!prepare()) {
         return nullptr;
     }
-    if (!caught_up().empty()) {
-        return &std::get<fsm::Event>(caught_up().front().content);
+    if (const auto waiting = caught_up(); !waiting.empty()) {
+        return &std::get<fsm::Event>(waiting.data()->content);
     }
     const Topic::Entry* const next = next_in_topic();
     return next != nullptr ? &next->queued->event : nullptr;

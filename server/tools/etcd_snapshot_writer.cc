@@ -6,6 +6,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "fsm/name_range.h"
+#include "fsm/serialize.h"
 #include "mvccpb/kv.pb.h"
 #include "server/backup/file_sha256.h"
 #include "server/base/backup_trailer.h"
@@ -156,7 +157,7 @@ void EtcdSnapshotWriter::write_leases() {
         fields.AddVarint(1, id);
         fields.AddVarint(2, static_cast<std::uint64_t>(ttl_s));
         std::string message;
-        fields.SerializeToString(&message);
+        fsm::serialize_into(fields, message);
         database_.add(encode_etcd_number(id), std::move(message));
     }
     database_.end_bucket("lease");

@@ -8,6 +8,7 @@
 
 #include "fsm/etcd/range_scan.h"
 #include "fsm/etcd/txn.h"
+#include "fsm/serialize.h"
 #include "fsm/wire_format.h"
 #include "server/etcd/methods/key_value.h"
 #include "server/etcd/methods/method_support.h"
@@ -163,7 +164,7 @@ Reply reply_to_write(const Call& call, const Result<EtcdWritten>& written) {
     Reply reply;
     reply.message.reserve(append_field_head(header_number, header_bytes, nullptr) + fields.size());
     append_field_head(header_number, header_bytes, &reply.message);
-    header.AppendToString(&reply.message);
+    fsm::append_serialized(header, reply.message);
     reply.message += fields;
     return reply;
 }

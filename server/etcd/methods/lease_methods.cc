@@ -3,6 +3,7 @@
 #include <utility>
 #include <vector>
 
+#include "fsm/serialize.h"
 #include "server/base/random_number.h"
 #include "server/etcd/methods/method_support.h"
 
@@ -92,7 +93,7 @@ Awaitable<Reply> list_leases(Call& call, std::string_view bytes) {
         one.add_leases();
         for (const ListLeases::Lease& lease : leases) {
             one.mutable_leases(0)->set_id(lease.id);
-            one.AppendToString(&reply.message);
+            fsm::append_serialized(one, reply.message);
         }
         return reply;
     };

@@ -87,8 +87,8 @@ Status parse(std::string_view bytes, std::size_t bytes_max,
         return status_for({.cause = Cause::too_large});
     }
     if (!request.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
-        return {GrpcCode::internal,
-                "grpc: error unmarshalling request: it is no " + request.GetTypeName()};
+        return {GrpcCode::internal, "grpc: error unmarshalling request: it is no " +
+                                        std::string(request.GetTypeName())};
     }
     return {};
 }

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "fsm/etcd/txn.h"
+#include "fsm/serialize.h"
 #include "server/etcd/methods/key_value.h"
 #include "server/etcd/methods/range_reader.h"
 
@@ -274,7 +275,7 @@ Awaitable<Reply> range(Call& call, std::string_view bytes) {
     }
     Reply reply;
     reply.message.reserve(reader->head.ByteSizeLong() + keys_bytes);
-    reader->head.AppendToString(&reply.message);
+    fsm::append_serialized(reader->head, reply.message);
     append_items(reader->page, &reply.message);
     co_return reply;
 }

@@ -7,6 +7,7 @@
 #include <tuple>
 #include <utility>
 
+#include "fsm/serialize.h"
 #include "server/base/backup_trailer.h"
 #include "server/etcd/methods/method_support.h"
 
@@ -131,7 +132,7 @@ bool SnapshotStream::next(std::string& out) {
     etcdserverpb::SnapshotResponse response;
     response.set_remaining_bytes(remaining_bytes_);
     response.set_blob(std::string(blob));
-    response.AppendToString(&out);
+    fsm::append_serialized(response, out);
     sent_bytes_ += blob.size();
     if (sent_bytes_ == piece_.size()) {
         reader_timer_.cancel();

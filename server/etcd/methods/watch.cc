@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "fsm/serialize.h"
 #include "server/etcd/methods/key_value.h"
 
 namespace cairn::server::etcd {
@@ -226,7 +227,7 @@ void Watch::append_piece(etcdserverpb::WatchResponse response, Rest& rest, std::
                                  : rest.bytes;
         response.mutable_header()->set_revision(static_cast<std::int64_t>(sent_index_));
         response.set_fragment(rest.message_bytes < rest.bytes);
-        response.AppendToString(&out);
+        fsm::append_serialized(response, out);
         if (rest.message_bytes > watch_piece_bytes_max) {
             return;
         }

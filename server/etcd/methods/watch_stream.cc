@@ -7,6 +7,7 @@
 #include <memory>
 #include <utility>
 
+#include "fsm/serialize.h"
 #include "server/etcd/methods/method_support.h"
 #include "server/etcd/methods/watch.h"
 
@@ -293,7 +294,7 @@ bool WatchStream::next(std::string& out) {
         return has_room() && continue_response(out);
     }
     if (!replies_.empty() && rest_.bytes == 0) {  // else it has ended in the middle
-        replies_.front().AppendToString(&out);
+        fsm::append_serialized(replies_.front(), out);
         replies_.pop_front();
         if (replies_.size() + 1 == replies_max) {
             announce();
@@ -338,7 +339,7 @@ bool WatchStream::serve_watch(WatchId id, std::string& out) {
         response.set_canceled(true);
         response.set_cancel_reason("rpc error: code = PermissionDenied desc = " +
                                    status_for(watch.problem()).message);
-        response.AppendToString(&out);
+        fsm::append_serialized(response, out);
         watches_.erase(found);
         return true;
     }
@@ -372,7 +373,7 @@ bool WatchStream::serve_watch(WatchId id, std::string& out) {
     } else {
         return false;
     }
-    response.AppendToString(&out);
+    fsm::append_serialized(response, out);
     return true;
 }
 
@@ -394,7 +395,7 @@ bool WatchStream::report_progress(std::string& out) {
         return false;
     }
     progress_wanted_ = 0;
-    response_for(no_watch, complete).AppendToString(&out);
+    fsm::append_serialized(response_for(no_watch, complete), out);
     return true;
 }
 

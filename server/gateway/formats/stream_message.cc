@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "cairn/server/v1/stream.pb.h"
+#include "fsm/serialize.h"
 #include "fsm/transaction.h"
 #include "server/base/append.h"
 #include "server/base/json_text.h"
@@ -27,7 +28,7 @@ SharedMessage make_message(const fsm::Cursor& cursor, bool more, StreamEncoding 
         message.set_cursor(cursor.format());
         message.set_more(more);
         write_protobuf(message);
-        message.SerializeToString(&out);
+        fsm::serialize_into(message, out);
     }
     out.shrink_to_fit();  // it may wait for a slow client
     return std::make_shared<const std::string>(std::move(out));

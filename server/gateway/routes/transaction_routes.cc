@@ -1,6 +1,7 @@
 // POST /v1/txn: several operations that apply together or not at all.
 #include <utility>
 
+#include "fsm/serialize.h"
 #include "fsm/transaction.h"
 #include "server/gateway/formats/transaction_json.h"
 #include "server/gateway/routes/route.h"
@@ -33,7 +34,7 @@ HttpResponse transaction_response(const ApiRequest& request, const v1::Transacti
     HttpResponse response;
     if (request.has_content_type(protobuf_type)) {
         response.content_type = protobuf_type;
-        output.SerializeToString(&response.body);
+        fsm::serialize_into(output, response.body);
     } else {
         append_transaction_json(output, response.body);
     }

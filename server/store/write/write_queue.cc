@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "fsm/command.h"
+#include "fsm/serialize.h"
 #include "server/base/duration.h"
 
 namespace cairn::server {
@@ -312,7 +313,7 @@ bool WriteQueue::send_forwards(std::span<Pending> writes, raft::NodeId leader) {
         const std::int64_t left_ms = (write.deadline_ns - now_ns_) / ns_per_ms;
         request.set_timeout_ms(static_cast<std::uint32_t>(std::max<std::int64_t>(left_ms, 1)));
     }
-    note_.SerializeToString(&note_bytes_);
+    fsm::serialize_into(note_, note_bytes_);
     if (!transport_.send_application(leader, note_bytes_)) {
         return false;
     }
@@ -500,7 +501,7 @@ void WriteQueue::reply_to_peer(const Pending& write, Failure failure, const fsm:
         reply.set_commit_ns(static_cast<std::uint64_t>(std::max<std::int64_t>(write.commit_ns, 0)));
         fsm::encode_output(*output, *reply.mutable_output());
     }
-    note_.SerializeToString(&note_bytes_);
+    fsm::serialize_into(note_, note_bytes_);
     replies_.add(write.origin, write.writer.owner, note_bytes_, write.deadline_ns, has_batches_);
     if (!has_batches_) {
         send_held_replies();

@@ -6,6 +6,7 @@
 
 #include <doctest/doctest.h>
 #include <google/protobuf/descriptor.h>
+#include <google/protobuf/descriptor.pb.h>
 #include <google/protobuf/util/json_util.h>
 
 #include "atomix/multiraft/atomic/value/v1/fsm.pb.h"
@@ -22,13 +23,13 @@ Fields fields_of(const google::protobuf::Descriptor& message) {
     Fields fields;
     for (int i = 0; i < message.field_count(); ++i) {
         const auto& field = *message.field(i);
-        std::string text = field.name() + " " + std::to_string(field.number()) + " ";
+        std::string text = std::string(field.name()) + " " + std::to_string(field.number()) + " ";
         text += field.message_type() ? field.message_type()->full_name() : field.type_name();
         if (field.is_repeated()) {
             text += " repeated";
         }
         if (field.containing_oneof()) {
-            text += " in " + field.containing_oneof()->name();
+            text += " in " + std::string(field.containing_oneof()->name());
         }
         fields.push_back(text);
     }
@@ -75,7 +76,7 @@ std::map<std::string, Fields> pinned() {
 
 void add_messages(const google::protobuf::Descriptor& message,
                   std::map<std::string, Fields>& found) {
-    found[message.full_name().substr(package.size() + 1)] = fields_of(message);
+    found[std::string(message.full_name().substr(package.size() + 1))] = fields_of(message);
     for (int i = 0; i < message.nested_type_count(); ++i) {
         add_messages(*message.nested_type(i), found);
     }
@@ -92,7 +93,9 @@ TEST_CASE("seed protocol: messages, fields, numbers and types") {
     const auto& file = *seed::AtomicValueInput::descriptor()->file();
     CHECK(file.package() == package);
     CHECK(file.name() == "atomix/multiraft/atomic/value/v1/fsm.proto");
-    CHECK(file.syntax() == google::protobuf::FileDescriptor::SYNTAX_PROTO3);
+    google::protobuf::FileDescriptorProto described;
+    file.CopyTo(&described);
+    CHECK(described.syntax() == "proto3");
     CHECK(file.enum_type_count() == 0);
     CHECK(file.service_count() == 0);
 

@@ -1,0 +1,32 @@
+#include "server/base/worker.h"
+
+#include <exception>
+
+#include <boost/asio/executor_work_guard.hpp>
+#include <boost/asio/post.hpp>
+
+namespace cairn::server {
+
+Awaitable<void> Worker::hand_over(std::function<void()> work) {
+    if (!thread_) {
+        thread_.emplace(1);
+    }
+    const auto start = [this, &work](auto handler) {
+        net::post(*thread_, [loop = net::make_work_guard(executor_), &work,
+                             handler = std::move(handler)]() mutable {
+            std::exception_ptr exception;
+            try {
+                work();
+            } catch (...) {
+                exception = std::current_exception();
+            }
+            net::post(loop.get_executor(), [exception, handler = std::move(handler)]() mutable {
+                std::move(handler)(exception);
+            });
+        });
+    };
+    co_await net::async_initiate<const net::deferred_t, void(std::exception_ptr)>(start,
+                                                                                  net::deferred);
+}
+
+}  // namespace cairn::server
