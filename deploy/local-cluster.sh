@@ -2,8 +2,8 @@
 # Sourced, not run. A node is recognised by its data directory on its command line, never by name.
 # shellcheck shell=bash
 
-root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-state=${CAIRN_STATE_DIR:-$root/.cairn}
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
+state=$(readlink -m -- "${CAIRN_STATE_DIR:-$root/.cairn}")
 # Certificates, keys and tokens, if the cluster is secure.
 certs=$state/certs
 
@@ -26,13 +26,17 @@ node_ids() {
 
 # The pid of node ID when it runs, else nothing: a pid file may be stale, and the pid somebody else's.
 running_pid() {
-    local directory pid
+    local directory pid argument
     directory=$(node_directory "$1")
     pid=$(cat "$directory/pid" 2>/dev/null) || return 0
     [[ $pid =~ ^[0-9]+$ ]] || return 0
-    if tr '\0' '\n' 2>/dev/null <"/proc/$pid/cmdline" | grep -qxF -e "$directory/data"; then
-        echo "$pid"
-    fi
+    # The node may have been started by another path to the same directory.
+    while IFS= read -r -d '' argument; do
+        if [[ $argument == */node-$1/data ]] && [ "${argument%/data}" -ef "$directory" ]; then
+            echo "$pid"
+            break
+        fi
+    done 2>/dev/null <"/proc/$pid/cmdline" || true
 }
 
 # Ends all nodes that run: SIGTERM first, SIGKILL for those that are still there after ten seconds.
@@ -62,6 +66,10 @@ stop_nodes() {
 
 # One up or down at a time. The nodes must not inherit the lock: they are started with 9>&-.
 lock_state() {
+    local tool
+    for tool in flock setsid awk find; do
+        command -v "$tool" >/dev/null || fail "$tool was not found; install util-linux, awk and findutils"
+    done
     mkdir -p "$state"
     exec 9>"$state/lock"
     flock -w 60 9 || fail "another deploy/up or deploy/down is still running"

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Joins C++ test files into one, which compiles in a fraction of the time: they instantiate the same templates.
 
   join_tests.py OUTPUT FILE...

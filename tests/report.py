@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Runs one part of tests/run, keeps its whole output in a log, and prints only progress, skips and failures.
 
 A runner prints a test's details, then a line that starts with PASS, FAIL or SKIP. Its last line is "N passed, N failed".

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Runs the test programs that Meson lists, on all cores, and counts their test cases.
 
 Ends with a line "N passed, N failed". doctest programs run in parts of some test cases. A case that crashes or hangs fails,

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Ends tests that hang, from outside: a timer inside a process can't interrupt C code, and dies with the process.
 
   watchdog.py SECONDS COMMAND...

@@ -38,14 +38,14 @@ jobs:
     timeout-minutes: 300
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           fetch-depth: 0  # --upgrade builds earlier commits
       - uses: ./.github/actions/prepare-tests
       - run: tests/run --require-tools ${{ matrix.options }}
       - name: Keep the inputs that broke a fuzz target
         if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: fuzz-${{ strategy.job-index }}
           path: build/fuzz/*/*-*
@@ -57,6 +57,41 @@ jobs:
     timeout-minutes: 60
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates g++
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
       - uses: ./.github/actions/prepare-tests
       - run: CXX=g++ tests/run --require-tools --cluster
+
+  without-root:
+    name: without apt and root, ${{ matrix.versions }} packages
+    strategy:
+      fail-fast: false
+      matrix:
+        versions: [pinned, newest]
+    runs-on: ubuntu-24.04
+    container: 'debian:13'
+    timeout-minutes: 60
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates bzip2
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/prepare-tests
+      - name: Leave a bare system, and a user with a path that has a space
+        run: |
+          useradd --create-home user
+          git clone --quiet --config core.autocrlf=true . '/home/user/a clone'
+          chown -R user: /home/user
+          apt-get purge -y --autoremove git
+          rm /usr/bin/apt /usr/bin/apt-get
+      - if: matrix.versions == 'newest'
+        run: sed -i -E 's/>?=[0-9.]+$//' '/home/user/a clone/deploy/environment.yml'
+      - run: su --login user --command "cd 'a clone' && deploy/up && deploy/down && tests/run"
+
+  arm64:
+    name: memory limits on arm64
+    runs-on: ubuntu-24.04-arm
+    container: {image: 'debian:12', options: --privileged}
+    timeout-minutes: 300
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
+      - uses: actions/checkout@v5
+      - run: git config --global --add safe.directory "$PWD"
+      - run: tests/run --nightly memory

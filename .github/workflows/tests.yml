@@ -21,7 +21,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
       - uses: ./.github/actions/prepare-tests
       - run: .ci/run --require-tools
 
@@ -32,14 +32,14 @@ jobs:
     timeout-minutes: 90
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           fetch-depth: 0  # the version comes from the tag
       - run: git config --global --add safe.directory "$PWD"
       - name: Ignore other tags of this commit, such as that of a release candidate
         run: git tag --points-at HEAD | grep -vxF "$GITHUB_REF_NAME" | xargs -r git tag --delete
       - run: deploy/release release
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with: {name: release, path: release, if-no-files-found: error}
 
   release:
@@ -54,7 +54,7 @@ jobs:
       GH_TOKEN: ${{ github.token }}
       PRERELEASE: ${{ contains(github.ref_name, '-') }}  # such as v0.2.0-rc1
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with: {name: release, path: release}
       - run: cd release && sha256sum --check SHA256SUMS
       # The image and the chart come first: unlike the release, they can be published again if this job is repeated.

@@ -1,5 +1,4 @@
 // What the scenarios stand on: a browser, clusters that the parent process starts, cases and their results.
-import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { createRequire } from "node:module";
 import { createInterface } from "node:readline";
@@ -79,10 +78,10 @@ const chromium_arguments = [
   "--disable-sync",
 ];
 
+/** run.py has looked for the browser. Returns null if there is none. */
 export async function openBrowser() {
-  // Ubuntu has only the second.
-  const paths = ["/usr/bin/chromium-headless-shell", "/usr/bin/chromium-browser"];
-  return chromium.launch({ executablePath: paths.find(existsSync) ?? paths[0], args: chromium_arguments });
+  const executablePath = process.env.CHROMIUM;
+  return executablePath ? chromium.launch({ executablePath, args: chromium_arguments }) : null;
 }
 
 /** A page whose own errors, refused scripts and requests to anywhere else are faults of the test. */
@@ -174,7 +173,7 @@ function within(promise, limit_ms) {
   return Promise.race([promise, late]).finally(() => clearTimeout(timer));
 }
 
-/** Prints a line "PASS …" or "FAIL …" for each, and ends the process. */
+/** Prints a line "PASS …", "FAIL …" or "SKIP …" for each, and ends the process. */
 export async function runScenarios() {
   const [part, parts] = [Number(process.env.PART ?? "0"), Number(process.env.PARTS ?? "1")];
   const wanted = cases
@@ -187,6 +186,12 @@ export async function runScenarios() {
     await ask({ do: "begin", name });
     const began = Date.now();
     const label = () => `browser: ${name} (${((Date.now() - began) / 1000).toFixed(1)} s)`;
+    // Scenarios of the client take no browser.
+    if (!browser && run.length > 0) {
+      const verdict = process.env.REQUIRE_TOOLS ? "FAIL" : "SKIP";
+      console.log(`${verdict} ${label()}: Chromium is not installed; put it in PATH, or set CHROMIUM`);
+      continue;
+    }
     try {
       await within(run(browser), scenario_max_ms);
       await ask({ do: "check" });
@@ -195,9 +200,9 @@ export async function runScenarios() {
       console.log(`${String(error.stack ?? error).replace(/^/gm, "    ")}\nFAIL ${label()}: ${String(error).split("\n")[0]}`);
     }
     // The pages of a failed scenario would go on polling, and slow down all later ones.
-    for (const context of browser.contexts()) await context.close();
+    for (const context of browser?.contexts() ?? []) await context.close();
   }
-  await browser.close();
+  await browser?.close();
   process.exit(0);
 }
 

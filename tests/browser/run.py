@@ -1,9 +1,9 @@
 #!/usr/bin/python3
 """Tests the dashboard and the JavaScript client against real clusters, in a real browser; ends with a line "N passed, N failed".
 
-  run.py --binary CAIRN --work DIR [--tier TIER] [--long] [--filter PATTERN] [--slowness F] [--screenshots DIR]
+  run.py --binary CAIRN --work DIR [--tier TIER] [--long] [--filter PATTERN] [--slowness F] [--require-tools] [--screenshots DIR]
 
-Debian's Chromium is driven by playwright-core (scenarios.mjs), whose package is installed in the --work directory. The
+Chromium, from PATH or $CHROMIUM, is driven by playwright-core (scenarios.mjs), whose package is installed in the --work directory. The
 scenarios ask this program over a pipe for clusters, and to kill, stop and start nodes. The page's sources go through
 TypeScript's check as well. A scenario() is regular, unlike a quickScenario() or longScenario(). With --screenshots one picture of each
 view is written instead.
@@ -153,7 +153,8 @@ def play_in_parts(options):
         end_with_parent(signal.SIGTERM)
         watchdogs[part].run_tests(lambda: play(options, part, parts, watchdogs[part]))
 
-    processes = [multiprocessing.Process(target=watch, args=(part,), daemon=True) for part in range(parts)]
+    forking = multiprocessing.get_context("fork")
+    processes = [forking.Process(target=watch, args=(part,), daemon=True) for part in range(parts)]
     for process in processes:
         process.start()
     for process, watchdog in zip(processes, watchdogs):
@@ -169,7 +170,7 @@ def play(options, part, parts, watchdog):
     environment = dict(os.environ, FILTER=options.filter, SLOWNESS=str(options.slowness),
                        LONG="true" if options.long else "", TIERS=",".join(tiers.selected(options)), CAIRN=clusters.binary,
                        PART=str(part), PARTS=str(parts), SKIP=str(watchdog.begun), DASHBOARD=bundled(clusters.binary),
-                       REPOSITORY=clusters.ROOT,
+                       REPOSITORY=clusters.ROOT, CHROMIUM=options.browser, REQUIRE_TOOLS="true" if options.require_tools else "",
                        SCREENSHOTS=os.path.abspath(options.screenshots) if options.screenshots else "")
     nodes = Nodes()
     script = subprocess.Popen(["node", "scenarios.mjs"], cwd=options.work, env=environment, text=True,
@@ -180,7 +181,7 @@ def play(options, part, parts, watchdog):
                 print(json.dumps(answer_to(json.loads(line), nodes, watchdog)), file=script.stdin, flush=True)
                 continue
             print(line, end="", flush=True)
-            if line.startswith(("PASS ", "FAIL ")):
+            if line.startswith(("PASS ", "FAIL ", "SKIP ")):
                 watchdog.end(Results.of(line[:4]))
     finally:
         nodes.end()
@@ -198,6 +199,12 @@ def answer_to(request, nodes, watchdog):
         return {"error": f"{type(error).__name__}: {error}"}
 
 
+def find_browser():
+    """The path of the browser, or "" if there is none."""
+    command = ["bash", "-c", 'root=$0; source "$root/deploy/dependencies.sh"; find_browser', TOP]
+    return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False).stdout.strip()
+
+
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--binary", required=True)
@@ -205,7 +212,16 @@ def main():
     tiers.add_options(parser)
     parser.add_argument("--slowness", type=float, default=1.0)
     parser.add_argument("--screenshots", default="")
+    parser.add_argument("--require-tools", action="store_true", help="fail a test whose tool is missing")
     options = parser.parse_args()
+    options.browser = find_browser()
+    if options.screenshots and not options.browser:
+        sys.exit("--screenshots needs Chromium; put it in PATH, or set CHROMIUM")
+    if not shutil.which("node") or not shutil.which("npm"):
+        verdict = "FAIL" if options.require_tools else "SKIP"
+        print(f"{verdict} browser: the dashboard and the JavaScript client: Node.js and npm are not installed")
+        print(Results.of(verdict))
+        return 1
     clusters.binary = os.path.abspath(options.binary)
     clusters.slowness = options.slowness
     clusters.is_long_run = options.long

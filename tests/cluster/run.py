@@ -262,7 +262,8 @@ class FileProcess:
         self.watchdog = Watchdog(file_name, DEADLINE_SECONDS * harness.slowness)
         self.output = None if is_alone else tempfile.TemporaryFile()
         sys.stdout.flush()
-        self.process = multiprocessing.Process(target=self._run, args=(file_name, pattern, watch), daemon=True)
+        self.process = multiprocessing.get_context("fork").Process(target=self._run, args=(file_name, pattern, watch),
+                                                                   daemon=True)
         self.process.start()
 
     def _run(self, file_name, pattern, watch):

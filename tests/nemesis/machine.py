@@ -8,6 +8,7 @@ import cluster as harness
 import disks
 import stores
 from client import wait_until
+from program import preloading
 
 SMALL_DISK_MEBIBYTES = 300
 IDLE_STORES = 12
@@ -28,7 +29,7 @@ class Clocks:
 
     def environment(self, path):
         """The wall clock only: timers and log time go by clocks that nobody sets."""
-        return {"LD_PRELOAD": self.library, "CLOCK_SHIFT_FILE": path}
+        return {**preloading(self.library), "CLOCK_SHIFT_FILE": path}
 
     def _works(self):
         path = f"/tmp/cairn-nemesis-clock-{os.getpid()}"

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Runs the simulation for tests/run: kept seeds, then others until the time is over, on every core.
 
   run.py --binary cairn_sim [--seconds S] [--base N]   N: the first of the others; by default drawn from the clock

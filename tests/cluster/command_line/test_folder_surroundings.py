@@ -7,6 +7,7 @@ import unittest
 import cluster as harness
 from disks import SmallDisk
 from greedy import skip_with_sanitizer
+from program import preloading
 
 
 def cairn(cluster: harness.Cluster, *words: object, **variables: str) -> subprocess.CompletedProcess:
@@ -66,7 +67,7 @@ def test_export_to_a_file_system_that_does_not_count(cluster: harness.Cluster, n
         out = pathlib.Path(directory, figures)
         out.mkdir()
         (out / "old").write_text("x" if status == 0 else "")
-        result = cairn(cluster, "export", name, "--dir", out, "--prune", LD_PRELOAD=str(library), ODD_STATVFS=figures)
+        result = cairn(cluster, "export", name, "--dir", out, "--prune", **preloading(library), ODD_STATVFS=figures)
         assert (result.returncode, os.listdir(out)) == (status, ["old" if status else "new"]), result
 
 

@@ -5,7 +5,7 @@ import subprocess
 
 import cluster as harness
 from client import Client
-from deployment import Scripts, two_free_ports
+from deployment import Scripts, path_with, two_free_ports
 
 
 @harness.quick
@@ -48,3 +48,33 @@ def test_up_secure(directory):
         assert os.listdir(scripts.state) == ["lock"]
     finally:
         scripts.run("down")
+
+
+def test_up_with_a_program_needs_no_compiler_and_no_curl(directory):
+    scripts, http, raft = Scripts(directory), two_free_ports(), two_free_ports()
+    for name in ("deploy/build", "deploy/install-packages", "build/server/cairn"):
+        os.remove(os.path.join(directory, name))
+    bare = path_with(directory, "awk", "basename", "bash", "cat", "dirname", "find", "flock", "mkdir", "mv", "readlink", "rm",
+                     "seq", "setsid", "sleep")
+    try:
+        for program, message in ((directory, "not an executable file"), ("/bin/true", "is not Cairn"), ("", "needs the path")):
+            assert message in scripts.run("up", "--program", program, status=1)
+        text = scripts.run("up", "--nodes", 2, "--http-port", http, "--raft-port", raft, "--etcd-port", two_free_ports(),
+                           "--program", os.path.relpath(harness.binary), PATH=bare)
+        assert "Started 2 nodes" in text and "not found" not in text, text
+        assert Client(http + 1).put("ready", "yes").status == 201
+    finally:
+        scripts.run("down")
+
+
+def test_a_path_with_spaces_and_a_path_through_a_link(directory):
+    scripts, link = Scripts(os.path.join(directory, "a clone")), os.path.join(directory, "a link")
+    os.symlink(scripts.directory, link)
+    ports = ("--http-port", two_free_ports(), "--raft-port", two_free_ports())
+    try:
+        scripts.run("up", "--nodes", 1, *ports, through=link, CAIRN_STATE_DIR="")
+        assert "Stopped 1 running nodes" in scripts.run("up", CAIRN_STATE_DIR="")
+        assert "Stopped 1 nodes" in scripts.run("down", CAIRN_STATE_DIR=os.path.join(link, ".cairn"))
+    finally:
+        for path in (link, scripts.directory):
+            scripts.run("down", through=path, CAIRN_STATE_DIR="")

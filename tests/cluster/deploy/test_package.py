@@ -135,6 +135,15 @@ def test_libraries():
     assert needed == {"libc.so.6", "libm.so.6", "libssl.so.3", "libcrypto.so.3"}, needed
 
 
+def test_a_program_from_debian_12_needs_only_glibc_2_34():
+    """Releases are built there, and RHEL 9 has that version."""
+    skip_with_shared_libraries()
+    if os.confstr("CS_GNU_LIBC_VERSION") != "glibc 2.36":
+        raise unittest.SkipTest("this system has another glibc than Debian 12")
+    shown = subprocess.run(["readelf", "--version-info", harness.binary], capture_output=True, text=True, check=True).stdout
+    assert max(map(int, re.findall(r"Name: GLIBC_2\.(\d+)", shown))) <= 34, shown
+
+
 def test_allocator():
     """jemalloc is linked in, and reads the program's settings, also those for a small address space."""
     skip_with_shared_libraries()

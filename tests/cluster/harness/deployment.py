@@ -36,24 +36,37 @@ class Scripts:
         self.directory = directory
         self.state = os.path.join(directory, "state")
         os.makedirs(os.path.join(directory, "deploy"))
-        for name in ("up", "down", "local-cluster.sh", "image", "licenses.py"):
+        for name in ("up", "down", "local-cluster.sh", "dependencies.sh", "environment.yml", "image", "licenses.py"):
             shutil.copy(os.path.join(DEPLOY, name), os.path.join(directory, "deploy"))
         for name in ("build", "install-packages"):
             os.symlink("/bin/true", os.path.join(directory, "deploy", name))
         os.makedirs(os.path.join(directory, "build", "server"))
         os.symlink(harness.binary, os.path.join(directory, "build", "server", "cairn"))
 
-    def run(self, name, *arguments, status=0):
-        ended = subprocess.run([os.path.join(self.directory, "deploy", name), *map(str, arguments)], capture_output=True,
+    def run(self, name, *arguments, status=0, through=None, **variables):
+        """`through` is another path to the tree."""
+        ended = subprocess.run([os.path.join(through or self.directory, "deploy", name), *map(str, arguments)], capture_output=True,
                                text=True, timeout=150 * harness.slowness, check=False,
-                               env=harness.clean_environment(CAIRN_STATE_DIR=self.state))
+                               env=harness.clean_environment(**{"CAIRN_STATE_DIR": self.state, **variables}))
         assert ended.returncode == status, ended
         return ended.stdout + ended.stderr
+
+
+def path_with(directory, *programs):
+    """Returns a value for PATH that has only these programs."""
+    folder = os.path.join(directory, "only")
+    os.makedirs(folder, exist_ok=True)
+    for program in programs:
+        os.symlink(shutil.which(program), os.path.join(folder, program))
+    return folder
 
 
 def skip_with_shared_libraries():
     if greedy.has_sanitizer():
         raise unittest.SkipTest("a build with a sanitizer uses shared libraries")
+    with open(harness.binary, "rb") as file:
+        if b"libabsl_" in file.read(greedy.MIB):
+            raise unittest.SkipTest("a build with a current protobuf uses shared libraries; releases are built on Debian")
 
 
 def make_package(directory, *options, compressor="none"):

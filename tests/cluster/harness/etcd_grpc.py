@@ -19,13 +19,21 @@ PROTO = os.path.join(harness.ROOT, "proto")
 
 
 @functools.cache
-def _factory():
-    described = subprocess.run(["protoc", "--include_imports", "--descriptor_set_out=/dev/stdout", "etcdserverpb/rpc.proto"],
+def _pool():
+    files = ["etcdserverpb/rpc.proto", "v3lockpb/lock.proto", "v3electionpb/election.proto"]
+    described = subprocess.run(["protoc", "--include_imports", "--descriptor_set_out=/dev/stdout", *files],
                                cwd=PROTO, check=True, stdout=subprocess.PIPE).stdout
     pool = descriptor_pool.DescriptorPool()
     for file in descriptor_pb2.FileDescriptorSet.FromString(described).file:
         pool.Add(file)
-    return message_factory.MessageFactory(pool)
+    return pool
+
+
+@functools.cache
+def message_class(full_name):
+    # Before protobuf 4.22, only a factory makes classes.
+    make = getattr(message_factory, "GetMessageClass", None) or message_factory.MessageFactory(_pool()).GetPrototype
+    return make(_pool().FindMessageTypeByName(full_name))
 
 
 @functools.cache
@@ -36,7 +44,7 @@ def message_type(method, suffix):
         name = f"Auth{name}"
     if name.startswith("Auth") and suffix == "Response" and not method.endswith(("Authenticate", "Status", "Get", "List")):
         name = "AuthChangeResponse"
-    return _factory().GetPrototype(_factory().pool.FindMessageTypeByName(f"etcdserverpb.{name}"))
+    return message_class(f"etcdserverpb.{name}")
 
 
 def _with_bytes(part, field=""):

@@ -1,10 +1,8 @@
 """A client of etcd's Lock and Election services, over gRPC and JSON."""
 import base64
-import functools
 import http.client
 import json
 import socket
-import subprocess
 
 from google.protobuf import json_format
 
@@ -12,7 +10,7 @@ import cluster as harness
 import etcd
 import etcd_grpc
 from client import wait_until
-from etcd_grpc import Grpc, descriptor_pb2, descriptor_pool, grpc, message_factory
+from etcd_grpc import Grpc, grpc
 
 
 def eventually(condition, what):
@@ -23,20 +21,9 @@ def service_of(method):
     return ("v3lockpb", "Lock") if method in ("Lock", "Unlock") else ("v3electionpb", "Election")
 
 
-@functools.cache
-def factory():
-    command = ["protoc", "--include_imports", "--descriptor_set_out=/dev/stdout", "v3lockpb/lock.proto",
-               "v3electionpb/election.proto"]
-    described = subprocess.run(command, cwd=etcd_grpc.PROTO, check=True, stdout=subprocess.PIPE).stdout
-    pool = descriptor_pool.DescriptorPool()
-    for file in descriptor_pb2.FileDescriptorSet.FromString(described).file:
-        pool.Add(file)
-    return message_factory.MessageFactory(pool)
-
-
 def new_message(method, suffix):
     name = f"{service_of(method)[0]}.{'Leader' if method == 'Observe' else method}{suffix}"
-    return factory().GetPrototype(factory().pool.FindMessageTypeByName(name))()
+    return etcd_grpc.message_class(name)()
 
 
 def to_json(fields):

@@ -19,6 +19,7 @@ import re
 import shlex
 import signal
 import subprocess
+import sys
 import tempfile
 import textwrap
 
@@ -79,7 +80,7 @@ class Block:
             return f"printf %s {shlex.quote(self.text)} > {shared}\n", []
         build = "" if is_python else f"go build -o example {shared} {own}\n"
         start = "exec " if re.search(r"range client\.Watch", self.text) else ""
-        start += f"/usr/bin/python3 -Bu {own}" if is_python else "./example"
+        start += f"{shlex.quote(sys.executable)} -Bu {own}" if is_python else "./example"
         printed = re.findall(r"(?:print|Println)\(.*\) +(?:#|//) (.*)", self.text)
         return f"printf %s {shlex.quote(self.text)} > {own}\n{build}{start}\n", printed
 

@@ -4,6 +4,7 @@ import re
 import unittest
 
 import cluster as harness
+from program import preloading
 from stand_in import StandIn
 
 HOUR = 3600
@@ -21,7 +22,7 @@ class ProcessClock:
         if not library.exists() or re.search(rb"__[at]san_init", program.read_bytes()):
             raise unittest.SkipTest(f"{library} is missing, or the program has a sanitizer")
         self._path = pathlib.Path(directory, name)
-        self.environment = {"LD_PRELOAD": str(library), "CLOCK_SHIFT_FILE": str(self._path)}
+        self.environment = {**preloading(library), "CLOCK_SHIFT_FILE": str(self._path)}
         self.shift(wall_seconds)
 
     def shift(self, wall_seconds, boot_seconds=0):

@@ -15,6 +15,11 @@ def run(*arguments, environment=None, timeout=10.0):
         env=harness.clean_environment(**(environment or {})), timeout=timeout * harness.slowness))
 
 
+def preloading(library):
+    """Returns the variables that load the library into a program. LD_PRELOAD can't hold a path with spaces."""
+    return {"LD_PRELOAD": os.path.basename(library), "LD_LIBRARY_PATH": os.path.dirname(library)}
+
+
 def refused(result, *mentioned):
     """One clear line on stderr, exit status 2."""
     assert result.returncode == 2, result

@@ -20,7 +20,7 @@ class Watch:
         self.notes = tempfile.NamedTemporaryFile("w+", prefix="cairn-test-standstill-")
 
     def __enter__(self):
-        self.process = multiprocessing.Process(target=self._run, daemon=True)
+        self.process = multiprocessing.get_context("fork").Process(target=self._run, daemon=True)
         self.process.start()
         return self
 

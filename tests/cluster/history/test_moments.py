@@ -14,7 +14,7 @@ import cluster as harness
 import etcd
 from client import wait_until
 from etcd_grpc import Grpc
-from program import needs
+from program import needs, preloading
 
 DAY = 86400
 
@@ -78,7 +78,7 @@ class Clock:
         self.node = node
         self.path = pathlib.Path(node.cluster.directory, f"clock-{node.id}")
         self.path.write_text("0")
-        node.environment.update(LD_PRELOAD=str(library), CLOCK_SHIFT_FILE=str(self.path))
+        node.environment.update(preloading(library), CLOCK_SHIFT_FILE=str(self.path))
 
     def set(self, seconds):
         self.path.with_suffix(".new").write_text(str(seconds))

@@ -1,0 +1,129 @@
+"""How the scripts find and install what the build needs. The compilers and package managers are stand-ins."""
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+
+import cluster as harness
+from deployment import DEPLOY, path_with
+
+GIB = 1 << 30
+BASE_PROGRAMS = ("bash", "cat", "cksum", "cp", "dirname", "flock", "grep", "mkdir", "mktemp", "readlink", "rm", "tail", "tee",
+                 "touch")
+RECORD = 'echo "${0##*/} $*" >>"$HOME/calls"\n'
+TOOLS = {"clang++": "cat >/dev/null", "meson": f"{RECORD}echo 1.5.0", "ninja": RECORD, "pkg-config": "", "protoc": "",
+         "python3": "echo 2", "node": "echo v22.1.0", "npm": "", "curl": "", "jq": ""}
+# Each installs the tools, which wait in $HOME/packages.
+APT = {"dpkg-query": "", "apt-get": f'{RECORD}cp "$HOME"/packages/* "${{0%/*}}"'}
+CONDA = f'{RECORD}while [ "$1" != --prefix ]; do shift; done; mkdir "$2"; cp -r "$HOME/packages" "$2/bin"'
+
+
+def write_programs(folder, programs):
+    os.makedirs(folder, exist_ok=True)
+    for name, script in programs.items():
+        path = pathlib.Path(folder, name)
+        path.write_text(f"#!/bin/sh\n{script}\n")
+        path.chmod(0o755)
+
+
+class Machine:
+    """A system that has only the base programs and these stand-ins."""
+
+    def __init__(self, directory, programs, user_id=1000):
+        self.home, self.path = directory, path_with(directory, *BASE_PROGRAMS)
+        write_programs(self.path, {"id": f"echo {user_id}", **programs})
+        write_programs(os.path.join(directory, "packages"), TOOLS)
+        os.symlink(shutil.which("env"), os.path.join(self.path, "env"))
+
+    def run(self, script, *arguments, status=0, **variables):
+        """Returns the script's output, and its calls of the stand-ins that record them."""
+        calls = pathlib.Path(self.home, "calls")
+        calls.write_text("")
+        ended = subprocess.run([os.path.join(DEPLOY, script), *arguments], capture_output=True, text=True, check=False,
+                               env={"HOME": self.home, "PATH": self.path, **variables})
+        assert ended.returncode == status, ended
+        return ended.stdout + ended.stderr, calls.read_text()
+
+
+def test_tools_that_are_there_need_no_package_manager(directory):
+    text, calls = Machine(directory, {**TOOLS, **APT, "micromamba": CONDA}, user_id=0).run("install-packages", "build")
+    assert text == "" and "apt-get" not in calls and "micromamba" not in calls, (text, calls)
+
+
+def test_apt_comes_before_conda(directory):
+    _, calls = Machine(directory, {**APT, "micromamba": CONDA}, user_id=0).run("install-packages", "build")
+    assert "satisfy --no-install-recommends clang-19" in calls and "micromamba" not in calls, calls
+
+
+def test_conda_is_used_once_without_a_usable_apt(directory):
+    too_old = {**APT, "apt-get": "echo E: no clang-19; exit 100"}
+    for number, (programs, user_id) in enumerate((({"micromamba": CONDA}, 1000), ({**APT, "conda": CONDA}, 1000),
+                                                  ({**APT, "sudo": "exit 1", "mamba": CONDA}, 1000),
+                                                  ({**too_old, "micromamba": CONDA}, 0))):
+        machine = Machine(os.path.join(directory, str(number)), programs, user_id)
+        _, calls = machine.run("install-packages", "build")
+        assert "deploy/environment.yml" in calls and "apt-get" not in calls, calls
+        text, calls = machine.run("install-packages", "build")
+        assert text == "" and "create" not in calls, (text, calls)
+        assert "meson setup" in machine.run("build", os.path.join(machine.home, "packages"))[1]
+
+
+def test_a_failed_installation_is_reported_and_repeated(directory):
+    machine = Machine(directory, {"micromamba": f"{CONDA}; echo disk full; exit 1"})
+    assert "disk full" in machine.run("install-packages", "build", status=1)[0]
+    write_programs(machine.path, {"micromamba": CONDA})
+    assert "micromamba create" in machine.run("install-packages", "build")[1]
+
+
+def test_one_message_names_all_that_is_missing(directory):
+    programs = {**TOOLS, "meson": "echo 0.61.2", "pkg-config": '[ "$2" != spdlog ]', "clang++": "! grep -q __clang_major__"}
+    text, _ = Machine(directory, programs).run("install-packages", "build", status=1)
+    listed = [line for line in text.splitlines() if line.startswith("  - ")]
+    for missing in ("Clang 19", "Meson 1.0", "spdlog"):
+        assert any(missing in line for line in listed), text
+    assert not any("protobuf" in line for line in listed) and text.count("install-packages:") == 1, text
+    assert "micromamba" in text and "--program" in text, text
+
+
+def test_a_missing_dashboard_does_not_stop_the_build(directory):
+    text, _ = Machine(directory, {**TOOLS, "node": "echo v12.22.9"}).run("install-packages", "build")
+    assert "Node.js 18" in text, text
+
+
+def test_warnings_are_errors_only_in_ci(directory):
+    machine = Machine(directory, TOOLS)
+    for name, variables in (("user", {}), ("ci", {"CI": "true"})):
+        os.mkdir(os.path.join(directory, name))
+        _, calls = machine.run("build", os.path.join(directory, name), **variables)
+        assert "meson setup" in calls and ("-Dwerror=true" in calls) == (name == "ci"), calls
+
+
+def test_jobs_fit_the_limits_of_a_container(directory):
+    processors = len(os.sched_getaffinity(0))
+    cases = (("0::/a/b", {"a/b/memory.max": "max", "a/memory.max": 2 * GIB}, 1),
+             ("0::/hidden", {"memory.max": 4 * GIB, "memory.stat": f"anon {GIB}\nfile {3 * GIB}"}, 2),
+             ("0::/", {"memory.max": 4 * GIB, "memory.stat": f"anon {3 * GIB}"}, 1),
+             ("4:memory:/a", {"memory/a/memory.limit_in_bytes": GIB // 2}, 1),
+             ("1:cpu,cpuacct:/", {"cpu,cpuacct/cpu.cfs_quota_us": 50000, "cpu,cpuacct/cpu.cfs_period_us": 100000}, 1),
+             ("0::/", {"memory.max": "max", "cpu.max": "max 100000"}, processors))
+    for number, (own, files, expected) in enumerate(cases):
+        root = pathlib.Path(directory, str(number))
+        texts = {"proc/self/cgroup": own, "proc/meminfo": f"MemAvailable: {1 << 30} kB",
+                 **{f"sys/fs/cgroup/{name}": text for name, text in files.items()}}
+        for name, text in texts.items():
+            (root / name).parent.mkdir(parents=True, exist_ok=True)
+            (root / name).write_text(f"{text}\n")
+        jobs = subprocess.check_output([sys.executable, os.path.join(DEPLOY, "job_count.py"), root])
+        assert int(jobs) == min(expected, processors), files
+
+
+def test_a_clone_for_windows_keeps_its_line_ends(directory):
+    origin, clone = os.path.join(directory, "origin"), os.path.join(directory, "clone")
+    shutil.copytree(DEPLOY, os.path.join(origin, "deploy"))
+    shutil.copy(os.path.join(harness.ROOT, ".gitattributes"), origin)
+    script = """git init -q; git add .; git -c user.name=test -c user.email=test@localhost commit -qm all
+                git clone -q --config core.autocrlf=true . "$0"; "$0/deploy/up" --help"""
+    text = subprocess.check_output(["sh", "-ec", script, clone], cwd=origin, text=True,
+                                   env=harness.clean_environment(GIT_CONFIG_GLOBAL="/dev/null"))
+    assert "--program FILE" in text, text
