@@ -23,7 +23,7 @@ if compiler.get_id() == 'gcc' and compiler.version().version_compare('<13')
   error(
     'GCC ' + compiler.version() + ' miscompiles coroutines (co_await in a condition corrupts the frame; '
     + 'aggregates and capturing lambdas in an expression with co_await are destroyed twice). '
-    + 'Use Clang 19 (CXX=clang++-19 meson setup build) or GCC 13 and later.',
+    + 'Use Clang 19 (CXX=clang++-19 meson setup build) or GCC 14, or newer.',
   )
 endif
 

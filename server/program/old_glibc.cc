@@ -15,9 +15,9 @@ extern "C" std::uint32_t arc4random() noexcept {
     return static_cast<std::uint32_t>(cairn::server::random_number());
 }
 
-#ifdef DLFO_EH_SEGMENT_TYPE
-// The unwinder of exceptions calls this function of glibc 2.35. It uses only `dlfo_eh_frame`: the
-// unwind table of the program or library that contains the address.
+#if defined(DLFO_EH_SEGMENT_TYPE) && (defined(__x86_64__) || defined(__aarch64__))
+// The unwinder of exceptions calls this function of glibc 2.35. Here, it uses only `dlfo_eh_frame`:
+// the unwind table of the program or library that contains the address.
 // NOLINTBEGIN(bugprone-reserved-identifier,performance-no-int-to-ptr)
 extern "C" int _dl_find_object(void* address, dl_find_object* result) noexcept {
     struct Search {

@@ -133,8 +133,9 @@ Awaitable<Reply> election_leader(Call& call, std::string_view bytes) {
         co_return Reply{std::move(status)};
     }
     const auto ranges = std::make_shared<etcdserverpb::TxnRequest>();
+    const std::string prefix = queue_prefix(request.name());
     const etcdserverpb::RangeRequest& first =
-        add_first_of_queue(queue_prefix(request.name()), *ranges->mutable_success());
+        add_first_of_queue(prefix, *ranges->mutable_success());
     Result<fsm::TxnReading> reading = co_await ask(call.service, call.context, ReadEtcd{ranges});
     if (!reading) {
         co_return lock_failure(call, reading.error());

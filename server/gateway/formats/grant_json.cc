@@ -71,8 +71,11 @@ void add_rights_json(const fsm::Token& token, nlohmann::ordered_json& json) {
     }
     const fsm::Rights& rights = *token.user->rights;
     json["name"] = token.user->name;
-    json["grants"] = rights.is_admin() ? token_grants_json({{"", fsm::Access::admin}})
-                                       : grants_json(rights.merged_grants());
+    if (rights.is_admin()) {
+        json["grants"] = token_grants_json({{"", fsm::Access::admin}});
+    } else {
+        json["grants"] = grants_json(rights.merged_grants());
+    }
     json["roles"] = token.user->roles;
 }
 
