@@ -68,11 +68,12 @@ find_browser() {
 
 # The following functions print a line for each thing that is missing or too old. meson.build has the same versions.
 missing_to_compile() {
-    local compiler library header version
+    local compiler program library header version
     compiler=$(find_compiler) || echo "${CXX:+the compiler in CXX, }${CXX:-Clang 19 or GCC 14, or newer, with libstdc++ 12 or newer}"
     version=$(meson --version 2>/dev/null) && [[ $version != 0.* ]] || echo 'Meson 1.0 or newer'
-    for library in ninja pkg-config protoc python3; do
-        has "$library" || echo "$library"
+    python3 -c 'import sys; sys.exit(sys.version_info < (3, 9))' >/dev/null 2>&1 || echo 'Python 3.9 or newer'
+    for program in ninja pkg-config protoc; do
+        has "$program" || echo "$program"
     done
     for library in protobuf 'openssl >= 3.0' 'libnghttp2 >= 1.52' 'yaml-0.1 >= 0.2.5' spdlog nlohmann_json CLI11; do
         pkg-config --exists "$library" 2>/dev/null || echo "the library $library, with its headers"
@@ -101,13 +102,14 @@ missing_for_dashboard() {
 }
 
 # Puts the conda environment into PATH, if deploy/install-packages has made it. The system's compiler and libraries come
-# first if they are complete. The two are never mixed, because each has its own C++ library.
+# first if they are complete, or if CXX names the compiler. Each side has its own C++ library, so the two can't be mixed.
 use_environment() {
     [ -f "$environment/complete" ] && [[ :$PATH: != *":$environment/bin:"* ]] || return 0
-    if [ -n "$(missing_to_compile)" ]; then
+    if [ -z "${CXX:-}" ] && [ -n "$(missing_to_compile)" ]; then
         PATH=$environment/bin:$PATH
         unset PKG_CONFIG_PATH BOOST_ROOT
     else
+        [ -z "$(missing_for_dashboard)" ] || PATH=$environment/node-only:$PATH
         PATH=$PATH:$environment/bin
     fi
 }

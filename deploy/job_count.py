@@ -1,15 +1,15 @@
 """Prints how many compilers can run at once, by the processors and the memory of this machine or container.
 
-  job_count.py [ROOT]
+  job_count.py JOB_MIB [ROOT]
 
-ROOT is the directory that has proc and sys (default: /).
+JOB_MIB is the memory that each needs; the result is 0 if not even one fits. ROOT is the directory that has proc and sys (default: /).
 """
+from __future__ import annotations
+
 import math
 import os
 import sys
 from collections.abc import Iterator
-
-JOB_BYTES = 5 << 28  # the most that one compiler needs, with a margin
 
 
 def words_of(path: str) -> list[str]:
@@ -40,20 +40,20 @@ def cgroup_directories(root: str) -> Iterator[str]:
             yield os.path.join(root, "sys/fs/cgroup", controllers, *parts[:length])
 
 
-def job_count(root: str) -> int:
+def job_count(job_bytes: int, root: str) -> int:
     counts = [len(os.sched_getaffinity(0))]
     if (available_kib := number_after(("MemAvailable:",), os.path.join(root, "proc/meminfo"))) is not None:
-        counts.append(available_kib * 1024 // JOB_BYTES)
+        counts.append(available_kib * 1024 // job_bytes)
     for directory in cgroup_directories(root):
         # The kernel can drop cached files, so only the processes' own memory counts as used.
         used_bytes = number_after(("anon", "total_rss"), f"{directory}/memory.stat") or 0
         limits = limits_in(*(f"{directory}/memory.{name}" for name in ("max", "high", "limit_in_bytes")))
-        counts += [(limit - used_bytes) // JOB_BYTES for limit in limits]
+        counts += [(limit - used_bytes) // job_bytes for limit in limits]
         quota_and_period = limits_in(*(f"{directory}/cpu.{name}" for name in ("max", "cfs_quota_us", "cfs_period_us")))
         if len(quota_and_period) == 2:
             counts.append(math.ceil(quota_and_period[0] / quota_and_period[1]))
-    return max(min(counts), 1)
+    return max(min(counts), 0)
 
 
 if __name__ == "__main__":
-    print(job_count(sys.argv[1] if len(sys.argv) > 1 else "/"))
+    print(job_count(int(sys.argv[1]) << 20, sys.argv[2] if len(sys.argv) > 2 else "/"))

@@ -7,6 +7,8 @@ The watchdog runs the work in a child process. When the time is over, it sends S
 doctest names its test case. However the work ends, the watchdog kills all processes that it has left, also daemons.
 The exit status is the command's, 124 if it took too long, or 128 plus the signal that ended it.
 """
+from __future__ import annotations
+
 import contextlib
 import ctypes
 import faulthandler

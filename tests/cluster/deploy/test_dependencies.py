@@ -9,14 +9,16 @@ import cluster as harness
 from deployment import DEPLOY, path_with
 
 GIB = 1 << 30
-BASE_PROGRAMS = ("bash", "cat", "cksum", "cp", "dirname", "flock", "grep", "mkdir", "mktemp", "readlink", "rm", "tail", "tee",
-                 "touch")
+BASE_PROGRAMS = ("bash", "cat", "cksum", "cp", "dirname", "flock", "grep", "ln", "mkdir", "mktemp", "readlink", "rm", "sed",
+                 "tail", "tee", "touch")
 RECORD = 'echo "${0##*/} $*" >>"$HOME/calls"\n'
-TOOLS = {"clang++": "cat >/dev/null", "meson": f"{RECORD}echo 1.5.0", "ninja": RECORD, "pkg-config": "", "protoc": "",
-         "python3": "echo 2", "node": "echo v22.1.0", "npm": "", "curl": "", "jq": ""}
+TOOLS = {"clang++": "cat >/dev/null", "ninja": RECORD, "pkg-config": "", "protoc": "",
+         "meson": f'{RECORD}echo 1.5.0; [ "$1" != setup ] || [ "$2" = --wipe ] || {{ mkdir "$2"; touch "$2/build.ninja"; }}',
+         "python3": '[ "$2" = 1280 ] && echo "${SPLIT_JOBS:-2}" || echo "${WHOLE_JOBS:-2}"',
+         "node": "echo v22.1.0", "npm": "", "curl": "", "jq": ""}
 # Each installs the tools, which wait in $HOME/packages.
 APT = {"dpkg-query": "", "apt-get": f'{RECORD}cp "$HOME"/packages/* "${{0%/*}}"'}
-CONDA = f'{RECORD}while [ "$1" != --prefix ]; do shift; done; mkdir "$2"; cp -r "$HOME/packages" "$2/bin"'
+CONDA = f'{RECORD}while [ "$1" != --prefix ]; do shift; done; mkdir "$2" && cp -r "$HOME/packages" "$2/bin"'
 
 
 def write_programs(folder, programs):
@@ -45,6 +47,11 @@ class Machine:
         assert ended.returncode == status, ended
         return ended.stdout + ended.stderr, calls.read_text()
 
+    def uses_environment_for(self, program):
+        script = 'root=$0/..; source "$0/dependencies.sh"; use_environment; command -v "$1"'
+        path = subprocess.check_output(["bash", "-c", script, DEPLOY, program], env={"HOME": self.home, "PATH": self.path})
+        return b"/.cache/cairn/" in path
+
 
 def test_tools_that_are_there_need_no_package_manager(directory):
     text, calls = Machine(directory, {**TOOLS, **APT, "micromamba": CONDA}, user_id=0).run("install-packages", "build")
@@ -63,10 +70,10 @@ def test_conda_is_used_once_without_a_usable_apt(directory):
                                                   ({**too_old, "micromamba": CONDA}, 0))):
         machine = Machine(os.path.join(directory, str(number)), programs, user_id)
         _, calls = machine.run("install-packages", "build")
-        assert "deploy/environment.yml" in calls and "apt-get" not in calls, calls
+        assert " clangxx=" in calls and "nodefaults" not in calls and "apt-get" not in calls, calls
         text, calls = machine.run("install-packages", "build")
         assert text == "" and "create" not in calls, (text, calls)
-        assert "meson setup" in machine.run("build", os.path.join(machine.home, "packages"))[1]
+        assert "meson setup" in machine.run("build", os.path.join(machine.home, "build"))[1]
 
 
 def test_a_failed_installation_is_reported_and_repeated(directory):
@@ -91,21 +98,53 @@ def test_a_missing_dashboard_does_not_stop_the_build(directory):
     assert "Node.js 18" in text, text
 
 
-def test_warnings_are_errors_only_in_ci(directory):
+def test_the_environment_replaces_only_what_it_must(directory):
+    for name, script, replaced in (("node", "echo v12.22.9", [False, False, True]), ("pkg-config", "exit 1", [True] * 3)):
+        machine = Machine(os.path.join(directory, name), {**TOOLS, name: script, "micromamba": CONDA})
+        assert "missing" not in machine.run("install-packages", "build")[0]
+        assert [machine.uses_environment_for(program) for program in ("clang++", "pkg-config", "node")] == replaced
+
+
+def test_a_chosen_compiler_never_gets_the_libraries_of_conda(directory):
+    machine = Machine(directory, {**TOOLS, "pkg-config": "exit 1", "micromamba": CONDA})
+    text, calls = machine.run("install-packages", "build", status=1, CXX="clang++")
+    assert "Unset it" in text and "micromamba" not in calls, (text, calls)
+    machine.run("install-packages", "build")
+    assert "Unset it" in machine.run("install-packages", "build", status=1, CXX="clang++")[0]
+
+
+def test_a_damaged_environment_is_named(directory):
+    machine = Machine(directory, {"micromamba": CONDA})
+    machine.run("install-packages", "build")
+    [protoc] = pathlib.Path(directory).glob(".cache/cairn/*/bin/protoc")
+    protoc.unlink()
+    assert f"Delete {protoc.parents[1]} " in machine.run("install-packages", "build", status=1)[0]
+
+
+def test_warnings_are_errors_only_in_ci_and_options_stay(directory):
+    machine, build = Machine(directory, TOOLS), os.path.join(directory, "build")
+    for arguments, variables, configured in (((), {}, "-Dwerror=false"), ((), {"CI": "true"}, "-Dwerror=true"), ((), {}, None),
+                                             (("-Dwerror=true",), {}, None), (("-Dwerror=false",), {}, "-Dwerror=false"),
+                                             ((), {"JOBS": "8"}, None)):
+        _, calls = machine.run("build", build, *arguments, **variables)
+        assert configured in calls if configured else "meson setup" not in calls, (arguments, variables, calls)
+
+
+def test_units_are_split_for_many_cores_or_little_memory(directory):
     machine = Machine(directory, TOOLS)
-    for name, variables in (("user", {}), ("ci", {"CI": "true"})):
-        os.mkdir(os.path.join(directory, name))
-        _, calls = machine.run("build", os.path.join(directory, name), **variables)
-        assert "meson setup" in calls and ("-Dwerror=true" in calls) == (name == "ci"), calls
+    for whole, split, is_split, jobs in ((2, 2, False, 2), (4, 4, False, 4), (8, 8, True, 8), (1, 2, True, 2), (0, 0, True, 1)):
+        _, calls = machine.run("build", os.path.join(directory, str(whole)), WHOLE_JOBS=str(whole), SPLIT_JOBS=str(split))
+        assert ("-Dsplit_units=true" in calls) == is_split and f" -j {jobs}" in calls, calls
 
 
 def test_jobs_fit_the_limits_of_a_container(directory):
     processors = len(os.sched_getaffinity(0))
-    cases = (("0::/a/b", {"a/b/memory.max": "max", "a/memory.max": 2 * GIB}, 1),
-             ("0::/hidden", {"memory.max": 4 * GIB, "memory.stat": f"anon {GIB}\nfile {3 * GIB}"}, 2),
+    cases = (("0::/a/b", {"a/b/memory.max": "max", "a/memory.max": GIB}, 1),
+             ("0::/hidden", {"memory.max": 4 * GIB, "memory.stat": f"anon {2 * GIB}\nfile {2 * GIB}"}, 2),
              ("0::/", {"memory.max": 4 * GIB, "memory.stat": f"anon {3 * GIB}"}, 1),
-             ("4:memory:/a", {"memory/a/memory.limit_in_bytes": GIB // 2}, 1),
+             ("4:memory:/a", {"memory/a/memory.limit_in_bytes": GIB // 2}, 0),
              ("1:cpu,cpuacct:/", {"cpu,cpuacct/cpu.cfs_quota_us": 50000, "cpu,cpuacct/cpu.cfs_period_us": 100000}, 1),
+             ("0::/", {"../../../proc/meminfo": f"MemAvailable: {1 << 20} kB"}, 1),
              ("0::/", {"memory.max": "max", "cpu.max": "max 100000"}, processors))
     for number, (own, files, expected) in enumerate(cases):
         root = pathlib.Path(directory, str(number))
@@ -114,7 +153,7 @@ def test_jobs_fit_the_limits_of_a_container(directory):
         for name, text in texts.items():
             (root / name).parent.mkdir(parents=True, exist_ok=True)
             (root / name).write_text(f"{text}\n")
-        jobs = subprocess.check_output([sys.executable, os.path.join(DEPLOY, "job_count.py"), root])
+        jobs = subprocess.check_output([sys.executable, os.path.join(DEPLOY, "job_count.py"), "1024", root])
         assert int(jobs) == min(expected, processors), files
 
 

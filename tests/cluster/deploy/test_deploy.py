@@ -1,7 +1,9 @@
 """deploy/up and deploy/down, with the program that is tested instead of a new build."""
 import os
+import pathlib
 import socket
 import subprocess
+import sys
 
 import cluster as harness
 from client import Client
@@ -63,6 +65,9 @@ def test_up_with_a_program_needs_no_compiler_and_no_curl(directory):
                            "--program", os.path.relpath(harness.binary), PATH=bare)
         assert "Started 2 nodes" in text and "not found" not in text, text
         assert Client(http + 1).put("ready", "yes").status == 201
+        # A restart takes the same program, until --build says otherwise.
+        assert "Stopped 2 running nodes" in scripts.run("up", PATH=bare)
+        assert "deploy/install-packages" in scripts.run("up", "--build", status=127)
     finally:
         scripts.run("down")
 
@@ -78,3 +83,28 @@ def test_a_path_with_spaces_and_a_path_through_a_link(directory):
     finally:
         for path in (link, scripts.directory):
             scripts.run("down", through=path, CAIRN_STATE_DIR="")
+
+
+NODE_THAT_IS_READY_LATER = """
+import http.server, sys
+if sys.argv[1] == "--version":
+    sys.exit(print("cairn 0.0.0"))
+statuses = [503, 503, 503]
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(statuses.pop() if statuses else 200)
+        self.end_headers()
+port = int(sys.argv[sys.argv.index("--http") + 1].split(":")[1])
+http.server.HTTPServer(("127.0.0.1", port), Handler).serve_forever()
+"""
+
+
+def test_up_waits_until_the_nodes_are_ready(directory):
+    scripts, http, program = Scripts(directory), two_free_ports(), pathlib.Path(directory, "program")
+    program.write_text(f"#!{sys.executable}{NODE_THAT_IS_READY_LATER}")
+    program.chmod(0o755)
+    try:
+        scripts.run("up", "--nodes", 1, "--http-port", http, "--raft-port", two_free_ports(), "--program", program)
+        assert '"GET /readyz HTTP/1.1" 200' in pathlib.Path(scripts.state, "node-1", "log").read_text()
+    finally:
+        scripts.run("down")

@@ -148,6 +148,7 @@ print(run.play_in_parts(options))"""
 
 @harness.long
 def test_compiled_tests(directory):
+    needs("clang++-19")
     source = write(directory, "cases.cc", """
 #define DOCTEST_CONFIG_IMPLEMENT_WITH_MAIN
 #include <doctest/doctest.h>
