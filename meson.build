@@ -36,7 +36,6 @@ add_project_arguments(
     '-Wimplicit-fallthrough',
     '-Wunused',
     '-Wno-missing-designated-field-initializers',
-    '-Wno-pass-failed',  # loops that libstdc++ wants unrolled, in code that is optimized for size
     '-fno-strict-aliasing',
   ),
   language: 'cpp',
@@ -113,6 +112,8 @@ if is_self_contained
     'spdlog',
     'raft/base/spdlog_source.cc',
     dependencies: spdlog_headers,
+    # Libstdc++ wants some loops unrolled, which code that is optimized for size doesn't do.
+    cpp_args: compiler.get_supported_arguments('-Wno-pass-failed'),
     override_options: ['unity=off'] + (is_release ? ['optimization=s'] : []),
   )
   spdlog = declare_dependency(link_with: spdlog_library, dependencies: [spdlog_headers, threads])

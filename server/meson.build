@@ -352,11 +352,11 @@ library_options = {
   'dependencies': [boost_asio, openssl, nghttp2, libyaml, proto, nlohmann_json, cli11, spdlog],
 }
 
-# What reads options, waits for a cluster or talks to people is optimized for size, which compiles faster.
-# Only these files of it are busy: they run a node, parse text for the client, or import etcd's keys.
+# What reads options, or waits for a cluster or a process, isn't optimized. That halves the time to compile it.
+# Only these files of it are busy: they run a node, or work on every change of a backup or every key of etcd.
 busy_names = ['allocator.cc', 'app.cc', 'heap_compactor.cc', 'node_data.cc', 'raft_thread.cc']
-busy_names += ['decoding.cc', 'json_reader.cc', 'text.cc']
-busy_names += ['etcd_import.cc', 'etcd_key_batch.cc', 'etcd_snapshot_reader.cc']
+busy_names += ['backup_directory.cc', 'point_in_time.cc', 'store_follower.cc', 'bolt_file.cc']
+busy_names += ['etcd_import.cc', 'etcd_key_batch.cc', 'etcd_snapshot_reader.cc', 'etcd_snapshot_writer.cc']
 busy_sources = []
 command_sources = []
 foreach source : settings_sources + backup_sources + tools_sources + client_sources + program_sources
@@ -372,27 +372,20 @@ endforeach
 # unit begins where tests/small_units has shown that a file includes what it uses.
 parts = {
   'gateway': {
-    'sources': [
-      connection_sources,
-      gateway_sources,
-      etcd_transport_sources,
-      etcd_method_sources,
-      service_sources,
-      budget_sources,
-      observe_sources,
-      base_sources,
-      busy_sources,
-    ],
+    'sources': [etcd_method_sources, connection_sources, gateway_sources, etcd_transport_sources, client_data_sources],
     'split_size': 16,
   },
-  'node': {'sources': [node_sources, openapi_source], 'split_size': 24},
+  'node': {
+    'sources': [node_sources, observe_sources, budget_sources, service_sources, base_sources, busy_sources, openapi_source],
+    'split_size': 24,
+  },
   'commands': {'sources': command_sources, 'split_size': 40},
 }
 libraries = []
 foreach name, part : parts
   options = optimization
   if is_release
-    options = name == 'commands' ? ['optimization=s'] : optimization
+    options = name == 'commands' ? ['optimization=0'] : optimization
     options += 'unity_size=@0@'.format(get_option('split_units') ? part['split_size'] : 1000)
   endif
   libraries += static_library('cairn_' + name, part['sources'], override_options: options, kwargs: library_options)
@@ -400,7 +393,7 @@ endforeach
 fast_libraries = [libraries[0], libraries[1]]
 last_library = libraries[2]
 
-# Of a template that several units instantiate, the linker keeps the first copy. That must be one optimized for speed, so
+# Of a template that several units instantiate, the linker keeps the first copy. That must be an optimized one, so
 # the commands come last, and the program takes the others before anything asks for them.
 server = declare_dependency(
   link_with: [fast_libraries, dashboard_library, version_library],
