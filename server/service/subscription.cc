@@ -157,8 +157,10 @@ const fsm::Event* Subscription::peek() {
     if (!prepare()) {
         return nullptr;
     }
-    if (const auto waiting = caught_up(); !waiting.empty()) {
-        return &std::get<fsm::Event>(waiting.data()->content);
+    if (!caught_up().empty()) {
+        // In one expression, Clang 23 takes the event for a part of the temporary span.
+        const CatchUp::Unsent& first = caught_up()[0];
+        return &std::get<fsm::Event>(first.content);
     }
     const Topic::Entry* const next = next_in_topic();
     return next != nullptr ? &next->queued->event : nullptr;
