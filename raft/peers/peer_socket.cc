@@ -56,6 +56,14 @@ void tune_peer_socket(boost::asio::ip::tcp::socket& socket, int round_trip_ms) {
                           std::strerror(errno));
         }
     }
+    // OpenSSL reads and writes the descriptor itself, and would block the Raft thread. Only older
+    // versions of Asio make a socket non-blocking when they wait for it.
+    error_code error;
+    socket.native_non_blocking(true, error);
+    if (error) {
+        spdlog::warn("can't make a peer connection non-blocking: {}; closing it", error.message());
+        socket.close(error);
+    }
 }
 
 std::string address_text(const std::string& host, std::uint16_t port) {

@@ -21,8 +21,12 @@ std::size_t memory_page_bytes() {
 // Empty if there is no memory.
 std::span<char> allocate_pages(std::size_t bytes) {
     bytes += (memory_page_bytes() - bytes % memory_page_bytes()) % memory_page_bytes();
-    auto* const pages = static_cast<char*>(std::aligned_alloc(memory_page_bytes(), bytes));
-    return {pages, pages != nullptr ? bytes : 0};
+    // Some builds of jemalloc replace free() but not aligned_alloc().
+    void* pages = nullptr;
+    if (::posix_memalign(&pages, memory_page_bytes(), bytes) != 0) {
+        return {};
+    }
+    return {static_cast<char*>(pages), bytes};
 }
 
 // They stay allocated, and read as zeros.

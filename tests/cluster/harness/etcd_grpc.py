@@ -1,4 +1,5 @@
 """The interface of etcd.Json over gRPC, with Debian's python3-grpcio and the proto files of this repository."""
+import collections.abc
 import functools
 import os
 import queue
@@ -65,7 +66,7 @@ def _as_dict(message):
             return _as_dict(value)
         return field.enum_type.values_by_number[value].name if field.enum_type else value
 
-    return {field.name: [plain(field, item) for item in value] if field.label == field.LABEL_REPEATED
+    return {field.name: [plain(field, item) for item in value] if isinstance(value, collections.abc.MutableSequence)
             else plain(field, value) for field, value in message.ListFields()}
 
 
