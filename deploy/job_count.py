@@ -2,7 +2,8 @@
 
   job_count.py JOB_MIB [ROOT]
 
-JOB_MIB is the memory that each needs; the result is 0 if not even one fits. ROOT is the directory that has proc and sys (default: /).
+JOB_MIB is the memory that each needs; the result is 0 if not even one fits.
+ROOT is the directory that has proc and sys (default: /).
 """
 from __future__ import annotations
 

@@ -123,16 +123,17 @@ def test_a_damaged_environment_is_named(directory):
 
 def test_warnings_are_errors_only_in_ci_and_options_stay(directory):
     machine, build = Machine(directory, TOOLS), os.path.join(directory, "build")
-    for arguments, variables, configured in (((), {}, "-Dwerror=false"), ((), {"CI": "true"}, "-Dwerror=true"), ((), {}, None),
-                                             (("-Dwerror=true",), {}, None), (("-Dwerror=false",), {}, "-Dwerror=false"),
-                                             ((), {"JOBS": "8"}, None)):
+    steps = (((), {}, "-Dwerror=false"), ((), {"CI": "true"}, "-Dwerror=true"), ((), {}, None),
+             (("-Dwerror=true",), {}, None), (("-Dwerror=false",), {}, "-Dwerror=false"), ((), {"JOBS": "8"}, None))
+    for arguments, variables, configured in steps:
         _, calls = machine.run("build", build, *arguments, **variables)
         assert configured in calls if configured else "meson setup" not in calls, (arguments, variables, calls)
 
 
 def test_units_are_split_for_many_cores_or_little_memory(directory):
     machine = Machine(directory, TOOLS)
-    for whole, split, is_split, jobs in ((2, 2, False, 2), (4, 4, False, 4), (8, 8, True, 8), (1, 2, True, 2), (0, 0, True, 1)):
+    cases = ((2, 2, False, 2), (4, 4, False, 4), (8, 8, True, 8), (1, 2, True, 2), (0, 0, True, 1))
+    for whole, split, is_split, jobs in cases:
         _, calls = machine.run("build", os.path.join(directory, str(whole)), WHOLE_JOBS=str(whole), SPLIT_JOBS=str(split))
         assert ("-Dsplit_units=true" in calls) == is_split and f" -j {jobs}" in calls, calls
 

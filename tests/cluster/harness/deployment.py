@@ -45,8 +45,8 @@ class Scripts:
 
     def run(self, name, *arguments, status=0, through=None, **variables):
         """`through` is another path to the tree."""
-        ended = subprocess.run([os.path.join(through or self.directory, "deploy", name), *map(str, arguments)], capture_output=True,
-                               text=True, timeout=150 * harness.slowness, check=False,
+        ended = subprocess.run([os.path.join(through or self.directory, "deploy", name), *map(str, arguments)],
+                               capture_output=True, text=True, timeout=150 * harness.slowness, check=False,
                                env=harness.clean_environment(**{"CAIRN_STATE_DIR": self.state, **variables}))
         assert ended.returncode == status, ended
         return ended.stdout + ended.stderr
