@@ -132,17 +132,20 @@ Pair read_pair(const std::string& path) {
 Pair begin_pair(const std::string& name, std::time_t validity_s) {
     Pair pair{Certificate(X509_new()), Key(EVP_EC_gen("P-256"))};
     const std::unique_ptr<BIGNUM, Free<BN_free>> serial(BN_new());
+    const std::unique_ptr<X509_NAME, Free<X509_NAME_free>> subject(X509_NAME_new());
     X509* const made = pair.certificate.get();
     const std::string common_name = name.substr(0, common_name_bytes_max);
     const std::time_t now = std::time(nullptr);
     require_openssl(
-        made != nullptr && pair.key && serial && X509_set_version(made, X509_VERSION_3) == 1 &&
+        made != nullptr && pair.key && serial && subject &&
+        X509_set_version(made, X509_VERSION_3) == 1 &&
         BN_rand(serial.get(), 127, BN_RAND_TOP_ONE, BN_RAND_BOTTOM_ANY) == 1 &&
         BN_to_ASN1_INTEGER(serial.get(), X509_get_serialNumber(made)) != nullptr &&
         X509_set_pubkey(made, pair.key.get()) == 1 &&
-        X509_NAME_add_entry_by_txt(X509_get_subject_name(made), "CN", MBSTRING_UTF8,
+        X509_NAME_add_entry_by_txt(subject.get(), "CN", MBSTRING_UTF8,
                                    reinterpret_cast<const unsigned char*>(common_name.c_str()), -1,
                                    -1, 0) == 1 &&
+        X509_set_subject_name(made, subject.get()) == 1 &&
         ASN1_TIME_set(X509_getm_notBefore(made), now - clock_difference_s) != nullptr &&
         ASN1_TIME_set(X509_getm_notAfter(made), now + validity_s) != nullptr);
     return pair;

@@ -23,8 +23,11 @@ X509* make_certificate(const std::string& name, EVP_PKEY* key, long from, long u
     X509_gmtime_adj(X509_getm_notBefore(certificate), from);
     X509_gmtime_adj(X509_getm_notAfter(certificate), until);
     X509_set_pubkey(certificate, key);
-    X509_NAME_add_entry_by_txt(X509_get_subject_name(certificate), "CN", MBSTRING_ASC,
+    X509_NAME* const subject = X509_NAME_new();
+    X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_ASC,
                                reinterpret_cast<const unsigned char*>(name.c_str()), -1, -1, 0);
+    X509_set_subject_name(certificate, subject);
+    X509_NAME_free(subject);
     return certificate;
 }
 
