@@ -1,4 +1,4 @@
-// What the sources that protoc generates include. Reading it takes longer than compiling most of them.
+// What the sources that protoc generates include. It takes longer to read than most of them.
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/extension_set.h>
 #include <google/protobuf/generated_message_reflection.h>
