@@ -139,7 +139,8 @@ def answer_to(request, nodes, watchdog, real=run.answer_to):
         watchdog.allow(0.1)
     return answer
 run.answer_to, run.PARTS, run.clusters.binary = answer_to, 1, "cairn"
-options = types.SimpleNamespace(work={directory!r}, tier=None, filter="", slowness=1, long=False, screenshots="")
+options = types.SimpleNamespace(browser="", require_tools=False,
+                                work={directory!r}, tier=None, filter="", slowness=1, long=False, screenshots="")
 print(run.play_in_parts(options))"""
     lines = run_runner("browser", code)
     assert verdicts(lines) == ["FAIL browser: hangs", "FAIL browser: crashes", "PASS browser: passes"], lines
