@@ -31,6 +31,7 @@ base_sources = files(
 settings_sources = files(
   'settings/environment.cc',
   'settings/initial_cluster.cc',
+  'settings/join_request.cc',
   'settings/options.cc',
   'settings/settings_file.cc',
 )

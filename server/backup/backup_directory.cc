@@ -4,7 +4,6 @@
 #include <charconv>
 #include <climits>
 #include <ranges>
-#include <set>
 #include <tuple>
 
 #include <spdlog/fmt/fmt.h>
@@ -13,6 +12,7 @@
 #include "raft/base/crc32c.h"
 #include "raft/core/little_endian.h"
 #include "raft/disk/snapshot_reader.h"
+#include "server/backup/remote_files.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/history/record.h"
@@ -129,14 +129,14 @@ std::string encode_changes(const v1::HistoryPart& part) {
     return bytes;
 }
 
-std::string BackupDirectory::list() {
+Expected<> BackupDirectory::list() {
     bases_.clear();
     changes_.clear();
     founding_id_ = 0;
     newest_ = {};
     const raft::IoResult<std::vector<std::string>> names = files_->list(path_);
     if (!names) {
-        return in_quotes(path_, 1000) + ": " + names.error().message();
+        return Error::at(in_quotes(path_, 1000), names.error());
     }
     std::map<BackupFile, std::string> remaining_damage;
     for (const std::string& name : *names) {
@@ -147,10 +147,10 @@ std::string BackupDirectory::list() {
         if (founding_id_ != 0 && file->founding_id != founding_id_) {
             bases_.clear();
             changes_.clear();
-            return fmt::format(
+            return Error::refused(fmt::format(
                 "{}: has backups of two clusters; move the files {:016x}-* or {:016x}-* to another "
                 "directory",
-                in_quotes(path_, 1000), founding_id_, file->founding_id);
+                in_quotes(path_, 1000), founding_id_, file->founding_id));
         }
         founding_id_ = file->founding_id;
         newest_ = std::max(newest_, file->last);
@@ -240,16 +240,14 @@ std::optional<BackupFile> BackupDirectory::changes_after(const fsm::Cursor& plac
 
 std::optional<LoadedSnapshot> BackupDirectory::read_base(BackupFile file) {
     const std::string path = path_of(file);
-    std::string error;
-    std::optional<LoadedSnapshot> base = read_backup(*files_, path, error);
+    Expected<LoadedSnapshot> base = read_backup(*files_, path);
     if (base && BackupFile::of(*base) == file) {
         origin_ = BackupOrigin::of(*base);
-        return base;
+        store_id_ = base->meta.group;
+        return *std::move(base);
     }
-    if (error.starts_with(path + ": ")) {
-        error.erase(0, path.size() + 2);
-    }
-    reject(file, base ? misnamed_backup_file : error);
+    const std::string what = base ? misnamed_backup_file : base.error().text;
+    reject(file, what.substr(what.starts_with(path + ": ") ? path.size() + 2 : 0));
     return std::nullopt;
 }
 
@@ -277,15 +275,25 @@ std::optional<v1::HistoryPart> BackupDirectory::read_changes(BackupFile file) {
     return std::nullopt;
 }
 
-// The newest come first, because a running backup soon merges them.
-void BackupDirectory::read_all_changes() {
-    std::set<BackupFile> checked;
-    for (bool is_complete = false; !is_complete;) {
-        const std::vector<BackupFile> files = changes_;
-        is_complete = std::all_of(files.rbegin(), files.rend(), [&](const BackupFile& file) {
-            return !checked.insert(file).second || read_changes(file).has_value();
-        });
+bool BackupDirectory::inspect(BackupFile file) {
+    if (!inspected_.insert(file).second) {
+        return true;
     }
+    if (!file.is_base) {
+        return read_changes(file).has_value();
+    }
+    raft::SnapshotFailure failure;
+    const auto reader = raft::SnapshotReader::open(*files_, path_of(file), failure);
+    if (!reader || reader->meta().configuration.founding_id != file.founding_id) {
+        return read_base(file).has_value();  // it finds out what is wrong
+    }
+    origin_.cluster_id = reader->meta().cluster_id;
+    store_id_ = reader->meta().group;
+    return true;
+}
+
+bool BackupDirectory::is_unavailable(const BackupFile& file) const {
+    return is_failed_download(*files_, path_of(file));
 }
 
 void BackupDirectory::add_clock_steps(const v1::HistoryPart& part) {
@@ -303,8 +311,8 @@ void BackupDirectory::add_clock_steps(const v1::HistoryPart& part) {
 
 void BackupDirectory::reject(BackupFile file, std::string what) {
     damage_[file] = std::move(what);
-    if (const std::string error = list(); !error.empty()) {
-        damage_[file] += "; " + error;
+    if (const Expected<> listed = list(); !listed) {
+        damage_[file] += "; " + listed.error().text;
     }
 }
 

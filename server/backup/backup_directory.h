@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -77,9 +78,8 @@ class BackupDirectory {
     BackupDirectory(raft::FileSystem& files, std::string path)
         : files_(&files), path_(std::move(path)) {}
 
-    // Reads the names again. Returns an empty string, or an error in one line, also if the files
-    // are of several clusters.
-    std::string list();
+    // Reads the names again. Fails also if the files are of several clusters.
+    Expected<> list();
 
     const std::string& path() const { return path_; }
     std::string path_of(const BackupFile& file) const { return path_ + "/" + file.name(); }
@@ -101,8 +101,12 @@ class BackupDirectory {
     std::optional<v1::HistoryPart> read_changes(BackupFile file);
     // Reads only the header of a base. Returns 0 if there is no such header.
     std::uint64_t read_cluster_id() const;
-    // Calls read_changes() for every file.
-    void read_all_changes();
+    // Reads the header of a base, or the clock steps of changes, unless it has done so before.
+    // If it returns false, it has called reject().
+    bool inspect(BackupFile file);
+    bool is_inspected(const BackupFile& file) const { return inspected_.contains(file); }
+    // Whether the file is in a remote that has failed to send it, so its content may be intact.
+    bool is_unavailable(const BackupFile& file) const;
 
     // Has the clock steps of the changes that were read or added.
     const history::Timeline& timeline() const { return timeline_; }
@@ -111,8 +115,9 @@ class BackupDirectory {
     void add_clock_steps(const v1::HistoryPart& part);
     // The newest record of those changes.
     const fsm::TimedCursor& last_record() const { return last_record_; }
-    // Returns the origin of the last base that was read.
+    // These are from the last base that was read or inspected. The store's name needs read_base().
     const BackupOrigin& origin() const { return origin_; }
+    fsm::StoreId store_id() const { return store_id_; }
 
     // Lists the directory again, and counts the file as damaged if it is still there.
     void reject(BackupFile file, std::string what);
@@ -137,6 +142,8 @@ class BackupDirectory {
     fsm::TimedCursor last_record_;
     std::map<fsm::Cursor, std::int64_t> idle_until_ns_;
     BackupOrigin origin_;
+    fsm::StoreId store_id_ = 0;
+    std::set<BackupFile> inspected_;
 };
 
 // Fails for a file of 2 GiB or more.

@@ -17,10 +17,17 @@
 #include <string>
 #include <vector>
 
+#include "fsm/catalog.h"
 #include "fsm/history.h"
 #include "raft/disk/file_system.h"
+#include "server/base/duration.h"
 
 namespace cairn::server {
+
+inline const std::string saved_default_store(fsm::default_store_name);
+
+// A copy of the directory takes at most this long.
+inline constexpr std::int64_t copy_time_max_ns = ns_per_s * 61 * 60;
 
 struct StoreMark {
     std::uint64_t generation = 0;  // 0: the store exists, but has no backup yet

@@ -25,22 +25,22 @@ void excuse_expired_generation(nlohmann::ordered_json& report, std::vector<std::
 }
 
 // The report of the newest generation, with the ranges and problems of all.
-nlohmann::ordered_json verify_generations(BackupReader& reader, const std::string& store,
+nlohmann::ordered_json verify_generations(BackupListing& listing, const std::string& store,
                                           std::int64_t since_ns, StoreLifetimes& lifetimes,
-                                          std::vector<std::string>* warnings) {
+                                          std::vector<std::string>& warnings) {
     nlohmann::ordered_json all;
-    const auto mark = reader.checkpoint().find(store);
-    for (auto& [number, directory] : reader.stores().at(store)) {
+    const auto mark = listing.checkpoint().find(store);
+    for (auto& [number, directory] : listing.stores().at(store)) {
         const auto is_old = [since_ns](const BackupFile& file) { return file.time_ns <= since_ns; };
         const bool has_expired =
-            !reader.checkpoint().empty() &&
-            (mark == reader.checkpoint().end() || number < mark->second.generation) &&
+            !listing.checkpoint().empty() &&
+            (mark == listing.checkpoint().end() || number < mark->second.generation) &&
             std::ranges::all_of(directory.bases(), is_old) &&
             std::ranges::all_of(directory.changes(), is_old);
         nlohmann::ordered_json one =
             verify_backup_directory(directory, since_ns, lifetimes, warnings);
-        if (warnings != nullptr && has_expired) {
-            excuse_expired_generation(one, *warnings);
+        if (has_expired) {
+            excuse_expired_generation(one, warnings);
         }
         one["cluster_id"] = hexadecimal(directory.origin().cluster_id);
         one["store"] = directory.origin().store;
@@ -55,20 +55,20 @@ nlohmann::ordered_json verify_generations(BackupReader& reader, const std::strin
     return all;
 }
 
-std::vector<std::string> checkpoint_problems(const BackupReader& reader,
+std::vector<std::string> checkpoint_problems(const BackupListing& listing,
                                              const std::vector<std::string>& damaged) {
     std::vector<std::string> problems;
     problems.reserve(damaged.size());
     for (const std::string& path : damaged) {
         problems.push_back(path + ": corrupt or unreadable");
     }
-    if (reader.checkpoint().empty()) {
+    if (listing.checkpoint().empty()) {
         problems.emplace_back("there is no intact checkpoint, so stores may be missing");
     }
-    for (const auto& [name, mark] : reader.checkpoint()) {
+    for (const auto& [name, mark] : listing.checkpoint()) {
         if (mark.generation == 0) {
             problems.push_back("the store " + name + " has no backup yet");
-        } else if (!reader.reaches(name, mark)) {
+        } else if (!listing.reaches(name, mark)) {
             problems.push_back(
                 fmt::format("the store {} lacks files for index {}", name, mark.index));
         }
@@ -78,52 +78,129 @@ std::vector<std::string> checkpoint_problems(const BackupReader& reader,
 
 // The part of the report that covers the whole cluster.
 struct ClusterReport {
-    nlohmann::ordered_json ranges = nlohmann::ordered_json::array();
-    std::vector<std::string> problems;
-    std::vector<std::string> warnings;
-    std::string text;
-};
-
-ClusterReport report_cluster(BackupReader& reader, std::int64_t since_ns,
-                             const StoreLifetimes& lifetimes,
-                             const std::vector<std::string>& damaged_checkpoints) {
-    ClusterReport report{.problems = checkpoint_problems(reader, damaged_checkpoints),
-                         .warnings = reader.warnings()};
-    const ClusterPeriods periods = find_cluster_periods(reader, lifetimes);
-    for (const auto& [first_ns, last_ns] : periods.restorable) {
-        // --to reads a time as the end of its last unit, where another store may have begun.
-        const std::int64_t from_ns = (first_ns / ns_per_ms + 1) * ns_per_ms;
-        const std::int64_t to_ns = (last_ns / ns_per_ms - 1) * ns_per_ms;
-        if (from_ns <= to_ns) {
-            report.ranges.push_back({{"first", {{"time", rfc3339_text(from_ns)}}},
-                                     {"last", {{"time", rfc3339_text(to_ns)}}}});
-            report.text += fmt::format("the whole cluster can be restored from {} to {}\n",
-                                       rfc3339_text(from_ns), rfc3339_text(to_ns));
+    // `verb` says how sure the periods are.
+    void add_ranges(const ClusterPeriods& periods, const char* verb) {
+        for (const auto& [first_ns, last_ns] : periods.restorable) {
+            // --to reads a time as the end of its last unit, where another store may have begun.
+            const std::int64_t from_ns = (first_ns / ns_per_ms + 1) * ns_per_ms;
+            const std::int64_t to_ns = (last_ns / ns_per_ms - 1) * ns_per_ms;
+            if (from_ns <= to_ns) {
+                ranges.push_back({{"first", {{"time", rfc3339_text(from_ns)}}},
+                                  {"last", {{"time", rfc3339_text(to_ns)}}}});
+                range_lines += fmt::format("the whole cluster {} from {} to {}\n", verb,
+                                           rfc3339_text(from_ns), rfc3339_text(to_ns));
+            }
         }
     }
-    for (const auto& [store, period] : periods.missing) {
+
+    std::string text() const {
+        std::string lines = range_lines;
+        for (const std::string& problem : problems) {
+            lines += "problem: " + printable(problem) + "\n";
+        }
+        for (const std::string& warning : warnings) {
+            lines += "warning: " + printable(warning) + "\n";
+        }
+        return lines;
+    }
+
+    nlohmann::ordered_json json(const std::string& path, bool is_sound) const {
+        return {{"directory", path}, {"sound", is_sound},    {"stores", stores},
+                {"ranges", ranges},  {"problems", problems}, {"warnings", warnings}};
+    }
+
+    nlohmann::ordered_json stores = nlohmann::ordered_json::array();
+    nlohmann::ordered_json ranges = nlohmann::ordered_json::array();
+    std::string range_lines;
+    std::vector<std::string> problems;
+    std::vector<std::string> warnings;
+};
+
+void report_periods(const BackupListing& listing, std::int64_t since_ns,
+                    const StoreLifetimes& lifetimes, ClusterReport& report) {
+    const ClusterPeriods periods = find_cluster_periods(listing, lifetimes);
+    report.add_ranges(periods, "can be restored");
+    for (const auto& [store, period, may_have_expired] : periods.missing) {
         // Gaps between single backups are expected, so they are only warnings.
         if (period.last_ns - unnoticed_ns_max > since_ns) {
-            (since_ns == 0 ? report.warnings : report.problems)
+            (since_ns == 0 || may_have_expired ? report.warnings : report.problems)
                 .push_back(fmt::format("the store {} is missing from {} to {}", store,
                                        local_time_text(period.first_ns),
                                        local_time_text(period.last_ns)));
         }
     }
     for (const auto& [store, lives] : lifetimes) {
-        if (!reader.stores().contains(store)) {
+        if (!listing.stores().contains(store)) {
             report.warnings.push_back(
                 "the store " + store +
                 " has no files, so the whole cluster can't be restored to a time when it existed");
         }
     }
-    for (const std::string& problem : report.problems) {
-        report.text += "problem: " + printable(problem) + "\n";
+}
+
+const char* verdict_name(const StorePlan& plan) {
+    return plan.verdict == StorePlan::Verdict::current ? "current"
+           : plan.verdict == StorePlan::Verdict::stale ? "stale"
+                                                       : "unreadable";
+}
+
+// Adds what a restore of the newest moment would say. `is_sound`: nothing else is a problem.
+void report_plan(const BackupListing& listing, bool is_sound, ClusterReport& report) {
+    RestoreRequest request{.is_for_cluster = true};
+    for (const auto& [name, mark] : listing.checkpoint()) {
+        request.stores[name];
     }
-    for (const std::string& warning : report.warnings) {
-        report.text += "warning: " + printable(warning) + "\n";
+    const RestorePlan plan = plan_restore(listing, request);
+    for (nlohmann::ordered_json& store : report.stores) {
+        if (const auto found = plan.stores.find(store["store"]); found != plan.stores.end()) {
+            store["verdict"] = verdict_name(found->second);
+        }
     }
-    return report;
+    for (const auto& [name, store] : plan.stores) {
+        if (store.verdict == StorePlan::Verdict::stale && store.files) {
+            report.warnings.push_back(store.reason.text);
+        } else if (store.verdict == StorePlan::Verdict::unreadable && is_sound) {
+            report.problems.push_back(store.reason.text);
+        }
+    }
+}
+
+// Without reading the default store's past, a store counts as existing while it has files.
+StoreLifetimes lifetimes_by_names(const BackupListing& listing) {
+    StoreLifetimes lifetimes;
+    for (const auto& [name, generations] : listing.stores()) {
+        BackupPeriod life{INT64_MAX, listing.checkpoint().contains(name) ? listing.end_ns() : 0};
+        for (const auto& [number, generation] : generations) {
+            for (const BackupRange& range : generation.ranges()) {
+                life = {std::min(life.first_ns, range.first_ns),
+                        std::max(life.last_ns, range.last_ns)};
+            }
+        }
+        lifetimes[name] = {life};
+    }
+    return lifetimes;
+}
+
+// Returns the line for people.
+std::string report_checked_store(const BackupListing& listing, const std::string& name,
+                                 const StorePlan& plan, ClusterReport& report) {
+    nlohmann::ordered_json& store = report.stores.emplace_back();
+    store = {{"store", name}, {"verdict", verdict_name(plan)}};
+    const std::string label =
+        fmt::format("{}: {}", name.empty() ? "the store" : "store " + name, verdict_name(plan));
+    if (!plan.files) {
+        return label + "\n";
+    }
+    const BackupDirectory& directory = *listing.find(name, plan.generation);
+    store["index"] = plan.files->moment.index;
+    store["time"] = rfc3339_text(plan.time_ns);
+    store["files"].push_back(directory.path_of(plan.files->base));
+    for (const BackupFile& file : plan.files->changes) {
+        store["files"].push_back(directory.path_of(file));
+    }
+    return fmt::format("{}, index {} of {}; checked 1 full backup and {} file{} of changes\n",
+                       label, plan.files->moment.index, local_time_text(plan.time_ns),
+                       plan.files->changes.size(), plan.files->changes.size() == 1 ? "" : "s");
 }
 
 std::string backup_verdict(const std::string& path, bool is_sound, bool is_damaged, bool is_newer) {
@@ -135,55 +212,101 @@ std::string backup_verdict(const std::string& path, bool is_sound, bool is_damag
 
 }  // namespace
 
-nlohmann::ordered_json verify_backups(BackupReader& reader, std::string& text,
-                                      std::vector<std::string>* warnings) {
-    nlohmann::ordered_json stores = nlohmann::ordered_json::array();
-    const std::vector<std::uint64_t> times = list_since_times(reader.files(), reader.path());
+BackupReport verify_all_files(BackupListing& listing, ShowProgress progress) {
+    listing.read_clusters();
+    const std::vector<std::uint64_t> times = list_since_times(listing.files(), listing.path());
     const auto since_ns = static_cast<std::int64_t>(times.empty() ? 0 : times.back());
+    std::vector<std::string> damaged = listing.damaged_checkpoints();
+    std::erase_if(damaged, [&](const std::string& path) {
+        return listing.complete_checkpoint() != 0 && is_failed_download(listing.files(), path);
+    });
+    ClusterReport cluster{.warnings = listing.warnings()};
     StoreLifetimes lifetimes;
+    std::string text;
     bool is_sound = true;
     bool is_newer = false;
-    const bool excuses_checkpoints = warnings != nullptr && reader.complete_checkpoint() != 0;
-    const auto damaged_checkpoints =
-        excuses_checkpoints ? std::vector<std::string>() : reader.damaged_checkpoints();
-    bool is_damaged = !damaged_checkpoints.empty();
-    for (auto& [name, generations] : reader.stores()) {
-        const auto progress =
-            reader.show_progress("checking store", stores.size() + 1, reader.stores().size());
-        nlohmann::ordered_json report =
-            verify_generations(reader, name, since_ns, lifetimes, warnings);
+    bool is_damaged = !damaged.empty();
+    for (auto& [name, generations] : listing.stores()) {
+        const auto shown =
+            progress != nullptr
+                ? progress("checking store", cluster.stores.size() + 1, listing.stores().size())
+                : nullptr;
+        nlohmann::ordered_json& report = cluster.stores.emplace_back(
+            verify_generations(listing, name, since_ns, lifetimes, cluster.warnings));
         is_sound = is_sound && report["sound"] == true;
         for (const nlohmann::ordered_json& damage : report["damage"]) {
-            (damage["what"].get<std::string>().ends_with(fsm::upgrade_advice) ? is_newer
-                                                                              : is_damaged) = true;
+            const bool needs_upgrade =
+                damage["what"].get<std::string>().ends_with(fsm::upgrade_advice);
+            is_newer = is_newer || needs_upgrade;
+            is_damaged = is_damaged || !needs_upgrade;
         }
         const BackupOrigin& origin = generations.rbegin()->second.origin();
-        if (!reader.has_all_stores()) {
-            report["directory"] = reader.path();
+        if (!listing.has_all_stores()) {
+            report["directory"] = listing.path();
+            report["warnings"] = cluster.warnings;
             text = backup_report_text(report) +
-                   (origin.cluster_id == 0 ? "" : "It has " + origin.text() + ".\n") +
-                   backup_verdict(reader.path(), is_sound, is_damaged, is_newer);
-            return report;
+                   (origin.cluster_id == 0 ? "" : "It has " + origin.text() + ".\n");
+            continue;
         }
         report["store"] = name;
-        report["current"] = reader.checkpoint().contains(name);
+        report["current"] = listing.checkpoint().contains(name);
         text += fmt::format(
             "store {}{}{}\n{}", name,
             origin.cluster_id == 0 ? "" : " of cluster " + hexadecimal(origin.cluster_id),
             report["current"] == true ? "" : " (not in the newest moment)",
             backup_report_text(report, "  "));
-        stores.push_back(std::move(report));
     }
-    const ClusterReport cluster = report_cluster(reader, since_ns, lifetimes, damaged_checkpoints);
+    if (listing.has_all_stores()) {
+        cluster.problems = checkpoint_problems(listing, damaged);
+        report_periods(listing, since_ns, lifetimes, cluster);
+        report_plan(listing, is_sound && cluster.problems.empty(), cluster);
+    }
     is_sound = is_sound && cluster.problems.empty();
-    text += cluster.text;
-    text += backup_verdict(reader.path(), is_sound, is_damaged, is_newer);
-    return {{"directory", reader.path()},
-            {"sound", is_sound},
-            {"stores", stores},
-            {"ranges", cluster.ranges},
-            {"problems", cluster.problems},
-            {"warnings", cluster.warnings}};
+    return {
+        listing.has_all_stores() ? cluster.json(listing.path(), is_sound) : cluster.stores.at(0),
+        text + cluster.text() + backup_verdict(listing.path(), is_sound, is_damaged, is_newer),
+        is_sound ? Expected<>() : Error::damaged("")};
+}
+
+BackupReport verify_one_moment(BackupListing& listing, const std::optional<Moment>& to,
+                               ShowProgress progress) {
+    BackupReader reader(listing, progress);
+    const auto check = [&]() -> Expected<> {
+        if (listing.has_all_stores()) {
+            RAFT_RETURN_IF_FAILED(reader.read_cluster(to, false));
+        } else {
+            RAFT_RETURN_IF_FAILED(reader.read_store("", to));
+        }
+        return {};
+    };
+    const Expected<> result = check();
+    ClusterReport report{.warnings = reader.warnings()};
+    if (!result) {
+        report.problems.push_back(result.error().text);
+    }
+    std::string text;
+    for (const auto& [name, plan] : reader.plans()) {
+        text += report_checked_store(listing, name, plan, report);
+    }
+    if (listing.has_all_stores()) {
+        report.add_ranges(find_cluster_periods(listing, lifetimes_by_names(listing)),
+                          "has files, not all of them checked,");
+    } else {
+        report.ranges = backup_ranges_json(listing.stores().at("").rbegin()->second);
+        for (const nlohmann::ordered_json& range : report.ranges) {
+            text += "it has files, not all of them checked, " + backup_range_text(range) + "\n";
+        }
+    }
+    const std::string moment = !to          ? "the newest moment"
+                               : to->utc_ns ? local_time_text(*to->utc_ns)
+                                            : "index " + to->text();
+    nlohmann::ordered_json json = report.json(listing.path(), result.has_value());
+    json["checked"] = to ? to->text() : "newest";
+    return {std::move(json),
+            fmt::format("{}{}{}: {} {}; the files of other moments were not checked\n", text,
+                        report.text(), printable(listing.path()), moment,
+                        result ? "can be restored" : "CAN'T BE RESTORED"),
+            result};
 }
 
 }  // namespace cairn::server

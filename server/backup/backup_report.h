@@ -1,8 +1,8 @@
 // `cairn verify` for a backup directory. For one thread; blocks. Needs memory for one store.
 #pragma once
 
+#include <optional>
 #include <string>
-#include <vector>
 
 #include <nlohmann/json.hpp>
 
@@ -10,9 +10,16 @@
 
 namespace cairn::server {
 
-// Checks all generations of all stores. Returns what --json prints, and sets `text` for people.
-// With `warnings`, damaged files that the backup doesn't need are listed there, and are no problem.
-nlohmann::ordered_json verify_backups(BackupReader& reader, std::string& text,
-                                      std::vector<std::string>* warnings = nullptr);
+struct BackupReport {
+    nlohmann::ordered_json json;  // what --json prints
+    std::string text;             // the same for people
+    Expected<> result;            // its text is already in the report
+};
+
+// Checks all generations of all stores.
+BackupReport verify_all_files(BackupListing& listing, ShowProgress progress = nullptr);
+// Reads only what a restore of that moment does, which is the newest by default.
+BackupReport verify_one_moment(BackupListing& listing, const std::optional<Moment>& to,
+                               ShowProgress progress = nullptr);
 
 }  // namespace cairn::server

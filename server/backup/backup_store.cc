@@ -10,22 +10,20 @@
 
 namespace cairn::server {
 
-std::string BackupStore::open() {
+Expected<> BackupStore::open() {
     raft::FileSystem& files = disk_.files();
     const std::string& path = directory_.path();
     const raft::IoResult<std::vector<std::string>> names = files.list(path);
     if (!names) {
-        return path + ": " + names.error().message();
+        return Error::at(path, names.error());
     }
     for (const std::string& name : *names) {
         if (name.ends_with(".tmp") && BackupFile::parse(name.substr(0, name.rfind('.')))) {
             // If this fails, readers ignore the file.
-            disk_.remove(fmt::format("{}/{}", path, name));
+            (void)disk_.remove(fmt::format("{}/{}", path, name));
         }
     }
-    if (std::string error = directory_.list(); !error.empty()) {
-        return error;
-    }
+    RAFT_RETURN_IF_FAILED(directory_.list());
     while (!directory_.bases().empty() && !directory_.read_base(directory_.bases().back())) {
     }
     for (const BackupFile& file : std::vector(directory_.changes())) {
@@ -59,48 +57,41 @@ bool BackupStore::is_base_due() const {
                                       changes_bytes > std::max(bytes_of(base), changes_bytes_min));
 }
 
-std::string BackupStore::add_base(const BackupFile& base, const std::string& download_path) {
-    if (const auto made = disk_.files().create_directories(directory_.path()); !made) {
-        return directory_.path() + ": " + made.error().message();
-    }
+Expected<> BackupStore::add_base(const BackupFile& base, const std::string& download_path) {
+    RAFT_RETURN_IF_FAILED(disk_.create_folder(directory_.path()));
     const std::string path = directory_.path_of(base);
-    if (const auto moved = disk_.files().rename(download_path, path); !moved) {
-        return path + ": " + moved.error().message();
-    }
-    const raft::IoResult<void> synced = disk_.files().sync_directory(directory_.path());
+    RAFT_RETURN_IF_FAILED(with_path(path, disk_.files().rename(download_path, path)));
     directory_.accept(base);
-    return synced ? directory_.list() : path + ": " + synced.error().message();
+    RAFT_RETURN_IF_FAILED(with_path(path, disk_.files().sync_directory(directory_.path())));
+    return directory_.list();
 }
 
-std::string BackupStore::add_changes(const v1::HistoryPart& part) {
+Expected<> BackupStore::add_changes(const v1::HistoryPart& part) {
     const BackupFile file = BackupFile::of(part);
     if (std::ranges::binary_search(directory_.changes(), file)) {
         return {};
     }
-    std::string error = disk_.publish(directory_.path_of(file), encode_changes(part));
-    if (error.empty()) {
-        directory_.add_clock_steps(part);
-        directory_.accept(file);
-    }
-    return error;
+    RAFT_RETURN_IF_FAILED(disk_.publish(directory_.path_of(file), encode_changes(part)));
+    directory_.add_clock_steps(part);
+    directory_.accept(file);
+    return {};
 }
 
-std::string BackupStore::tidy() {
-    std::string error = directory_.list();
+Expected<> BackupStore::tidy() {
+    RAFT_RETURN_IF_FAILED(directory_.list());
     // Deleting comes first, because the disk may be full.
-    error = error.empty() ? prune() : error;
-    error = error.empty() ? remove_merged() : error;
-    error = error.empty() ? merge(16) : error;
+    RAFT_RETURN_IF_FAILED(prune());
+    RAFT_RETURN_IF_FAILED(remove_merged());
+    RAFT_RETURN_IF_FAILED(merge(16));
     warn_of_damage();
-    return error;
+    return {};
 }
 
-std::string BackupStore::remove_merged() {
+Expected<> BackupStore::remove_merged() {
     std::vector<BackupFile> old = directory_.changes();
     std::erase_if(old, [this](const BackupFile& file) {
         return !disk_.is_seen_by_all_copies(directory_.path_of(file));
     });
-    std::string error;
     for (const BackupFile& outer : outermost_files(old)) {
         std::vector<BackupFile> superseded;
         for (auto file = std::ranges::lower_bound(old, outer.after, {}, &BackupFile::after);
@@ -114,20 +105,17 @@ std::string BackupStore::remove_merged() {
                 superseded.push_back(file);
             }
         }
-        if (error.empty() && !superseded.empty() && directory_.read_changes(outer)) {
-            error = remove(superseded, directory_.path_of(outer));
+        if (!superseded.empty() && directory_.read_changes(outer)) {
+            RAFT_RETURN_IF_FAILED(remove(superseded, directory_.path_of(outer)));
         }
     }
-    return error;
+    return {};
 }
 
-std::string BackupStore::remove(const std::vector<BackupFile>& files,
-                                const std::string& replacement) {
+Expected<> BackupStore::remove(const std::vector<BackupFile>& files,
+                               const std::string& replacement) {
     for (const BackupFile& file : files) {
-        if (std::string error = remover_.remove(directory_.path_of(file), replacement);
-            !error.empty()) {
-            return error;
-        }
+        RAFT_RETURN_IF_FAILED(remover_.remove(directory_.path_of(file), replacement));
     }
     return directory_.list();
 }
@@ -155,7 +143,7 @@ std::vector<BackupFile> BackupStore::files_to_merge() const {
     return run;
 }
 
-std::string BackupStore::merge(std::size_t files_min) {
+Expected<> BackupStore::merge(std::size_t files_min) {
     const std::vector<BackupFile> files = files_to_merge();
     if (files.size() < files_min) {
         return {};
@@ -204,22 +192,22 @@ std::int64_t BackupStore::covered_ns(std::int64_t since_ns) const {
     return age_ns({.last = {std::max(time->first, oldest.last.index)}, .time_ns = time->stamp_ns});
 }
 
-std::string BackupStore::remove_all_if(const std::function<bool(std::int64_t)>& has_expired) {
-    std::string error = directory_.list();
+Expected<> BackupStore::remove_all_if(const std::function<bool(std::int64_t)>& has_expired) {
+    RAFT_RETURN_IF_FAILED(directory_.list());
     std::vector<BackupFile> files = directory_.bases();
     files.insert(files.end(), directory_.changes().begin(), directory_.changes().end());
     // The newest go first, so that a crash leaves no hole.
     std::ranges::sort(files, std::greater(),
                       [](const BackupFile& file) { return std::tie(file.last, file.time_ns); });
     if (!files.empty() && has_expired(files.front().time_ns)) {
-        error = remover_.give_up_before(files.front().time_ns);
-        error = error.empty() ? remove(files, remover_.since_path()) : error;
+        RAFT_RETURN_IF_FAILED(remover_.give_up_before(files.front().time_ns));
+        RAFT_RETURN_IF_FAILED(remove(files, remover_.since_path()));
         disk_.remove_if_empty(directory_.path());  // the folder stays if it has other files
     }
-    return error;
+    return {};
 }
 
-std::string BackupStore::prune() {
+Expected<> BackupStore::prune() {
     if (!keep_ns_) {
         return {};
     }
@@ -247,8 +235,8 @@ std::string BackupStore::prune() {
     if (expired.empty() || !directory_.read_base(needed)) {
         return {};
     }
-    const std::string error = remover_.give_up_before(needed.time_ns);
-    return error.empty() ? remove(expired, directory_.path_of(needed)) : error;
+    RAFT_RETURN_IF_FAILED(remover_.give_up_before(needed.time_ns));
+    return remove(expired, directory_.path_of(needed));
 }
 
 // Returns 0 for a missing file, which the next listing drops.

@@ -2,8 +2,7 @@
 // merges small ones and deletes old ones. A crash at any point leaves a directory that can be
 // continued.
 //
-// For one thread; blocks. Functions that return a string return an empty one, or what failed in one
-// line. Damaged files get a warning in the log, and then count as missing.
+// For one thread; blocks. Damaged files get a warning in the log, and then count as missing.
 #pragma once
 
 #include <cstdint>
@@ -32,7 +31,7 @@ class BackupStore {
 
     // Checks the files that the newest moment needs. The caller has locked the backup.
     // With `keep_ns` it reads all changes, because their clock steps decide what has expired.
-    std::string open();
+    Expected<> open();
 
     const BackupDirectory& directory() const { return directory_; }
     // Returns the range that the backup continues, or nullopt if it needs a base first.
@@ -44,15 +43,15 @@ class BackupStore {
     std::int64_t covered_ns(std::int64_t since_ns) const;
 
     // Moves the synced file at `download_path` into the directory, which it creates if needed.
-    std::string add_base(const BackupFile& base, const std::string& download_path);
-    std::string add_changes(const v1::HistoryPart& part);
+    Expected<> add_base(const BackupFile& base, const std::string& download_path);
+    Expected<> add_changes(const v1::HistoryPart& part);
     // Notices files that are gone, merges small ones, and removes those that have
     // expired or were merged an hour ago. Its cost grows with the number of files.
-    std::string tidy();
+    Expected<> tidy();
     // Merges the newest small files, if there are at least `files_min` of them.
-    std::string merge(std::size_t files_min);
+    Expected<> merge(std::size_t files_min);
     // Deletes the generation if `has_expired` accepts its last time. It needs no open().
-    std::string remove_all_if(const std::function<bool(std::int64_t)>& has_expired);
+    Expected<> remove_all_if(const std::function<bool(std::int64_t)>& has_expired);
     // See BackupDirectory::extend().
     void extend(const fsm::TimedCursor& idle) {
         directory_.forget_extensions();
@@ -60,10 +59,10 @@ class BackupStore {
     }
 
  private:
-    std::string remove(const std::vector<BackupFile>& files, const std::string& replacement);
+    Expected<> remove(const std::vector<BackupFile>& files, const std::string& replacement);
     std::vector<BackupFile> files_to_merge() const;
-    std::string prune();
-    std::string remove_merged();
+    Expected<> prune();
+    Expected<> remove_merged();
     std::int64_t age_ns(const BackupFile& base) const;
     std::uint64_t bytes_of(const BackupFile& file) const;
     void warn_of_damage();

@@ -21,11 +21,12 @@ BackupAttempt ClusterCheck::admit(const ListedPosition& position) {
     if (position.founding_id == admitted_) {
         return {};
     }
-    BackupReader reader(state_.files());
+    BackupListing listing(state_.files());
     if (is_cluster_backup(state_.files(), options_.directory)) {
-        if (std::string error = reader.open(options_.directory); !error.empty()) {
-            return {BackupAttempt::Kind::refused, std::move(error)};
+        if (const Expected<> opened = listing.open(options_.directory); !opened) {
+            return {BackupAttempt::Kind::refused, opened.error().text};
         }
+        listing.read_clusters();
     }
     std::string text;
     const bool has_record = read_whole_file(state_.files(), record_path(), text).has_value();
@@ -35,57 +36,57 @@ BackupAttempt ClusterCheck::admit(const ListedPosition& position) {
     }
     const std::size_t recorded = own_.size();
     if (std::exchange(state_.accepts_new_cluster, false)) {
-        for (const std::uint64_t cluster : reader.clusters() | std::views::keys) {
+        for (const std::uint64_t cluster : listing.clusters() | std::views::keys) {
             own_.insert(cluster);
         }
-    } else if (BackupAttempt checked = check(position, reader);
+    } else if (BackupAttempt checked = check(position, listing);
                checked.kind != BackupAttempt::Kind::done) {
         return checked;
     }
     admitted_ = position.founding_id;
     own_.insert(admitted_);
     // Only a new generation shows that a fork has taken over.
-    state_.may_resume_earlier = !reader.is_fork(admitted_);
+    state_.may_resume_earlier = !listing.is_fork(admitted_);
     foreign_cluster_ids_.clear();
-    for (const auto& [cluster, saved] : reader.clusters()) {
+    for (const auto& [cluster, saved] : listing.clusters()) {
         if (!is_own(cluster)) {
             foreign_cluster_ids_.insert(saved.cluster_id);
         }
     }
-    if (reader.clusters().contains(admitted_)) {
-        foreign_cluster_ids_.erase(reader.clusters().at(admitted_).cluster_id);
+    if (listing.clusters().contains(admitted_)) {
+        foreign_cluster_ids_.erase(listing.clusters().at(admitted_).cluster_id);
     }
     if (!options_.copy_to.empty() && (own_.size() > recorded || !has_record)) {
-        state_.fail_unless_empty(
+        state_.record(
             state_.disk.publish(record_path(), fmt::format("{}\n", fmt::join(own_, "\n"))));
     }
     return {};
 }
 
-BackupAttempt ClusterCheck::check(const ListedPosition& position, const BackupReader& reader) {
+BackupAttempt ClusterCheck::check(const ListedPosition& position, const BackupListing& listing) {
     const std::string is_second =
         "has the backup of a cluster that was still running after this one had been restored";
-    const std::uint64_t current = reader.current_cluster();
+    const std::uint64_t current = listing.current_cluster();
     if (current == 0 || current == position.founding_id) {
         return {};
     }
-    if (reader.is_fork(position.founding_id)) {
+    if (listing.is_fork(position.founding_id)) {
         has_refused_fork_ = true;
         return refuse(is_second);
     }
-    if (reader.clusters().contains(position.founding_id)) {
+    if (listing.clusters().contains(position.founding_id)) {
         // The original cluster's backup may resume if a restore drill used the remote while that
         // backup was paused.
         return is_own(current) ? refuse("has gone on with a successor of this cluster")
                                : BackupAttempt();
     }
-    if (BackupAttempt descent = check_descent(reader); descent.kind != BackupAttempt::Kind::done) {
+    if (BackupAttempt descent = check_descent(listing); descent.kind != BackupAttempt::Kind::done) {
         return descent;
     }
     if (is_own(current)) {
         return {};
     }
-    const std::int64_t last_seen_ns = reader.clusters().at(current).last_seen_ns;
+    const std::int64_t last_seen_ns = listing.clusters().at(current).last_seen_ns;
     if (last_seen_ns > latest_leap_ns(position.index)) {
         return refuse(is_second);
     }
@@ -93,25 +94,22 @@ BackupAttempt ClusterCheck::check(const ListedPosition& position, const BackupRe
     return {};
 }
 
-BackupAttempt ClusterCheck::check_descent(const BackupReader& reader) {
+BackupAttempt ClusterCheck::check_descent(const BackupListing& listing) {
     using enum BackupAttempt::Kind;
     std::optional<fsm::Catalog> catalog;
     if (const BackupAttempt got = state_.source.read_catalog(catalog); got.kind != done) {
         return {unavailable, got.reason};
     }
     const auto is_ancestor = [&](std::uint64_t id) { return catalog && catalog->has_ancestor(id); };
-    if (std::ranges::any_of(reader.clusters() | std::views::keys, is_ancestor)) {
+    if (std::ranges::any_of(listing.clusters() | std::views::keys, is_ancestor)) {
         return {};
     }
     const std::string path = options_.directory + "/download.tmp";
-    std::string error;
-    const BackupAttempt got = state_.source.download(path, error);
-    state_.fail_unless_empty(error);
-    const std::optional<LoadedSnapshot> candidate =
-        got.kind == done ? read_backup(state_.files(), path, error) : std::nullopt;
-    state_.fail_unless_empty(state_.disk.remove(path));
+    std::optional<LoadedSnapshot> candidate;
+    const BackupAttempt got = state_.download(path, candidate);
+    state_.record(state_.disk.remove(path));
     if (!candidate) {
-        return {unavailable, got.reason + error};
+        return {unavailable, got.reason};
     }
     std::vector<BackupDirectory> generations = default_generations();
     for (BackupDirectory& generation : generations | std::views::reverse) {
@@ -126,12 +124,11 @@ BackupAttempt ClusterCheck::check_descent(const BackupReader& reader) {
 
 // Leaves out the generations that can't be listed.
 std::vector<BackupDirectory> ClusterCheck::default_generations() const {
-    const std::string path =
-        store_backup_path(options_.directory, std::string(fsm::default_store_name));
+    const std::string path = store_backup_path(options_.directory, saved_default_store);
     std::vector<BackupDirectory> generations;
     for (const std::uint64_t number : list_generations(state_.files(), path)) {
         BackupDirectory generation(state_.files(), generation_path(path, number));
-        if (generation.list().empty()) {
+        if (generation.list()) {
             generations.push_back(std::move(generation));
         }
     }
@@ -166,7 +163,7 @@ bool ClusterCheck::may_expire(const std::string& generation_path) const {
         return true;
     }
     BackupDirectory generation(state_.files(), generation_path);
-    const std::uint64_t id = generation.list().empty() ? generation.read_cluster_id() : 0;
+    const std::uint64_t id = generation.list() ? generation.read_cluster_id() : 0;
     // If the id of a foreign cluster can't be read, every unknown id may be that one.
     const auto is_owner = [&](const BackupDirectory& each) {
         return is_own(each.founding_id()) && each.read_cluster_id() == id;

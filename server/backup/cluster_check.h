@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-#include "server/backup/backup_reader.h"
+#include "server/backup/backup_listing.h"
 #include "server/backup/store_follower.h"
 
 namespace cairn::server {
@@ -34,8 +34,8 @@ class ClusterCheck {
     bool may_expire(const std::string& generation_path) const;
 
  private:
-    BackupAttempt check(const ListedPosition& position, const BackupReader& reader);
-    BackupAttempt check_descent(const BackupReader& reader);
+    BackupAttempt check(const ListedPosition& position, const BackupListing& listing);
+    BackupAttempt check_descent(const BackupListing& listing);
     std::vector<BackupDirectory> default_generations() const;
     void delay_first_upload(std::int64_t last_seen_ns);
     BackupAttempt refuse(const std::string& reason) const;

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <map>
+#include <numeric>
+#include <utility>
 
 namespace cairn::server {
 namespace {
@@ -36,9 +38,9 @@ BackupPeriods periods_without(const BackupPeriods& periods, const BackupPeriods&
     return united_periods(std::move(rest));
 }
 
-BackupPeriods saved_periods(BackupReader& reader, const std::string& store) {
+BackupPeriods saved_periods(const BackupListing& listing, const std::string& store) {
     BackupPeriods periods;
-    if (const auto found = reader.stores().find(store); found != reader.stores().end()) {
+    if (const auto found = listing.stores().find(store); found != listing.stores().end()) {
         for (const auto& [number, generation] : found->second) {
             for (const BackupRange& range : generation.ranges()) {
                 periods.push_back({range.first_ns, range.last_ns});
@@ -49,7 +51,7 @@ BackupPeriods saved_periods(BackupReader& reader, const std::string& store) {
 }
 
 // Each cluster has existed from its first to its last saved moment.
-BackupPeriods cluster_lifetimes(const BackupReader::Generations& generations) {
+BackupPeriods cluster_lifetimes(const BackupListing::Generations& generations) {
     BackupPeriods lifetimes;
     std::uint64_t cluster = 0;
     for (const auto& [number, generation] : generations) {
@@ -64,20 +66,34 @@ BackupPeriods cluster_lifetimes(const BackupReader::Generations& generations) {
     return lifetimes;
 }
 
+// The gap precedes all files of the store. Either its first generation began before most of the
+// gap, or a whole generation has expired. That takes --keep, which also renews the default's base.
+bool may_have_pruned(const BackupListing& listing, const std::string& store,
+                     const BackupPeriod& gap) {
+    const std::int64_t middle_ms = std::midpoint(gap.first_ns, gap.last_ns) / ns_per_ms;
+    const auto has_later_base = [&gap](const auto& each) {
+        const std::vector<BackupFile>& bases = each.second.bases();
+        return !bases.empty() && bases.back().time_ns > gap.last_ns - unnoticed_ns_max &&
+               std::cmp_less(each.first, bases.back().time_ns / ns_per_ms);
+    };
+    return (listing.stores().contains(store) &&
+            std::cmp_less(listing.stores().at(store).begin()->first, middle_ms)) ||
+           std::ranges::any_of(listing.stores().at(saved_default_store), has_later_base);
+}
+
 }  // namespace
 
-ClusterPeriods find_cluster_periods(BackupReader& reader, const StoreLifetimes& lifetimes) {
-    const std::string default_name(fsm::default_store_name);
-    if (!reader.stores().contains(default_name)) {
+ClusterPeriods find_cluster_periods(const BackupListing& listing, const StoreLifetimes& lifetimes) {
+    if (!listing.stores().contains(saved_default_store)) {
         return {};
     }
-    const BackupPeriods clusters = cluster_lifetimes(reader.stores().at(default_name));
+    const BackupPeriods clusters = cluster_lifetimes(listing.stores().at(saved_default_store));
     StoreLifetimes all = lifetimes;
-    all[default_name] = clusters;
+    all[saved_default_store] = clusters;
     ClusterPeriods found;
     BackupPeriods gaps;
     for (const auto& [store, lives] : all) {
-        const BackupPeriods saved = saved_periods(reader, store);
+        const BackupPeriods saved = saved_periods(listing, store);
         for (const BackupPeriod& gap : periods_without(lives, saved)) {
             const bool is_saved_next = std::ranges::any_of(saved, [&gap](const BackupPeriod& each) {
                 return each.first_ns - 1 == gap.last_ns;
@@ -87,7 +103,9 @@ ClusterPeriods find_cluster_periods(BackupReader& reader, const StoreLifetimes& 
             });
             gaps.push_back(gap);
             if (!is_ragged_end && gap.last_ns - gap.first_ns > unnoticed_ns_max) {
-                found.missing.push_back({store, gap});
+                found.missing.push_back({store, gap,
+                                         (saved.empty() || saved.front().first_ns > gap.last_ns) &&
+                                             may_have_pruned(listing, store, gap)});
             }
         }
     }

@@ -5,7 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "server/backup/backup_reader.h"
+#include "server/backup/backup_listing.h"
+#include "server/backup/point_in_time.h"
 
 namespace cairn::server {
 
@@ -15,6 +16,8 @@ inline constexpr std::int64_t unnoticed_ns_max = 5'000'000'000;
 struct MissingPeriod {
     std::string store;
     BackupPeriod period;
+    // Releases before cluster version 21 delete expired files without raising the .since time.
+    bool may_have_expired = false;
 };
 
 struct ClusterPeriods {
@@ -25,6 +28,6 @@ struct ClusterPeriods {
 };
 
 // `lifetimes` come from verifying all generations of the default store.
-ClusterPeriods find_cluster_periods(BackupReader& reader, const StoreLifetimes& lifetimes);
+ClusterPeriods find_cluster_periods(const BackupListing& listing, const StoreLifetimes& lifetimes);
 
 }  // namespace cairn::server

@@ -78,15 +78,20 @@ bool CopyScheduler::poll() {
 }
 
 bool CopyScheduler::report(const CopyResult& result) {
-    state_.needs_fetch = state_.needs_fetch || result.needs_fetch;
-    if (result.is_final) {
-        state_.fail_unless_empty(fmt::format("{}: {}", flag(), result.error));
-    } else if (!result.error.empty()) {
+    if (result) {
+        state_.needs_fetch = state_.needs_fetch || result->needs_fetch;
+        return true;
+    }
+    const Error error = result.error();
+    state_.needs_fetch = state_.needs_fetch || error.kind == Error::Kind::damaged;
+    if (error.kind == Error::Kind::refused) {
+        state_.record(Error::refused(fmt::format("{}: {}", flag(), error.text)));
+    } else {
         is_failing_ = true;
         state_.log.write(fmt::format("warning: {}: {}; the copy is not up to date", flag(),
-                                     printable(result.error)));
+                                     printable(error.text)));
     }
-    return result.error.empty();
+    return false;
 }
 
 void CopyScheduler::finish(BackupTime deadline, const std::stop_token& stop) {

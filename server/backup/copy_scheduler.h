@@ -1,7 +1,7 @@
 // Runs --copy-to or --after on another thread whenever the directory has changed, one run at a
 // time, and knows what the copy has.
 //
-// For the thread of the backup. Failures get a warning; a final one goes to FollowerState::error.
+// For the thread of the backup. Failures get a warning; a final one goes to FollowerState::result.
 #pragma once
 
 #include <chrono>

@@ -1,24 +1,29 @@
 // Everything that a continuous backup uses outside of its own memory. server/client/backup has the
 // real implementations, and tests/sim/backup the simulated ones.
 //
-// Calls block. A string result is empty, or says what failed in one line. The disk, the clock and
-// BackupLog::write() are also used by the job of the CopyRunner.
+// Calls block. The disk, the clock and BackupLog::write() are also used by the job of the
+// CopyRunner.
 #pragma once
 
 #include <chrono>
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <stop_token>
 #include <string>
 #include <string_view>
 
-#include "server/backup/backup_reader.h"
+#include "server/backup/backup_layout.h"
 #include "server/backup/remote.h"
 #include "server/base/clock.h"
 
 namespace cairn::server {
+
+// Shows "`action` 3 of 20" for as long as its result exists.
+using ShowProgress = std::shared_ptr<void> (*)(const char* action, std::size_t number,
+                                               std::size_t count);
 
 struct FollowOptions {
     std::string directory;
@@ -60,11 +65,11 @@ struct ListedPosition {
 
 using ListedPositions = std::map<std::string, ListedPosition>;
 
-struct CopyResult {
-    std::string error;         // empty: the copy has succeeded
-    bool is_final = false;     // only an operator can fix the error
-    bool needs_fetch = false;  // the directory lacks files, or has damaged ones
+struct Copied {
+    bool needs_fetch = false;  // the copy has files that the directory lacks
 };
+// With Error::Kind::damaged, the directory needs a fetch. With `refused`, the backup ends.
+using CopyResult = Expected<Copied>;
 
 // Adds what a backup needs to a file system, so that other programs can copy it meanwhile.
 class BackupDisk {
@@ -80,18 +85,20 @@ class BackupDisk {
     // Returns nullopt if the file or folder is missing or out of reach.
     virtual std::optional<Status> status(const std::string& path) = 0;
     // Writes the file atomically and durably.
-    virtual std::string publish(const std::string& path, std::string_view bytes) = 0;
+    virtual Expected<> publish(const std::string& path, std::string_view bytes) = 0;
     // Moves a file that another program has written, and makes it private.
-    virtual std::string adopt(const std::string& from, const std::string& to) = 0;
+    virtual Expected<> adopt(const std::string& from, const std::string& to) = 0;
     // The file may be missing.
-    virtual std::string remove(const std::string& path) = 0;
+    virtual Expected<> remove(const std::string& path) = 0;
     virtual void remove_if_empty(const std::string& folder) = 0;
 
+    Expected<> create_folder(const std::string& path) {
+        return with_path(path, files().create_directories(path));
+    }
     // Whether the file has been there for over an hour. Every copy that is still running has then
     // seen it, so the files that it supersedes can go.
     bool is_seen_by_all_copies(const std::string& path) {
-        return std::chrono::nanoseconds(status(path).value_or(Status()).age_ns) >
-               std::chrono::minutes(61);
+        return status(path).value_or(Status()).age_ns > copy_time_max_ns;
     }
 };
 
@@ -118,8 +125,8 @@ class BackupSource {
     // Tries all nodes. After a success, the names are valid, and include the default store.
     virtual BackupAttempt list_stores(ListedPositions& positions) = 0;
     virtual Changes read_changes(const fsm::Cursor& after) = 0;
-    // Replaces the file with a full backup, and syncs it. Sets `disk_error` if it can't be written.
-    virtual BackupAttempt download(const std::string& path, std::string& disk_error) = 0;
+    // Replaces the file with a full backup, and syncs it. An error is the disk's.
+    virtual Expected<BackupAttempt> download(const std::string& path) = 0;
     // Leaves `catalog` empty if this release can't decode it.
     virtual BackupAttempt read_catalog(std::optional<fsm::Catalog>& catalog) = 0;
     // Reports what is saved. It tries all nodes, and returns a warning if that fails.

@@ -44,12 +44,18 @@ bool descends_from(const LoadedSnapshot& candidate, BackupDirectory& generation)
     }
     return std::ranges::any_of(generation.ranges(), [&](const BackupRange& range) {
         const fsm::Index nearest = std::clamp(inherited, range.first_index, range.last_index());
-        const ReadBackup saved = read_moment(generation, Moment{nearest});
+        std::optional<LoadedSnapshot> saved;
+        while (!saved) {  // each round but the last rejects a file
+            const Expected<MomentFiles> files = plan_moment(generation, Moment{nearest});
+            if (!files) {
+                return false;
+            }
+            saved = replay_moment(generation, *files);
+        }
         // Two clusters that were restored from a third share its data, but not their indexes.
-        return saved.backup &&
-               share_unique_data(
-                   saved.backup->state, candidate.state,
-                   nearest == inherited ? 0 : saved.backup->meta.configuration.inherited_index);
+        return share_unique_data(
+            saved->state, candidate.state,
+            nearest == inherited ? 0 : saved->meta.configuration.inherited_index);
     });
 }
 

@@ -7,10 +7,8 @@
 
 namespace cairn::server {
 
-std::string FileRemover::remove(const std::string& path, const std::string& replacement) {
-    if (std::string error = disk_.remove(path); !error.empty()) {
-        return error;
-    }
+Expected<> FileRemover::remove(const std::string& path, const std::string& replacement) {
+    RAFT_RETURN_IF_FAILED(disk_.remove(path));
     if (!options_.copy_to.empty()) {
         const std::size_t root_bytes = options_.directory.size() + 1;
         retired_[path.substr(root_bytes)] = replacement.substr(root_bytes);
@@ -18,7 +16,7 @@ std::string FileRemover::remove(const std::string& path, const std::string& repl
     return {};
 }
 
-std::string FileRemover::give_up_before(std::int64_t utc_ns) {
+Expected<> FileRemover::give_up_before(std::int64_t utc_ns) {
     if (!options_.all_stores) {
         return {};
     }
@@ -31,9 +29,9 @@ std::string FileRemover::give_up_before(std::int64_t utc_ns) {
         return {};
     }
     // The file is empty, so that a full disk can still be pruned.
-    const std::string error = disk_.publish(since_path_, "");
+    RAFT_RETURN_IF_FAILED(disk_.publish(since_path_, ""));
     const std::string earlier = std::exchange(written_path_, since_path_);
-    return error.empty() && !earlier.empty() ? remove(earlier, since_path_) : error;
+    return earlier.empty() ? Expected<>() : remove(earlier, since_path_);
 }
 
 }  // namespace cairn::server

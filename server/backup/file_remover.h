@@ -1,7 +1,7 @@
 // The only way in which a continuous backup deletes its files. It records each one, so that the
 // copy off site can delete the same.
 //
-// For one thread; blocks. Functions that return a string return an empty one, or what failed.
+// For one thread; blocks.
 #pragma once
 
 #include <cstdint>
@@ -21,10 +21,10 @@ class FileRemover {
     FileRemover(const FollowOptions& options, BackupDisk& disk) : options_(options), disk_(disk) {}
 
     // Both paths begin with the backup's directory.
-    std::string remove(const std::string& path, const std::string& replacement);
+    Expected<> remove(const std::string& path, const std::string& replacement);
     // Records that the moments before this time may be missing (since_path()). Call it
     // before their files are removed.
-    std::string give_up_before(std::int64_t utc_ns);
+    Expected<> give_up_before(std::int64_t utc_ns);
     // The file of the last give_up_before().
     const std::string& since_path() const { return since_path_; }
 

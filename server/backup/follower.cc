@@ -31,17 +31,17 @@ class BackupFollower {
           state_{dependencies, FileRemover(options, dependencies.disk),
                  options.accepts_new_cluster} {}
 
-    FollowResult run();
+    Expected<FollowResult> run();
 
  private:
-    std::string check_layout() const;
+    Expected<> check_layout() const;
     void fetch();
     void load_stores();
     void save_last_changes();
     void copy_last_changes();
     bool admits(const ListedPositions& positions);
     bool goes_on() const {
-        return state_.error.empty() && !source_.stop().stop_requested() && state_.now() < end_at_;
+        return state_.result && !source_.stop().stop_requested() && state_.now() < end_at_;
     }
     bool has_files() const {
         return std::ranges::any_of(stores_,
@@ -85,25 +85,29 @@ class BackupFollower {
     bool is_confirmation_failing_ = false;
 };
 
-FollowResult BackupFollower::run() {
-    state_.fail_unless_empty(check_layout());
+Expected<FollowResult> BackupFollower::run() {
+    state_.record(check_layout());
     fetch();
-    options_.follows ? follow() : save_once();
+    if (options_.follows) {
+        follow();
+    } else {
+        save_once();
+    }
     write_checkpoint(true);
     copy_last_changes();
     confirm(true);
-    return {state_.error, failures_, stores_.size()};
+    RAFT_RETURN_IF_FAILED(state_.result);
+    return FollowResult{failures_, stores_.size()};
 }
 
-std::string BackupFollower::check_layout() const {
+Expected<> BackupFollower::check_layout() const {
     const std::string& path = options_.directory;
-    if (!options_.all_stores) {
-        return is_cluster_backup(state_.files(), path)
-                   ? path + ": has a backup of all stores; add --all-stores"
-                   : "";
+    if (!options_.all_stores && is_cluster_backup(state_.files(), path)) {
+        return Error::refused(path + ": has a backup of all stores; add --all-stores");
     }
-    if (!list_generations(state_.files(), path).empty()) {
-        return path + ": has the backup of one store; use a new directory for --all-stores";
+    if (options_.all_stores && !list_generations(state_.files(), path).empty()) {
+        return Error::refused(
+            path + ": has the backup of one store; use a new directory for --all-stores");
     }
     return {};
 }
@@ -112,38 +116,38 @@ std::string BackupFollower::check_layout() const {
 // files, an empty or damaged directory would start a new backup and accept any cluster.
 void BackupFollower::fetch() {
     const auto is_complete = [this] {
-        BackupReader reader(state_.files());
-        return reader.open(options_.directory).empty() && reader.complete_checkpoint() != 0;
+        BackupListing listing(state_.files());
+        return listing.open(options_.directory) && listing.complete_checkpoint() != 0;
     };
     stores_.clear();
     for (std::chrono::seconds pause{1};
-         state_.error.empty() && !copies_.fetch(source_.stop()) && !is_complete();
+         state_.result && !copies_.fetch(source_.stop()) && !is_complete();
          pause = std::min(2 * pause, std::chrono::seconds(30))) {
-        if (options_.follows && state_.error.empty()) {
+        if (options_.follows && state_.result) {
             state_.log.write("warning: --copy-to: nothing is saved until the remote can be read");
             source_.pause(pause);
         }
         if (!options_.follows || !goes_on()) {
-            state_.fail_unless_empty(
-                "--copy-to: nothing was saved, because the remote can't be read");
+            state_.record(Error::unavailable(
+                "--copy-to: nothing was saved, because the remote can't be read"));
         }
     }
     state_.needs_fetch = false;
-    if (options_.all_stores && state_.error.empty()) {
+    if (options_.all_stores && state_.result) {
         load_stores();
     }
 }
 
 void BackupFollower::load_stores() {
-    BackupReader reader(state_.files());
+    BackupListing listing(state_.files());
     if (is_cluster_backup(state_.files(), options_.directory)) {
-        state_.fail_unless_empty(reader.open(options_.directory));
+        state_.record(listing.open(options_.directory));
     }
     for (const std::uint64_t number : list_checkpoints(state_.files(), options_.directory)) {
         state_.checkpoint_number = std::max(state_.checkpoint_number, number);
     }
-    checkpoint_ = reader.checkpoint();
-    checkpoint_number_ = reader.complete_checkpoint();
+    checkpoint_ = listing.checkpoint();
+    checkpoint_number_ = listing.complete_checkpoint();
     has_own_checkpoint_ = false;
     cluster_.reset();
     for (const auto& [name, mark] : checkpoint_) {
@@ -199,7 +203,7 @@ void BackupFollower::copy_last_changes() {
         return;
     }
     copies_.finish(state_.now() + std::chrono::seconds(10));
-    if (!state_.error.empty()) {
+    if (!state_.result) {
         // If the nodes have lost their data, the directory has the only copy of their last changes.
         if (!options_.copy_to.empty() && !copies_.is_current() && !cluster_.has_refused_fork()) {
             copies_.start(checkpoint_number_, {});
@@ -220,8 +224,8 @@ void BackupFollower::copy_last_changes() {
         copies_.finish(deadline);
     }
     if (!copies_.is_current()) {
-        state_.fail_unless_empty("the last changes were not uploaded; they are only in " +
-                                 options_.directory);
+        state_.record(Error::unavailable("the last changes were not uploaded; they are only in " +
+                                         options_.directory));
     }
 }
 
@@ -245,7 +249,7 @@ void BackupFollower::save_once() {
     if (source_.stop().stop_requested()) {
         failures_ = {"it was interrupted"};
     }
-    write_checkpoint(true);  // it replaces those that expire
+    write_checkpoint(true);  // older checkpoints can expire only after this one
     remove_expired();
 }
 
@@ -254,7 +258,7 @@ bool BackupFollower::run_round() {
     failures_.clear();
     const std::optional<ListedPositions> positions =
         options_.all_stores ? list_stores() : ListedPositions{{"", {}}};
-    if (!positions || !state_.error.empty() || (options_.all_stores && !admits(*positions))) {
+    if (!positions || !state_.result || (options_.all_stores && !admits(*positions))) {
         return false;
     }
     for (auto store = stores_.begin(); store != stores_.end();) {
@@ -286,8 +290,7 @@ bool BackupFollower::run_round() {
 
 // One node of another cluster among the endpoints doesn't end the backup.
 bool BackupFollower::admits(const ListedPositions& positions) {
-    const BackupAttempt attempt =
-        cluster_.admit(positions.at(std::string(fsm::default_store_name)));
+    const BackupAttempt attempt = cluster_.admit(positions.at(saved_default_store));
     if (attempt.kind == BackupAttempt::Kind::done) {
         refusals_ = 0;
         is_check_failing_ = false;
@@ -295,7 +298,7 @@ bool BackupFollower::admits(const ListedPositions& positions) {
     }
     failures_.push_back(source_.node_name() + ": " + attempt.reason);
     if (attempt.kind == BackupAttempt::Kind::refused && ++refusals_ >= source_.node_count()) {
-        state_.fail_unless_empty(attempt.reason);
+        state_.record(Error::refused(attempt.reason));
     } else if (options_.follows && !std::exchange(is_check_failing_, true)) {
         state_.log.write("warning: the backup is waiting for a node: " + failures_.back());
     }
@@ -317,7 +320,7 @@ std::optional<ListedPositions> BackupFollower::list_stores() {
     }
     failures_.push_back(attempt.reason);
     if (attempt.kind == BackupAttempt::Kind::refused) {
-        state_.fail_unless_empty(failures_.back());
+        state_.record(Error::refused(attempt.reason));
     } else if (!was_failing && options_.follows && goes_on()) {
         state_.log.write("warning: the backup is waiting for a node: " + failures_.back());
     }
@@ -337,7 +340,7 @@ bool BackupFollower::step(const std::string& name, const ListedPosition& positio
             ? BackupAttempt{Kind::unavailable, "the store has no leader, or is damaged"}
             : store.step(position);
     if (attempt.kind == Kind::refused && !options_.all_stores) {
-        state_.fail_unless_empty(attempt.reason);
+        state_.record(Error::refused(attempt.reason));
     } else if (options_.follows) {
         store.report(attempt);
     }
@@ -349,7 +352,7 @@ bool BackupFollower::step(const std::string& name, const ListedPosition& positio
 
 // While no store changes, the pause between checkpoints doubles, up to a minute.
 void BackupFollower::write_checkpoint(bool is_last) {
-    if (!cluster_.has_admitted() || state_.needs_fetch || !state_.error.empty()) {
+    if (!cluster_.has_admitted() || state_.needs_fetch || !state_.result) {
         return;
     }
     Checkpoint next;
@@ -372,16 +375,15 @@ void BackupFollower::write_checkpoint(bool is_last) {
     checkpoint_ = std::move(next);
     checkpoint_number_ = state_.checkpoint_number = state_.next_number(state_.checkpoint_number);
     const std::string path = checkpoint_path(options_.directory, checkpoint_number_);
-    const auto made = state_.files().create_directories(path.substr(0, path.rfind('/')));
-    state_.fail_unless_empty(made ? state_.disk.publish(path, encode_checkpoint(checkpoint_))
-                                  : path + ": " + made.error().message());
+    state_.record(state_.disk.create_folder(folder_of_path(path)));
+    state_.record(state_.disk.publish(path, encode_checkpoint(checkpoint_)));
     ++state_.written_files;
     if (options_.follows && list_since_times(state_.files(), options_.directory).empty()) {
         std::int64_t since_ns = 0;
         for (const auto& [name, store] : stores_) {
             since_ns = std::max(since_ns, store.oldest_ns());
         }
-        state_.fail_unless_empty(state_.remover.give_up_before(since_ns));
+        state_.record(state_.remover.give_up_before(since_ns));
     }
 }
 
@@ -401,7 +403,7 @@ SavedTimes BackupFollower::saved_times() const {
 
 void BackupFollower::copy_directory() {
     // With --after, syncing a directory that is still empty would erase the copy.
-    if (!state_.error.empty() || state_.needs_fetch || !has_files()) {
+    if (!state_.result || state_.needs_fetch || !has_files()) {
         return;
     }
     if (!options_.copy_to.empty()) {
@@ -419,7 +421,7 @@ void BackupFollower::confirm(bool is_urgent) {
     const bool has_new_store =
         !is_confirmation_failing_ &&
         !std::ranges::includes(confirmed_ | std::views::keys, times | std::views::keys);
-    if (!state_.error.empty() || times.empty() || times == confirmed_ ||
+    if (!state_.result || times.empty() || times == confirmed_ ||
         !(is_urgent || has_new_store || state_.now() >= next_confirmation_at_)) {
         return;
     }
@@ -435,7 +437,7 @@ void BackupFollower::confirm(bool is_urgent) {
 }
 
 void BackupFollower::warn_of_stores() {
-    if (options_.all_stores || !state_.has_stores || !state_.error.empty() ||
+    if (options_.all_stores || !state_.has_stores || !state_.result ||
         std::exchange(has_warned_, true)) {
         return;
     }
@@ -454,7 +456,8 @@ void BackupFollower::warn_of_stores() {
 
 }  // namespace
 
-FollowResult run_follower(const FollowOptions& options, const BackupDependencies& dependencies) {
+Expected<FollowResult> run_follower(const FollowOptions& options,
+                                    const BackupDependencies& dependencies) {
     return BackupFollower(options, dependencies).run();
 }
 

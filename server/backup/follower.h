@@ -10,13 +10,13 @@
 namespace cairn::server {
 
 struct FollowResult {
-    std::string error;                  // a failure that only an operator can fix
     std::vector<std::string> failures;  // what the last round couldn't save
     std::size_t store_count = 0;
 };
 
 // The caller has created and locked the directory. With `follows`, it returns only after a request
-// to stop, or with an error.
-FollowResult run_follower(const FollowOptions& options, const BackupDependencies& dependencies);
+// to stop, or with an error that only an operator can fix.
+Expected<FollowResult> run_follower(const FollowOptions& options,
+                                    const BackupDependencies& dependencies);
 
 }  // namespace cairn::server

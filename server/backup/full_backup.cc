@@ -146,25 +146,25 @@ std::optional<std::uint64_t> bytes_before_trailer(raft::File& file) {
     return backup_bytes_before_trailer(*size, end);
 }
 
-std::optional<LoadedSnapshot> read_backup(raft::FileSystem& files, const std::string& path,
-                                          std::string& error) {
+Expected<LoadedSnapshot> read_backup(raft::FileSystem& files, const std::string& path) {
     const auto objection = [](const raft::SnapshotMeta& meta) {
         return meta.last_included_index <= raft::index_max ? "" : "not a Cairn backup";
     };
     raft::SnapshotFailure failure;
     const std::unique_ptr<BackupBeforeTrailer> inner = BackupBeforeTrailer::find(files, path);
     if (const std::string damage = inner ? inner->check_sha256() : ""; !damage.empty()) {
-        error = path + ": " + damage;
-        return std::nullopt;
+        return Error::damaged(path + ": " + damage);
     }
     std::optional<LoadedSnapshot> backup =
         load_snapshot(inner ? *inner : files, path, objection, failure);
-    if (backup && inner) {
+    if (!backup) {
+        const std::string kind = other_kind_of(files, path);
+        return Error::damaged(kind.empty() ? failure.detail : path + ": " + kind);
+    }
+    if (inner) {
         backup->file_bytes = inner->file_bytes();
     }
-    const std::string kind = backup ? "" : other_kind_of(files, path);
-    error = kind.empty() ? failure.detail : path + ": " + kind;
-    return backup;
+    return *std::move(backup);
 }
 
 }  // namespace cairn::server

@@ -9,6 +9,7 @@
 #include "fsm/state_machine.h"
 #include "raft/disk/file_system.h"
 #include "raft/disk/snapshot_reader.h"
+#include "server/base/expected.h"
 
 namespace cairn::server {
 
@@ -31,9 +32,7 @@ std::optional<LoadedSnapshot> load_snapshot(
 // trailer, or can't be read.
 std::optional<std::uint64_t> bytes_before_trailer(raft::File& file);
 
-// Reads and checks a backup of any store. Returns nullopt and sets `error` to one line if the file
-// is damaged or not a backup.
-std::optional<LoadedSnapshot> read_backup(raft::FileSystem& files, const std::string& path,
-                                          std::string& error);
+// Reads and checks a backup of any store. A file that is no backup counts as damaged.
+Expected<LoadedSnapshot> read_backup(raft::FileSystem& files, const std::string& path);
 
 }  // namespace cairn::server

@@ -1,6 +1,7 @@
 backup_sources = files(
   'backup_directory.cc',
   'backup_layout.cc',
+  'backup_listing.cc',
   'backup_reader.cc',
   'backup_report.cc',
   'backup_store.cc',
@@ -16,6 +17,7 @@ backup_sources = files(
   'offsite_copy.cc',
   'point_in_time.cc',
   'remote_files.cc',
+  'restore_plan.cc',
   'retention.cc',
   'store_follower.cc',
   'stores.cc',

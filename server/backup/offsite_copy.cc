@@ -24,9 +24,8 @@ std::set<std::uint64_t> clusters_among(const FileSizes& files) {
     return ids;
 }
 
-CopyResult harmed_directory() {
-    return {.error = "files are missing or damaged, or have expired during the upload",
-            .needs_fetch = true};
+Error harmed_directory() {
+    return Error::damaged("files are missing or damaged, or have expired during the upload");
 }
 
 }  // namespace
@@ -73,48 +72,39 @@ void OffsiteCopy::retire_expired(const RetiredFiles& files) {
     }
 }
 
-std::string OffsiteCopy::list_remote() {
-    std::string error = with_.remote.list(remote_);
-    std::erase_if(remote_, [](const auto& each) { return !BackupPath::parse(each.first); });
-    return error.empty() ? record_use() : error;
-}
-
-// An emptied bucket looks just like another one, so this can only warn.
-std::string OffsiteCopy::record_use() {
+Expected<> OffsiteCopy::list_remote() {
     const std::string used = work_directory_ + "/used";  // the remote had files at the last listing
-    if (with_.disk.status(used).has_value() == remote_.empty()) {
-        if (remote_.empty()) {
-            with_.log.write(
-                "warning: --copy-to: the remote had this backup, but is empty now, and will be "
-                "filled again; if you have changed its bucket, path or password, keep the new "
-                "rclone configuration, because the old one can't restore later changes");
-        }
-        return remote_.empty() ? with_.disk.remove(used) : with_.disk.publish(used, "");
+    const bool was_used = with_.disk.status(used).has_value();
+    Expected<FileSizes> listed = with_.remote.list(was_used);
+    RAFT_RETURN_IF_FAILED(listed);
+    remote_ = *std::move(listed);
+    std::erase_if(remote_, [](const auto& each) { return !BackupPath::parse(each.first); });
+    if (was_used && remote_.empty()) {  // an emptied bucket looks just like another one
+        with_.log.write(
+            "warning: --copy-to: the remote had this backup, but is empty now, and will be "
+            "filled again; if you have changed its bucket, path or password, keep the new "
+            "rclone configuration, because the old one can't restore later changes");
+        return with_.disk.remove(used);
     }
-    return {};
+    return was_used || remote_.empty() ? Expected<>() : with_.disk.publish(used, "");
 }
 
-CopyResult OffsiteCopy::list_both() {
+Expected<> OffsiteCopy::list_both() {
     local_ = list_backup_files(with_.disk, root_);
-    if (const auto made = with_.files().create_directories(work_directory_); !made) {
-        return {work_directory_ + ": " + made.error().message()};
-    }
-    if (std::string error = list_remote(); !error.empty()) {
-        return {std::move(error), with_.remote.is_missing()};
-    }
+    RAFT_RETURN_IF_FAILED(with_.disk.create_folder(work_directory_));
+    RAFT_RETURN_IF_FAILED(list_remote());
     const std::set<std::uint64_t> own = clusters_among(local_);
     const std::set<std::uint64_t> theirs = clusters_among(remote_);
     if (!own.empty() && !theirs.empty() && std::ranges::find_first_of(own, theirs) == own.end()) {
-        return {
+        return Error::refused(
             "the remote has the backup of another cluster than the directory; choose another "
-            "remote, or an empty directory",
-            true};
+            "remote, or an empty directory");
     }
-    return {update_retired()};
+    return update_retired();
 }
 
 // Keeps the retired files that the remote still has, each with the replacement that exists now.
-std::string OffsiteCopy::update_retired() {
+Expected<> OffsiteCopy::update_retired() {
     RetiredFiles remaining;
     std::string lines;
     for (const std::string& name : remote_ | std::views::keys) {
@@ -131,15 +121,13 @@ std::string OffsiteCopy::update_retired() {
         }
     }
     return std::exchange(retired_, remaining).empty()
-               ? ""
+               ? Expected<>()
                : with_.disk.publish(work_directory_ + "/retired", lines);
 }
 
 CopyResult OffsiteCopy::fetch(std::stop_token stop) {
     with_.remote.set_stop_token(std::move(stop));
-    if (CopyResult listed = list_both(); !listed.error.empty()) {
-        return listed;
-    }
+    RAFT_RETURN_IF_FAILED(list_both());
     damaged_local_.clear();
     damaged_remote_.clear();
     for (const std::string& name : local_ | std::views::keys) {
@@ -147,17 +135,18 @@ CopyResult OffsiteCopy::fetch(std::stop_token stop) {
             damaged_local_.insert(name);
         }
     }
-    return {fetch_unexpired()};
+    RAFT_RETURN_IF_FAILED(fetch_unexpired());
+    return Copied{};
 }
 
 // The first pass brings the checkpoints, which show the idle stores for the second.
-std::string OffsiteCopy::fetch_unexpired() {
+Expected<> OffsiteCopy::fetch_unexpired() {
     const std::int64_t expiry_ns =
         expiry_ns_.value_or(expiry_time_ns(remote_, options_.keep_ns.value_or(INT64_MAX)));
     expiry_ns_ = expiry_ns;
     expired_ =
         find_expired_files(remote_, expiry_ns, [](const BackupPath& /*path*/) { return false; });
-    const std::string error = fetch_missing();
+    const Expected<> fetched = fetch_missing();
     std::set<std::pair<std::string, std::uint64_t>> marked;
     for (const std::uint64_t number : list_checkpoints(with_.files(), root_)) {
         for (const auto& [store, mark] :
@@ -167,15 +156,15 @@ std::string OffsiteCopy::fetch_unexpired() {
         }
     }
     expired_ = find_expired_files(remote_, expiry_ns, [&](const BackupPath& path) {
-        return !error.empty() || marked.empty() || marked.contains({path.store, path.number});
+        return !fetched || marked.empty() || marked.contains({path.store, path.number});
     });
     std::erase_if(expired_, [this](const auto& each) {
         return local_.contains(each.first) || retired_.contains(each.first);
     });
-    return error.empty() ? fetch_missing() : error;
+    return fetched ? fetch_missing() : fetched;
 }
 
-std::string OffsiteCopy::fetch_missing() {
+Expected<> OffsiteCopy::fetch_missing() {
     FileSizes wanted;
     for (const auto& [name, bytes] : remote_) {
         if (local_.contains(name) && !damaged_local_.contains(name) && bytes < local_.at(name)) {
@@ -193,41 +182,38 @@ std::string OffsiteCopy::fetch_missing() {
     // A file counts as unreadable only if it fails twice, while the remote works before and after
     // the retry.
     for (int attempts = 0; attempts < 2; ++attempts) {
-        std::string error = download(wanted);
+        Expected<> result = download(wanted);
         if (wanted.empty() || with_.remote.was_interrupted() || !can_download()) {
-            return error;
+            return result;
         }
     }
     const std::uint64_t free_bytes = with_.files().free_bytes(root_).value_or(0);
     for (const auto& [name, bytes] : wanted) {
-        std::string error = free_bytes != 0 && free_bytes < bytes
-                                ? "the disk is too full for " + name
-                                : give_up_on(name);
-        if (!error.empty()) {
-            return error;
+        if (free_bytes != 0 && free_bytes < bytes) {
+            return Error::unavailable("the disk is too full for " + name);
         }
+        RAFT_RETURN_IF_FAILED(give_up_on(name));
     }
     return {};
 }
 
 // Afterwards, `wanted` has only the files that the remote has failed to send.
-std::string OffsiteCopy::download(FileSizes& wanted) {
-    std::string error = with_.remote.download(wanted, downloads_path());
-    const bool is_whole = error.empty();
+Expected<> OffsiteCopy::download(FileSizes& wanted) {
+    Expected<> result = with_.remote.download(wanted, downloads_path());
+    const bool is_whole = result.has_value();
     for (const auto& [name, bytes] : std::exchange(wanted, {})) {
         if (!is_whole && !is_intact_backup_file(with_.disk, downloads_path(), name)) {
             wanted[name] = bytes;
-        } else if (std::string failure = take_downloaded(name); !failure.empty()) {
-            error = std::move(failure);
+        } else if (Expected<> taken = take_downloaded(name); !taken) {
+            result = std::move(taken);
             if (!is_whole) {
                 wanted.clear();
                 break;
             }
         }
     }
-    (void)with_.files().remove_tree(
-        downloads_path());  // the next fetch checks and removes any leftovers
-    return error;
+    (void)with_.files().remove_tree(downloads_path());  // the next fetch removes any leftovers
+    return result;
 }
 
 // Tries the newest intact checkpoint, or else the smallest intact file.
@@ -242,7 +228,7 @@ bool OffsiteCopy::can_download() {
     }
     const bool has_arrived =
         !control.empty() &&
-        with_.remote.download({{control, remote_.at(control)}}, downloads_path()).empty() &&
+        with_.remote.download({{control, remote_.at(control)}}, downloads_path()) &&
         is_intact_backup_file(with_.disk, downloads_path(), control);
     (void)with_.files().remove_tree(downloads_path());  // as in download()
     return has_arrived;
@@ -250,7 +236,7 @@ bool OffsiteCopy::can_download() {
 
 // An empty file takes the place of a store's file. Its name still shows which cluster the backup
 // belongs to, and lets it expire. The next fetch tries again.
-std::string OffsiteCopy::give_up_on(const std::string& name) {
+Expected<> OffsiteCopy::give_up_on(const std::string& name) {
     with_.log.write(
         "warning: --copy-to: the remote's file " + name +
         " can't be read, so it may be archived or cut short; the backup continues without it");
@@ -264,16 +250,16 @@ std::string OffsiteCopy::give_up_on(const std::string& name) {
     damaged_local_.insert(name);
     local_[name] = 0;
     const std::string path = root_ + "/" + name;
-    const auto made = with_.files().create_directories(folder_of_path(path));
-    return made ? with_.disk.publish(path, "") : path + ": " + made.error().message();
+    RAFT_RETURN_IF_FAILED(with_.disk.create_folder(folder_of_path(path)));
+    return with_.disk.publish(path, "");
 }
 
 // A damaged download is kept only if the directory lacks the file, so that the file can expire.
-std::string OffsiteCopy::take_downloaded(const std::string& name) {
+Expected<> OffsiteCopy::take_downloaded(const std::string& name) {
     const std::string from = downloads_path() + "/" + name;
     const std::optional<BackupDisk::Status> file = with_.disk.status(from);
     if (!file) {
-        return "rclone didn't download " + name;
+        return Error::unavailable("rclone didn't download " + name);
     }
     if (is_intact_backup_file(with_.disk, downloads_path(), name)) {
         damaged_local_.erase(name);
@@ -287,8 +273,8 @@ std::string OffsiteCopy::take_downloaded(const std::string& name) {
     }
     local_[name] = file->bytes;
     const std::string to = root_ + "/" + name;
-    const auto made = with_.files().create_directories(folder_of_path(to));
-    return made ? with_.disk.adopt(from, to) : to + ": " + made.error().message();
+    RAFT_RETURN_IF_FAILED(with_.disk.create_folder(folder_of_path(to)));
+    return with_.disk.adopt(from, to);
 }
 
 bool OffsiteCopy::is_in_both(const std::string& name) const {
@@ -300,9 +286,7 @@ CopyResult OffsiteCopy::upload(std::uint64_t checkpoint_number, std::stop_token 
     with_.remote.set_stop_token(std::move(stop));
     const auto checkpoint =
         read_checkpoint(with_.files(), checkpoint_path(root_, checkpoint_number));
-    if (CopyResult listed = list_both(); !listed.error.empty()) {
-        return listed;
-    }
+    RAFT_RETURN_IF_FAILED(list_both());
     std::erase_if(damaged_local_, [this](const auto& name) {
         return is_intact_backup_file(with_.disk, root_, name);
     });
@@ -330,28 +314,24 @@ CopyResult OffsiteCopy::upload(std::uint64_t checkpoint_number, std::stop_token 
         return harmed_directory();
     }
     if (lacks_files && !std::ranges::includes(clusters_among(remote_), clusters_among(local_))) {
-        return {.error = "another backup writes to the remote", .needs_fetch = true};
+        return Error::damaged("another backup writes to the remote");
     }
     steps->insert(steps->begin(), std::move(repairs));
     for (const FileSizes& step : *steps) {
-        if (CopyResult uploaded = upload_step(step); !uploaded.error.empty()) {
-            return uploaded;
-        }
+        RAFT_RETURN_IF_FAILED(upload_step(step));
     }
-    if (std::string error = list_remote(); !error.empty()) {
-        return {std::move(error)};
-    }
+    RAFT_RETURN_IF_FAILED(list_remote());
     for (const std::string& name : *steps | std::views::join | std::views::keys) {
         if (!is_in_both(name)) {
-            return {"the remote lacks " + name + " after its upload"};
+            return Error::unavailable("the remote lacks " + name + " after its upload");
         }
     }
     delete_retired();
-    return {.needs_fetch = lacks_files};
+    return Copied{.needs_fetch = lacks_files};
 }
 
 // The files are either all new, or all damaged in the remote.
-CopyResult OffsiteCopy::upload_step(const FileSizes& files) {
+Expected<> OffsiteCopy::upload_step(const FileSizes& files) {
     const auto are_intact = [&] {
         return std::ranges::all_of(files, [this](const auto& each) {
             return is_intact_backup_file(with_.disk, root_, each.first);
@@ -361,11 +341,9 @@ CopyResult OffsiteCopy::upload_step(const FileSizes& files) {
         return harmed_directory();
     }
     const bool replaces = !files.empty() && damaged_remote_.contains(files.begin()->first);
-    if (std::string error = with_.remote.upload(files, root_, replaces); !error.empty()) {
-        return {std::move(error)};
-    }
+    RAFT_RETURN_IF_FAILED(with_.remote.upload(files, root_, replaces));
     std::erase_if(damaged_remote_, [&files](const auto& name) { return files.contains(name); });
-    return are_intact() ? CopyResult() : harmed_directory();
+    return are_intact() ? Expected<>() : harmed_directory();
 }
 
 // A failed deletion doesn't harm the backup. The remote's credentials may forbid deletions on
@@ -386,14 +364,15 @@ void OffsiteCopy::delete_retired() {
     if (files.empty() || now < next_deletion_at_) {
         return;
     }
-    std::string error = with_.remote.remove(files);
-    if (error.empty() && (has_base || failed_deletions_ > 0)) {
-        error = with_.remote.remove_empty_folders("stores");
+    Expected<> removed = with_.remote.remove(files);
+    if (removed && (has_base || failed_deletions_ > 0)) {
+        removed = with_.remote.remove_empty_folders("stores");
     }
-    if (!error.empty() && failed_deletions_ == 0) {
-        with_.log.write("warning: --copy-to: old files stay in the remote, because " + error);
+    if (!removed && failed_deletions_ == 0) {
+        with_.log.write("warning: --copy-to: old files stay in the remote, because " +
+                        removed.error().text);
     }
-    failed_deletions_ = error.empty() ? 0 : std::min(failed_deletions_ + 1, 16);
+    failed_deletions_ = removed ? 0 : std::min(failed_deletions_ + 1, 16);
     next_deletion_at_ = now + std::chrono::seconds((1 << failed_deletions_) - 1);
 }
 

@@ -33,19 +33,18 @@ class OffsiteCopy {
     CopyResult upload(std::uint64_t checkpoint_number, std::stop_token stop);
 
  private:
-    CopyResult list_both();
-    std::string list_remote();
-    std::string record_use();
-    std::string update_retired();
-    std::string fetch_unexpired();
-    std::string fetch_missing();
-    std::string download(FileSizes& wanted);
+    Expected<> list_both();
+    Expected<> list_remote();
+    Expected<> update_retired();
+    Expected<> fetch_unexpired();
+    Expected<> fetch_missing();
+    Expected<> download(FileSizes& wanted);
     bool can_download();
-    std::string give_up_on(const std::string& name);
-    std::string take_downloaded(const std::string& name);
+    Expected<> give_up_on(const std::string& name);
+    Expected<> take_downloaded(const std::string& name);
     void retire_expired(const RetiredFiles& files);
     std::string downloads_path() const { return work_directory_ + "/downloads"; }
-    CopyResult upload_step(const FileSizes& files);
+    Expected<> upload_step(const FileSizes& files);
     bool is_in_both(const std::string& name) const;
     void delete_retired();
 

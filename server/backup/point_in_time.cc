@@ -2,8 +2,6 @@
 
 #include <algorithm>
 #include <functional>
-#include <iterator>
-#include <set>
 #include <utility>
 #include <vector>
 
@@ -179,58 +177,20 @@ std::vector<BackupFile> changes_up_to(const BackupDirectory& directory, const Ba
     return files;
 }
 
-// Whether the names, or the changes that were read, show that a clock may have been wrong.
-bool has_doubtful_times(const BackupDirectory& directory) {
-    std::vector<BackupFile> files = directory.changes();
-    files.insert(files.end(), directory.bases().begin(), directory.bases().end());
-    std::ranges::sort(files, {},
-                      [](const BackupFile& file) { return std::pair(file.last, file.time_ns); });
-    const auto goes_back = [](const BackupFile& file, const BackupFile& next) {
-        return next.time_ns < file.time_ns - name_lead_ns_max;
-    };
-    return directory.has_clock_jump() ||
-           std::ranges::adjacent_find(files, goes_back) != files.end();
-}
-
-// The result can change when these files are read, because they may show damage or a clock's jump.
-std::vector<BackupFile> files_for_moment(const BackupDirectory& directory,
-                                         const std::optional<Moment>& moment) {
-    const std::vector<BackupRange> ranges = directory.ranges();
-    if (ranges.empty()) {
-        return {};
-    }
-    const Moment wanted = moment.value_or(Moment{ranges.back().last_index()});
-    std::vector<BackupFile> files;
-    if (wanted.utc_ns && has_doubtful_times(directory)) {
-        files = outermost_files(directory.changes());
-    }
-    if (const std::optional<BackupRange> range = backup_range_with(directory, wanted)) {
-        const BackupFile base = base_before(directory, *range, wanted);
-        std::ranges::copy(changes_up_to(directory, base, wanted), std::back_inserter(files));
-        files.push_back(base);
-    }
-    return files;
-}
-
 // Returns nullopt if a file has been rejected.
-std::optional<fsm::Index> backup_index_at(BackupDirectory& directory, const BackupRange& range,
-                                          const Moment& moment, bool is_remote) {
-    if (!moment.utc_ns) {
-        return moment.index;
+std::optional<fsm::Index> last_index_at(BackupDirectory& directory, const MomentFiles& files) {
+    if (!files.moment.utc_ns) {
+        return files.moment.index;
     }
-    const BackupFile base = base_before(directory, range, moment);
-    fsm::Index index = base.last.index;
-    const history::StampedTime time = locate_in_backup(directory, moment);
+    fsm::Index index = files.base.last.index;
+    const history::StampedTime time = locate_in_backup(directory, files.moment);
     const auto take = [&](const history::Record& record) {
         index = time.includes(record.end.index, record.time_ns) ? record.end.index : index;
         return true;
     };
-    fsm::Index last = last_index_of_base(directory, base);
-    if (is_remote) {
-        const std::vector<BackupFile> files = changes_up_to(directory, base, moment);
-        last = std::min(
-            last, BackupRange{.end = files.empty() ? base.last : files.back().last}.last_index());
-    }
+    const BackupRange read{.end =
+                               files.changes.empty() ? files.base.last : files.changes.back().last};
+    const fsm::Index last = std::min(last_index_of_base(directory, files.base), read.last_index());
     return visit_backup_records(directory, index, last, take) ? std::optional(index) : std::nullopt;
 }
 
@@ -247,7 +207,7 @@ std::string backup_moment_text(const nlohmann::ordered_json& moment, std::int64_
                        moment["index"].dump());
 }
 
-// Whether the damaged file has expired, or other files have all its moments.
+// Whether no moment since `since_ns` needs the file.
 bool is_dispensable(const BackupFile& file, const std::vector<BackupRange>& ranges,
                     std::int64_t since_ns) {
     const auto replaces = [&](const BackupRange& range) {
@@ -260,28 +220,27 @@ bool is_dispensable(const BackupFile& file, const std::vector<BackupRange>& rang
 
 // The ranges, the holes and the damage that is known so far.
 nlohmann::ordered_json describe_backup_directory(const BackupDirectory& directory,
-                                                 std::int64_t since_ns = 0,
-                                                 std::vector<std::string>* warnings = nullptr) {
+                                                 std::int64_t since_ns,
+                                                 std::vector<std::string>& warnings) {
     using Report = nlohmann::ordered_json;
-    Report ranges = Report::array();
+    const Report ranges = backup_ranges_json(directory);
     Report holes = Report::array();
     Report damage = Report::array();
     const std::vector<BackupRange> found = directory.ranges();
-    for (const BackupRange& range : found) {
-        const Report first = backup_moment_json(range.first_index, range.first_ns);
-        if (!ranges.empty() && range.first_ns > since_ns) {
-            holes.push_back({{"after", ranges.back()["last"]}, {"before", first}});
+    for (std::size_t next = 1; next < found.size(); ++next) {
+        if (found[next].first_ns > since_ns) {
+            holes.push_back(
+                {{"after", ranges[next - 1]["last"]}, {"before", ranges[next]["first"]}});
         }
-        ranges.push_back(
-            {{"first", first}, {"last", backup_moment_json(range.last_index(), range.last_ns)}});
     }
     const std::vector<BackupFile>& changes = directory.changes();
     const bool has_expired =
         since_ns != 0 && std::ranges::all_of(changes, [since_ns](const BackupFile& file) {
             return file.time_ns <= since_ns;
         });
+    // Expiry leaves only the changes that reach the first base, so the base of others is missing.
     if (since_ns != 0 && !found.empty() && found.front().first_ns > since_ns && !changes.empty() &&
-        changes.front().after.index < found.front().first_index) {  // their base is missing
+        changes.front().last < fsm::Cursor{found.front().first_index}) {
         const std::int64_t from_ns = std::min(changes.front().time_ns, found.front().first_ns);
         holes.push_back({{"after", backup_moment_json(changes.front().after.index, from_ns)},
                          {"before", ranges.front()["first"]}});
@@ -290,9 +249,10 @@ nlohmann::ordered_json describe_backup_directory(const BackupDirectory& director
         holes.emplace_back()["after"] = ranges.back()["last"];
     }
     for (const auto& [file, what] : directory.damage()) {
-        if (warnings != nullptr && is_dispensable(file, found, since_ns)) {
-            warnings->push_back(directory.path_of(file) + ": " + what +
-                                "; the backup doesn't need the file");
+        if ((file.time_ns <= since_ns || directory.is_unavailable(file)) &&
+            is_dispensable(file, found, since_ns)) {
+            warnings.push_back(directory.path_of(file) + ": " + what +
+                               "; the backup doesn't need the file");
         } else {
             damage.push_back({{"file", directory.path_of(file)}, {"what", what}});
         }
@@ -305,15 +265,7 @@ nlohmann::ordered_json describe_backup_directory(const BackupDirectory& director
             {"damage", damage}};
 }
 
-// The text has whole seconds, so the first time is rounded up to one that --to accepts.
-std::string backup_range_text(const nlohmann::ordered_json& range) {
-    const std::int64_t span_ns = backup_moment_ns(range["last"]) - backup_moment_ns(range["first"]);
-    return "from " + backup_moment_text(range["first"], std::min(span_ns, ns_per_s - 1)) + " to " +
-           backup_moment_text(range["last"]);
-}
-
-ReadBackup refuse_backup_moment(const BackupDirectory& directory,
-                                const std::optional<Moment>& moment) {
+Error refuse_backup_moment(const BackupDirectory& directory, const std::optional<Moment>& moment) {
     const std::vector<BackupRange> ranges = directory.ranges();
     const bool is_outside = moment && !ranges.empty() && directory.damage().empty() &&
                             (is_before_range(directory, *moment, ranges.front()) ||
@@ -329,13 +281,12 @@ ReadBackup refuse_backup_moment(const BackupDirectory& directory,
         const auto& [file, what] = *directory.damage().begin();
         error += fmt::format(" ({}: {})", file.name(), what);
     }
-    const nlohmann::ordered_json report = describe_backup_directory(directory);
     const char* joint = "; choose a moment with --to, ";
-    for (const nlohmann::ordered_json& range : report["ranges"]) {
+    for (const nlohmann::ordered_json& range : backup_ranges_json(directory)) {
         error += std::exchange(joint, ", or ") + backup_range_text(range);
     }
-    return {.error = error + (ranges.empty() ? "; it has no intact .backup file" : ""),
-            .is_damaged = !is_outside};
+    return {is_outside ? Error::Kind::invalid : Error::Kind::damaged,
+            error + (ranges.empty() ? "; it has no intact .backup file" : "")};
 }
 
 void verify_from_base(BackupDirectory& directory, const BackupFile& base,
@@ -361,81 +312,72 @@ void verify_from_base(BackupDirectory& directory, const BackupFile& base,
 
 }  // namespace
 
-bool has_moment(const BackupDirectory& directory, const Moment& moment) {
-    return backup_range_with(directory, moment).has_value();
+bool has_doubtful_times(const BackupDirectory& directory) {
+    std::vector<BackupFile> files = directory.changes();
+    files.insert(files.end(), directory.bases().begin(), directory.bases().end());
+    std::ranges::sort(files, {},
+                      [](const BackupFile& file) { return std::pair(file.last, file.time_ns); });
+    const auto goes_back = [](const BackupFile& file, const BackupFile& next) {
+        return next.time_ns < file.time_ns - name_lead_ns_max;
+    };
+    return directory.has_clock_jump() ||
+           std::ranges::adjacent_find(files, goes_back) != files.end();
 }
 
-void fetch_moments(RemoteFiles& remote,
-                   const std::vector<std::pair<BackupDirectory*, std::optional<Moment>>>& moments) {
-    std::set<std::string> seen;
-    while (true) {  // each round but the last adds to `seen`
-        std::vector<std::string> paths;
-        std::vector<std::pair<BackupDirectory*, BackupFile>> with_times;
-        for (const auto& [directory, moment] : moments) {
-            for (const BackupFile& file : files_for_moment(*directory, moment)) {
-                if (!seen.insert(directory->path_of(file)).second) {
-                    continue;
-                }
-                paths.push_back(directory->path_of(file));
-                if (!file.is_base && moment && moment->utc_ns) {
-                    with_times.emplace_back(directory, file);
-                }
-            }
-        }
-        remote.fetch(paths);
-        if (with_times.empty()) {
-            return;
-        }
-        for (const auto& [directory, file] : with_times) {
-            directory->read_changes(file);
-        }
+Expected<MomentFiles> plan_moment(const BackupDirectory& directory,
+                                  const std::optional<Moment>& moment) {
+    const std::vector<BackupRange> ranges = directory.ranges();
+    if (ranges.empty() || (!moment && ranges.back().end < directory.newest())) {
+        return refuse_backup_moment(directory, moment);
     }
+    const Moment wanted = moment.value_or(Moment{ranges.back().last_index()});
+    const std::optional<BackupRange> range = backup_range_with(directory, wanted);
+    if (!range) {
+        return refuse_backup_moment(directory, moment);
+    }
+    const BackupFile base = base_before(directory, *range, wanted);
+    return MomentFiles{wanted, *range, base, changes_up_to(directory, base, wanted)};
 }
 
-ReadBackup read_moment(BackupDirectory& directory, const std::optional<Moment>& moment,
-                       RemoteFiles* remote) {
-    if (moment && moment->utc_ns && remote == nullptr) {
-        directory.read_all_changes();  // any of them can show that the clock was wrong
+std::optional<LoadedSnapshot> replay_moment(BackupDirectory& directory, const MomentFiles& files) {
+    const std::optional<fsm::Index> index = last_index_at(directory, files);
+    if (!index || !backup_range_with(directory, {*index})) {
+        return std::nullopt;
     }
-    // The loop ends, because each retry follows the rejection of a file.
-    while (true) {
-        if (remote != nullptr) {
-            fetch_moments(*remote, {{&directory, moment}});
-            if (!remote->failure().empty()) {
-                return {.error = remote->failure()};
-            }
-        }
-        const std::vector<BackupRange> ranges = directory.ranges();
-        if (ranges.empty() || (!moment && ranges.back().end < directory.newest())) {
-            return refuse_backup_moment(directory, moment);
-        }
-        const Moment wanted = moment.value_or(Moment{ranges.back().last_index()});
-        const std::optional<BackupRange> range = backup_range_with(directory, wanted);
-        if (!range) {
-            return refuse_backup_moment(directory, moment);
-        }
-        const std::optional<fsm::Index> index =
-            backup_index_at(directory, *range, wanted, remote != nullptr);
-        if (!index || !backup_range_with(directory, {*index})) {
-            continue;
-        }
-        const BackupFile base = base_before(directory, *range, {*index});
-        if (std::optional<LoadedSnapshot> backup = replay_from_base(directory, base, *index)) {
-            return {.backup = std::move(backup)};
-        }
-    }
+    return replay_from_base(directory, base_before(directory, files.range, {*index}), *index);
 }
 
 nlohmann::ordered_json verify_backup_directory(BackupDirectory& directory, std::int64_t since_ns,
                                                StoreLifetimes& lifetimes,
-                                               std::vector<std::string>* warnings) {
-    directory.read_all_changes();
+                                               std::vector<std::string>& warnings) {
+    // The newest come first, because a running backup soon merges them. A rejection lists the
+    // directory again, which can show more files.
+    while (
+        !std::ranges::all_of(std::vector(directory.changes().rbegin(), directory.changes().rend()),
+                             [&](const BackupFile& file) { return directory.inspect(file); })) {
+    }
     // An older base has to reach further if a newer one is damaged.
     const std::vector<BackupFile> bases = directory.bases();
     for (auto base = bases.rbegin(); base != bases.rend(); ++base) {
         verify_from_base(directory, *base, lifetimes);
     }
     return describe_backup_directory(directory, since_ns, warnings);
+}
+
+nlohmann::ordered_json backup_ranges_json(const BackupDirectory& directory) {
+    nlohmann::ordered_json ranges = nlohmann::ordered_json::array();
+    for (const BackupRange& range : directory.ranges()) {
+        ranges.push_back({{"first", backup_moment_json(range.first_index, range.first_ns)},
+                          {"last", backup_moment_json(range.last_index(), range.last_ns)}});
+    }
+    return ranges;
+}
+
+// The text has whole seconds, so the first time is rounded up to one that --to accepts.
+std::string backup_range_text(const nlohmann::ordered_json& range) {
+    const std::int64_t span_ns = backup_moment_ns(range["last"]) - backup_moment_ns(range["first"]);
+    return "from " + backup_moment_text(range["first"], std::min(span_ns, ns_per_s - 1)) + " to " +
+           backup_moment_text(range["last"]);
 }
 
 std::string backup_report_text(const nlohmann::ordered_json& report, const std::string& indent) {

@@ -6,36 +6,32 @@
 #include <map>
 #include <optional>
 #include <string>
-#include <utility>
 #include <vector>
 
 #include <nlohmann/json.hpp>
 
 #include "server/backup/backup_directory.h"
-#include "server/backup/remote_files.h"
 #include "server/base/moment.h"
 
 namespace cairn::server {
 
-struct ReadBackup {
-    std::optional<LoadedSnapshot> backup;
-    std::string error;        // why there is no backup
-    bool is_damaged = false;  // otherwise it couldn't be read, or never had that moment
+// The files of a generation that lead to a moment.
+struct MomentFiles {
+    Moment moment;  // the newest moment is given as its index
+    BackupRange range;
+    BackupFile base;
+    std::vector<BackupFile> changes;  // in order
 };
 
-// Reads the newest state if `moment` is nullopt. The result depends only on the files and on its
-// last_included_index: reading that index gives the same state. Damaged files are an error only if
-// no others replace them.
-//
-// Pass `remote` if the directory is in one. Then only the files that lead to the moment are read.
-// A clock error goes unnoticed if neither these files nor the names of the others show it.
-ReadBackup read_moment(BackupDirectory& directory, const std::optional<Moment>& moment,
-                       RemoteFiles* remote = nullptr);
-// Judges by the names of the files, and by what has been read so far.
-bool has_moment(const BackupDirectory& directory, const Moment& moment);
-// Downloads what read_moment() will need from these directories, in few calls.
-void fetch_moments(RemoteFiles& remote,
-                   const std::vector<std::pair<BackupDirectory*, std::optional<Moment>>>& moments);
+// Without a moment, it chooses the newest. It reads nothing, and judges by the names of the files
+// and by what has been read so far. Damaged files are an error only if no others replace them.
+Expected<MomentFiles> plan_moment(const BackupDirectory& directory,
+                                  const std::optional<Moment>& moment);
+// Whether the names, or the changes that were read, show that a clock may have been wrong.
+bool has_doubtful_times(const BackupDirectory& directory);
+// The result depends only on the files and on its last_included_index: reading that index gives the
+// same state. Returns nullopt if it has rejected a file, which needs another plan.
+std::optional<LoadedSnapshot> replay_moment(BackupDirectory& directory, const MomentFiles& files);
 
 // Both times are UTC, and included.
 struct BackupPeriod {
@@ -47,11 +43,15 @@ using StoreLifetimes = std::map<std::string, std::vector<BackupPeriod>>;
 
 // Reads all files and replays their changes. The result is what `cairn verify --json` prints;
 // "sound" is false if there are holes or damage. Holes before `since_ns` are left by an unfinished
-// deletion, and don't count; 0: that time is unknown. It adds to `lifetimes`. With `warnings`,
-// damaged files that no moment since `since_ns` needs are listed there, and don't count either.
+// deletion, and don't count; 0: that time is unknown. It adds to `lifetimes`. A file that has
+// expired or may be archived goes to `warnings`, if no moment since `since_ns` needs it.
 nlohmann::ordered_json verify_backup_directory(BackupDirectory& directory, std::int64_t since_ns,
                                                StoreLifetimes& lifetimes,
-                                               std::vector<std::string>* warnings = nullptr);
+                                               std::vector<std::string>& warnings);
+// Returns the report's "ranges", from what is known so far.
+nlohmann::ordered_json backup_ranges_json(const BackupDirectory& directory);
+// Returns "from TIME (index N) to TIME (index N)" for one of those.
+std::string backup_range_text(const nlohmann::ordered_json& range);
 // Formats the report's ranges and problems for the user, one per line.
 std::string backup_report_text(const nlohmann::ordered_json& report,
                                const std::string& indent = "");

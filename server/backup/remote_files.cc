@@ -16,7 +16,16 @@ class DownloadErrors final : public boost::system::error_category {
     }
 };
 
+boost::system::error_code download_error() {
+    static const DownloadErrors category;
+    return {1, category};
+}
+
 }  // namespace
+
+bool is_failed_download(raft::FileSystem& files, const std::string& path) {
+    return files.open(path, raft::FileSystem::OpenMode::read).error() == download_error();
+}
 
 std::string RemoteFiles::name_of(const std::string& path) const {
     return path.substr(std::min(prefix_.size(), path.size()));
@@ -31,8 +40,8 @@ void RemoteFiles::fetch(const std::vector<std::string>& paths) {
             wanted.insert(*file);
         }
     }
-    download(wanted);  // if the error persists, retry() reports it
-    if (!wanted.empty() && failure_.empty()) {
+    (void)download(wanted);  // if the error persists, retry() reports it
+    if (!wanted.empty() && status_) {
         retry(std::move(wanted));
     }
 }
@@ -48,8 +57,8 @@ void RemoteFiles::fetch_all() {
     fetch(paths);
 }
 
-std::string RemoteFiles::download(FileSizes& wanted) {
-    if (wanted.empty() || !failure_.empty()) {
+Expected<> RemoteFiles::download(FileSizes& wanted) {
+    if (wanted.empty() || !status_) {
         return {};
     }
     std::uint64_t total_bytes = 0;
@@ -59,28 +68,30 @@ std::string RemoteFiles::download(FileSizes& wanted) {
     // Some file systems report no size at all.
     if (const std::uint64_t free_bytes = local_.free_bytes(cache_).value_or(0);
         free_bytes != 0 && free_bytes < total_bytes) {
-        failure_ = "the download needs " + byte_size_text(total_bytes) + " more in " + cache_ +
-                   "; set TMPDIR to a larger disk";
+        status_ = Error::unavailable("the download needs " + byte_size_text(total_bytes) +
+                                     " more in " + cache_ + "; set TMPDIR to a larger disk");
         return {};
     }
     const std::shared_ptr<void> progress = show_ ? show_(wanted.size(), total_bytes) : nullptr;
-    std::string error = remote_.download(wanted, cache_);
+    Expected<> result = remote_.download(wanted, cache_);
     for (const auto& [name, bytes] : FileSizes(wanted)) {
         const auto file = local_.open(cache_ + "/" + name, OpenMode::read);
-        if (file && (error.empty() || (*file)->size() == raft::IoResult<std::uint64_t>(bytes))) {
+        if (file && (result || (*file)->size() == raft::IoResult<std::uint64_t>(bytes))) {
             fetched_.insert(wanted.extract(name));
         }
     }
-    return error;
+    return result;
 }
 
 // A file that has arrived before is downloaded again, as a control. If it arrives and others don't,
 // the fault lies with those files, and not with the network or the credentials.
 void RemoteFiles::retry(FileSizes wanted) {
-    failure_ = remote_.list(listing_);
-    if (failure_.empty() && listing_.empty()) {
-        failure_ = "its files have disappeared";
+    Expected<FileSizes> listed = remote_.list(true);
+    if (!listed || listed->empty()) {
+        status_ = Error::unavailable(listed ? "its files have disappeared" : listed.error().text);
+        return;
     }
+    listing_ = *std::move(listed);
     std::erase_if(wanted, [this](const auto& each) { return !listing_.contains(each.first); });
     if (wanted.empty()) {
         return;
@@ -94,21 +105,20 @@ void RemoteFiles::retry(FileSizes wanted) {
     if (!control.empty() && local_.remove(cache_ + "/" + control)) {
         wanted.insert(fetched_.extract(control));
     }
-    const std::string error = download(wanted);
+    const Expected<> result = download(wanted);
     for (const auto& [name, bytes] : wanted) {
         unavailable_.insert(name);
     }
-    if (failure_.empty() &&
-        (wanted.contains(control) || (!wanted.empty() && remote_.was_interrupted()) ||
-         (fetched_.empty() && unavailable_.size() > 1))) {
-        failure_ = "downloads fail" + (error.empty() ? "" : " (" + error + ")") +
-                   "; check the network, the key's rights, and whether the files are archived";
+    if (status_ && (wanted.contains(control) || (!wanted.empty() && remote_.was_interrupted()) ||
+                    (fetched_.empty() && unavailable_.size() > 1))) {
+        status_ = Error::unavailable(
+            "downloads fail" + (result ? "" : " (" + result.error().text + ")") +
+            "; check the network, the key's rights, and whether the files are archived");
     }
 }
 
 raft::IoResult<std::unique_ptr<raft::File>> RemoteFiles::open(const std::string& path,
                                                               OpenMode mode) {
-    static const DownloadErrors download_errors;
     if (mode != OpenMode::read) {
         return read_only_error();
     }
@@ -118,7 +128,7 @@ raft::IoResult<std::unique_ptr<raft::File>> RemoteFiles::open(const std::string&
         return local_.open(cache_ + "/" + name, mode);
     }
     return listing_.contains(name)
-               ? boost::system::error_code(1, download_errors)
+               ? download_error()
                : make_error_code(boost::system::errc::no_such_file_or_directory);
 }
 

@@ -37,9 +37,9 @@ class RemoteFiles final : public ReadOnlyFileSystem {
     void fetch(const std::vector<std::string>& paths);
     // Downloads all files that belong to a backup.
     void fetch_all();
-    // Not empty once the remote as a whole has failed. Readers have then taken intact files for
+    // An error once the remote as a whole has failed. Readers have then taken intact files for
     // damaged ones, so the caller must discard their results.
-    const std::string& failure() const { return failure_; }
+    const Expected<>& status() const { return status_; }
 
     raft::IoResult<std::unique_ptr<raft::File>> open(const std::string& path,
                                                      OpenMode mode) override;
@@ -49,7 +49,7 @@ class RemoteFiles final : public ReadOnlyFileSystem {
  private:
     std::string name_of(const std::string& path) const;
     // Removes the files that have arrived from `wanted`. Returns the remote's error.
-    std::string download(FileSizes& wanted);
+    Expected<> download(FileSizes& wanted);
     void retry(FileSizes wanted);
 
     Remote& remote_;
@@ -60,7 +60,10 @@ class RemoteFiles final : public ReadOnlyFileSystem {
     const ShowDownload show_;
     FileSizes fetched_;
     std::set<std::string> unavailable_;
-    std::string failure_;
+    Expected<> status_;
 };
+
+// Whether `files` is a RemoteFiles that has this file, but can't get it.
+bool is_failed_download(raft::FileSystem& files, const std::string& path);
 
 }  // namespace cairn::server

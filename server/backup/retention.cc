@@ -16,8 +16,7 @@ void Retention::remove_expired(std::uint64_t newest_checkpoint) {
     next_removal_at_ = now + std::chrono::nanoseconds(
                                  std::min(options_.keep_ns.value_or(INT64_MAX), 60 * ns_per_s));
     remove_checkpoints(newest_checkpoint);
-    const auto reference =
-        stores_.find(options_.all_stores ? std::string(fsm::default_store_name) : "");
+    const auto reference = stores_.find(options_.all_stores ? saved_default_store : "");
     if (options_.keep_ns && reference != stores_.end()) {
         remove_generations(reference->second);
     }
@@ -27,7 +26,7 @@ void Retention::remove_expired(std::uint64_t newest_checkpoint) {
 // cluster ran.
 void Retention::remove_checkpoints(std::uint64_t newest_number) {
     const std::string& root = options_.directory;
-    const std::string store(fsm::default_store_name);
+    const std::string& store = saved_default_store;
     const std::string newest = checkpoint_path(root, newest_number);
     const std::vector<std::uint64_t> numbers = list_checkpoints(state_.files(), root);
     std::map<std::string, bool> may_expire;  // by the path of the generation
@@ -45,7 +44,7 @@ void Retention::remove_checkpoints(std::uint64_t newest_number) {
         }
         if (path != newest &&
             ((!is_last && known->second) || !is_backup_directory(state_.files(), generation))) {
-            state_.fail_unless_empty(state_.remover.remove(path, newest));
+            state_.record(state_.remover.remove(path, newest));
         }
     }
 }
@@ -61,11 +60,10 @@ void Retention::remove_generations(const StoreFollower& reference) {
             const bool is_current =
                 stores_.contains(name) && stores_.at(name).generation() == generation;
             if (!is_current && cluster_.may_expire(folder)) {
-                state_.fail_unless_empty(BackupStore(folder, {}, state_, state_.remover)
-                                             .remove_all_if([&](std::int64_t end_ns) {
-                                                 return reference.covered_ns(end_ns) >=
-                                                        options_.keep_ns;
-                                             }));
+                state_.record(BackupStore(folder, {}, state_, state_.remover)
+                                  .remove_all_if([&](std::int64_t end_ns) {
+                                      return reference.covered_ns(end_ns) >= options_.keep_ns;
+                                  }));
             }
         }
         if (!stores_.contains(name)) {

@@ -1,6 +1,6 @@
 // Removes old checkpoints, and the generations that ended more than --keep ago. BackupStore prunes
 // the current generations. For the thread of the backup; blocks. Failures go to
-// FollowerState::error.
+// FollowerState::result.
 #pragma once
 
 #include <chrono>

@@ -23,6 +23,24 @@ std::string backup_place_text(const fsm::TimedCursor& at) {
 
 }  // namespace
 
+BackupAttempt FollowerState::download(const std::string& path,
+                                      std::optional<LoadedSnapshot>& backup) {
+    const Expected<BackupAttempt> got = source.download(path);
+    if (!got) {
+        record(got.error());
+        return {BackupAttempt::Kind::refused, ""};
+    }
+    if (got->kind != BackupAttempt::Kind::done) {
+        return *got;
+    }
+    Expected<LoadedSnapshot> read = read_backup(files(), path);
+    if (!read) {
+        return {BackupAttempt::Kind::refused, printable(read.error().text)};
+    }
+    backup = *std::move(read);
+    return {};
+}
+
 StoreFollower::StoreFollower(const FollowOptions& options, FollowerState& state,
                              const std::string& name, const StoreMark& mark)
     : options_(options),
@@ -47,7 +65,7 @@ StoreFollower::StoreFollower(const FollowOptions& options, FollowerState& state,
 }
 
 StoreFollower::~StoreFollower() {
-    state_.disk.remove(download_path());
+    (void)state_.disk.remove(download_path());  // otherwise the next download replaces it
     if (options_.all_stores) {
         state_.disk.remove_if_empty(
             path_);  // the folder is empty only if the store ended before its first backup
@@ -58,7 +76,7 @@ void StoreFollower::open_generation(std::uint64_t number) {
     generation_ = number;
     store_ = std::make_unique<BackupStore>(generation_path(path_, number), options_.keep_ns, state_,
                                            state_.remover);
-    state_.fail_unless_empty(store_->open());
+    state_.record(store_->open());
     resume_at_files();
 }
 
@@ -67,8 +85,7 @@ void StoreFollower::choose_generation() {
     std::uint64_t chosen = generation_;
     for (const std::uint64_t number : list_generations(state_.files(), path_)) {
         BackupDirectory generation(state_.files(), generation_path(path_, number));
-        chosen =
-            generation.list().empty() && generation.founding_id() == founding_id_ ? number : chosen;
+        chosen = generation.list() && generation.founding_id() == founding_id_ ? number : chosen;
     }
     if (chosen != generation_ && state_.may_resume_earlier) {
         flush();
@@ -83,7 +100,7 @@ bool StoreFollower::has_current_store() const {
 
 void StoreFollower::prepare_upload() {
     if (has_current_store()) {
-        state_.fail_unless_empty(store_->merge(2));
+        state_.record(store_->merge(2));
     }
 }
 
@@ -118,7 +135,7 @@ BackupAttempt StoreFollower::step(const ListedPosition& position) {
     }
     state_.accepts_new_cluster = false;
     position_ = is_behind_ ? "" : position.text;
-    if (state_.error.empty()) {
+    if (state_.result) {
         renew_base();
     }
     return {};
@@ -133,7 +150,7 @@ void StoreFollower::tidy() {
         5 * ns_per_s + store_->directory().founding_id() % (10 * ns_per_s));
     next_tidy_at_ = state_.now() + std::chrono::nanoseconds(std::min(
                                        interval_ns, options_.keep_ns.value_or(INT64_MAX) / 8));
-    state_.fail_unless_empty(store_->tidy());
+    state_.record(store_->tidy());
     const std::optional<BackupRange> range = store_->newest_range();
     if (!range || !saved_ || range->end != saved_->place) {
         state_.needs_fetch = state_.needs_fetch || (saved_ && !options_.copy_to.empty());
@@ -146,12 +163,12 @@ BackupAttempt StoreFollower::advance() {
     BackupAttempt attempt;
     is_behind_ = true;
     for (int count = 0;
-         count < requests_max && is_behind_ && attempt.kind == Kind::done && state_.error.empty();
+         count < requests_max && is_behind_ && attempt.kind == Kind::done && state_.result;
          ++count) {
         // No node has the history of a replaced store, so none is worth waiting for.
         attempt = saved_ && has_current_store() ? ask_each_node([this] { return fetch_changes(); })
                                                 : BackupAttempt{Kind::gone, ""};
-        if (attempt.kind != Kind::done && !options_.all_stores && state_.error.empty()) {
+        if (attempt.kind != Kind::done && !options_.all_stores && state_.result) {
             flush();
         }
         if (attempt.kind == Kind::gone || attempt.kind == Kind::diverged) {
@@ -170,7 +187,7 @@ BackupAttempt StoreFollower::ask_each_node(const Ask& ask) {
     for (std::size_t tried = 0; tried < source_.node_count(); ++tried) {
         const BackupAttempt one = ask();
         const bool is_decided = one.kind == Kind::done || one.kind == Kind::diverged;
-        if (is_decided || !state_.error.empty() || source_.stop().stop_requested()) {
+        if (is_decided || !state_.result || source_.stop().stop_requested()) {
             gone_since_.reset();
             return {is_decided ? one.kind : Kind::unavailable, ""};
         }
@@ -262,19 +279,13 @@ void StoreFollower::take_changes(v1::HistoryPart part) {
 
 BackupAttempt StoreFollower::fetch_base() {
     unsaved_base_.reset();
-    if (const auto made = state_.files().create_directories(path_); !made) {
-        state_.fail_unless_empty(path_ + ": " + made.error().message());
+    state_.record(state_.disk.create_folder(path_));
+    if (!state_.result) {
         return {Kind::refused, ""};
     }
-    const std::string path = download_path();
-    std::string error;
-    if (BackupAttempt got = source_.download(path, error); got.kind != Kind::done) {
-        state_.fail_unless_empty(error);
+    std::optional<LoadedSnapshot> backup;
+    if (BackupAttempt got = state_.download(download_path(), backup); !backup) {
         return got;
-    }
-    const std::optional<LoadedSnapshot> backup = read_backup(state_.files(), path, error);
-    if (!backup) {
-        return {Kind::refused, printable(error)};
     }
     const BackupFile base = BackupFile::of(*backup);
     BackupAttempt attempt = check_cluster(base.time_ns > 0 ? base.founding_id : 0);
@@ -365,7 +376,7 @@ bool StoreFollower::is_base_stale() const {
     }
     // A new generation of the default store would let a fork take over. That store needs none,
     // because each confirmation raises its index.
-    if (path_ == store_backup_path(options_.directory, std::string(fsm::default_store_name))) {
+    if (path_ == store_backup_path(options_.directory, saved_default_store)) {
         return false;
     }
     // The base has the time of its last entry, which can be long before its download.
@@ -417,9 +428,9 @@ void StoreFollower::flush() {
 }
 
 void StoreFollower::save_changes(v1::HistoryPart part) {
-    if (saved_ && state_.error.empty()) {
+    if (saved_ && state_.result) {
         history::encode_place(*saved_, *part.mutable_after());
-        state_.fail_unless_empty(store_->add_changes(part));
+        state_.record(store_->add_changes(part));
         saved_ = seen_;
         ++state_.written_files;
     }
@@ -430,9 +441,9 @@ void StoreFollower::save_base() {
     if (!base) {
         return;
     }
-    state_.fail_unless_empty(store_->add_base(*base, download_path()));
+    state_.record(store_->add_base(*base, download_path()));
     ++state_.written_files;
-    if (state_.error.empty()) {
+    if (state_.result) {
         state_.log.report_base(store_->directory().path_of(*base), base->last.index);
     }
 }

@@ -25,11 +25,14 @@ struct FollowerState : BackupDependencies {
         const std::int64_t now_ms = std::max<std::int64_t>(clock.utc_ns() / ns_per_ms, 0);
         return std::max(last + 1, static_cast<std::uint64_t>(now_ms));
     }
-    void fail_unless_empty(const std::string& failure) { error = error.empty() ? failure : error; }
+    // Keeps the first error.
+    void record(const Expected<>& outcome) { result = result ? outcome : result; }
+    // Downloads a full backup to that path, and reads it. It records an error of the disk.
+    BackupAttempt download(const std::string& path, std::optional<LoadedSnapshot>& backup);
 
     FileRemover remover;
     bool accepts_new_cluster = false;     // the flag counts only for the first cluster
-    std::string error = {};               // ends the backup
+    Expected<> result = {};               // an error ends the backup
     std::uint64_t checkpoint_number = 0;  // the highest so far
     bool needs_fetch = false;             // --copy-to may have files that the directory lacks
     bool may_resume_earlier = true;       // a store may continue another generation than its mark's

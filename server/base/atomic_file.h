@@ -1,7 +1,8 @@
 // Creates or replaces a file so that readers, and a restart after a crash, see all of it or none.
 //
 // The content is written under a temporary name, which the destructor removes unless publish() has
-// renamed it. Code that the simulation runs uses raft::write_file_atomically() instead.
+// renamed it. For the file that was opened last, so does a signal that ends the process.
+// Code that the simulation runs uses raft::write_file_atomically() instead.
 // For one thread; blocks. Functions that return false set errno.
 #pragma once
 
@@ -37,6 +38,8 @@ class AtomicFile {
     [[nodiscard]] bool publish();
 
  private:
+    static void remove_and_end(int signal);
+
     const std::string path_;
     const std::string temporary_path_;
     const int directory_;

@@ -2,33 +2,18 @@
 // where the text came from, such as the option.
 #pragma once
 
-#include <stdexcept>
 #include <string>
 #include <utility>
 
-#include <boost/system/result.hpp>
+#include "server/base/expected.h"
 
 namespace cairn::server {
 
-// Not convertible from std::string, so that ParseResult<std::string> isn't ambiguous.
-struct ParseError {
-    ParseError() = default;
-    std::string text;
-};
-
-inline ParseError parse_error(std::string text) {
-    ParseError error;
-    error.text = std::move(text);
-    return error;
-}
-
-// Boost calls this if a program takes the value of a result that has none, which is a bug.
-[[noreturn]] inline void throw_exception_from_error(const ParseError& error,
-                                                    const boost::source_location& /*where*/) {
-    throw std::logic_error(error.text);
+inline Error parse_error(std::string text) {
+    return Error::invalid(std::move(text));
 }
 
 template <class T>
-using ParseResult = boost::system::result<T, ParseError>;
+using ParseResult = Expected<T>;
 
 }  // namespace cairn::server

@@ -74,6 +74,8 @@ client_sources = files(
   'backup/follow_command.cc',
   'backup/http_source.cc',
   'backup/local_disk.cc',
+  'backup/move_checks.cc',
+  'backup/move_watchdog.cc',
   'backup/store_move.cc',
   'backup/store_restore.cc',
   'backup/temporary_backup.cc',

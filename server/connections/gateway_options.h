@@ -27,6 +27,7 @@ struct ApiOptions {
     bool has_client_ca = false;
     bool requires_client_cert = false;
     bool has_etcd = false;
+    std::string client_settings = "{}";  // see client_settings_json()
 };
 
 // Of one WebSocket of GET /v1/stream.

@@ -81,6 +81,8 @@ struct Presence {
     std::string status = "It is looking for the other nodes.";
     InitState init = InitState::blocked;
     std::string obstacles;  // why the node can't create a cluster, in sentences
+    // The ids of the nodes that are in the way. It is empty if something else is, too.
+    std::vector<raft::NodeId> awaited_nodes;
     InitialCluster initial_members;
     std::uint64_t offered_cluster_id = 0;  // the cluster that the node would create; 0: none
     std::uint64_t disk_id = 0;

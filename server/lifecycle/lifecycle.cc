@@ -283,6 +283,7 @@ void Lifecycle::read_probe(const PeerProbe& probe) {
         add_member(reply->http_address);
     }
     if (!obstacle.empty()) {
+        awaited_nodes_.push_back(probe.target.id);
         obstacles_.push_back(
             fmt::format("Node {} at {}: {}.", probe.target.id, probe.target.raft.text(), obstacle));
     }
@@ -290,6 +291,7 @@ void Lifecycle::read_probe(const PeerProbe& probe) {
 
 void Lifecycle::read_survey(const Survey& survey) {
     obstacles_.clear();
+    awaited_nodes_.clear();
     best_reply_.reset();
     for (const PeerProbe& probe : survey.probes) {
         read_probe(probe);
@@ -323,6 +325,9 @@ void Lifecycle::read_survey(const Survey& survey) {
         obstacles_.emplace(obstacles_.begin(),
                            "Set --join to the HTTP address of a member. If the cluster is gone for "
                            "good, restart this node.");
+    }
+    if (phase_ != NodePhase::empty || obstacles_.size() > awaited_nodes_.size()) {
+        awaited_nodes_.clear();
     }
 }
 
@@ -453,6 +458,7 @@ Presence Lifecycle::presence() const {
             .obstacles = phase_ == NodePhase::empty ? fmt::format("{}", fmt::join(obstacles_, " "))
                                                     : "It has been in contact with a cluster. If "
                                                       "that is gone for good, restart this node.",
+            .awaited_nodes = awaited_nodes_,
             .initial_members = settings_.initial_members,
             .offered_cluster_id = would_create ? settings_.cluster_id : 0,
             .disk_id = settings_.disk_id,

@@ -121,6 +121,7 @@ class Lifecycle {
     // These hold from one survey to the next.
     std::vector<std::string> members_;  // HTTP addresses still to be asked for admission
     std::vector<std::string> obstacles_;
+    std::vector<raft::NodeId> awaited_nodes_;   // see Presence
     std::optional<AdmissionReply> best_reply_;  // the most informative failure
 };
 

@@ -254,6 +254,7 @@ GatewayOptions App::gateway_options() const {
     gateway.api.has_client_ca = !options_.client_ca.empty();
     gateway.api.requires_client_cert = options_.require_client_cert;
     gateway.api.has_etcd = options_.etcd.has_value();
+    gateway.api.client_settings = client_settings_json(options_);
     gateway.api.allowed_hosts = allowed_hosts(node_data_.advertised_address(options_));
     gateway.api.origins = {options_.allowed_origins, &view_.http_addresses};
     set_client_limits(options_, limits_, gateway);

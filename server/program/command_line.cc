@@ -15,6 +15,7 @@
 #include "server/program/arguments.h"
 #include "server/program/deprecated_options.h"
 #include "server/settings/cli_option.h"
+#include "server/settings/join_request.h"
 #include "server/settings/settings_file.h"
 
 namespace cairn::server {
@@ -86,6 +87,9 @@ void add_other_sources(CLI::App& app, const Environment& environment, const std:
     read_variables(*command, environment);
     if (!config.empty()) {
         read_file(*command, config);
+    }
+    if (const Expected<> applied = apply_join_request(result.options); !applied) {
+        throw CLI::ValidationError("--data-dir", printable(applied.error().text));
     }
     if (const std::string wrong = complete_options(result.options); !wrong.empty()) {
         throw CLI::ValidationError(wrong);

@@ -34,8 +34,10 @@ HttpResponse respond_to_init(const HttpRequest& request, const Presence& presenc
     const char* const state = presence.init == InitState::exists  ? "exists"
                               : presence.init == InitState::empty ? "empty"
                                                                   : "blocked";
-    const nlohmann::json body = {
-        {"state", state}, {"initial_members", ids}, {"detail", presence.obstacles}};
+    const nlohmann::json body = {{"state", state},
+                                 {"initial_members", ids},
+                                 {"awaited_nodes", presence.awaited_nodes},
+                                 {"detail", presence.obstacles}};
     return HttpResponse(body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
 }
 

@@ -4,6 +4,7 @@
 #include <type_traits>
 
 #include <CLI/CLI.hpp>
+#include <nlohmann/json.hpp>
 
 #include "server/base/byte_size.h"
 #include "server/base/duration.h"
@@ -13,6 +14,7 @@
 namespace cairn::server {
 namespace {
 
+constexpr int limit_max = 1'000'000;  // for the numbers of connections
 // The default of etcd's --max-request-bytes.
 constexpr std::uint64_t etcd_value_bytes = std::uint64_t{1536} << 10U;
 
@@ -76,7 +78,7 @@ ParseResult<std::optional<std::int64_t>> parse_upgrade_delay(std::string_view te
 
 template <class Value>
 std::string default_text(const Value& value) {
-    if constexpr (std::is_arithmetic_v<Value>) {
+    if constexpr (std::is_arithmetic_v<Value> && !std::is_same_v<Value, bool>) {
         return std::to_string(value);
     } else if constexpr (std::is_same_v<Value, Address>) {
         return value.text();
@@ -95,177 +97,232 @@ std::string help(const std::string& text, const std::string& name, const Value& 
            "]";
 }
 
+// How the clients of a store depend on an option, which `cairn store move` checks.
+enum class Clients : std::uint8_t {
+    ignore_it,
+    need_at_least,  // another cluster must have the option too, as high, or with these items
+    need_the_same,
+};
+
+template <class Value>
+nlohmann::ordered_json setting_json(const Value& value) {
+    if constexpr (std::is_arithmetic_v<Value> || std::is_same_v<Value, std::vector<std::string>>) {
+        return value;
+    } else if constexpr (std::is_same_v<Value, std::optional<int>>) {
+        return value.value_or(limit_max);  // a limit that isn't set
+    } else {
+        return value != Value();
+    }
+}
+
+// Declares options to CLI11, and collects the values that clients depend on.
+struct OptionTable {
+    template <class Value>
+    std::string declare(const std::string& name, const Value& value, Clients clients,
+                        const std::string& text) {
+        if (clients != Clients::ignore_it) {
+            client_settings[name][clients == Clients::need_the_same ? "equals" : "at_least"] =
+                setting_json(value);
+        }
+        return help(text, name, value);
+    }
+    void begin_group(const char* name) { app.option_defaults()->group(name); }
+
+    CLI::App& app;
+    nlohmann::ordered_json client_settings = {};
+};
+
 template <class Value, class Parse>
-void add(CLI::App& app, const std::string& name, const std::string& type_name, Value& value,
-         Parse parse, const std::string& text) {
-    add_option(app, "--" + name, type_name, value, parse, help(text, name, value));
+void add(OptionTable& table, const std::string& name, const std::string& type_name, Value& value,
+         Parse parse, Clients clients, const std::string& text) {
+    const std::string help_text = table.declare(name, value, clients, text);
+    if constexpr (std::is_same_v<Value, std::vector<std::string>>) {
+        add_list(table.app, "--" + name, type_name, value, parse, help_text);
+    } else {
+        add_option(table.app, "--" + name, type_name, value, parse, help_text);
+    }
 }
 
-void add_switch(CLI::App& app, const std::string& name, bool& value, const std::string& text) {
-    app.add_flag("--" + name, value, help(text, name, std::string()));
+void add_switch(OptionTable& table, const std::string& name, bool& value, Clients clients,
+                const std::string& text) {
+    table.app.add_flag("--" + name, value, table.declare(name, value, clients, text));
 }
 
-void add_cluster_options(CLI::App& app, ServeOptions& options) {
-    app.option_defaults()->group("Cluster and addresses");
-    add(app, "id", "ID", options.id, parse_node_id, "Id of this node, unique in the cluster");
-    add(app, "cluster-name", "NAME", options.cluster_name, parse_cluster_name,
+void add_cluster_options(OptionTable& table, ServeOptions& options) {
+    table.begin_group("Cluster and addresses");
+    add(table, "id", "ID", options.id, parse_node_id, Clients::ignore_it,
+        "Id of this node, unique in the cluster");
+    add(table, "cluster-name", "NAME", options.cluster_name, parse_cluster_name, Clients::ignore_it,
         "Name that cairn status, cairn whoami and the dashboard show, such\n"
         "as production. Give every node the same one");
-    add_option(app, "--upgrade-delay", "DURATION", options.upgrade_delay_ns, parse_upgrade_delay,
+    add_option(table.app, "--upgrade-delay", "DURATION", options.upgrade_delay_ns,
+               parse_upgrade_delay,
                help("How long all members run a new release before the cluster version\n"
                     "rises, after which you can't go back. Also 0 or never",
                     "upgrade-delay", std::string("24h")));
-    add(app, "data-dir", "DIR", options.data_dir, parse_path,
+    add(table, "data-dir", "DIR", options.data_dir, parse_path, Clients::ignore_it,
         "Directory for the log, snapshots and history; created if missing");
     add(
-        app, "http", "HOST:PORT", options.http,
+        table, "http", "HOST:PORT", options.http,
         [](std::string_view text) { return parse_address(text, PortZero::allowed); },
+        Clients::ignore_it,
         "Address for clients; [::] is all addresses, IPv6 and IPv4, and\n"
         "port 0 picks a free port");
     add(
-        app, "raft", "HOST:PORT", options.raft,
+        table, "raft", "HOST:PORT", options.raft,
         [&options](std::string_view text) {
             options.raft_given = true;
             return parse_peer_address(text);
         },
+        Clients::ignore_it,
         "Address for the other nodes. With --initial-cluster, the default\n"
         "is this node's address in that list");
-    add(app, "advertise-http", "HOST:PORT", options.advertise_http, parse_peer_address,
+    add(table, "advertise-http", "HOST:PORT", options.advertise_http, parse_peer_address,
+        Clients::ignore_it,
         "HTTP address that the other members and the dashboard use for\n"
         "this node. The default is --http, or if that is a wildcard such\n"
         "as 0.0.0.0, the host of --raft with the port of --http");
     add(
-        app, "etcd", "HOST:PORT", options.etcd,
+        table, "etcd", "HOST:PORT", options.etcd,
         [](std::string_view text) { return parse_address(text, PortZero::allowed); },
+        Clients::need_at_least,
         "Address for clients of the etcd v3 API, gRPC and JSON, such as\n"
         "127.0.0.1:2379. TLS, tokens and limits are those of --http. Off\n"
         "by default");
-    add(app, "advertise-etcd", "HOST:PORT", options.advertise_etcd, parse_peer_address,
+    add(table, "advertise-etcd", "HOST:PORT", options.advertise_etcd, parse_peer_address,
+        Clients::ignore_it,
         "Address of this node in the member list of the etcd API. The\n"
         "default is --etcd, or if that is a wildcard, the host of --raft\n"
         "with the port of --etcd");
-    add(app, "advertise-raft", "HOST:PORT", options.advertise_raft, parse_peer_address,
+    add(table, "advertise-raft", "HOST:PORT", options.advertise_raft, parse_peer_address,
+        Clients::ignore_it,
         "Address at which the other nodes reach --raft, if that is a\n"
         "wildcard or behind NAT. The default is this node's address in\n"
         "--initial-cluster, or --raft");
-    add(app, "initial-cluster", "LIST", options.initial_cluster, parse_initial_cluster,
+    add(table, "initial-cluster", "LIST", options.initial_cluster, parse_initial_cluster,
+        Clients::ignore_it,
         "Ids and Raft addresses of all nodes that start a new cluster,\n"
         "1=HOST:PORT,2=HOST:PORT,…, the same list on every node. Ignored\n"
         "after the first start. The default is this node alone");
-    add(app, "join", "HOST:PORT", options.join, parse_endpoint,
+    add(table, "join", "HOST:PORT", options.join, parse_endpoint, Clients::ignore_it,
         "HTTP address of any member of the cluster to join, with https://\n"
         "if it uses TLS; requires --raft. Ignored after the first start,\n"
         "and by nodes that are in --initial-cluster, except with --rejoin");
-    add_switch(app, "rejoin", options.rejoin,
+    add_switch(table, "rejoin", options.rejoin, Clients::ignore_it,
                "If the data directory is empty or its member was removed, ask the\n"
                "cluster to take this node back under its id. A new cluster starts\n"
                "only when all nodes of --initial-cluster are running and empty");
-    add_switch(app, "wait-for-init", options.waits_for_init,
+    add_switch(table, "wait-for-init", options.waits_for_init, Clients::ignore_it,
                "With --rejoin: an empty node joins a cluster, but creates one only\n"
                "when you run cairn init");
 }
 
-void add_security_options(CLI::App& app, ServeOptions& options) {
-    app.option_defaults()->group("Security");
-    add(app, "tls-cert", "FILE", options.tls_cert, parse_path,
+void add_security_options(OptionTable& table, ServeOptions& options) {
+    table.begin_group("Security");
+    add(table, "tls-cert", "FILE", options.tls_cert, parse_path, Clients::ignore_it,
         "Certificate for clients (PEM, followed by intermediate ones).\n"
         "--http and --etcd then require TLS. Certificates and keys are\n"
         "reloaded when their files change");
-    add(app, "tls-key", "FILE", options.tls_key, parse_path, "Private key of --tls-cert");
-    add(app, "client-ca", "FILE", options.client_ca, parse_path,
+    add(table, "tls-key", "FILE", options.tls_key, parse_path, Clients::ignore_it,
+        "Private key of --tls-cert");
+    add(table, "client-ca", "FILE", options.client_ca, parse_path, Clients::need_at_least,
         "Certificate of a CA that signs the certificates of clients. One\n"
         "that sends no token gets the rights of the token for its common\n"
         "name (see cairn token create --certificate), or else those of the\n"
         "user with that name");
-    add_switch(app, "require-client-cert", options.require_client_cert,
+    add_switch(table, "require-client-cert", options.require_client_cert, Clients::need_the_same,
                "Refuse connections to --http and --etcd that have no certificate\n"
                "of --client-ca, even if they have a token or a password");
-    add(app, "peer-cert", "FILE", options.peer_cert, parse_path,
+    add(table, "peer-cert", "FILE", options.peer_cert, parse_path, Clients::ignore_it,
         "Certificate for connections between members, with the host of\n"
         "--raft. --raft then accepts only members with a certificate of\n"
         "--peer-ca");
-    add(app, "peer-key", "FILE", options.peer_key, parse_path, "Private key of --peer-cert");
-    add(app, "peer-ca", "FILE", options.peer_ca, parse_path,
+    add(table, "peer-key", "FILE", options.peer_key, parse_path, Clients::ignore_it,
+        "Private key of --peer-cert");
+    add(table, "peer-ca", "FILE", options.peer_ca, parse_path, Clients::ignore_it,
         "Certificate of the CA that signs the certificates of members");
-    add(app, "admin-token-file", "FILE", options.admin_token_file, parse_path,
+    add(table, "admin-token-file", "FILE", options.admin_token_file, parse_path, Clients::ignore_it,
         "File with the token of an administrator. It is created in the\n"
         "cluster if it doesn't exist; from then on, clients need a token.\n"
         "--join uses it, too");
-    add(app, "audit-log", "FILE", options.audit_log, parse_path,
+    add(table, "audit-log", "FILE", options.audit_log, parse_path, Clients::ignore_it,
         "File for one JSON line per write, administrative request and\n"
         "rejected request. SIGHUP reopens the file");
-    add_switch(app, "insecure", options.insecure,
+    add_switch(table, "insecure", options.insecure, Clients::ignore_it,
                "Listen for other machines even without TLS or tokens. With\n"
                "--peer-cert, also accept members that don't use TLS yet");
 }
 
-void add_node_options(CLI::App& app, ServeOptions& options) {
-    app.option_defaults()->group("Timing and storage");
-    add(app, "heartbeat-ms", "MS", options.heartbeat_ms, whole_number(10, 60'000),
-        "Interval of the leader's heartbeats, 10 to 60000");
-    add(app, "election-timeout-ms", "MS", options.election_timeout_ms, whole_number(20, 600'000),
+void add_node_options(OptionTable& table, ServeOptions& options) {
+    table.begin_group("Timing and storage");
+    add(table, "heartbeat-ms", "MS", options.heartbeat_ms, whole_number(10, 60'000),
+        Clients::ignore_it, "Interval of the leader's heartbeats, 10 to 60000");
+    add(table, "election-timeout-ms", "MS", options.election_timeout_ms, whole_number(20, 600'000),
+        Clients::ignore_it,
         "Time without a leader after which a follower starts an election,\n"
         "20 to 600000 and at least twice --heartbeat-ms. Each wait is\n"
         "random, up to twice as long");
-    add(app, "snapshot-entries", "N", options.snapshot_entries,
-        whole_number<std::uint64_t>(1, 1'000'000'000),
+    add(table, "snapshot-entries", "N", options.snapshot_entries,
+        whole_number<std::uint64_t>(1, 1'000'000'000), Clients::ignore_it,
         "Log entries between two snapshots, 1 to 1000000000");
     add(
-        app, "max-value-bytes", "BYTES", options.max_value_bytes,
+        table, "max-value-bytes", "BYTES", options.max_value_bytes,
         [&options](const std::string& text) {
             options.max_value_bytes_given = true;
             return whole_number<std::uint64_t>(1, std::uint64_t{64} << 20U)(text);
         },
+        Clients::need_at_least,
         "Largest value, 1 to 67108864; must be the same on every node.\n"
         "With --etcd, the default is 1572864");
-    add(app, "max-data-bytes", "BYTES", options.max_data_bytes, parse_byte_size,
+    add(table, "max-data-bytes", "BYTES", options.max_data_bytes, parse_byte_size,
+        Clients::ignore_it,
         "Limit for all names and values, such as 500MB or 2GiB. The\n"
         "smallest of all voters counts. The default is up to half of\n"
         "the memory that this process may use");
-    add_option(app, "--history", "DURATION", options.history_ns, parse_history,
+    add_option(table.app, "--history", "DURATION", options.history_ns, parse_history,
                help("How long changes stay on disk, such as 2h or 7d. 0 keeps only\n"
                     "what memory holds",
                     "history", std::string("24h")));
-    add(app, "history-bytes", "BYTES", options.history_bytes, parse_byte_size,
+    add(table, "history-bytes", "BYTES", options.history_bytes, parse_byte_size, Clients::ignore_it,
         "Limit for the history on disk. The default is 4GiB or a tenth of\n"
         "the disk, whichever is less");
-    add_switch(app, "lease-reads", options.lease_reads,
+    add_switch(table, "lease-reads", options.lease_reads, Clients::need_at_least,
                "Allow reads with consistency=lease, which the leader serves\n"
                "without asking a majority. They rely on the clocks of all nodes.\n"
                "Must be the same on every node");
-    add_switch(app, "unsafe-no-fsync", options.unsafe_no_fsync,
+    add_switch(table, "unsafe-no-fsync", options.unsafe_no_fsync, Clients::ignore_it,
                "Don't wait for the disk. Loses data in a crash; for measurements\n"
                "only");
-    app.option_defaults()->group("Logging");
-    add_choice(app, "--log-level", "trace|debug|info|warn|error", options.log_level,
+    table.begin_group("Logging");
+    add_choice(table.app, "--log-level", "trace|debug|info|warn|error", options.log_level,
                help("Least severe messages to log", "log-level", options.log_level));
     add_choice(
-        app, "--log-format", "text|json", options.log_format,
+        table.app, "--log-format", "text|json", options.log_format,
         help("Format of the log (on stderr) and the access log", "log-format", options.log_format));
-    add(app, "access-log", "FILE", options.access_log, parse_path,
+    add(table, "access-log", "FILE", options.access_log, parse_path, Clients::ignore_it,
         "File for one line per request, or - for standard output. SIGHUP\n"
         "reopens the file");
 }
 
-void add_client_options(CLI::App& app, ServeOptions& options) {
-    app.option_defaults()->group("Browsers and proxies");
-    add_list(app, "--allowed-host", "HOST", options.allowed_hosts, parse_allowed_host,
-             help("Additional host name by which clients reach this node, such as\n"
-                  "that of a proxy. Repeat the option or separate names with commas",
-                  "allowed-host", options.allowed_hosts));
-    add_list(app, "--allowed-origin", "ORIGIN", options.allowed_origins, parse_allowed_origin,
-             help("Origin of a web page that may use this node, such as\n"
-                  "https://app.example.com. Can be repeated, like --allowed-host",
-                  "allowed-origin", options.allowed_origins));
-    add(app, "max-connections-per-address", "N", options.max_connections_per_address,
-        whole_number(1, 1'000'000),
+void add_client_options(OptionTable& table, ServeOptions& options) {
+    table.begin_group("Browsers and proxies");
+    add(table, "allowed-host", "HOST", options.allowed_hosts, parse_allowed_host,
+        Clients::ignore_it,
+        "Additional host name by which clients reach this node, such as\n"
+        "that of a proxy. Repeat the option or separate names with commas");
+    add(table, "allowed-origin", "ORIGIN", options.allowed_origins, parse_allowed_origin,
+        Clients::need_at_least,
+        "Origin of a web page that may use this node, such as\n"
+        "https://app.example.com. Can be repeated, like --allowed-host");
+    add(table, "max-connections-per-address", "N", options.max_connections_per_address,
+        whole_number(1, limit_max), Clients::need_at_least,
         "Client connections from one IPv4 address or IPv6 /64, 1 to\n"
         "1000000. By default one token, or without tokens one address,\n"
         "can have 7/8 of --max-connections");
-    app.option_defaults()->group("Client limits");
+    table.begin_group("Client limits");
     // The help omits the default, so that it is the same on every machine.
     add_option(
-        app, "--gateway-threads", "N", options.gateway_threads,
+        table.app, "--gateway-threads", "N", options.gateway_threads,
         [&options](const std::string& text) {
             options.gateway_threads_given = true;
             return whole_number(0, 64)(text);
@@ -274,23 +331,25 @@ void add_client_options(CLI::App& app, ServeOptions& options) {
              "which is fastest on one or two cores. The default follows from\n"
              "the cores and the memory that this process may use",
              "gateway-threads", std::string()));
-    add(app, "max-connections", "N", options.max_connections, whole_number(1, 1'000'000),
+    add(table, "max-connections", "N", options.max_connections, whole_number(1, limit_max),
+        Clients::ignore_it,
         "Client connections, 1 to 1000000. The default is 60000, or less\n"
         "with little memory");
-    add(app, "default-timeout-ms", "MS", options.default_timeout_ms, whole_number(1, 60'000),
-        "Timeout of requests that don't set one, 1 to 60000");
-    add(app, "client-timeout-ms", "MS", options.client_timeout_ms, whole_number(100, 600'000),
+    add(table, "default-timeout-ms", "MS", options.default_timeout_ms, whole_number(1, 60'000),
+        Clients::ignore_it, "Timeout of requests that don't set one, 1 to 60000");
+    add(table, "client-timeout-ms", "MS", options.client_timeout_ms, whole_number(100, 600'000),
+        Clients::ignore_it,
         "Time for a client to send a request, 100 to 600000. Other limits\n"
         "follow: twice as long to read a response, 6 times for a silent\n"
         "WebSocket, 7.5 times between two requests");
-    add(app, "etcd-progress-interval-ms", "MS", options.etcd_progress_interval_ms,
-        whole_number(100, 86'400'000),
+    add(table, "etcd-progress-interval-ms", "MS", options.etcd_progress_interval_ms,
+        whole_number(100, 86'400'000), Clients::ignore_it,
         "Interval of progress messages to quiet etcd watches that set\n"
         "progress_notify, 100 to 86400000");
-    add(app, "max-txn-ops", "N", options.max_txn_ops, whole_number(1, 10'000),
-        "Most operations in a transaction of the etcd API, 1 to 10000");
-    add(app, "max-buffered-bytes", "BYTES", options.max_buffered_bytes,
-        whole_number<std::uint64_t>(1U << 20U, std::uint64_t{1} << 40U),
+    add(table, "max-txn-ops", "N", options.max_txn_ops, whole_number(1, 10'000),
+        Clients::need_at_least, "Most operations in a transaction of the etcd API, 1 to 10000");
+    add(table, "max-buffered-bytes", "BYTES", options.max_buffered_bytes,
+        whole_number<std::uint64_t>(1U << 20U, std::uint64_t{1} << 40U), Clients::ignore_it,
         "Memory for large requests in progress and unread responses,\n"
         "1048576 to 1099511627776. Unread messages of streams can use\n"
         "twice as much in addition. By default they share the memory\n"
@@ -332,13 +391,24 @@ std::string etcd_objection(const ServeOptions& options) {
     return {};
 }
 
+OptionTable declare_options(CLI::App& app, ServeOptions& options) {
+    OptionTable table{app};
+    add_cluster_options(table, options);
+    add_security_options(table, options);
+    add_node_options(table, options);
+    add_client_options(table, options);
+    return table;
+}
+
 }  // namespace
 
 void add_serve_options(CLI::App& app, ServeOptions& options) {
-    add_cluster_options(app, options);
-    add_security_options(app, options);
-    add_node_options(app, options);
-    add_client_options(app, options);
+    declare_options(app, options);
+}
+
+std::string client_settings_json(ServeOptions options) {
+    CLI::App unused;
+    return declare_options(unused, options).client_settings.dump();
 }
 
 std::string complete_options(ServeOptions& options) {

@@ -109,6 +109,9 @@ struct ServeOptions {
 // `options` are the defaults that the help shows.
 void add_serve_options(CLI::App& app, ServeOptions& options);
 
+// Returns the options that clients depend on, for "client_settings" of GET /v1/cluster.
+std::string client_settings_json(ServeOptions options);
+
 // Checks the options together and sets those that follow from others. Returns what is wrong, or an
 // empty string.
 std::string complete_options(ServeOptions& options);

@@ -57,27 +57,28 @@ class PipedFileSystem final : public OneFileSystem {
     const Pieces pieces_;
 };
 
-// Returns what is wrong, or an empty string.
-std::string read_pieces(std::FILE* file, Pieces& pieces) {
+Expected<std::unique_ptr<raft::FileSystem>> read_pieces(std::FILE* file) {
     if (::isatty(::fileno(file)) != 0) {
-        return "is a terminal; name a file, or use a pipe, as in: cairn backup - | cairn verify -";
+        return Error::invalid(
+            "is a terminal; name a file, or use a pipe, as in: cairn backup - | cairn verify -");
     }
+    Pieces pieces;
     // The values need at least as much again.
     const std::uint64_t bytes_max = usable_memory_bytes() / 2;
     while (pieces.size() * piped_piece_bytes < bytes_max) {
         std::string& piece = pieces.emplace_back(piped_piece_bytes, '\0');
         piece.resize(std::fread(piece.data(), 1, piece.size(), file));
         if (std::ferror(file) != 0) {
-            return std::strerror(errno);
+            return Error::unavailable(std::strerror(errno));
         }
         const std::string_view head = pieces.front();
         if (piece.size() < piped_piece_bytes ||
             (!has_bolt_magic(head) &&
              !raft::snapshot_header_bytes(head.substr(0, raft::snapshot_prefix_bytes)))) {
-            return {};
+            return std::make_unique<PipedFileSystem>(std::move(pieces));
         }
     }
-    return "the backup takes more than half of the memory; save it to a file first";
+    return Error::refused("the backup takes more than half of the memory; save it to a file first");
 }
 
 }  // namespace
@@ -87,14 +88,13 @@ bool is_piped(const std::string& path) {
     return path == "-" || std::filesystem::is_fifo(path, unknown);
 }
 
-std::unique_ptr<raft::FileSystem> read_piped_file(const std::string& path, std::string& error) {
-    std::FILE* const file = path == "-" ? stdin : std::fopen(path.c_str(), "rb");
-    Pieces pieces;
-    error = file == nullptr ? std::strerror(errno) : read_pieces(file, pieces);
-    if (file != nullptr && file != stdin) {
-        std::fclose(file);
+Expected<std::unique_ptr<raft::FileSystem>> read_piped_file(const std::string& path) {
+    if (path == "-") {
+        return read_pieces(stdin);
     }
-    return error.empty() ? std::make_unique<PipedFileSystem>(std::move(pieces)) : nullptr;
+    const std::unique_ptr<std::FILE, int (*)(std::FILE*)> file(std::fopen(path.c_str(), "rb"),
+                                                               std::fclose);
+    return file ? read_pieces(file.get()) : Error::unavailable(std::strerror(errno));
 }
 
 }  // namespace cairn::server

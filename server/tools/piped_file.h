@@ -9,6 +9,7 @@
 #include <string>
 
 #include "raft/disk/file_system.h"
+#include "server/base/expected.h"
 
 namespace cairn::server {
 
@@ -16,7 +17,7 @@ namespace cairn::server {
 bool is_piped(const std::string& path);
 
 // Reads to the end, or only the beginning of what is no snapshot. The result opens these bytes for
-// reading under any name, and does nothing else. Null, and `error` in one line, if that fails.
-std::unique_ptr<raft::FileSystem> read_piped_file(const std::string& path, std::string& error);
+// reading under any name, and does nothing else.
+Expected<std::unique_ptr<raft::FileSystem>> read_piped_file(const std::string& path);
 
 }  // namespace cairn::server

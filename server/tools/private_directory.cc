@@ -77,20 +77,20 @@ PrivateDirectory::PrivateDirectory(std::string path)
     ::flock(lock_, LOCK_EX);  // where locks fail, no directory counts as abandoned
 }
 
-std::unique_ptr<PrivateDirectory> PrivateDirectory::create(std::string& error) {
+Expected<std::unique_ptr<PrivateDirectory>> PrivateDirectory::create(const std::string& place) {
     std::error_code code;
-    std::filesystem::path parent = std::filesystem::temp_directory_path(code);
+    std::filesystem::path parent =
+        place.empty() ? std::filesystem::temp_directory_path(code) : std::filesystem::path(place);
     parent = code ? parent : std::filesystem::absolute(parent, code);
     std::string path = (parent / private_directory_prefix).string() + "XXXXXX";
     if (code || ::mkdtemp(path.data()) == nullptr) {
-        error = "can't create a temporary directory: " +
-                (code ? code.message() : std::strerror(errno)) + "; set TMPDIR to a writable one";
-        return nullptr;
+        return Error::unavailable("can't create a temporary directory: " +
+                                  (code ? code.message() : std::strerror(errno)) +
+                                  (place.empty() ? "; set TMPDIR to a writable one" : ""));
     }
     std::unique_ptr<PrivateDirectory> directory(new PrivateDirectory(std::move(path)));
     if (!directory->start_cleaner()) {
-        error = std::string("can't start a process: ") + std::strerror(errno);
-        return nullptr;
+        return Error::unavailable(std::string("can't start a process: ") + std::strerror(errno));
     }
     remove_abandoned_directories(parent);
     return directory;

@@ -1,4 +1,4 @@
-// A temporary directory in TMPDIR for decrypted files, which only this user can enter.
+// A temporary directory for decrypted files, which only this user can enter.
 //
 // The destructor removes it. If this process is killed, a child process does that. If both are
 // killed, the next create() does. For one thread; blocks.
@@ -9,12 +9,14 @@
 
 #include <sys/types.h>
 
+#include "server/base/expected.h"
+
 namespace cairn::server {
 
 class PrivateDirectory {
  public:
-    // On failure, returns null and sets `error` to one line.
-    static std::unique_ptr<PrivateDirectory> create(std::string& error);
+    // An empty `place` means TMPDIR.
+    static Expected<std::unique_ptr<PrivateDirectory>> create(const std::string& place = "");
     ~PrivateDirectory();
     PrivateDirectory(const PrivateDirectory&) = delete;
     PrivateDirectory& operator=(const PrivateDirectory&) = delete;

@@ -6,9 +6,11 @@
 #include <cstring>
 #include <fstream>
 
+#include <strings.h>
 #include <sys/mman.h>
 
 #include "raft/base/descriptor.h"
+#include "raft/disk/file_system.h"
 #include "server/base/printable.h"
 
 namespace cairn::server {
@@ -90,8 +92,26 @@ std::string shown_remote(const std::string& remote) {
                : hide_remote_options(top) + remote.substr(top.size());
 }
 
-std::string Rclone::run(std::vector<std::string> words, std::uint64_t extra_s, int output,
-                        bool is_probe) {
+bool has_rclone_remote(const std::string& name) {
+    RcloneOutput names;
+    RcloneOutput messages;
+    // Whatever makes this fail also keeps rclone from using a remote.
+    ExternalCommand{{"rclone", "listremotes", "--ask-password=false"},
+                    std::chrono::seconds(30),
+                    names.writer.get(),
+                    messages.writer.get()}
+        .run({});
+    for (std::string line; std::getline(names.lines, line);) {
+        // A remote from the environment has its name in lower case.
+        if (::strcasecmp(line.c_str(), (name + ":").c_str()) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+Expected<> Rclone::run(std::vector<std::string> words, std::uint64_t extra_s, int output,
+                       bool is_probe) {
     constexpr int doublings_max = 6;
     const std::string subject = "rclone " + words.front();
     int& timeouts = timeouts_[subject];
@@ -105,7 +125,7 @@ std::string Rclone::run(std::vector<std::string> words, std::uint64_t extra_s, i
     const auto began_at = std::chrono::steady_clock::now();
     RcloneOutput messages;
     if (!messages.lines) {
-        return subject + " can't be started: " + std::strerror(errno);
+        return Error::unavailable(subject + " can't be started: " + std::strerror(errno));
     }
     const ExternalCommand::Result result =
         ExternalCommand{std::move(words), limit * (1 << timeouts), output, messages.writer.get()}
@@ -123,13 +143,14 @@ std::string Rclone::run(std::vector<std::string> words, std::uint64_t extra_s, i
         timeouts = 0;
     }
     last_status_ = result.status;
-    if (is_missing()) {
-        return "rclone is not on PATH; install it";
+    if (result.status == ExternalCommand::not_found_status) {
+        return Error::refused("rclone is not on PATH; install it");
     }
-    return result.failure.empty() ? "" : subject + " " + result.failure;
+    return result.failure.empty() ? Expected<>()
+                                  : Error::unavailable(subject + " " + result.failure);
 }
 
-std::string Rclone::run_on(const FileSizes& files, std::vector<std::string> words) {
+Expected<> Rclone::run_on(const FileSizes& files, std::vector<std::string> words) {
     if (files.empty()) {
         return {};
     }
@@ -141,40 +162,43 @@ std::string Rclone::run_on(const FileSizes& files, std::vector<std::string> word
         bytes += size;
     }
     if (!names.flush()) {
-        return path + ": " + std::strerror(errno);
+        return Error::unavailable(path + ": " + std::strerror(errno));
     }
     words.insert(words.end(), {"--no-traverse", "--files-from-raw", path});
     return run(std::move(words), files.size() + bytes / 100'000);
 }
 
-std::string Rclone::read_listing(const std::vector<std::string>& arguments, FileSizes& files,
-                                 bool is_probe) {
+Expected<> Rclone::read_listing(const std::vector<std::string>& arguments, FileSizes& files,
+                                bool is_probe) {
     constexpr int directory_not_found = 3;
     RcloneOutput listing;
     if (!listing.lines) {
-        return std::string("rclone lsf can't be started: ") + std::strerror(errno);
+        return Error::unavailable(std::string("rclone lsf can't be started: ") +
+                                  std::strerror(errno));
     }
     std::vector<std::string> words{"lsf"};
     words.insert(words.end(), arguments.begin(), arguments.end());
     words.insert(words.end(), {"--format=sp", "--separator=;"});
-    std::string error = run(std::move(words), 0, listing.writer.get(), is_probe);
+    const Expected<> result = run(std::move(words), 0, listing.writer.get(), is_probe);
     files.clear();
     for (std::string line; std::getline(listing.lines, line);) {
         files[line.substr(line.find(';') + 1)] = std::strtoull(line.c_str(), nullptr, 10);
     }
-    return last_status_ == directory_not_found && files.empty() ? "" : error;
+    return last_status_ == directory_not_found && files.empty() ? Expected<>() : result;
 }
 
-std::string Rclone::list(FileSizes& files) {
-    const std::string error =
-        read_listing({remote_, "--recursive", "--files-only", "--fast-list"}, files);
-    exists_ = last_status_ == 0 || !error.empty();
-    return error.empty() ? check_password(files) : error;
+Expected<FileSizes> Rclone::list(bool is_known_path) {
+    FileSizes files;
+    RAFT_RETURN_IF_FAILED(
+        read_listing({remote_, "--recursive", "--files-only", "--fast-list"}, files));
+    exists_ = last_status_ == 0;
+    RAFT_RETURN_IF_FAILED(check_password(files, is_known_path));
+    return files;
 }
 
 // A crypt remote hides the files of other passwords. As an alias, the same remote lists them all
 // by their encrypted names. A path within the remote is encrypted too, so this looks at the top.
-std::string Rclone::check_password(const FileSizes& listed) {
+Expected<> Rclone::check_password(const FileSizes& listed, bool is_known_path) {
     const std::string top = top_of_remote(remote_);
     if (top.empty() || (is_password_checked_ && has_readable_name(listed))) {
         return {};
@@ -186,11 +210,10 @@ std::string Rclone::check_password(const FileSizes& listed) {
                                          "--crypt-directory-name-encryption=false"};
     FileSizes stored;
     FileSizes names;
-    std::string error = read_listing(alias, stored, true);
+    Expected<> result = read_listing(alias, stored, true);
     // The alias must work only for a crypt remote, and no other kind can encode a name.
-    if (error.empty() ||
-        !run({"backend", "encode", top, "a"}, 0, RcloneOutput().writer.get(), true).empty()) {
-        error = read_listing({top}, names);
+    if (result || !run({"backend", "encode", top, "a"}, 0, RcloneOutput().writer.get(), true)) {
+        result = read_listing({top}, names);
     }
     const auto is_encrypted = [&](const auto& each) {
         return !names.contains(each.first) && looks_encrypted(each.first);
@@ -198,11 +221,13 @@ std::string Rclone::check_password(const FileSizes& listed) {
     const auto is_decrypted = [&](const auto& each) {
         return !stored.contains(each.first) && printable(each.first) == each.first;
     };
-    const bool has_other_password = error.empty() && std::ranges::count_if(stored, is_encrypted) >
-                                                         std::ranges::count_if(names, is_decrypted);
-    if (has_other_password && !has_readable_name(names) && !has_readable_name(listed)) {
-        return "the remote's files are encrypted with another password; use the password of the "
-               "original rclone configuration (a new backup needs another bucket)";
+    const bool has_other_password = result && std::ranges::count_if(stored, is_encrypted) >
+                                                  std::ranges::count_if(names, is_decrypted);
+    if (has_other_password && !has_readable_name(names) && !has_readable_name(listed) &&
+        (is_known_path || top == remote_)) {
+        return Error::unavailable(
+            "the remote's files are encrypted with another password; use the password of the "
+            "original rclone configuration (a new backup needs another path and directory)");
     }
     if (!std::exchange(is_password_checked_, true) && has_other_password) {
         std::fputs(
@@ -212,27 +237,27 @@ std::string Rclone::check_password(const FileSizes& listed) {
     }
     // The credentials may be limited to the path, so an error at the top counts only if there is
     // no path.
-    return top == remote_ && !has_readable_name(listed) ? error : "";
+    return top == remote_ && !has_readable_name(listed) ? result : Expected<>();
 }
 
-std::string Rclone::download(const FileSizes& files, const std::string& directory) {
+Expected<> Rclone::download(const FileSizes& files, const std::string& directory) {
     return run_on(files, {"copy", remote_, directory});
 }
 
-std::string Rclone::upload(const FileSizes& files, const std::string& directory, bool replaces) {
+Expected<> Rclone::upload(const FileSizes& files, const std::string& directory, bool replaces) {
     if (!files.empty() && !std::exchange(exists_, true)) {
-        run({"mkdir", remote_});  // if the remote is still missing, the copy reports that
+        (void)run({"mkdir", remote_});  // if the remote is still missing, the copy reports that
     }
     // By default, rclone tries to create the bucket, and fails if its credentials forbid that.
     return run_on(files, {"copy", directory, remote_, "--s3-no-check-bucket",
                           replaces ? "--ignore-times" : "--ignore-existing"});
 }
 
-std::string Rclone::remove(const FileSizes& files) {
+Expected<> Rclone::remove(const FileSizes& files) {
     return run_on(files, {"delete", remote_});
 }
 
-std::string Rclone::remove_empty_folders(const std::string& parent) {
+Expected<> Rclone::remove_empty_folders(const std::string& parent) {
     const char* const slash = remote_.ends_with(':') || remote_.ends_with('/') ? "" : "/";
     return run({"rmdirs", remote_ + slash + parent, "--leave-root", "--fast-list"});
 }

@@ -1,8 +1,7 @@
 // Lists, copies and deletes named files of one remote with the `rclone` on PATH.
 //
-// For one thread at a time; blocks. rclone's own messages go to standard error. Functions return an
-// empty string, or what failed in one line. A call that hangs is ended, and the next gets more
-// time.
+// For one thread at a time; blocks. rclone's own messages go to standard error. A call that hangs
+// is ended, and the next gets more time.
 #pragma once
 
 #include <cstdint>
@@ -21,6 +20,9 @@ std::string hide_remote_options(std::string text);
 // The same for a path of rclone. The part after the remote's name stays as it is.
 std::string shown_remote(const std::string& remote);
 
+// Whether rclone is installed, and its configuration has a remote with this name. Prints nothing.
+bool has_rclone_remote(const std::string& name);
+
 class Rclone final : public Remote {
  public:
     // It keeps temporary files in `work_directory`. Each file and each 100 KB add a second to the
@@ -31,24 +33,22 @@ class Rclone final : public Remote {
           time_limit_(time_limit) {}
 
     void set_stop_token(std::stop_token stop) override { stop_ = std::move(stop); }
-    bool is_missing() const override { return last_status_ == 127; }
     bool was_interrupted() const override { return last_status_ < 0 || last_status_ > 127; }
 
-    std::string list(FileSizes& files) override;
-    std::string download(const FileSizes& files, const std::string& directory) override;
-    std::string upload(const FileSizes& files, const std::string& directory,
-                       bool replaces) override;
-    std::string remove(const FileSizes& files) override;
-    std::string remove_empty_folders(const std::string& parent) override;
+    Expected<FileSizes> list(bool is_known_path) override;
+    Expected<> download(const FileSizes& files, const std::string& directory) override;
+    Expected<> upload(const FileSizes& files, const std::string& directory, bool replaces) override;
+    Expected<> remove(const FileSizes& files) override;
+    Expected<> remove_empty_folders(const std::string& parent) override;
 
  private:
     // A probe prints nothing, and can open a crypt remote as an alias.
-    std::string read_listing(const std::vector<std::string>& arguments, FileSizes& files,
-                             bool is_probe = false);
-    std::string check_password(const FileSizes& listed);
-    std::string run(std::vector<std::string> words, std::uint64_t extra_s = 0,
-                    int output = STDERR_FILENO, bool is_probe = false);
-    std::string run_on(const FileSizes& files, std::vector<std::string> words);
+    Expected<> read_listing(const std::vector<std::string>& arguments, FileSizes& files,
+                            bool is_probe = false);
+    Expected<> check_password(const FileSizes& listed, bool is_known_path);
+    Expected<> run(std::vector<std::string> words, std::uint64_t extra_s = 0,
+                   int output = STDERR_FILENO, bool is_probe = false);
+    Expected<> run_on(const FileSizes& files, std::vector<std::string> words);
 
     const std::string remote_;
     const std::string work_directory_;

@@ -75,21 +75,23 @@ bool is_remote_path(const std::string& path) {
 }
 
 RemoteBackup::RemoteBackup(const std::string& path, std::chrono::seconds time_limit)
-    : path_(shown_remote(path)), directory_(PrivateDirectory::create(error_)) {
-    if (!directory_) {
-        return;
-    }
+    : path_(shown_remote(path)) {
+    opened_ = open(path, time_limit);
+}
+
+Expected<> RemoteBackup::open(const std::string& path, std::chrono::seconds time_limit) {
+    auto directory = PrivateDirectory::create();
+    RAFT_RETURN_IF_FAILED(directory);
+    directory_ = *std::move(directory);
     const std::string cache = directory_->path() + "/files";
-    if (const auto made = raft::posix_file_system().create_directories(cache); !made) {
-        error_ = cache + ": " + made.error().message();
-        return;
+    RAFT_RETURN_IF_FAILED(with_path(cache, raft::posix_file_system().create_directories(cache)));
+    const Expected<FileSizes> listed =
+        rclone_.emplace(path, directory_->path(), time_limit).list(true);
+    if (!listed) {
+        return Error::unavailable("the remote can't be read: " + listed.error().text +
+                                  "; check its name and RCLONE_CONFIG");
     }
-    FileSizes listing;
-    error_ = rclone_.emplace(path, directory_->path(), time_limit).list(listing);
-    if (!error_.empty()) {
-        error_ = "the remote can't be read: " + error_ + "; check its name and RCLONE_CONFIG";
-        return;
-    }
+    const FileSizes& listing = *listed;
     // rclone lists a file as if it were alone in its folder.
     const std::string only = listing.size() == 1 ? listing.begin()->first : "";
     is_single_file_ = !only.empty() && (path.ends_with(":" + only) || path.ends_with("/" + only));
@@ -103,12 +105,13 @@ RemoteBackup::RemoteBackup(const std::string& path, std::chrono::seconds time_li
     const bool has_backup = is_single_file_ || is_cluster_backup(*files_, path_) ||
                             !list_generations(*files_, path_).empty();
     state_ = has_backup ? State::has_backup : State::empty;
-    error_ = has_backup ? "" : no_backup_text(listing);
+    return has_backup ? Expected<>() : Error::invalid(no_backup_text(listing));
 }
 
-std::string RemoteBackup::error() const {
-    const std::string& text = files_ && !files_->failure().empty() ? files_->failure() : error_;
-    return text.empty() ? "" : in_quotes(path_, 1000) + ": " + text;
+Expected<> RemoteBackup::status() const {
+    const Expected<>& result = opened_ ? files_->status() : opened_;
+    return result ? result
+                  : Error(result.error().kind, in_quotes(path_, 1000) + ": " + result.error().text);
 }
 
 }  // namespace cairn::server

@@ -31,18 +31,19 @@ class RemoteBackup {
                           std::chrono::seconds time_limit = std::chrono::minutes(5));
 
     State state() const { return state_; }
-    // One line that says why there is no backup to read, or why downloads have failed since.
-    // Otherwise it is empty.
-    std::string error() const;
+    // An error if there is no backup to read, or if downloads have failed since.
+    Expected<> status() const;
 
     // Needs State::has_backup. The backup appears there under shown_remote(path).
     RemoteFiles& files() { return *files_; }
     bool is_single_file() const { return is_single_file_; }
 
  private:
+    Expected<> open(const std::string& path, std::chrono::seconds time_limit);
+
     const std::string path_;
     State state_ = State::unreadable;
-    std::string error_;
+    Expected<> opened_;
     bool is_single_file_ = false;
     std::unique_ptr<PrivateDirectory> directory_;
     std::optional<Rclone> rclone_;

@@ -12,7 +12,6 @@
 
 #include "fsm/state_editor.h"
 #include "raft/base/crc32c.h"
-#include "server/backup/point_in_time.h"
 #include "server/backup/stores.h"
 #include "server/base/clock.h"
 #include "server/base/printable.h"
@@ -24,14 +23,6 @@
 namespace cairn::server {
 namespace {
 
-// Returns why the file can't be read, or an empty string. The content isn't checked.
-std::string unreadable(const std::string& file) {
-    if (::access(file.c_str(), R_OK) == 0) {
-        return {};
-    }
-    return in_quotes(file, 1000) + ": " + (errno == ENOENT ? "no such file" : std::strerror(errno));
-}
-
 std::string backup_line(const std::string& file, const LoadedSnapshot& backup) {
     const raft::SnapshotMeta& meta = backup.meta;
     const std::string store = BackupOrigin::of(backup).store;
@@ -42,17 +33,15 @@ std::string backup_line(const std::string& file, const LoadedSnapshot& backup) {
         meta.cluster_id, backup.state.digest(), store.empty() ? "" : ", store " + store);
 }
 
-void read_etcd_file(raft::FileSystem& files, const std::string& name, const std::string& prefix,
-                    RestoreSource& source) {
+Expected<> read_etcd_file(raft::FileSystem& files, const std::string& name,
+                          const std::string& prefix, RestoreSource& source) {
     ReadEtcdSnapshot read = read_etcd_snapshot(files, name, prefix);
     if (!read.error.empty()) {
-        source.error = printable(name + ": etcd snapshot: " + read.error);
-        source.is_damaged = read.is_damaged;
-        return;
+        return Error(read.is_damaged ? Error::Kind::damaged : Error::Kind::refused,
+                     printable(name + ": etcd snapshot: " + read.error));
     }
     if (!prefix.empty() && read.summary.keys == 0) {
-        source.error = "--prefix: no key in " + name + " starts with " + in_quotes(prefix);
-        return;
+        return Error::invalid("--prefix: no key in " + name + " starts with " + in_quotes(prefix));
     }
     for (const std::string& warning : read.summary.warnings) {
         print_warning(warning);
@@ -74,10 +63,12 @@ void read_etcd_file(raft::FileSystem& files, const std::string& name, const std:
         LoadedSnapshot{std::move(meta), {}, read.summary.file_bytes, std::move(read.state)};
     source.etcd = std::move(read.summary);
     source.etcd_users = std::move(read.users);
+    return {};
 }
 
-std::string prefix_refusal(const std::string& file) {
-    return "--prefix: needs a snapshot of etcd, but " + backup_name(file) + " is not one";
+Error prefix_refusal(const std::string& file) {
+    return Error::invalid("--prefix: needs a snapshot of etcd, but " + backup_name(file) +
+                          " is not one");
 }
 
 std::string restored_state_line(const std::string& label, const fsm::StateMachine& state) {
@@ -106,53 +97,60 @@ std::map<std::string, std::string> describe_access(const fsm::TokenTable& table)
     return list;
 }
 
-void read_continuous_backup(const std::string& path, const std::optional<Moment>& to,
-                            const std::string& store, RemoteBackup* remote, bool compares_access,
-                            RestoreSource& source) {
-    BackupReader reader = remote != nullptr
-                              ? BackupReader::for_restore(remote->files(), show_progress_line)
-                              : BackupReader(raft::posix_file_system(), show_progress_line);
-    source.error = reader.open(path);
-    if (!source.error.empty()) {
-        return;
+Error skip_refusal(const std::string& file) {
+    return Error::invalid("--skip-store: needs the directory of cairn backup --all-stores, but " +
+                          backup_name(file) + " is not one");
+}
+
+Expected<RestoreSource> read_continuous_backup(const SourceOptions& options, RemoteBackup* remote) {
+    const auto& [path, to, store, skipped, prefix, compares_access] = options;
+    BackupListing listing = remote != nullptr ? BackupListing(remote->files())
+                                              : BackupListing(raft::posix_file_system());
+    RAFT_RETURN_IF_FAILED(listing.open(path, {skipped.begin(), skipped.end()}));
+    if (!skipped.empty() && !listing.has_all_stores()) {
+        return skip_refusal(path);
     }
-    source.has_all_stores = reader.has_all_stores();
-    source.has_one_history = list_generations(reader.files(), path).size() == 1;
-    const bool reads_all = source.has_all_stores && store.empty();
-    const auto read = [&](BackupReader& from, const std::optional<Moment>& at) {
-        return reads_all ? from.read_cluster(at) : RestoredCluster{from.read_store(store, at), {}};
+    const bool reads_all = listing.has_all_stores() && store.empty();
+    const auto read = [&](BackupReader& from,
+                          const std::optional<Moment>& at) -> Expected<RestoredCluster> {
+        if (reads_all) {
+            return from.read_cluster(at);
+        }
+        Expected<LoadedSnapshot> one = from.read_store(options.store, at);
+        RAFT_RETURN_IF_FAILED(one);
+        return RestoredCluster{*std::move(one), {}};
     };
+    RestoreSource source;
     // Damage at the end must not affect the restore, and a remote would need more downloads.
-    if (BackupReader other = reader; compares_access && to && remote == nullptr) {
-        if (const RestoredCluster end = read(other, {}); end.backup) {
-            const fsm::StateMachine& last = end.backup->state;
+    if (compares_access && to && remote == nullptr) {
+        BackupListing copy = listing;
+        BackupReader other(copy);
+        if (const Expected<RestoredCluster> end = read(other, {})) {
+            const fsm::StateMachine& last = end->backup.state;
             source.newest_tokens[store.empty() ? "default" : store] = *last.tokens();
-            for (const auto& [id, each] : end.stores) {
+            for (const auto& [id, each] : end->stores) {
                 source.newest_tokens[last.catalog()->find(id)->name] = *each.state.tokens();
             }
         }
     }
-    static_cast<RestoredCluster&>(source) = read(reader, to);
-    if (reads_all && source.is_damaged) {
-        source.error += "; cairn store restore can still restore each intact store";
-    }
-    if (remote != nullptr && !remote->error().empty()) {
-        static_cast<RestoredCluster&>(source) = {{.error = remote->error()}, {}};
-    }
-    if (!source.backup) {
-        return;
-    }
-    for (const std::string& warning : reader.warnings()) {
-        print_warning(warning);
-    }
+    BackupReader reader(listing, show_progress_line);
+    Expected<RestoredCluster> cluster = read(reader, to);
+    RAFT_RETURN_IF_FAILED(cluster);
+    static_cast<RestoredCluster&>(source) = *std::move(cluster);
+    source.is_continuous = true;
+    source.has_all_stores = listing.has_all_stores();
+    source.has_one_history = list_generations(listing.files(), path).size() == 1;
+    source.path = path;
+    std::ranges::for_each(reader.warnings(), print_warning);
     if (to && to->utc_ns) {
         source.text = "--to is " + local_time_text(*to->utc_ns) + ".\n";
     }
-    const fsm::StateMachine& state = source.backup->state;
+    const fsm::StateMachine& state = source.backup.state;
     source.text += restored_state_line(reads_all ? "store default" : path, state);
     for (const auto& [id, other] : source.stores) {
         source.text += restored_state_line("store " + state.catalog()->find(id)->name, other.state);
     }
+    return source;
 }
 
 }  // namespace
@@ -161,48 +159,52 @@ std::string backup_name(const std::string& file) {
     return file == "-" ? "standard input" : file;
 }
 
-std::shared_ptr<RemoteBackup> open_if_remote(std::string& path) {
+Expected<std::shared_ptr<RemoteBackup>> open_if_remote(std::string& path) {
     if (!is_remote_path(path)) {
-        return nullptr;
+        return std::shared_ptr<RemoteBackup>();
     }
     const std::string with_secrets = std::exchange(path, shown_remote(path));
     std::fprintf(stderr, "listing %s\n", printable(path).c_str());
-    return std::make_shared<RemoteBackup>(with_secrets);
+    auto remote = std::make_shared<RemoteBackup>(with_secrets);
+    RAFT_RETURN_IF_FAILED(remote->status());
+    return remote;
 }
 
-RestoreSource read_single_file(const std::string& file, const std::string& prefix,
-                               const std::shared_ptr<RemoteBackup>& remote) {
-    RestoreSource source;
-    source.error = file == "-" || remote ? "" : unreadable(file);
-    if (!source.error.empty()) {
-        return source;
+Expected<RestoreSource> read_single_file(const std::string& file, const std::string& prefix,
+                                         const std::shared_ptr<RemoteBackup>& remote) {
+    if (file != "-" && !remote && ::access(file.c_str(), R_OK) != 0) {
+        const char* const cause = errno == ENOENT ? "no such file" : std::strerror(errno);
+        return Error::invalid(in_quotes(file, 1000) + ": " + cause);
     }
+    RestoreSource source;
+    source.path = file;
     const std::string name = backup_name(file);
     if (remote) {
         source.files = {remote, &remote->files()};
-        if (const auto opened = source.files->open(file, raft::FileSystem::OpenMode::read);
-            !opened) {
-            source.error =
-                remote->error().empty() ? name + ": " + opened.error().message() : remote->error();
-            return source;
+        const auto opened = source.files->open(file, raft::FileSystem::OpenMode::read);
+        RAFT_RETURN_IF_FAILED(remote->status());
+        if (!opened) {
+            return Error::at(name, opened.error());
         }
     } else if (is_piped(file)) {
-        source.files = read_piped_file(file, source.error);
-        if (!source.files) {
-            source.error = name + ": " + source.error;
-            return source;
+        auto piped = read_piped_file(file);
+        if (!piped) {
+            return Error(piped.error().kind, name + ": " + piped.error().text);
         }
+        source.files = *std::move(piped);
     }
     raft::FileSystem& files = source.files ? *source.files : raft::posix_file_system();
     if (is_etcd_snapshot(files, name)) {
-        read_etcd_file(files, name, prefix, source);
-    } else if (!prefix.empty()) {
-        source.error = prefix_refusal(file);
-    } else {
-        source.backup = read_backup(files, name, source.error);
-        source.is_damaged = !source.backup;
-        source.text = source.backup ? backup_line(file, *source.backup) : "";
+        RAFT_RETURN_IF_FAILED(read_etcd_file(files, name, prefix, source));
+        return source;
     }
+    if (!prefix.empty()) {
+        return prefix_refusal(file);
+    }
+    Expected<LoadedSnapshot> backup = read_backup(files, name);
+    RAFT_RETURN_IF_FAILED(backup);
+    source.backup = *std::move(backup);
+    source.text = backup_line(file, source.backup);
     return source;
 }
 
@@ -213,7 +215,7 @@ ParseResult<std::string> parse_key_prefix(const std::string& text) {
     return text;
 }
 
-std::string take_etcd_users(RestoreSource& source, bool keeps_tokens, const std::string& prefix) {
+Expected<> take_etcd_users(RestoreSource& source, bool keeps_tokens, const std::string& prefix) {
     const EtcdUsers& users = source.etcd_users;
     if (users.user_names.empty() && users.table.empty() && users.fault.empty()) {
         return {};
@@ -225,14 +227,14 @@ std::string take_etcd_users(RestoreSource& source, bool keeps_tokens, const std:
         return {};
     }
     if (!users.fault.empty()) {
-        return "--keep-tokens: " + users.fault;
+        return Error::refused("--keep-tokens: " + users.fault);
     }
     fsm::TokenTable tokens;
     tokens.set_users(users.table);
     // Nodes that have restored different users must get different cluster ids.
-    source.backup->content.crc = raft::crc32c(tokens.encode());
-    fsm::StateEditor(source.backup->state).raise_to_latest_version();
-    fsm::StateEditor(source.backup->state).set_tokens(std::move(tokens));
+    source.backup.content.crc = raft::crc32c(tokens.encode());
+    fsm::StateEditor(source.backup.state).raise_to_latest_version();
+    fsm::StateEditor(source.backup.state).set_tokens(std::move(tokens));
     return {};
 }
 
@@ -280,29 +282,26 @@ void warn_of_revived_tokens(const fsm::StateMachine& state) {
     }
 }
 
-RestoreSource read_restore_source(std::string file, const std::optional<Moment>& to,
-                                  const std::string& store, const std::string& prefix,
-                                  bool compares_access) {
-    RestoreSource source;
-    const std::shared_ptr<RemoteBackup> remote = open_if_remote(file);
-    if (remote && !remote->error().empty()) {
-        source.error = remote->error();
-        return source;
-    }
+Expected<RestoreSource> read_restore_source(SourceOptions options) {
+    const std::string& file = options.file;
+    const Expected<std::shared_ptr<RemoteBackup>> opened = open_if_remote(options.file);
+    RAFT_RETURN_IF_FAILED(opened);
+    RemoteBackup* const remote = opened->get();
     std::error_code unknown;  // read_single_file() reports a path that it can't use
-    source.is_continuous = remote ? !remote->is_single_file()
-                                  : file != "-" && std::filesystem::is_directory(file, unknown);
-    if (source.is_continuous && !prefix.empty()) {
-        source.error = prefix_refusal(file);
-    } else if (source.is_continuous) {
-        read_continuous_backup(file, to, store, remote.get(), compares_access, source);
-    } else if (to) {
-        source.error = "--to: needs the directory of cairn backup --follow, but " +
-                       in_quotes(file, 1000) + " is not a directory";
-    } else {
-        source = read_single_file(file, prefix, remote);
+    if (remote != nullptr ? remote->is_single_file()
+                          : file == "-" || !std::filesystem::is_directory(file, unknown)) {
+        if (options.to) {
+            return Error::invalid("--to: needs the directory of cairn backup --follow, but " +
+                                  in_quotes(file, 1000) + " is not a directory");
+        }
+        return options.skipped_stores.empty() ? read_single_file(file, options.prefix, *opened)
+                                              : skip_refusal(file);
     }
-    source.path = std::move(file);
+    if (!options.prefix.empty()) {
+        return prefix_refusal(file);
+    }
+    Expected<RestoreSource> source = read_continuous_backup(options, remote);
+    RAFT_RETURN_IF_FAILED(remote != nullptr ? remote->status() : Expected<>());
     return source;
 }
 

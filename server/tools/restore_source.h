@@ -31,18 +31,24 @@ struct RestoreSource : RestoredCluster {
     std::string text;                                      // lines that say what was read
 };
 
-// Reads one store at a moment out of any backup: a file, "-" for standard input, or a directory.
-// The file or directory can be in a remote of rclone.
-// `store` chooses it in a backup of all stores, where an empty name reads them all. Other backups
-// ignore it; see BackupOrigin. The file can be a snapshot of etcd, and must be one if there is a
-// `prefix`. Prints warnings. `compares_access` also reads the end of a local directory.
-RestoreSource read_restore_source(std::string file, const std::optional<Moment>& to,
-                                  const std::string& store, const std::string& prefix = "",
-                                  bool compares_access = false);
+struct SourceOptions {
+    // "-" is standard input. A file or directory can be in a remote of rclone.
+    std::string file;
+    std::optional<Moment> to = {};
+    // Chooses a store in a backup of all stores, where an empty name reads them all. Other backups
+    // ignore it; see BackupOrigin.
+    std::string store = {};
+    std::vector<std::string> skipped_stores = {};
+    std::string prefix = {};       // needs a snapshot of etcd
+    bool compares_access = false;  // also reads the end of a local directory
+};
+
+// Prints warnings.
+Expected<RestoreSource> read_restore_source(SourceOptions options);
 
 // Puts the users of an etcd snapshot into the state, or prints a warning that they are left out.
-// Returns an error, or an empty string. Does nothing for other backups.
-std::string take_etcd_users(RestoreSource& source, bool keeps_tokens, const std::string& prefix);
+// Does nothing for other backups.
+Expected<> take_etcd_users(RestoreSource& source, bool keeps_tokens, const std::string& prefix);
 
 // Says who has access after a restore. `newest` is from the end of the backup; null: unknown.
 void report_access(const std::string& store, const fsm::TokenTable& tokens, bool is_kept,
@@ -53,12 +59,12 @@ void report_access(const std::string& store, const fsm::TokenTable& tokens, bool
 void warn_of_revived_tokens(const fsm::StateMachine& state);
 
 // Returns null for a local path. Otherwise, it replaces `path` with shown_remote(path).
-std::shared_ptr<RemoteBackup> open_if_remote(std::string& path);
+Expected<std::shared_ptr<RemoteBackup>> open_if_remote(std::string& path);
 
 // Like read_restore_source(), for a `file` that isn't a directory. `remote` is
 // from open_if_remote().
-RestoreSource read_single_file(const std::string& file, const std::string& prefix,
-                               const std::shared_ptr<RemoteBackup>& remote);
+Expected<RestoreSource> read_single_file(const std::string& file, const std::string& prefix,
+                                         const std::shared_ptr<RemoteBackup>& remote);
 
 // Returns the file's name for messages.
 std::string backup_name(const std::string& file);

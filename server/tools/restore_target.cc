@@ -52,42 +52,37 @@ raft::IoResult<void> publish_restore(raft::FileSystem& files, const std::string&
 
 }  // namespace
 
-std::unique_ptr<raft::DataDirectory> open_restore_target(raft::FileSystem& files,
-                                                         const std::string& path,
-                                                         std::string& error) {
+Expected<std::unique_ptr<raft::DataDirectory>> open_restore_target(raft::FileSystem& files,
+                                                                   const std::string& path) {
     // If the path or its lock can't be used, DataDirectory::open() says why.
     if (files.list(restore_staging_path(path))) {
-        const auto lock = files.lock(path + "/lock");
-        const auto removed = lock ? remove_unfinished_restore(files, path) : raft::IoResult<void>();
-        if (!removed) {
-            error = path + ": can't remove an unfinished restore: " + removed.error().message();
-            return nullptr;
+        if (const auto lock = files.lock(path + "/lock")) {
+            RAFT_RETURN_IF_FAILED(with_path(path + ": can't remove an unfinished restore",
+                                            remove_unfinished_restore(files, path)));
         }
     }
+    std::string error;
     std::unique_ptr<raft::DataDirectory> directory = raft::DataDirectory::open(files, path, error);
+    if (!directory) {
+        return Error::refused(error);
+    }
     const auto stores = files.list(raft::stores_directory_of(path));
-    if (directory && (directory->identity() || (stores && !stores->empty()))) {
-        error =
-            in_quotes(path, 1000) + ": the directory already contains data; restore into a new one";
-        return nullptr;
+    if (directory->identity() || (stores && !stores->empty())) {
+        return Error::refused(in_quotes(path, 1000) +
+                              ": the directory already contains data; restore into a new one");
     }
     return directory;
 }
 
-std::string fill_restore_target(const raft::DataDirectory& target,
-                                const std::function<std::string(const std::string& path)>& write) {
+Expected<> fill_restore_target(const raft::DataDirectory& target,
+                               const std::function<Expected<>(const std::string& path)>& write) {
     const std::string staging = restore_staging_path(target.path());
     // A node refuses a directory that has a folder for snapshots, but no identity.
     for (const std::string& folder : {staging, target.snapshot_directory()}) {
-        if (const auto made = target.files().create_directories(folder); !made) {
-            return folder + ": " + made.error().message();
-        }
+        RAFT_RETURN_IF_FAILED(with_path(folder, target.files().create_directories(folder)));
     }
-    if (std::string error = write(staging); !error.empty()) {
-        return error;
-    }
-    const raft::IoResult<void> published = publish_restore(target.files(), target.path());
-    return published ? "" : target.path() + ": " + published.error().message();
+    RAFT_RETURN_IF_FAILED(write(staging));
+    return with_path(target.path(), publish_restore(target.files(), target.path()));
 }
 
 }  // namespace cairn::server

@@ -7,18 +7,17 @@
 #include <string>
 
 #include "raft/disk/data_directory.h"
+#include "server/base/expected.h"
 
 namespace cairn::server {
 
-// Locks the directory, and removes what an unfinished restore has left in it. Returns null, and
-// `error` in one line, if it has other data or can't be used.
-std::unique_ptr<raft::DataDirectory> open_restore_target(raft::FileSystem& files,
-                                                         const std::string& path,
-                                                         std::string& error);
+// Locks the directory, and removes what an unfinished restore has left in it. Fails if it has other
+// data.
+Expected<std::unique_ptr<raft::DataDirectory>> open_restore_target(raft::FileSystem& files,
+                                                                   const std::string& path);
 
-// Calls `write` to make a data directory at another path, and moves its content to `target`. Both
-// functions return an empty string, or an error in one line.
-std::string fill_restore_target(const raft::DataDirectory& target,
-                                const std::function<std::string(const std::string& path)>& write);
+// Calls `write` to make a data directory at another path, and moves its content to `target`.
+Expected<> fill_restore_target(const raft::DataDirectory& target,
+                               const std::function<Expected<>(const std::string& path)>& write);
 
 }  // namespace cairn::server

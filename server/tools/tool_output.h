@@ -6,14 +6,24 @@
 #include <cstring>
 #include <string>
 
+#include "server/base/expected.h"
 #include "server/base/printable.h"
 
 namespace cairn::server {
+
+inline int exit_status_for(const Error& error) {
+    return error.kind == Error::Kind::damaged ? 1 : 2;
+}
 
 // Prints one line to standard error, and returns `status`.
 inline int print_refusal(const std::string& reason, int status = 2) {
     std::fprintf(stderr, "cairn: %s\n", printable(reason).c_str());
     return status;
+}
+
+// Prints the error, and returns the exit status of an offline tool.
+inline int print_error(const Error& error) {
+    return print_refusal(error.text, exit_status_for(error));
 }
 
 inline void print_warning(const std::string& text) {

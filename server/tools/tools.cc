@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <memory>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include <spdlog/fmt/fmt.h>
@@ -14,7 +15,6 @@
 #include "raft/disk/data_directory.h"
 #include "raft/disk/shared_lock.h"
 #include "server/backup/backup_report.h"
-#include "server/backup/point_in_time.h"
 #include "server/backup/stores.h"
 #include "server/base/atomic_file.h"
 #include "server/base/byte_size.h"
@@ -22,6 +22,7 @@
 #include "server/base/progress_line.h"
 #include "server/base/random_number.h"
 #include "server/base/shell_word.h"
+#include "server/settings/join_request.h"
 #include "server/tools/piped_file.h"
 #include "server/tools/remote_backup.h"
 #include "server/tools/restore.h"
@@ -34,93 +35,87 @@ namespace cairn::server {
 namespace {
 
 int verify_backup(const VerifyOptions& options, const std::shared_ptr<RemoteBackup>& remote) {
-    const RestoreSource source = read_single_file(options.file, "", remote);
-    const auto& [backup, error, is_damaged] = static_cast<const ReadBackup&>(source);
-    if (!backup && !is_damaged) {
-        return print_refusal(error);
+    const Expected<RestoreSource> source = read_single_file(options.file, "", remote);
+    if (!source && options.json && source.error().kind == Error::Kind::damaged) {
+        print_output(
+            json_text(
+                {{"file", options.file}, {"sound", false}, {"problem", source.error().text}}) +
+            "\n");
+        return finish_output(1);
     }
-    const std::vector<std::string> others =
-        backup ? store_names(*backup->state.catalog()) : std::vector<std::string>();
-    const EtcdUsers& etcd_users = source.etcd_users;
+    if (!source) {
+        return print_error(source.error());
+    }
+    const LoadedSnapshot& backup = source->backup;
+    const std::vector<std::string> others = store_names(*backup.state.catalog());
+    const EtcdUsers& etcd_users = source->etcd_users;
     if (!etcd_users.fault.empty()) {
         print_warning("--keep-tokens can't restore its users: " + etcd_users.fault);
     }
-    const std::size_t users =
-        etcd_users.user_names.size() + (backup ? backup->state.tokens()->users().user_count() : 0);
-    if (!options.json) {
-        print_output(source.text);
-        if (users > 0) {
-            print_output(
-                fmt::format("It has {} user{}, which a restore keeps only with --keep-tokens.\n",
-                            users, users == 1 ? "" : "s"));
-        }
-        if (!others.empty()) {
-            print_output(
-                fmt::format("It has only the default store; also verify the backups of {}.\n",
-                            fmt::join(others, ", ")));
-        }
-        return backup ? finish_output(0) : print_refusal(error, 1);
-    }
-    nlohmann::ordered_json report{{"file", options.file}, {"sound", backup.has_value()}};
-    if (backup) {
-        report["bytes"] = backup->file_bytes;
-        if (source.etcd) {
-            report["format"] = "etcd";
-            report["has_checksum"] = source.etcd->has_checksum;
-            report["keys"] = source.etcd->keys;
-            report["leases"] = source.etcd->leases;
-        } else {
-            report["cluster_id"] = fmt::format("{:016x}", backup->meta.cluster_id);
-            report["store"] = BackupOrigin::of(*backup).store;
-        }
-        report["index"] = backup->meta.last_included_index;
-        describe_usage(backup->state, report);
-        if (users > 0) {
-            report["users"] = users;
-        }
-        if (!others.empty()) {
-            report["other_stores"] = others;
-        }
+    std::string text = source->text;
+    nlohmann::ordered_json report{
+        {"file", options.file}, {"sound", true}, {"bytes", backup.file_bytes}};
+    if (source->etcd) {
+        report["format"] = "etcd";
+        report["has_checksum"] = source->etcd->has_checksum;
+        report["keys"] = source->etcd->keys;
+        report["leases"] = source->etcd->leases;
     } else {
-        report["problem"] = error;
+        report["cluster_id"] = fmt::format("{:016x}", backup.meta.cluster_id);
+        report["store"] = BackupOrigin::of(backup).store;
     }
-    print_output(json_text(report) + "\n");
-    return finish_output(backup ? 0 : 1);
+    report["index"] = backup.meta.last_included_index;
+    describe_usage(backup.state, report);
+    if (const std::size_t users =
+            etcd_users.user_names.size() + backup.state.tokens()->users().user_count();
+        users > 0) {
+        report["users"] = users;
+        text += fmt::format("It has {} user{}, which a restore keeps only with --keep-tokens.\n",
+                            users, users == 1 ? "" : "s");
+    }
+    if (!others.empty()) {
+        report["other_stores"] = others;
+        text += fmt::format("It has only the default store; also verify the backups of {}.\n",
+                            fmt::join(others, ", "));
+    }
+    print_output(options.json ? json_text(report) + "\n" : text);
+    return finish_output(0);
 }
 
-int verify_continuous_backup(const std::string& path, bool json, RemoteBackup* remote) {
-    std::vector<std::string> warnings;
-    if (remote != nullptr) {
+int verify_continuous_backup(const std::string& path, const VerifyOptions& options,
+                             RemoteBackup* remote) {
+    const bool is_quick = options.is_quick || options.to;
+    if (remote != nullptr && !is_quick) {
         remote->files().fetch_all();
     }
-    BackupReader reader(remote != nullptr ? remote->files() : raft::posix_file_system(),
-                        show_progress_line);
-    if (const std::string error = reader.open(path); !error.empty()) {
-        return print_refusal(error);
+    BackupListing listing = remote != nullptr ? BackupListing(remote->files())
+                                              : BackupListing(raft::posix_file_system());
+    if (const Expected<> opened = listing.open(path); !opened) {
+        return print_error(opened.error());
     }
-    std::string text;
-    nlohmann::ordered_json report =
-        verify_backups(reader, text, remote != nullptr ? &warnings : nullptr);
-    if (remote != nullptr && !remote->error().empty()) {
-        return print_refusal(remote->error());
+    const BackupReport report = is_quick
+                                    ? verify_one_moment(listing, options.to, show_progress_line)
+                                    : verify_all_files(listing, show_progress_line);
+    if (remote != nullptr && !remote->status()) {
+        return print_error(remote->status().error());
     }
-    for (const std::string& warning : warnings) {
-        report["warnings"].push_back(warning);
-        print_output(json ? "" : "warning: " + printable(warning) + "\n");
-    }
-    print_output(json ? json_text(report) + "\n" : text);
-    return finish_output(report["sound"] == true ? 0 : 1);
+    print_output(options.json ? json_text(report.json) + "\n" : report.text);
+    return finish_output(report.result ? 0 : exit_status_for(report.result.error()));
 }
 
 // An index is only unambiguous within one generation of one store.
 std::string other_nodes_text(const RestoreOptions& options, const RestoreSource& source) {
     const std::optional<Moment> to =
-        source.has_one_history ? Moment{source.backup->state.applied_index()} : options.to;
+        source.has_one_history ? Moment{source.backup.state.applied_index()} : options.to;
+    if (options.readmits_members) {
+        return "Start this node. On the others, run cairn restore --join with its URL.\n";
+    }
     if (source.has_all_stores && options.founders.size() == 1) {
         return "Start this node, and let the others join it with empty data directories.\n";
     }
-    return fmt::format("On the other nodes, restore the same files {}.\n",
-                       to ? "with --to " + to->text() : "without --to");
+    return fmt::format("On the other nodes, restore the same files {}{}.\n",
+                       to ? "with --to " + to->text() : "without --to",
+                       options.skipped_stores.empty() ? "" : ", and skip the same stores");
 }
 
 // Keeps or removes the tokens, users and roles of all stores. Returns what to tell the operator.
@@ -144,14 +139,14 @@ std::string restore_access(RestoreSource& source, bool keeps_tokens) {
         warn_of_revived_tokens(state);
     };
     for (auto& [id, store] : source.stores) {
-        restore(store.state, source.backup->state.catalog()->find(id)->name);
+        restore(store.state, source.backup.state.catalog()->find(id)->name);
     }
-    source.backup->content = content_with_stores(source.backup->content, source.stores);
-    restore(source.backup->state, "default");
+    source.backup.content = content_with_stores(source.backup.content, source.stores);
+    restore(source.backup.state, "default");
     for (const auto& [later_store, table] : source.newest_tokens) {
         report_access(later_store, {}, keeps_tokens, &table);
     }
-    const bool is_protected = source.backup->state.tokens()->requires_credentials();
+    const bool is_protected = source.backup.state.tokens()->requires_credentials();
     print_refusal(is_protected ? "newer tokens, users and passwords don't work in this cluster"
                                : "anybody can use this cluster, unless it has --admin-token-file");
     std::string text;
@@ -189,17 +184,43 @@ std::string left_stores_text(const fsm::Catalog& catalog, const std::string& pat
                                   commands;
 }
 
-// Returns why the output must not be written, or an empty string.
-std::string refuse_convert_output(const ConvertOptions& options) {
+// The settings of a node can name any of these, and the node then checks that its data knows them.
+std::vector<raft::NodeId> rejoining_ids(const RestoreOptions& options,
+                                        const raft::Configuration& old) {
+    std::set<raft::NodeId> ids(options.rejoining.begin(), options.rejoining.end());
+    if (options.readmits_members) {
+        for (const std::vector<raft::NodeId>& more : {old.members(), old.removed}) {
+            for (const raft::NodeId id : more) {
+                if (id != options.id && ids.size() < raft::removed_max) {
+                    ids.insert(id);
+                }
+            }
+        }
+    }
+    return {ids.begin(), ids.end()};
+}
+
+int request_join(const raft::DataDirectory& directory, const Endpoint& member) {
+    const Expected<> written = with_path(
+        directory.path(), raft::write_file_atomically(directory.files(), directory.path(),
+                                                      join_request_name, member.url() + "\n"));
+    if (!written) {
+        return print_error(written.error());
+    }
+    print_output("When this node starts, it joins the cluster at " + member.url() + ".\n");
+    return finish_output(0);
+}
+
+Expected<> check_convert_output(const ConvertOptions& options) {
     std::error_code unknown;  // the conversion reports a path that it can't use
     const auto status = std::filesystem::symlink_status(options.output, unknown);
     if (options.output == "-" ||
         (std::filesystem::exists(status) && !std::filesystem::is_regular_file(status))) {
-        return "OUT: " + in_quotes(options.output, 1000) + " is not a regular file";
+        return Error::invalid("OUT: " + in_quotes(options.output, 1000) + " is not a regular file");
     }
     return std::filesystem::equivalent(options.backup, options.output, unknown)
-               ? "OUT: this is the backup itself; choose another file"
-               : "";
+               ? Error::invalid("OUT: this is the backup itself; choose another file")
+               : Expected<>();
 }
 
 raft::IoResult<EtcdSnapshotSummary> save_etcd_snapshot(const fsm::StateMachine& state,
@@ -222,23 +243,25 @@ raft::IoResult<EtcdSnapshotSummary> save_etcd_snapshot(const fsm::StateMachine& 
 }  // namespace
 
 int run_verify(VerifyOptions options) {
-    if (const std::shared_ptr<RemoteBackup> remote = open_if_remote(options.file)) {
-        if (!remote->error().empty()) {
-            return print_refusal(remote->error());
-        }
-        return remote->is_single_file()
-                   ? verify_backup(options, remote)
-                   : verify_continuous_backup(options.file, options.json, remote.get());
+    const Expected<std::shared_ptr<RemoteBackup>> opened = open_if_remote(options.file);
+    if (!opened) {
+        return print_error(opened.error());
+    }
+    const std::shared_ptr<RemoteBackup>& remote = *opened;
+    const std::string& directory = options.file.empty() ? options.data_dir : options.file;
+    if (remote ? !remote->is_single_file()
+               : !refuse_directory(raft::posix_file_system(), directory).empty() &&
+                     (is_cluster_backup(raft::posix_file_system(), directory) ||
+                      !list_generations(raft::posix_file_system(), directory).empty())) {
+        return verify_continuous_backup(directory, options, remote.get());
+    }
+    if (options.to) {
+        return print_refusal("--to: needs the directory of cairn backup --follow, but " +
+                             in_quotes(directory, 1000) + " is not one");
     }
     std::error_code unknown;  // verify_backup() reports a path that it can't use
     if (!options.file.empty() && !std::filesystem::is_directory(options.file, unknown)) {
-        return verify_backup(options, nullptr);
-    }
-    const std::string& directory = options.file.empty() ? options.data_dir : options.file;
-    if (!refuse_directory(raft::posix_file_system(), directory).empty() &&
-        (is_cluster_backup(raft::posix_file_system(), directory) ||
-         !list_generations(raft::posix_file_system(), directory).empty())) {
-        return verify_continuous_backup(directory, options.json, nullptr);
+        return verify_backup(options, remote);
     }
     std::string refusal;
     const std::unique_ptr<raft::SharedLock> lock = raft::SharedLock::acquire(directory, refusal);
@@ -302,28 +325,33 @@ int run_recover(const RecoverOptions& options) {
 
 int run_restore(const RestoreOptions& options) {
     raft::FileSystem& files = raft::posix_file_system();
-    std::string error;
-    const auto directory = open_restore_target(files, options.data_dir, error);
+    const auto directory = open_restore_target(files, options.data_dir);
     if (!directory) {
-        return print_refusal(error);
+        return print_error(directory.error());
     }
-    RestoreSource source =
-        read_restore_source(options.file, options.to, "", options.prefix, options.keep_tokens);
+    if (options.join) {
+        return request_join(**directory, *options.join);
+    }
+    Expected<RestoreSource> read =
+        read_restore_source({options.file, options.to, "", options.skipped_stores, options.prefix,
+                             options.keep_tokens});
+    if (!read) {
+        return print_error(read.error());
+    }
+    RestoreSource& source = *read;
+    LoadedSnapshot& backup = source.backup;
     source.files.reset();
-    std::optional<LoadedSnapshot>& backup = source.backup;
-    if (!backup) {
-        return print_refusal(source.error, source.is_damaged ? 1 : 2);
+    if (const Expected<> taken = take_etcd_users(source, options.keep_tokens, options.prefix);
+        !taken) {
+        return print_error(taken.error());
     }
-    if (error = take_etcd_users(source, options.keep_tokens, options.prefix); !error.empty()) {
-        return print_refusal(error);
-    }
-    if (options.keep_tokens && backup->state.tokens()->is_of_store()) {
+    if (options.keep_tokens && backup.state.tokens()->is_of_store()) {
         return print_refusal(
             "--keep-tokens: this is the backup of a store, whose tokens can't be those of a "
             "cluster; restore without this option, or use cairn store restore");
     }
     std::string text = source.text;
-    if (source.is_continuous) {
+    if (source.is_continuous || options.readmits_members) {
         text += other_nodes_text(options, source);
     }
     const std::string access_text = restore_access(source, options.keep_tokens);
@@ -331,10 +359,10 @@ int run_restore(const RestoreOptions& options) {
         "Restored as node {} of the new cluster {:016x} ({}). New writes get higher indexes than "
         "any before.\n",
         options.id,
-        restored_cluster_id(options.founders, backup->meta, backup->content,
-                            !backup->state.tokens()->empty()),
+        restored_cluster_id(options.founders, backup.meta, backup.content,
+                            !backup.state.tokens()->empty()),
         initial_cluster_text(options.founders));
-    std::uint64_t data_bytes = backup->state.usage().bytes;
+    std::uint64_t data_bytes = backup.state.usage().bytes;
     for (const auto& [id, store] : source.stores) {
         data_bytes += store.state.usage().bytes;
     }
@@ -342,39 +370,41 @@ int run_restore(const RestoreOptions& options) {
         "The data takes {} ({} bytes); it can grow up to the new cluster's --max-data-bytes.\n",
         byte_size_text(data_bytes), data_bytes);
     text += access_text;
-    text += source.has_all_stores
-                ? ""
-                : left_stores_text(*backup->state.catalog(), source.path, options);
-    error = fill_restore_target(*directory, [&](const std::string& path) {
-        return restore_backup(files, path, *std::move(backup), options.id, options.founders,
-                              {random_number(), random_number(), random_number()}, {},
-                              std::move(source.stores), options.rejoining);
+    text += source.has_all_stores ? ""
+                                  : left_stores_text(*backup.state.catalog(), source.path, options);
+    const std::vector<raft::NodeId> rejoining = rejoining_ids(options, backup.meta.configuration);
+    const Expected<> filled = fill_restore_target(**directory, [&](const std::string& path) {
+        const std::string error =
+            restore_backup(files, path, std::move(backup), options.id, options.founders,
+                           {random_number(), random_number(), random_number()}, {},
+                           std::move(source.stores), rejoining);
+        return error.empty() ? Expected<>() : Error::unavailable(error);
     });
-    if (!error.empty()) {
-        return print_refusal(error + "; the restore is incomplete, so run it again");
+    if (!filled) {
+        return print_refusal(filled.error().text + "; the restore is incomplete, so run it again");
     }
     print_output(text);
     return 0;
 }
 
 int run_convert(const ConvertOptions& options) {
-    if (const std::string refusal = refuse_convert_output(options); !refusal.empty()) {
-        return print_refusal(refusal);
+    if (const Expected<> checked = check_convert_output(options); !checked) {
+        return print_error(checked.error());
     }
-    const RestoreSource source = read_restore_source(
-        options.backup, options.to,
-        options.store.empty() ? std::string(fsm::default_store_name) : options.store);
-    if (!source.backup) {
-        return print_refusal(source.error, source.is_damaged ? 1 : 2);
+    const Expected<RestoreSource> read = read_restore_source(
+        {options.backup, options.to, options.store.empty() ? saved_default_store : options.store});
+    if (!read) {
+        return print_error(read.error());
     }
+    const RestoreSource& source = *read;
     if (source.etcd) {
         return print_refusal(backup_name(source.path) + " is already a snapshot of etcd");
     }
-    const BackupOrigin origin = BackupOrigin::of(*source.backup);
+    const BackupOrigin origin = BackupOrigin::of(source.backup);
     if (!options.store.empty() && !origin.store.empty() && origin.store != options.store) {
         return print_refusal("--from: the backup has only " + origin.text());
     }
-    const fsm::StateMachine& state = source.backup->state;
+    const fsm::StateMachine& state = source.backup.state;
     auto summary = save_etcd_snapshot(state, options.output);
     if (!summary) {
         return print_refusal("can't write " + in_quotes(options.output, 1000) + ": " +

@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "server/base/endpoint.h"
 #include "server/base/moment.h"
 #include "server/settings/initial_cluster.h"
 #include "server/tools/certs.h"
@@ -23,6 +24,8 @@ struct VerifyOptions {
     std::string file;  // a backup, continuous or not, or a data directory; empty: data_dir
     std::string data_dir = "./cairn-data";
     bool json = false;
+    bool is_quick = false;          // checks only what a restore of one moment reads
+    std::optional<Moment> to = {};  // that moment; none: the newest
 };
 
 struct RestoreOptions {
@@ -35,6 +38,9 @@ struct RestoreOptions {
     std::string prefix = {};        // selects keys of an etcd snapshot
     // The other ids of the --initial-cluster with which the node will start. They need --rejoin.
     std::vector<raft::NodeId> rejoining = {};
+    bool readmits_members = false;  // the members of the backup's cluster also count as `rejoining`
+    std::vector<std::string> skipped_stores = {};
+    std::optional<Endpoint> join = {};  // restores nothing; see server/settings/join_request.h
 };
 
 struct ConvertOptions {

@@ -10,6 +10,7 @@ sim_library = static_library(
     'administrator.cc',
     'backup/machine.cc',
     'backup/model_cluster.cc',
+    'backup/restore_ways.cc',
     'backup/run.cc',
     'client_transaction.cc',
     'clients.cc',

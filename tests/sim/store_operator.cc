@@ -219,11 +219,9 @@ void StoreOperator::download(raft::NodeId node, fsm::StoreId source, const serve
 void StoreOperator::restore(fsm::StoreId source, const std::string& bytes) {
     raft::test::MemoryFileSystem files;
     files.set_content("/backup/download", bytes);
-    std::string error;
-    const std::optional<server::LoadedSnapshot> backup =
-        server::read_backup(files, "/backup/download", error);
+    const auto backup = server::read_backup(files, "/backup/download");
     if (!backup) {
-        throw Violation("a node sent a backup that can't be read: " + error);
+        throw Violation("a node sent a backup that can't be read: " + backup.error().text);
     }
     const raft::Index index = backup->state.applied_index();
     // Backups of earlier versions lack parts of the state that the reference has.

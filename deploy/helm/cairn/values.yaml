@@ -136,6 +136,8 @@ restore:
   enabled: false
   # A time such as 2026-12-26T14:05:00Z. The default is the newest.
   to: ""
+  # Names of stores to leave out, because their backup can't be read.
+  skipStores: []
 
 monitoring:
   serviceMonitor: false

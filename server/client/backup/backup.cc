@@ -30,7 +30,6 @@
 #include "server/base/file_access.h"
 #include "server/base/printable.h"
 #include "server/base/random_number.h"
-#include "server/base/temporary_file.h"
 #include "server/client/api/encoding.h"
 #include "server/client/api/reason.h"
 #include "server/client/backup/confirmation.h"
@@ -39,6 +38,7 @@
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 #include "server/store/snapshot/new_cluster.h"
+#include "server/tools/private_directory.h"
 
 namespace cairn::client {
 namespace {
@@ -203,39 +203,38 @@ int report_backup(const BackupOptions& options, const Session& session, std::uin
     return printed(text);
 }
 
-// Returns an empty string, or what failed.
-std::string write_backup(EtcdState& state, BackupTarget& target, std::uint64_t& bytes) {
+// Returns the size of the backup in bytes.
+server::Expected<std::uint64_t> write_etcd_backup(const server::Endpoint& etcd,
+                                                  const Session& session, BackupTarget& target) {
+    server::Expected<EtcdState> state = read_etcd(etcd, session.connection);
+    RAFT_RETURN_IF_FAILED(state);
     const auto file =
-        make_backup(state.machine, state.cluster_id, target.is_stream() ? "" : target.path());
-    if (!file) {
-        return file.error().text;
-    }
+        make_backup(state->machine, state->cluster_id, target.is_stream() ? "" : target.path());
+    RAFT_RETURN_IF_FAILED(file);
     constexpr std::size_t piece_bytes = std::size_t{1} << 20U;
+    std::uint64_t bytes = 0;
     std::string piece;
     do {
-        if (const raft::IoResult<void> read = (*file)->read_at(bytes, piece_bytes, piece); !read) {
-            return "can't read the temporary file: " + read.error().message();
-        }
+        RAFT_RETURN_IF_FAILED(server::with_path("can't read the temporary file",
+                                                (*file)->read_at(bytes, piece_bytes, piece)));
         if (!write_whole(target.descriptor(), piece)) {
-            return system_error(target.path());
+            return system_failure(target.path());
         }
         bytes += piece.size();
     } while (!piece.empty());
-    return target.finish() ? "" : system_error(target.path());
+    if (!target.finish()) {
+        return system_failure(target.path());
+    }
+    return bytes;
 }
 
 int save_etcd_backup(const BackupOptions& options, const Session& session, BackupTarget& target) {
-    server::ParseResult<EtcdState> state = read_etcd(*options.from_etcd, session.connection);
-    if (!state) {
-        complain(state.error().text);
+    const auto bytes = write_etcd_backup(*options.from_etcd, session, target);
+    if (!bytes) {
+        complain(server::printable(bytes.error().text));
         return exit_refused;
     }
-    std::uint64_t bytes = 0;
-    if (const std::string error = write_backup(*state, target, bytes); !error.empty()) {
-        complain(server::printable(error));
-        return exit_refused;
-    }
-    return report_backup(options, session, bytes, target.is_stream());
+    return report_backup(options, session, *bytes, target.is_stream());
 }
 
 // Returns the exit status. `got` is the last attempt.
@@ -356,7 +355,8 @@ void save_stores_after_failure(const BackupOptions& options, Session& session,
 
 }  // namespace
 
-Downloaded download_backup(const GetBackup& request, int file, Session& session) {
+Downloaded download_backup(const GetBackup& request, int file, Session& session,
+                           const std::function<void()>& on_progress) {
     constexpr std::chrono::milliseconds silence{30'000};
     // A node responds when it has written and checked the whole file.
     constexpr std::chrono::milliseconds preparation_max{300'000};
@@ -382,6 +382,7 @@ Downloaded download_backup(const GetBackup& request, int file, Session& session)
          .silence = silence,
          .stop = session.endpoints.stop()},
         [&](std::string_view piece) {
+            on_progress();
             head += piece.substr(0, server::backup_head_bytes - head.size());
             if (file < 0) {
                 return head.size() < server::backup_head_bytes;
@@ -413,12 +414,10 @@ Downloaded download_backup(const GetBackup& request, int file, Session& session)
 server::ParseResult<std::unique_ptr<raft::File>> make_backup(fsm::StateMachine& state,
                                                              std::uint64_t cluster_id,
                                                              const std::string& beside) {
-    std::error_code ignored;
-    std::string directory =
-        (beside.empty() ? server::temporary_directory() + "/cairn" : beside) + ".XXXXXX";
-    if (::mkdtemp(directory.data()) == nullptr) {
-        return server::parse_error(system_error(directory));
-    }
+    const auto temporary = server::PrivateDirectory::create(
+        beside.empty() ? "" : (std::filesystem::path(beside).parent_path() / ".").string());
+    RAFT_RETURN_IF_FAILED(temporary);
+    const std::string& directory = (*temporary)->path();
     server::ClusterBeginning beginning{.cluster_id = cluster_id,
                                        .last = {state.applied_index(), 1, state.time_ns()},
                                        .snapshot_salt = server::random_number()};
@@ -428,10 +427,9 @@ server::ParseResult<std::unique_ptr<raft::File>> make_backup(fsm::StateMachine& 
     const raft::CommittedEntry last = server::inherited_entry(beginning.last);
     auto file = files.open(directory + "/" + raft::snapshot_name({last.index, last.term}),
                            raft::FileSystem::OpenMode::read);
-    std::filesystem::remove_all(directory, ignored);
     if (!error.empty() || !file) {
-        return server::parse_error(error.empty() ? directory + ": " + file.error().message()
-                                                 : error);
+        return error.empty() ? server::Error::at(directory, file.error())
+                             : server::Error::unavailable(error);
     }
     return *std::move(file);
 }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -36,7 +37,9 @@ struct Downloaded {
 
 // One attempt at the current node, which writes to the descriptor `file`. With -1, it reads only as
 // far as Downloaded::stores. Blocks.
-Downloaded download_backup(const GetBackup& request, int file, Session& session);
+Downloaded download_backup(
+    const GetBackup& request, int file, Session& session,
+    const std::function<void()>& on_progress = [] {});
 
 // A backup of `state`, in a file that is already deleted. `beside` is a path near which there is
 // room for it; empty: the directory for temporary files.

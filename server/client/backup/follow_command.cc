@@ -86,28 +86,23 @@ server::CopyRunner::Job after_command_job(const FollowOptions& options) {
             command.time_limit =
                 std::min<std::chrono::seconds>(2 * command.time_limit, std::chrono::days(1));
         }
-        return server::CopyResult{result.failure.empty() ? "" : "the command " + result.failure};
+        return result.failure.empty() ? server::CopyResult()
+                                      : server::Error::unavailable("the command " + result.failure);
     };
 }
 
-std::string lock_backup_directory(const std::string& path, Descriptor& lock) {
-    if (const auto created = raft::posix_file_system().create_directories(path); !created) {
-        return path + ": " + created.error().message();
-    }
-    lock = Descriptor(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    if (!lock.is_open() || ::flock(lock.get(), LOCK_EX | LOCK_NB) != 0) {
-        return errno == EWOULDBLOCK ? path + ": another cairn backup --follow uses this directory"
-                                    : system_error(path);
-    }
-    return {};
-}
-
-server::FollowResult run_real_follower(const FollowOptions& options, Session& session) {
-    Descriptor lock;
-    if (std::string error = lock_backup_directory(options.directory, lock); !error.empty()) {
-        return {.error = std::move(error)};
-    }
+server::Expected<server::FollowResult> run_real_follower(const FollowOptions& options,
+                                                         Session& session) {
+    const std::string& path = options.directory;
     LocalDisk disk;
+    RAFT_RETURN_IF_FAILED(disk.create_folder(path));
+    const Descriptor lock(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    if (!lock.is_open() || ::flock(lock.get(), LOCK_EX | LOCK_NB) != 0) {
+        return errno == EWOULDBLOCK
+                   ? server::Error::refused(path +
+                                            ": another cairn backup --follow uses this directory")
+                   : system_failure(path);
+    }
     HttpSource source(session);
     CopyThread runner;
     PrintedBackupLog log(options, session.json);
@@ -135,6 +130,10 @@ int follow_backup(const FollowOptions& options, Session& session) {
     ::sigemptyset(&signals);
     ::sigaddset(&signals, SIGTERM);
     ::sigaddset(&signals, SIGINT);
+    if (std::signal(SIGHUP, SIG_IGN) != SIG_IGN) {  // it stays ignored under nohup
+        std::signal(SIGHUP, SIG_DFL);
+        ::sigaddset(&signals, SIGHUP);
+    }
     ::pthread_sigmask(SIG_BLOCK, &signals, nullptr);
     std::signal(SIGPIPE, SIG_IGN);  // the backup outlives the reader of its messages
     std::signal(SIGXFSZ, SIG_IGN);  // a limit on the size of files then gets an error message
@@ -148,11 +147,12 @@ int follow_backup(const FollowOptions& options, Session& session) {
         }
     });
     session.endpoints = session.endpoints.copy(session.connection.timeout, stop.get_token());
-    const server::FollowResult result = run_real_follower(options, session);
-    if (!result.error.empty()) {
-        complain(server::printable(result.error));
+    const server::Expected<server::FollowResult> ended = run_real_follower(options, session);
+    if (!ended) {
+        complain(server::printable(ended.error().text));
         return exit_refused;
     }
+    const server::FollowResult& result = *ended;
     if (!options.follows && !result.failures.empty()) {
         complain(fmt::format("the backup is incomplete: {}", fmt::join(result.failures, "; ")));
         return exit_unavailable;

@@ -85,7 +85,7 @@ HttpSource::Changes HttpSource::read_changes(const fsm::Cursor& after) {
             reply.has_stores && session_.connection.store.empty()};
 }
 
-BackupAttempt HttpSource::download(const std::string& path, std::string& disk_error) {
+server::Expected<BackupAttempt> HttpSource::download(const std::string& path) {
     ::unlink(path.c_str());
     Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
     if (file.is_open() && raft::give_to_owner_of_parent(path)) {
@@ -95,8 +95,7 @@ BackupAttempt HttpSource::download(const std::string& path, std::string& disk_er
             return backup_attempt_of(got.asked.reply, got.asked.verdict);
         }
     }
-    disk_error = system_error(path);
-    return {BackupAttempt::Kind::refused, ""};
+    return system_failure(path);
 }
 
 BackupAttempt HttpSource::read_catalog(std::optional<fsm::Catalog>& catalog) {

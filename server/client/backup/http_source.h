@@ -18,7 +18,7 @@ class HttpSource final : public server::BackupSource {
 
     server::BackupAttempt list_stores(server::ListedPositions& positions) override;
     Changes read_changes(const fsm::Cursor& after) override;
-    server::BackupAttempt download(const std::string& path, std::string& disk_error) override;
+    server::Expected<server::BackupAttempt> download(const std::string& path) override;
     server::BackupAttempt read_catalog(std::optional<fsm::Catalog>& catalog) override;
     std::string confirm(const server::SavedTimes& saved) override;
 

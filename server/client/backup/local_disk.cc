@@ -18,19 +18,19 @@ namespace cairn::client {
 
 // rclone and rsync fail if a file that they have listed vanishes. So a temporary name is only the
 // second choice: for file systems without O_TMPFILE, and to replace a damaged file.
-std::string LocalDisk::publish(const std::string& path, std::string_view bytes) {
+server::Expected<> LocalDisk::publish(const std::string& path, std::string_view bytes) {
     const std::filesystem::path whole = path;
     const std::string directory = whole.parent_path();
     const Descriptor file(::open(directory.c_str(), O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600));
     if (file.is_open() && (!write_whole(file.get(), bytes) || ::fsync(file.get()) != 0)) {
-        return system_error(path);
+        return system_failure(path);
     }
     const std::string unnamed = "/proc/self/fd/" + std::to_string(file.get());
     raft::IoResult<void> written;
     if (file.is_open() &&
         ::linkat(AT_FDCWD, unnamed.c_str(), AT_FDCWD, path.c_str(), AT_SYMLINK_FOLLOW) == 0) {
         if (::fsync(file.get()) != 0) {  // for its link count
-            return system_error(path);
+            return system_failure(path);
         }
         written = raft::give_to_owner_of_parent(path);
         written = written ? files().sync_directory(directory) : written;
@@ -38,7 +38,7 @@ std::string LocalDisk::publish(const std::string& path, std::string_view bytes) 
         written = raft::write_file_atomically(files(), directory, whole.filename().string(), bytes);
         ::unlink((path + ".tmp").c_str());  // after a failure, it would keep the disk full
     }
-    return written ? "" : path + ": " + written.error().message();
+    return server::with_path(path, written);
 }
 
 std::optional<LocalDisk::Status> LocalDisk::status(const std::string& path) {
@@ -54,15 +54,16 @@ std::optional<LocalDisk::Status> LocalDisk::status(const std::string& path) {
         found.st_ino};
 }
 
-std::string LocalDisk::adopt(const std::string& from, const std::string& to) {
+server::Expected<> LocalDisk::adopt(const std::string& from, const std::string& to) {
     const bool is_moved = ::chmod(from.c_str(), 0600) == 0 &&
                           ::rename(from.c_str(), to.c_str()) == 0 &&
                           raft::give_to_owner_of_parent(to);
-    return is_moved ? "" : system_error(to);
+    return is_moved ? server::Expected<>() : system_failure(to);
 }
 
-std::string LocalDisk::remove(const std::string& path) {
-    return ::unlink(path.c_str()) == 0 || errno == ENOENT ? "" : system_error(path);
+server::Expected<> LocalDisk::remove(const std::string& path) {
+    return ::unlink(path.c_str()) == 0 || errno == ENOENT ? server::Expected<>()
+                                                          : system_failure(path);
 }
 
 void LocalDisk::remove_if_empty(const std::string& folder) {

@@ -1,12 +1,11 @@
 #include "server/client/backup/store_move.h"
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <optional>
-#include <set>
 #include <stop_token>
-#include <thread>
 #include <utility>
 #include <vector>
 
@@ -17,7 +16,8 @@
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
 #include "server/base/random_number.h"
-#include "server/client/api/reason.h"
+#include "server/client/backup/move_checks.h"
+#include "server/client/backup/move_watchdog.h"
 #include "server/client/backup/store_restore.h"
 #include "server/client/backup/temporary_backup.h"
 #include "server/client/terminal/output.h"
@@ -37,14 +37,16 @@ class StoreMover {
           is_forced_(is_forced) {}
 
     int run() {
-        const bool is_moved = read_side(source_) && read_side(target_) && check_sides() &&
-                              (source_.store.suspension.is_for_move() ||
-                               (check_target() && check_settings() && check_tokens() &&
-                                take_step(source_, Stage::leaving))) &&
-                              (source_.stage() == Stage::left ||
-                               (copy_unless_stopped() && take_step(source_, Stage::left))) &&
-                              (target_.stage() == Stage::arrived ||
-                               (copy_quota() && take_step(target_, Stage::arrived)));
+        const bool is_ready = read_side(source_) && read_side(target_) && check_sides() &&
+                              (source_.store.suspension.is_for_move() || check_target());
+        const bool is_decided = is_ready && (source_.stage() == Stage::left || decide());
+        if (is_decided) {
+            hold_stop_signals();  // the store serves nowhere until the last step
+        }
+        const bool is_moved = is_decided ? target_.stage() == Stage::arrived ||
+                                               (copy_quota() && take_step(target_, Stage::arrived))
+                                         : !is_cancelled_ && is_finished_by_another_run();
+        defer_stop_signals();
         if (is_moved) {
             complain(
                 "the store keeps its tokens and users. The tokens, users and certificates of the "
@@ -52,7 +54,6 @@ class StoreMover {
                 "Certificates of its tokens never again stand for a user of the target");
             return printed(summary());
         }
-        cancel();
         complain(whereabouts());
         // The status exit_unavailable promises that nothing was changed.
         return exit_status_ == exit_unavailable && source_.move().id == move_id_ ? exit_unknown
@@ -62,18 +63,7 @@ class StoreMover {
  private:
     using Stage = fsm::StoreMove::Stage;
 
-    struct Side {
-        Session& session;
-        const char* label;
-        ClusterView cluster = {};
-        bool is_known = false;  // whether `store` is current
-        StoreInfo store = {};   // its name is empty if this side has none
-
-        bool has_store() const { return !store.name.empty(); }
-        const fsm::StoreMove& move() const { return store.suspension.move; }
-        Stage stage() const { return move().stage; }
-        std::uint64_t version() const { return number_of(cluster.all, "cluster_version"); }
-    };
+    using Side = MoveSide;
 
     bool refuse(const std::string& reason) {
         complain(reason);
@@ -81,12 +71,16 @@ class StoreMover {
         return false;
     }
 
+    bool is_interrupted() const {
+        return is_stop_requested() || (watchdog_ && watchdog_->has_stalled());
+    }
+
     bool check(const Side& side, const Asked& asked) {
-        if (asked.verdict.exit_status != exit_done && !is_stop_requested()) {
-            const std::string node =
-                asked.reply.failure.empty() ? "" : asked.endpoint.text() + ": ";
-            exit_status_ = fail(side.session, asked,
-                                fmt::format("{}: {}{}", side.label, node, asked.verdict.reason));
+        if (asked.verdict.exit_status != exit_done && !is_interrupted()) {
+            exit_status_ = side.report(asked);
+        }
+        if (asked.verdict.exit_status == exit_done) {
+            record_progress();
         }
         return asked.verdict.exit_status == exit_done;
     }
@@ -188,122 +182,9 @@ class StoreMover {
 
     bool check_target() {
         show_progress("checking the target");
-        const auto needed = std::max<std::uint64_t>(
-            source_.version(), source_.store.suspension.is_suspended ? fsm::suspended_move_version
-                                                                     : fsm::suspension_version);
-        for (const Side* const side : {&source_, &target_}) {
-            if (side->version() < needed) {
-                return refuse(fmt::format(
-                    "{} needs cluster version {}{}; upgrade its members, and run cairn "
-                    "upgrade finish",
-                    side->label, needed,
-                    source_.store.suspension.is_suspended ? " to move a suspended store" : ""));
-            }
-        }
-        if (const std::string error = check_temporary_space(source_.store.backup_bytes);
-            !error.empty()) {
-            return refuse(error);
-        }
-        const CreateStore dry_run{.name = name_, .dry_run_bytes = source_.store.bytes};
-        return check(target_,
-                     call(target_.session.endpoints, dry_run, {.is_harmless = true}).asked);
-    }
-
-    // Older nodes don't report their settings.
-    bool check_settings() {
-        const Json& has = source_.cluster.all;
-        const Json& gets = target_.cluster.all;
-        if (!has.contains("has_etcd") || !gets.contains("has_etcd")) {
-            complain(
-                "warning: one side runs an older release, so check yourself that the target has "
-                "the source's --etcd, --client-ca, --max-value-bytes and --max-txn-ops. An older "
-                "source also stays suspended if the move fails");
-            return true;
-        }
-        std::vector<std::string> missing;
-        for (const auto& [key, flag] : {std::pair("has_etcd", "--etcd"),
-                                        {"has_client_ca", "--client-ca"},
-                                        {"requires_client_cert", "--require-client-cert"},
-                                        {"max_value_bytes", "--max-value-bytes"},
-                                        {"max_txn_ops", "--max-txn-ops"}}) {
-            if (const Json& needed = member_of(has, key);
-                needed != false && member_of(gets, key) < needed) {
-                missing.push_back(flag + (needed.is_number()
-                                              ? fmt::format(" {} (it has {})", needed.dump(),
-                                                            number_of(gets, key))
-                                              : ""));
-            }
-        }
-        return missing.empty() || is_forced_ ||
-               refuse(fmt::format("the target lacks the source's {}; set that on its nodes, or add "
-                                  "--force if the store's clients don't need it",
-                                  fmt::join(missing, ", ")));
-    }
-
-    // Adds a description of each token and certificate of the store to `credentials`.
-    bool list_credentials(const Side& side, const std::string& store,
-                          std::set<std::string>& credentials) {
-        Endpoints endpoints = side.session.endpoints;
-        endpoints.client().choose_store(store);
-        const auto list = call(endpoints, ListTokens());
-        for (const Json& token : list->tokens) {
-            credentials.insert("the token " + string_of(token, "id"));
-            if (token.contains("certificate")) {
-                credentials.insert("the certificate " + string_of(token, "certificate"));
-            }
-        }
-        return problem_reason(list.asked.reply) == Reason::no_such_store || check(side, list.asked);
-    }
-
-    // Sets `is_protected` if the cluster's users are enabled.
-    bool check_users(const Side& side, bool& is_protected) {
-        Endpoints endpoints = side.session.endpoints;
-        endpoints.client().choose_store(std::string(fsm::default_store_name));
-        const auto users = call(endpoints, ListUsers());
-        is_protected = is_protected || users->is_enabled;
-        return users.asked.reply.status == 404 || check(side, users.asked);
-    }
-
-    // The restore checks the same again, under a reservation.
-    bool check_tokens() {
-        std::set<std::string> own;
-        std::set<std::string> source_administrators;
-        std::set<std::string> taken;
-        const std::string cluster(fsm::default_store_name);
-        if (!list_credentials(source_, name_, own) ||
-            !list_credentials(source_, cluster, source_administrators) ||
-            !list_credentials(target_, cluster, taken)) {
-            return false;
-        }
-        bool is_source_protected = !source_administrators.empty();
-        bool is_target_protected = !taken.empty();
-        if (!check_users(source_, is_source_protected) ||
-            !check_users(target_, is_target_protected)) {
-            return false;
-        }
-        if (is_source_protected && !is_target_protected) {
-            return refuse(
-                "the target has no tokens, so anybody could use the store there; create a token "
-                "for its administrator first");
-        }
-        if (own.empty()) {
-            return true;
-        }
-        const auto list = call(target_.session.endpoints, ListStores());
-        for (const Json& store : list->stores) {
-            taken.clear();
-            if (!list_credentials(target_, string_of(store, "name"), taken)) {
-                return false;
-            }
-            const auto shared =
-                std::ranges::find_if(own, [&](const auto& each) { return taken.contains(each); });
-            if (shared != own.end()) {
-                return refuse(server::printable(
-                    fmt::format("the target's store {} already has {}; revoke it on one side",
-                                string_of(store, "name"), *shared)));
-            }
-        }
-        return check(target_, list.asked);
+        const int status = check_move_target(source_, target_, is_forced_);
+        exit_status_ = status == exit_done ? exit_status_ : status;
+        return status == exit_done;
     }
 
     fsm::StoreMove step_of(const Side& side, Stage stage) const {
@@ -313,12 +194,6 @@ class StoreMover {
     }
 
     bool take_step(Side& side, Stage stage) {
-        defer_stop_signals();
-        if (stage != Stage::left) {
-            show_progress(stage == Stage::leaving          ? "suspending the source"
-                          : source_.move().stays_suspended ? "finishing the move"
-                                                           : "resuming the copy");
-        }
         const auto store =
             call(side.session.endpoints, UpdateStore{.name = name_, .move = step_of(side, stage)});
         if (!check(side, store.asked)) {
@@ -332,28 +207,67 @@ class StoreMover {
         return true;
     }
 
-    // Ctrl-C ends the request that is under way, so that the move can be cancelled at once.
-    bool copy_unless_stopped() {
-        defer_stop_signals();
-        std::stop_source stop;
-        const std::jthread watcher([&stop](const std::stop_token& done) {
-            while (!done.stop_requested() && !is_stop_requested()) {
-                std::this_thread::sleep_for(std::chrono::milliseconds(10));
+    // Takes the steps up to the decision, or cancels them. The store serves nowhere meanwhile.
+    bool decide() {
+        const bool is_suspended = source_.store.suspension.is_for_move();
+        if (!is_suspended) {
+            show_progress("suspending the source");
+        }
+        // The nodes show no progress while they write, load or hash the whole store.
+        constexpr std::uint64_t silent_bytes_per_ms = 10'000;
+        const std::chrono::milliseconds patience =
+            source_.session.endpoints.timeout() +
+            std::chrono::milliseconds(1000 + source_.store.backup_bytes / silent_bytes_per_ms);
+        const UpdateStore cancellation{.name = name_, .move = step_of(source_, Stage::cancelled)};
+        watchdog_.emplace(patience, [this, cancellation, nodes = source_.session.endpoints](
+                                        const std::stop_token& stop) {
+            Endpoints own = nodes.copy(nodes.timeout(), stop);
+            if (!is_copy_serving_) {
+                call(own, cancellation);  // cancel() repeats it, and reports the result
             }
-            stop.request_stop();
         });
+        const bool is_decided = (is_suspended || take_step(source_, Stage::leaving)) &&
+                                copy_unless_stopped() && take_step(source_, Stage::left);
+        if (!is_decided) {
+            if (watchdog_->has_stalled()) {
+                complain(
+                    fmt::format("the move has made no progress for {}s; if it is only slow, "
+                                "raise --timeout",
+                                patience.count() / 1000));
+                exit_status_ = exit_unavailable;
+            }
+            cancel();
+        }
+        watchdog_.reset();
+        return is_decided;
+    }
+
+    // A signal or a stall ends the request that is under way, so that the move is cancelled at
+    // once.
+    bool copy_unless_stopped() {
         const auto use_token = [this](const std::stop_token& token) {
             for (Endpoints* const each : {&source_.session.endpoints, &target_.session.endpoints}) {
                 *each = each->copy(each->timeout(), token);
             }
         };
-        use_token(stop.get_token());
+        use_token(watchdog_->token());
         const bool is_copied = copy();
         use_token({});
-        return is_copied && !is_stop_requested();
+        if (is_copied) {
+            show_progress("finishing the move");
+        }
+        return is_copied && !is_interrupted();
+    }
+
+    void record_progress() {
+        is_copy_serving_ = has_copy() && target_.stage() == Stage::arrived;
+        if (watchdog_) {
+            watchdog_->record_progress();
+        }
     }
 
     bool copy() {
+        record_progress();
         // An operator has resumed the copy by hand, so it may rightly differ by now.
         if (target_.stage() == Stage::arrived) {
             return true;
@@ -390,7 +304,8 @@ class StoreMover {
 
     bool restore() {
         show_progress("downloading about " + server::byte_size_text(source_.store.backup_bytes));
-        const Response<TemporaryBackup> backup = download_temporary_backup(name_, source_.session);
+        const auto on_progress = [this] { record_progress(); };
+        const auto backup = download_temporary_backup(name_, source_.session, on_progress);
         if (!backup && backup.asked.reply.status == 0 && backup.asked.reply.failure.empty()) {
             return refuse(backup.asked.verdict.reason);  // this machine has failed, not the source
         }
@@ -407,7 +322,7 @@ class StoreMover {
                                   .keep_tokens = true,
                                   .move = step_of(target_, Stage::arriving)};
         const auto store = restore_from_file(request, *backup->file, backup->file_bytes,
-                                             target_.session.endpoints);
+                                             target_.session.endpoints, on_progress);
         if (store.asked.verdict.again) {  // the source must not wait for a second timeout
             return check(target_, store.asked);
         }
@@ -426,22 +341,16 @@ class StoreMover {
         if (!may_be_leaving || (has_copy() && target_.stage() == Stage::arrived)) {
             return;
         }
-        show_progress("cancelling the move");
         const auto store = send_cancellation(source_, move_id_);
+        show_progress("cancelling the move");  // only now, because the output can block
         if (!store) {
             complain("the move isn't cancelled: " + (store.asked.reply.status == 400
                                                          ? "the source runs an older release"
                                                          : store.asked.verdict.reason));
-            source_.is_known = source_.is_known && !store.asked.verdict.unknown;
-            if (store.asked.reply.status == 409) {
-                const int exit_status = exit_status_;
-                read_side(source_);
-                exit_status_ = exit_status;
-            }
             return;
         }
         source_.store.suspension = store->suspension;
-        source_.is_known = true;
+        source_.is_known = is_cancelled_ = true;
         if (has_copy() && !send_cancellation(target_, move_id_)) {
             complain("the target may still have a suspended copy; the next move there deletes it");
         }
@@ -453,19 +362,50 @@ class StoreMover {
         return call(side.session.endpoints, UpdateStore{.name = name_, .move = step});
     }
 
+    // Reads both sides again after a failure, because this run may have been stalled for long.
+    bool is_finished_by_another_run() {
+        const auto refresh = [this](Side& side) {
+            const auto time =
+                std::min(side.session.endpoints.timeout(), std::chrono::milliseconds(3000));
+            Endpoints impatient = side.session.endpoints.copy(time, {});
+            const auto store = call(impatient, GetStore{name_});
+            side.is_known = store || store.status() == exit_not_found;
+            side.store = side.is_known ? store.result : side.store;
+        };
+        if (!source_.has_store() || !can_continue_) {
+            return false;
+        }
+        refresh(source_);
+        if (source_.is_known && source_.has_store() && source_.stage() != Stage::left) {
+            return false;
+        }
+        if (source_.stage() == Stage::left &&
+            source_.move().other_cluster == target_.cluster.founding_id) {
+            move_id_ = source_.move().id;
+        }
+        refresh(target_);
+        const bool is_finished =
+            target_.stage() == Stage::arrived &&
+            (has_copy() ||
+             (!source_.has_store() && target_.move().other_cluster == source_.cluster.founding_id));
+        if (is_finished && source_.is_known) {
+            complain("another run of this command has finished the move");
+        }
+        return is_finished && source_.is_known;
+    }
+
     // Says which side has the store after a failure.
     std::string whereabouts() const {
         const std::string again =
             can_continue_ ? "; run this command again to finish the move" : "";
-        if (!source_.is_known && move_id_ == source_.move().id) {
-            return "the source still has the store, which may be suspended, and the target doesn't "
-                   "serve it "
-                   "yet" +
-                   again;
+        if (!source_.is_known && has_copy() && target_.stage() == Stage::arrived) {
+            return "the target has the store, and the source doesn't respond" + again;
         }
         if (!source_.is_known) {
             return source_.has_store()
-                       ? "the source still has the store, which may be suspended" + again
+                       ? "the source doesn't respond; unless another run has finished the move, "
+                         "the source still has the store, which may be suspended" +
+                             again
                        : "nothing was changed; cairn store list on each side shows which one "
                          "serves the store";
         }
@@ -528,7 +468,11 @@ class StoreMover {
     const bool is_forced_;
     std::uint64_t move_id_ = server::random_number() | 1U;
     bool can_continue_ = true;  // false: running the command again doesn't help
+    bool is_cancelled_ = false;
+    // An operator has resumed the copy by hand, so the source must stay suspended.
+    std::atomic<bool> is_copy_serving_ = false;
     int exit_status_ = exit_refused;
+    std::optional<MoveWatchdog> watchdog_;  // exists during decide()
 };
 
 }  // namespace

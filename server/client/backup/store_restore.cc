@@ -49,27 +49,25 @@ server::ParseResult<std::unique_ptr<raft::File>> open_backup(const StoreRestoreO
         server::ParseResult<EtcdState> state = read_etcd(*options.from_etcd, connection);
         return state ? make_backup(state->machine, state->cluster_id, "") : state.error();
     }
-    server::RestoreSource source = server::read_restore_source(
-        options.backup_file, options.at,
-        options.from_store.empty() ? options.request.name : options.from_store, options.prefix,
-        options.request.keep_tokens);
-    if (!source.backup) {
-        return server::parse_error(source.error);
-    }
+    server::Expected<server::RestoreSource> read = server::read_restore_source(
+        {.file = options.backup_file,
+         .to = options.at,
+         .store = options.from_store.empty() ? options.request.name : options.from_store,
+         .prefix = options.prefix,
+         .compares_access = options.request.keep_tokens});
+    RAFT_RETURN_IF_FAILED(read);
+    server::RestoreSource& source = *read;
     if (source.etcd) {
         if (!options.from_store.empty()) {
             return server::parse_error("--from: a snapshot of etcd has no stores; use --prefix");
         }
-        if (std::string error =
-                server::take_etcd_users(source, options.request.keep_tokens, options.prefix);
-            !error.empty()) {
-            return server::parse_error(std::move(error));
-        }
-        backup.tokens = *source.backup->state.tokens();
+        RAFT_RETURN_IF_FAILED(
+            server::take_etcd_users(source, options.request.keep_tokens, options.prefix));
+        backup.tokens = *source.backup.state.tokens();
         std::fputs(source.text.c_str(), stderr);
-        return make_backup(source.backup->state, source.backup->meta.cluster_id, "");
+        return make_backup(source.backup.state, source.backup.meta.cluster_id, "");
     }
-    server::BackupOrigin& origin = backup.origin.emplace(server::BackupOrigin::of(*source.backup));
+    server::BackupOrigin& origin = backup.origin.emplace(server::BackupOrigin::of(source.backup));
     if (!options.from_store.empty() && !origin.store.empty() &&
         origin.store != options.from_store) {
         return server::parse_error("--from: the backup has only " + origin.text());
@@ -79,7 +77,7 @@ server::ParseResult<std::unique_ptr<raft::File>> open_backup(const StoreRestoreO
         complain("warning: the backup has no store name, so Cairn couldn't check that it is from " +
                  (options.from_store.empty() ? options.request.name : options.from_store));
     }
-    fsm::StateMachine& state = source.backup->state;
+    fsm::StateMachine& state = source.backup.state;
     backup.tokens = *state.tokens();
     backup.newest = std::move(source.newest_tokens);
     if (options.request.keep_tokens) {
@@ -94,31 +92,26 @@ server::ParseResult<std::unique_ptr<raft::File>> open_backup(const StoreRestoreO
     if (source.is_continuous) {
         std::fputs(source.text.c_str(), stderr);
         fsm::StateEditor(state).forget_history();
-        return make_backup(state, source.backup->meta.cluster_id, "");
+        return make_backup(state, source.backup.meta.cluster_id, "");
     }
     backup.files = std::move(source.files);
     auto file = (backup.files ? *backup.files : raft::posix_file_system())
                     .open(source.path, raft::FileSystem::OpenMode::read);
     if (!file) {
-        return server::parse_error(source.path + ": " + file.error().message());
+        return server::Error::at(source.path, file.error());
     }
     return *std::move(file);
 }
 
-// Prints an error and returns nullopt if the backup can't be read.
-std::optional<PlainBackup> read_plain_backup(const StoreRestoreOptions& options,
-                                             const Connection& connection) {
+server::Expected<PlainBackup> read_plain_backup(const StoreRestoreOptions& options,
+                                                const Connection& connection) {
     PlainBackup backup;
     auto file = open_backup(options, connection, backup);
-    if (!file) {
-        complain(server::printable(file.error().text));
-        return std::nullopt;
-    }
+    RAFT_RETURN_IF_FAILED(file);
     backup.file = *std::move(file);
     const raft::IoResult<std::uint64_t> size = backup.file->size();
     if (!size) {
-        complain("can't read the backup: " + size.error().message());
-        return std::nullopt;
+        return server::Error::at("can't read the backup", size.error());
     }
     backup.bytes = server::bytes_before_trailer(*backup.file).value_or(*size);
     return backup;
@@ -145,7 +138,8 @@ class UploadNode {
 
 // Returns the request that failed, if any.
 std::optional<Asked> upload_backup(raft::File& file, std::uint64_t file_bytes,
-                                   const std::string& id, Endpoints& node, UploadNode& holder) {
+                                   const std::string& id, Endpoints& node, UploadNode& holder,
+                                   const std::function<void()>& on_progress) {
     constexpr std::uint64_t piece_bytes_min = 256;
     const bool shows_progress = ::isatty(STDERR_FILENO) != 0;
     std::uint64_t piece_bytes = std::uint64_t{512} << 10U;
@@ -164,6 +158,7 @@ std::optional<Asked> upload_backup(raft::File& file, std::uint64_t file_bytes,
         }
         if (asked.reply.status == 204) {
             offset += bytes;
+            on_progress();
         } else if (asked.reply.status == 413 && bytes > piece_bytes_min) {
             piece_bytes = bytes / 2;
         } else {
@@ -179,10 +174,11 @@ std::optional<Asked> upload_backup(raft::File& file, std::uint64_t file_bytes,
 }
 
 Response<StoreInfo> restore_on_node(CreateStore request, raft::File& file, std::uint64_t bytes,
-                                    Endpoints node) {
+                                    Endpoints node, const std::function<void()>& on_progress) {
     request.upload = server::hexadecimal(server::random_number());
     UploadNode holder;
-    if (std::optional<Asked> failed = upload_backup(file, bytes, request.upload, node, holder)) {
+    if (std::optional<Asked> failed =
+            upload_backup(file, bytes, request.upload, node, holder, on_progress)) {
         if (problem_reason(failed->reply) == Reason::wrong_state) {
             failed->verdict.reason +=
                 " All parts of a backup must reach the same node; name one with --endpoint.";
@@ -261,8 +257,9 @@ int restore_store(const StoreRestoreOptions& options, Session& session) {
         complain("the store " + request.name + " exists; choose another name, or add --replace");
         return exit_refused;
     }
-    const std::optional<PlainBackup> backup = read_plain_backup(options, session.connection);
+    const server::Expected<PlainBackup> backup = read_plain_backup(options, session.connection);
     if (!backup) {
+        complain(server::printable(backup.error().text));
         return exit_refused;
     }
     if (exists && backup->origin) {
@@ -279,9 +276,10 @@ int restore_store(const StoreRestoreOptions& options, Session& session) {
 }
 
 Response<StoreInfo> restore_from_file(const CreateStore& request, raft::File& file,
-                                      std::uint64_t bytes, Endpoints& endpoints) {
+                                      std::uint64_t bytes, Endpoints& endpoints,
+                                      const std::function<void()>& on_progress) {
     for (std::size_t tried = 1;; ++tried) {
-        auto store = restore_on_node(request, file, bytes, endpoints.only_current());
+        auto store = restore_on_node(request, file, bytes, endpoints.only_current(), on_progress);
         endpoints.begin();
         if (!store.asked.verdict.again || tried == endpoints.size() ||
             !endpoints.next(store.asked)) {

@@ -1,6 +1,7 @@
 // Uploads a backup, and makes a store of it. For the main thread; blocks.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string>
 
@@ -25,7 +26,8 @@ struct StoreRestoreOptions {
 int restore_store(const StoreRestoreOptions& options, Session& session);
 
 // Uploads the first `bytes` of the file for the request. Tries each node at most once.
-Response<StoreInfo> restore_from_file(const CreateStore& request, raft::File& file,
-                                      std::uint64_t bytes, Endpoints& endpoints);
+Response<StoreInfo> restore_from_file(
+    const CreateStore& request, raft::File& file, std::uint64_t bytes, Endpoints& endpoints,
+    const std::function<void()>& on_progress = [] {});
 
 }  // namespace cairn::client

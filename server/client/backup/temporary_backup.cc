@@ -31,29 +31,31 @@ Response<TemporaryBackup> reopen_backup(const Descriptor& file, const Downloaded
 
 }  // namespace
 
-std::string check_temporary_space(std::uint64_t bytes) {
+server::Expected<> check_temporary_space(std::uint64_t bytes) {
     const Descriptor file = server::create_unnamed_file();
     struct statvfs space{};
     if (!file.is_open() || ::fstatvfs(file.get(), &space) != 0) {
-        return system_error(temporary_file_failure);
+        return system_failure(temporary_file_failure);
     }
     // Some file systems report no size at all.
     return space.f_blocks == 0 || space.f_bavail * space.f_frsize >= bytes
-               ? ""
-               : "this machine needs " + server::byte_size_text(bytes) +
-                     " for a temporary file, but has " +
-                     server::byte_size_text(space.f_bavail * space.f_frsize) +
-                     "; set TMPDIR to a larger disk";
+               ? server::Expected<>()
+               : server::Error::refused("this machine needs " + server::byte_size_text(bytes) +
+                                        " for a temporary file, but has " +
+                                        server::byte_size_text(space.f_bavail * space.f_frsize) +
+                                        "; set TMPDIR to a larger disk");
 }
 
-Response<TemporaryBackup> download_temporary_backup(const std::string& store, Session session) {
+Response<TemporaryBackup> download_temporary_backup(const std::string& store, Session session,
+                                                    const std::function<void()>& on_progress) {
     session.endpoints.client().choose_store(store);
     for (session.endpoints.begin();;) {
         const Descriptor file = server::create_unnamed_file();
         if (!file.is_open()) {
             return local_backup_failure(system_error(temporary_file_failure));
         }
-        Downloaded download = download_backup({{}, fsm::latest_version}, file.get(), session);
+        Downloaded download =
+            download_backup({{}, fsm::latest_version}, file.get(), session, on_progress);
         if (download.write_error != 0) {
             errno = download.write_error;
             return local_backup_failure(system_error(temporary_file_failure));

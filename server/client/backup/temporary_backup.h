@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -16,10 +17,11 @@ struct TemporaryBackup {
     std::uint64_t file_bytes = 0;
 };
 
-// Returns what keeps this machine from holding a temporary file of this size, or an empty string.
-std::string check_temporary_space(std::uint64_t bytes);
+// Fails if this machine can't hold a temporary file of this size.
+server::Expected<> check_temporary_space(std::uint64_t bytes);
 
 // Tries other nodes until the timeout.
-Response<TemporaryBackup> download_temporary_backup(const std::string& store, Session session);
+Response<TemporaryBackup> download_temporary_backup(const std::string& store, Session session,
+                                                    const std::function<void()>& on_progress);
 
 }  // namespace cairn::client

@@ -4,6 +4,8 @@
 #include <cstdint>
 #include <filesystem>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "server/base/duration.h"
 #include "server/base/endpoint.h"
 #include "server/base/parse_result.h"
@@ -11,6 +13,7 @@
 #include "server/client/backup/follow_command.h"
 #include "server/client/commands/command.h"
 #include "server/settings/options.h"
+#include "server/tools/remote_backup.h"
 
 namespace cairn::client {
 namespace {
@@ -50,6 +53,17 @@ bool is_within(const std::string& remote, const std::string& directory) {
     };
     return !remote.empty() && remote.find(':') == std::string::npos &&
            !resolved(directory).empty() && resolved(remote).starts_with(resolved(directory));
+}
+
+// A path that was meant for a remote would get an unencrypted copy on this machine.
+void refuse_remote_name(const std::string& label, const std::string& path, const std::string& name,
+                        const std::string& advice) {
+    if (!name.empty() && name != "." && name != ".." && server::has_rclone_remote(name)) {
+        throw CLI::ValidationError(
+            label, server::printable(fmt::format("{} is a local path, but rclone has the remote "
+                                                 "{}:. {}, or write ./{} for the local path",
+                                                 path, name, advice, path)));
+    }
 }
 
 class BackupCommand final : public ClusterCommand {
@@ -125,6 +139,16 @@ class BackupCommand final : public ClusterCommand {
         }
         if (is_within(directory_.copy_to, options_.output)) {
             throw CLI::ValidationError("--copy-to must be outside of the directory");
+        }
+        if (const std::string& path = directory_.copy_to; !server::is_remote_path(path)) {
+            const std::string name = path.substr(0, path.find('/'));
+            refuse_remote_name(
+                "--copy-to", path, name,
+                "Write " + name + ":" + path.substr(std::min(name.size() + 1, path.size())));
+        }
+        if (const std::string& path = options_.output; server::is_remote_path(path)) {
+            refuse_remote_name("FILE", server::shown_remote(path),
+                               path.substr(0, path.find_first_of(":,")), "Pass it to --copy-to");
         }
         directory_.directory = options_.output;
     }

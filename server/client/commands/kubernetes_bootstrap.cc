@@ -37,7 +37,7 @@ class ChartCreateStep final : public BootstrapStep {
         }
         return create_cluster(session, [this] {
             const server::RemoteBackup bucket(remote_, std::chrono::minutes(2));
-            return objection_to_creation(bucket.state(), bucket.error());
+            return objection_to_creation(bucket.state(), bucket.status().error().text);
         });
     }
 
@@ -54,6 +54,8 @@ class ChartRestoreStep final : public BootstrapStep {
         add_details(app, "--endpoint must list all pods, in the order of their numbers.\n\n");
         add_option(app, "REMOTE", "", options_.file, server::parse_path, "The backup").required();
         add_option(app, "--to", "TIME", moment_, any_text, "Time to restore [default the newest]");
+        server::add_list(app, "--skip-store", "NAME", options_.skipped_stores, any_text,
+                         "Leave out this store");
         add_option(app, "--data-dir", "DIR", options_.data_dir, server::parse_path,
                    "Data directory of this node")
             .required();
@@ -89,8 +91,8 @@ class ChartRestoreStep final : public BootstrapStep {
         RestoreEvidence evidence;
         evidence.request = {options_.file + " " + moment_, installation_};
         evidence.created_cluster_id = fmt::format("{:016x}", server::cluster_id_of(initial_));
-        if (const std::string error = read_volume(evidence); !error.empty()) {
-            complain(error);
+        if (const server::Expected<> read = read_volume(evidence); !read) {
+            complain(read.error().text);
             return exit_refused;
         }
         const Action action = wait_for_decision(session, evidence);
@@ -103,21 +105,22 @@ class ChartRestoreStep final : public BootstrapStep {
         return action == Action::restore ? restore() : exit_done;
     }
 
-    std::string read_volume(RestoreEvidence& evidence) const {
+    server::Expected<> read_volume(RestoreEvidence& evidence) const {
         std::ifstream file(options_.data_dir + "/" + record_name);
         if (RestoreRequest request;
             std::getline(file, request.source) && std::getline(file, request.installation)) {
             evidence.recorded = request;
         }
         std::optional<raft::Identity> identity;
-        std::string error =
+        const std::string error =
             raft::read_identity(raft::posix_file_system(), options_.data_dir, identity);
         evidence.own_cluster_id = identity ? fmt::format("{:016x}", identity->cluster_id) : "";
-        // This removes the files of an interrupted restore, and fails for any other damage.
-        const bool is_usable =
-            error.empty() ||
-            server::open_restore_target(raft::posix_file_system(), options_.data_dir, error);
-        return is_usable ? "" : error;
+        if (!error.empty()) {
+            // This removes the files of an interrupted restore, and fails for any other damage.
+            RAFT_RETURN_IF_FAILED(
+                server::open_restore_target(raft::posix_file_system(), options_.data_dir));
+        }
+        return {};
     }
 
     bool record(const RestoreRequest& request) const {
@@ -165,8 +168,8 @@ class ChartRestoreStep final : public BootstrapStep {
             return exit_done;
         }
         complain(
-            "nothing was restored; check bucket.existingSecret, bucket.remote and restore.to, or "
-            "set restore.enabled=false");
+            "nothing was restored; check bucket.existingSecret, bucket.remote, restore.to and "
+            "restore.skipStores, or set restore.enabled=false");
         return exit_refused;
     }
 

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include <CLI/CLI.hpp>
+#include <spdlog/fmt/fmt.h>
 
 #include "fsm/catalog.h"
 #include "server/base/clock.h"
@@ -15,6 +16,7 @@
 #include "server/client/commands/offline_command.h"
 #include "server/settings/operand_list.h"
 #include "server/settings/options.h"
+#include "server/settings/settings_file.h"
 #include "server/tools/restore_source.h"
 #include "server/tools/tools.h"
 
@@ -35,6 +37,14 @@ server::ParseResult<server::Moment> parse_restored_moment(const std::string& tex
     }
     moment->ago_ns.reset();  // it counts from this machine's clock, not from the cluster's
     return server::ParseResult<server::Moment>(*moment);
+}
+
+server::ParseResult<std::string> parse_skipped_store(const std::string& text) {
+    if (!fsm::is_store_name(text) || text == fsm::default_store_name) {
+        return server::parse_error(server::in_quotes(text) +
+                                   " is not the name of a store other than default");
+    }
+    return text;
 }
 
 server::ParseResult<std::string> parse_converted_store(const std::string& text) {
@@ -85,6 +95,11 @@ class VerifyCommand final : public OfflineCommand<server::VerifyOptions> {
                    "Backup file, directory with one store or all, or snapshot of etcd,\n"
                    "to check instead of the data directory; - is standard input, and\n"
                    "REMOTE:PATH is read with rclone");
+        app.add_flag("--quick", options_.is_quick,
+                     "For a directory: check only the files that a restore of the newest\n"
+                     "moment reads");
+        add_option(app, "--to", "MOMENT", options_.to, parse_restored_moment,
+                   "Like --quick, for this moment of cairn restore");
         app.add_flag("--json", options_.json, "Print JSON");
     }
 
@@ -153,18 +168,23 @@ class RestoreCommand final : public OfflineCommand<server::RestoreOptions> {
         add_data_dir(app, options_.data_dir);
         app.footer(
             "The data directory must have no node's data. If interrupted, run it again.\n"
-            "Restore one node, and let the others --join it. Or restore the same file with the\n"
-            "same --initial-cluster and --keep-tokens on each node before you start any.\n"
+            "Restore one node with --config, and run this command with --join on the others.\n"
+            "Or restore the same file with the same --initial-cluster and --keep-tokens on each\n"
+            "node before you start any.\n"
             "Exit status: 0 done, 1 the backup is corrupt or has a hole, 2 not done.");
         add_option(app, "FILE", "", options_.file, server::parse_path,
                    "Backup file, directory with one store or all, or snapshot of etcd;\n"
-                   "- is standard input, and REMOTE:PATH is read with rclone")
-            .required();
+                   "- is standard input, and REMOTE:PATH is read with rclone");
+        add_option(app, "--config", "FILE", config_, server::parse_path,
+                   "The node's settings file. It gives the data directory, the id and\n"
+                   "the address, and the node then starts with it unchanged");
         add_option(
             app, "--to", "MOMENT", options_.to, parse_restored_moment,
             "For a directory: an index, a time such as 14:05 or\n"
             "'2026-12-26 14:05', or a duration ago such as 10m. A backup of\nall stores takes "
             "no index\n[default the newest]");
+        server::add_list(app, "--skip-store", "NAME", options_.skipped_stores, parse_skipped_store,
+                         "Leave this store out of a backup of all stores; can be repeated");
         add_option(app, "--prefix", "TEXT", options_.prefix, server::parse_key_prefix,
                    "For a snapshot of etcd: only the keys that start with this, and\ntheir leases");
         add_option(app, "--id", "ID", options_.id, server::parse_node_id,
@@ -177,16 +197,54 @@ class RestoreCommand final : public OfflineCommand<server::RestoreOptions> {
                    server::parse_initial_cluster,
                    "Ids and Raft addresses of all nodes of the new cluster,\n"
                    "1=HOST:PORT,2=HOST:PORT,…")
-            .excludes(&raft);
+            .excludes(&raft)
+            ->excludes("--config");
         app.add_flag("--keep-tokens", options_.keep_tokens,
                      "Keep the access tokens, users and roles of the backup. Without this,\n"
                      "clients need no credentials until you create the first token");
+        add_option(app, "--join", "URL", options_.join, server::parse_endpoint,
+                   "In place of FILE: the node's next start joins the restored node at\n"
+                   "this URL under its old id, and never creates a cluster")
+            .excludes("FILE", "--to", "--skip-store", "--prefix", "--initial-cluster",
+                      "--keep-tokens");
     }
 
     int execute() override { return server::run_restore(options_); }
 
  private:
-    void check(const CLI::App& /*app*/) override {
+    // Flags override the file, as they do for the node.
+    void read_config(const CLI::App& app) {
+        const std::string source = "config file " + server::in_quotes(config_, 1000);
+        server::ServeOptions node;
+        CLI::App serve;
+        server::add_serve_options(serve, node);
+        for (const auto& [name, texts, place] :
+             server::parse_or_throw(source, server::read_settings_file, config_)) {
+            if (CLI::Option* const option = serve.get_option_no_throw("--" + name)) {
+                server::set_option(*option, texts, fmt::format("{}: {}: {}", source, place, name));
+            }
+        }
+        options_.data_dir = app.count("--data-dir") > 0 ? options_.data_dir : node.data_dir;
+        options_.id = app.count("--id") > 0 ? options_.id : node.id;
+        server::Address own = node.own_raft();
+        for (const server::InitialMember& member : node.founders()) {
+            if (member.id != options_.id && node.initial_cluster) {
+                options_.rejoining.push_back(member.id);
+            } else if (!node.advertise_raft) {
+                own = member.raft;
+            }
+        }
+        raft_ = app.count("--raft") > 0 ? raft_ : own;
+        options_.readmits_members = true;
+    }
+
+    void check(const CLI::App& app) override {
+        if (options_.file.empty() && !options_.join) {
+            throw CLI::ValidationError("FILE is required; see cairn restore --help");
+        }
+        if (!config_.empty()) {
+            read_config(app);
+        }
         if (options_.founders.empty()) {
             options_.founders = {{options_.id, raft_}};
         } else if (!server::has_member(options_.founders, options_.id)) {
@@ -196,6 +254,7 @@ class RestoreCommand final : public OfflineCommand<server::RestoreOptions> {
     }
 
     server::Address raft_ = server::ServeOptions().raft;
+    std::string config_;
 };
 
 class ConvertCommand final : public OfflineCommand<server::ConvertOptions> {

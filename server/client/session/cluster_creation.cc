@@ -20,9 +20,13 @@ Asked send_to_node(Session& session, const server::Endpoint& node, const char* m
     return {std::move(reply), std::move(verdict), node};
 }
 
-// Whether the only obstacle of a waiting node is that it can't reach this one. Nodes of all
-// releases list their obstacles in this form (lifecycle.cc); any other text counts as an obstacle.
-bool misses_only_node(const std::string& detail, std::uint64_t id) {
+// Whether the only obstacle of a waiting node is that it can't reach this one.
+bool misses_only_node(const Json& response, std::uint64_t id) {
+    if (response.contains("awaited_nodes")) {
+        return response["awaited_nodes"] == Json::array({id});
+    }
+    // Releases before cluster version 23 lack that field, and list their obstacles in this form.
+    const std::string detail = string_of(response, "detail");
     return detail.starts_with(fmt::format("Node {} at ", id)) &&
            detail.find(". Node ") == std::string::npos &&
            detail.find("--join") == std::string::npos;
@@ -48,7 +52,7 @@ void add_to_survey(const Asked& asked, std::uint64_t stopped_id, NodeSurvey& sur
         survey.cluster_id = string_of(json, "cluster_id");
     } else if (!is_waiting) {
         survey.undecided.push_back(asked);
-    } else if (state != "empty" && !misses_only_node(string_of(json, "detail"), stopped_id)) {
+    } else if (state != "empty" && !misses_only_node(json, stopped_id)) {
         survey.obstacle = asked.endpoint.text() + " can't create the cluster. " +
                           server::printable(string_of(json, "detail"));
     } else if (!survey.creator && !initial_members.empty()) {

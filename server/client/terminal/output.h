@@ -39,6 +39,10 @@ void complain(const std::string& reason);
 // "`what`: " and the text of errno.
 std::string system_error(const std::string& what);
 
+inline server::Error system_failure(const std::string& what) {
+    return server::Error::unavailable(system_error(what));
+}
+
 // False, with errno, if it failed.
 bool write_whole(int descriptor, std::string_view bytes);
 

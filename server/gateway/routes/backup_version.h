@@ -8,10 +8,11 @@
 
 namespace cairn::server {
 
-// Recognizes a cairn command from before Cairn-Max-Version. All those releases send a timeout and
-// no User-Agent.
+// Recognizes a cairn command from before Cairn-Max-Version. All those releases send no User-Agent.
+// They send a timeout with their downloads, but none with the POST of a restore.
 inline bool is_old_command_line(const ApiRequest& request) {
-    return request.parameters.timeout_ms != 0 && request.http.header("User-Agent").empty() &&
+    return (request.parameters.timeout_ms != 0 || request.http.method == "POST") &&
+           request.http.header("User-Agent").empty() &&
            request.http.header("Cairn-Max-Version").empty();
 }
 

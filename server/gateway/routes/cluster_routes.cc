@@ -64,6 +64,7 @@ Awaitable<HttpResponse> get_cluster(ApiRequest& request) {
                        std::ranges::any_of(status->members, [&](const MemberStatus& member) {
                            return member.id != status->node && !member.etcd_url.empty();
                        });
+    json["client_settings"] = nlohmann::ordered_json::parse(request.options.client_settings);
     if (!request.options.cluster_name.empty()) {
         json["cluster_name"] = request.options.cluster_name;
     }

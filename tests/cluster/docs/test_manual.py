@@ -144,7 +144,7 @@ def restore_scheduled_backup(lab):
     before = voters(lab)
     lab.follow("backup.md#Restore a backup")
     assert voters(lab) == before and lab.reader.run("cairn get last") == "just before the restore"
-    lab.run("10.0.0.1", "systemctl restart cairn")  # its new settings must suit its data
+    lab.run("10.0.0.1", "systemctl restart cairn")  # its settings must suit its data
     write_and_wait_for_backup(lab, "after the restore")
 
 
@@ -160,6 +160,7 @@ def test_from_the_package_to_a_restore(directory):
         schedule_backups(lab)
         replace_lost_server(lab)
         renew_certificates(lab)
+        lab.follow("upgrade.md", slice(2, 3))
         restore_scheduled_backup(lab)
 
 
@@ -214,9 +215,9 @@ def test_maintenance_and_recovery(directory):
             lab.follow(place)
         assert "standard input: intact" in lab.reader.run("cairn backup - | cairn verify -")
         lab.reader.run("if cairn get sessions/1 --token-file web.token; then false; fi")
-        lab.follow("upgrade.md", slice(2))
+        lab.follow("upgrade.md", slice(2))  # the next block is for the backup's machine
         lab.follow("configuration.md#Restart the nodes")
-        lab.follow("upgrade.md", slice(2, None))
+        lab.follow("upgrade.md", slice(3, None))
         lab.reader.run("cairn set before rotation")
         lab.run("10.0.0.1", "cd /var/log/cairn && mv audit.log rotated && grep before rotated && "
                             "sed '1,/postrotate/d; /endscript/,$d' /etc/logrotate.d/cairn | sh -e")

@@ -137,3 +137,17 @@ def restored_counts(cluster, path, *options):
         result = cairn(cluster, "restore", path, "--data-dir", data, *options, status=None)
     counts = {name: int(count) for name, count in re.findall(r"(?m)^store (\S+): (\d+) value", result.stdout)}
     return counts if result.returncode == 0 else None
+
+
+def write_checkpoint(path, later_s, stopped):
+    """Repeats the newest checkpoint for a later time, up to which all stores but the `stopped` ones were idle."""
+    newest = max(path.glob("checkpoints/*"), key=lambda file: int(file.stem))
+    marks = [line.split() for line in newest.read_text().splitlines()[1:]]
+    lines = "".join(f"{name} {generation} {index} {int(time_ns) + (0 if name in stopped else later_s * 10**9)}\n"
+                    for name, generation, index, time_ns in marks)
+    crc = 0xFFFFFFFF
+    for byte in lines.encode():
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ (0x82F63B78 if crc & 1 else 0)
+    newest.with_stem(str(int(newest.stem) + later_s * 1000)).write_text(f"{crc ^ 0xFFFFFFFF:08x}\n{lines}")

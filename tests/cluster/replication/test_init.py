@@ -1,11 +1,13 @@
 """`cairn init`, and nodes that wait for it."""
 import contextlib
 import http.client
+import json
 import pathlib
 import signal
 import ssl
 import subprocess
 import time
+import urllib.request
 
 import cluster as harness
 from program import run
@@ -35,6 +37,7 @@ def test_init_creates_the_cluster_once_all_nodes_respond(make_cluster):
     for node in (first, second):
         node.start()
     wait_for_refusal(first, "run cairn init. Node 3")
+    assert json.load(urllib.request.urlopen(f"http://{first.host}:{first.http_port}/v1/cluster/init"))["awaited_nodes"] == [3]
     assert "nothing was changed" in init([first, second], "--timeout", "500ms", status=5)
     third.start()
     assert "created the cluster" in init([second])

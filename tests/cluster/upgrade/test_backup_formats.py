@@ -65,10 +65,10 @@ def test_the_oldest_format_keeps_the_name_of_its_store(make_cluster, directory):
     assert version == 14 and "store red" in cairn(cluster, "verify", file).stdout
     replace = ("store", "restore", "blue", "--replace", "--from")
     assert "only the store red" in cairn(cluster, *replace, "blue", file, status=1).stderr
-    # An old command line can't read the name, so the node checks it.
+    # An old command line can't read the name, so the node checks it. It sends no timeout with this request.
     for name, status in (("blue", 400), ("red", 200), ("copy", 201)):
         request = {"name": name, "upload": stores.upload(client, body), "replace": True}
-        expect(client.request("POST", f"/v1/stores{OLD_COMMAND_LINE}", request), status)
+        expect(client.request("POST", "/v1/stores", request), status)
     assert blue.contents() == {"name": "blue"}
     assert "warning" not in cairn(cluster, *replace, "red", file).stderr and blue.contents() == {"name": "red"}
     assert "couldn't check" in cairn(cluster, *replace, "blue", recorded("14", "store-backup")).stderr

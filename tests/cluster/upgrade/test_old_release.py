@@ -2,6 +2,7 @@
 import os
 import pathlib
 import random
+import re
 import subprocess
 import unittest
 
@@ -11,7 +12,7 @@ import kube_cluster
 import kube_release
 import stores
 from backups import files_in, span
-from cluster_backups import cairn, environment_of, following, new_store, restore, wait_saved
+from cluster_backups import cairn, environment_of, following, new_store, restore, try_restore, wait_saved
 from old_release import cluster_version_of
 from recordings import VERSIONS, values_of
 from sample_users import add_samples, check_samples, connect, restore_nodes
@@ -258,6 +259,54 @@ def test_an_old_client_never_saves_a_protected_cluster_as_an_open_one(make_clust
         target = pathlib.Path(directory, f"{source.name}-data")
         refused = cairn(cluster, "restore", source, "--data-dir", target, "--keep-tokens", program=old, status=None)
         assert refused.returncode and not any(target.glob("*")), refused
+
+
+@harness.with_old_release
+def test_a_restore_names_the_store_that_an_old_backup_cannot_follow(make_cluster, directory):
+    if cluster_version_of(old := old_program(18)) >= 22:
+        raise unittest.SkipTest("the old release can back up users")
+    cluster, path = make_cluster(1, etcd=True).require_tokens(), pathlib.Path(directory, "all")
+    red = new_store(cluster, "red").with_token()
+    new_store(cluster, "blue")
+    with following(cluster, path, "--all-stores", program=old):
+        wait_saved(cluster)
+        with connect(cluster.nodes[0], red.token) as client:
+            client.call("auth/role/add", name="app")
+        red.write("lost", "1")
+        eventually(lambda: "store red: stale" in cairn(cluster, "verify", path, "--quick").stdout, "the backup lags")
+    result = try_restore(cluster, path)
+    assert "store red: 1 value" in result.stdout and re.findall(r"store (\w+) is stale", result.stderr) == ["red"]
+
+
+@harness.with_old_release
+def test_an_old_backup_expires_the_files_of_a_new_one(make_cluster, directory):
+    old, cluster, path = old_program(18), make_cluster(1), pathlib.Path(directory, "all")
+
+    def write():
+        return red.write("a", "1") and Store(cluster, "default").write("a", "1")
+
+    with following(cluster, path, "--all-stores"):
+        wait_saved(cluster)
+        red, gone = new_store(cluster, "red"), new_store(cluster, "gone")
+        gone.client().put("brief", "", ttl="6s")
+        eventually(lambda: write() and gone.client().get("brief").status == 404, "the stores have a past")
+        gone.delete()
+    first = set(path.glob("stores/*/*/*.backup"))
+    with following(cluster, path, "--all-stores", "--keep", "2s", program=old):
+        eventually(lambda: write() and not any(file.exists() for file in first), "the first full backups expire", 60)
+    cairn(cluster, "verify", path)
+
+
+@harness.with_old_release
+def test_an_old_client_replaces_no_store_with_another(make_cluster, directory):
+    old, cluster, file = old_program(14), make_cluster(1), pathlib.Path(directory, "red.backup")
+    red, blue = new_store(cluster, "red"), new_store(cluster, "blue")
+    cairn(cluster, "backup", file, "--store", "red", program=old)
+    assert cairn(cluster, "store", "restore", "blue", file, "--replace", "--from", "blue", program=old, status=None).returncode
+    assert blue.contents() == {"name": "blue"}
+    red.write("later", "1")
+    cairn(cluster, "store", "restore", "red", file, "--replace", program=old)
+    assert red.contents() == {"name": "red"}
 
 
 @harness.with_old_release

@@ -65,7 +65,7 @@ TEST_CASE("backup: an unreadable object doesn't keep the next cluster from being
         CHECK(run.follow(4 * hour_ns) == "");
         CHECK(run.is_all_reported());
         CHECK(run.has_logged("archived or cut short"));
-        CHECK(run.restore().error == "");
+        CHECK_NOTHROW(run.restore());
     }
 }
 

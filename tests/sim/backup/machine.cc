@@ -15,24 +15,24 @@ std::optional<SimBackupDisk::Status> SimBackupDisk::status(const std::string& pa
     return Status{(*file)->size().value(), clock_.now_ns - written_ns};
 }
 
-std::string SimBackupDisk::publish(const std::string& path, std::string_view bytes) {
+server::Expected<> SimBackupDisk::publish(const std::string& path, std::string_view bytes) {
     before_change();
     if (!files_.sync_directory(server::folder_of_path(path)) ||
         !files_.exists(server::folder_of_path(path)).value()) {
-        return path + ": no such directory";
+        return server::Error::unavailable(path + ": no such directory");
     }
     files_.set_content(path, bytes);
     written_ns_[path] = clock_.now_ns;
     return {};
 }
 
-std::string SimBackupDisk::adopt(const std::string& from, const std::string& to) {
+server::Expected<> SimBackupDisk::adopt(const std::string& from, const std::string& to) {
     before_change();
     written_ns_[to] = clock_.now_ns;
-    return files_.rename(from, to) ? "" : from + ": no such file";
+    return server::with_path(from, files_.rename(from, to));
 }
 
-std::string SimBackupDisk::remove(const std::string& path) {
+server::Expected<> SimBackupDisk::remove(const std::string& path) {
     if (!path.ends_with(".tmp")) {  // a destructor removes those
         before_change();
     }
@@ -52,19 +52,20 @@ bool SimBucket::fails() {
     return clock_.now_ns < down_until_ns || random_.chance(failures_of_10000);
 }
 
-std::string SimBucket::list(server::FileSizes& files) {
-    files.clear();
+server::Expected<server::FileSizes> SimBucket::list(bool /*is_known_path*/) {
+    server::FileSizes files;
     if (fails()) {
-        return "the listing failed";
+        return server::Error::unavailable("the listing failed");
     }
     for (const auto& [name, object] : content_.objects) {
         files.emplace_hint(files.end(), name, object.bytes.size());
     }
-    return {};
+    return files;
 }
 
-std::string SimBucket::download(const server::FileSizes& files, const std::string& directory) {
-    std::string error;
+server::Expected<> SimBucket::download(const server::FileSizes& files,
+                                       const std::string& directory) {
+    server::Expected<> result;
     for (const auto& [name, bytes] : files) {
         if (!content_.objects.contains(name)) {
             continue;
@@ -73,19 +74,19 @@ std::string SimBucket::download(const server::FileSizes& files, const std::strin
         const Object& object = content_.objects.at(name);
         if (fails() || !may_read || object.is_cut ||
             clock_.now_ns - object.uploaded_ns > content_.archive_after_ns) {
-            error = "the download failed";
+            result = server::Error::unavailable("the download failed");
             continue;
         }
         const std::string path = fmt::format("{}/{}", directory, name);
         disk_.files().create_directories(server::folder_of_path(path)).value();
         disk_.files().set_content(path, object.bytes);
     }
-    return error;
+    return result;
 }
 
-std::string SimBucket::upload(const server::FileSizes& files, const std::string& directory,
-                              bool replaces) {
-    std::string error;
+server::Expected<> SimBucket::upload(const server::FileSizes& files, const std::string& directory,
+                                     bool replaces) {
+    server::Expected<> result;
     for (const auto& [name, bytes] : files) {
         const std::string path = fmt::format("{}/{}", directory, name);
         if (!disk_.status(path) || (!replaces && content_.objects.contains(name))) {
@@ -93,7 +94,7 @@ std::string SimBucket::upload(const server::FileSizes& files, const std::string&
         }
         Object object{disk_.files().content(path), clock_.now_ns};
         if (fails()) {
-            error = "the upload failed";
+            result = server::Error::unavailable("the upload failed");
             if (clock_.now_ns < down_until_ns || random_.chance(5000)) {
                 continue;
             }
@@ -101,13 +102,13 @@ std::string SimBucket::upload(const server::FileSizes& files, const std::string&
         }
         content_.objects[name] = std::move(object);
     }
-    return error;
+    return result;
 }
 
-std::string SimBucket::remove(const server::FileSizes& files) {
+server::Expected<> SimBucket::remove(const server::FileSizes& files) {
     for (const auto& [name, bytes] : files) {
         if (!may_delete || fails()) {
-            return "the deletion failed";
+            return server::Error::unavailable("the deletion failed");
         }
         content_.objects.erase(name);
     }

@@ -27,9 +27,9 @@ class SimBackupDisk final : public server::BackupDisk {
 
     raft::test::MemoryFileSystem& files() override { return files_; }
     std::optional<Status> status(const std::string& path) override;
-    std::string publish(const std::string& path, std::string_view bytes) override;
-    std::string adopt(const std::string& from, const std::string& to) override;
-    std::string remove(const std::string& path) override;
+    server::Expected<> publish(const std::string& path, std::string_view bytes) override;
+    server::Expected<> adopt(const std::string& from, const std::string& to) override;
+    server::Expected<> remove(const std::string& path) override;
     void remove_if_empty(const std::string& folder) override;
 
     // It may throw, to kill the service before a change.
@@ -64,14 +64,14 @@ class SimBucket final : public server::Remote {
         : content_(content), disk_(disk), clock_(clock), random_(random) {}
 
     void set_stop_token(std::stop_token /*stop*/) override {}
-    bool is_missing() const override { return false; }
     bool was_interrupted() const override { return false; }
-    std::string list(server::FileSizes& files) override;
-    std::string download(const server::FileSizes& files, const std::string& directory) override;
-    std::string upload(const server::FileSizes& files, const std::string& directory,
-                       bool replaces) override;
-    std::string remove(const server::FileSizes& files) override;
-    std::string remove_empty_folders(const std::string& /*parent*/) override { return {}; }
+    server::Expected<server::FileSizes> list(bool is_known_path) override;
+    server::Expected<> download(const server::FileSizes& files,
+                                const std::string& directory) override;
+    server::Expected<> upload(const server::FileSizes& files, const std::string& directory,
+                              bool replaces) override;
+    server::Expected<> remove(const server::FileSizes& files) override;
+    server::Expected<> remove_empty_folders(const std::string& /*parent*/) override { return {}; }
 
     bool may_read = true;
     bool may_delete = true;

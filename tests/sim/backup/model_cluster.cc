@@ -76,16 +76,13 @@ void ModelCluster::bootstrap() {
 }
 
 void ModelCluster::restore(server::RestoredCluster backup, bool records_ancestor) {
-    if (!backup.backup) {
-        throw Violation(backup.error);
-    }
     current_.clear();
     cluster_id_ = random_.next();
-    fsm::StateMachine& state = backup.backup->state;
+    fsm::StateMachine& state = backup.backup.state;
     fsm::StateEditor(state).remove_stores(
         [&](const fsm::StoreEntry& each) { return !backup.stores.contains(each.id); });
     if (records_ancestor) {
-        fsm::StateEditor(state).add_ancestor(backup.backup->meta.configuration.founding_id);
+        fsm::StateEditor(state).add_ancestor(backup.backup.meta.configuration.founding_id);
     }
     for (auto& [id, store] : backup.stores) {
         add(state.catalog()->find(id)->name, id, std::move(store.state), random_.next());

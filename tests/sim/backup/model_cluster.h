@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "server/backup/backup_reader.h"
 #include "tests/sim/backup/machine.h"
 
 namespace cairn::sim {

@@ -5,6 +5,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "server/backup/follower.h"
+#include "tests/sim/backup/restore_ways.h"
 #include "tests/sim/trace.h"
 
 namespace cairn::sim {
@@ -37,7 +38,8 @@ std::string BackupRun::follow(std::int64_t duration_ns, std::function<void()> ac
     };
     return server::run_follower(options,
                                 {disk, clock, *this, *this, *this, bucket, {}, no_progress})
-        .error;
+        .error()
+        .text;
 }
 
 // ---- the follower's dependencies
@@ -75,14 +77,14 @@ BackupRun::Changes BackupRun::read_changes(const fsm::Cursor& after) {
     return part ? Changes{{}, *part} : Changes{{BackupAttempt::Kind::gone, "no such index"}};
 }
 
-BackupAttempt BackupRun::download(const std::string& path, std::string& disk_error) {
+server::Expected<BackupAttempt> BackupRun::download(const std::string& path) {
     ModelCluster::Store* const store = reach_store();
     if (store == nullptr) {
-        return {BackupAttempt::Kind::unavailable, "no response"};
+        return BackupAttempt{BackupAttempt::Kind::unavailable, "no response"};
     }
-    disk_error = disk.remove(path);
-    disk_error += disk.publish(path, store->snapshot());
-    return {disk_error.empty() ? BackupAttempt::Kind::done : BackupAttempt::Kind::refused, ""};
+    RAFT_RETURN_IF_FAILED(disk.remove(path));
+    RAFT_RETURN_IF_FAILED(disk.publish(path, store->snapshot()));
+    return BackupAttempt();
 }
 
 BackupAttempt BackupRun::read_catalog(std::optional<fsm::Catalog>& catalog) {
@@ -116,8 +118,8 @@ std::optional<server::CopyResult> BackupRun::poll() {
 void BackupRun::finish(std::chrono::nanoseconds time, const std::stop_token& /*stop*/) {
     if (const Job job = std::exchange(job_, nullptr)) {
         const server::CopyResult result =
-            time.count() > 0 ? job({}) : server::CopyResult{"aborted"};
-        is_bucket_harmed_ = is_bucket_harmed_ && !result.error.empty();
+            time.count() > 0 ? job({}) : server::Error::unavailable("aborted");
+        is_bucket_harmed_ = is_bucket_harmed_ && !result;
         result_ = result;
     }
 }
@@ -220,32 +222,16 @@ bool BackupRun::is_all_reported() const {
     });
 }
 
-// It reads as `cairn restore REMOTE` does, on another machine.
-void BackupRun::read_bucket(const std::function<void(server::BackupReader&)>& read) {
-    SimBackupDisk other(clock);
-    SimBucket client(content, other, clock, Random(0));
-    server::FileSizes listing;
-    std::string error = client.list(listing);
-    server::RemoteFiles files(client, listing, "offsite:/", other.files(), "/cache");
-    server::BackupReader reader = server::BackupReader::for_restore(files);
-    error += reader.open("offsite:");
-    require(error.empty(), error);
-    read(reader);
-    require(files.failure().empty(), files.failure());
-}
-
 server::RestoredCluster BackupRun::restore() {
-    server::RestoredCluster restored;
-    read_bucket([&](server::BackupReader& reader) { restored = reader.read_cluster({}); });
-    return restored;
+    RemoteView view(content, clock);
+    auto restored = server::BackupReader(view.open()).read_cluster({});
+    require(restored.has_value(), restored.error().text);
+    return *std::move(restored);
 }
 
 void BackupRun::check_newest() {
     server::RestoredCluster restored = restore();
-    if (!restored.backup) {
-        throw Violation(restored.error);
-    }
-    restored.stores.emplace(fsm::default_store_id, *std::move(restored.backup));
+    restored.stores.emplace(fsm::default_store_id, std::move(restored.backup));
     std::map<std::uint64_t, fsm::Index> indexes;
     for (const auto& [group, backup] : restored.stores) {
         const ModelCluster::Store& store =
@@ -275,6 +261,7 @@ void BackupRun::check() {
         return;
     }
     check_newest();
+    compare_ways_to_restore(content, cluster, clock, Random(random_.next()));
     for (const auto& [id, period] : reported_) {
         const ModelCluster::Store& store = cluster.with_founding_id(id);
         // A first full backup is a little later than its request.
@@ -285,13 +272,11 @@ void BackupRun::check() {
         }
         const std::int64_t utc_ns = random_.pick<std::int64_t>(
             {first_ns, period.last_ns, random_.between(first_ns, period.last_ns)});
-        read_bucket([&](server::BackupReader& reader) {
-            const server::ReadBackup read =
-                reader.read_store(store.name, server::Moment{.utc_ns = utc_ns});
-            require(read.backup &&
-                        digest_of_values(read.backup->state) == store.entry_at(utc_ns).digest,
-                    "can't restore ", store.name, " to ", utc_ns, ". ", read.error);
-        });
+        RemoteView view(content, clock);
+        const auto read = server::BackupReader(view.open())
+                              .read_store(store.name, server::Moment{.utc_ns = utc_ns});
+        require(read && digest_of_values(read->state) == store.entry_at(utc_ns).digest,
+                "can't restore ", store.name, " to ", utc_ns, ". ", read.error().text);
         ++checked_moments;
     }
 }

@@ -59,7 +59,7 @@ class BackupRun final : server::BackupSource, server::CopyRunner, server::Backup
     std::chrono::milliseconds timeout() const override { return std::chrono::seconds(10); }
     server::BackupAttempt list_stores(server::ListedPositions& positions) override;
     Changes read_changes(const fsm::Cursor& after) override;
-    server::BackupAttempt download(const std::string& path, std::string& disk_error) override;
+    server::Expected<server::BackupAttempt> download(const std::string& path) override;
     server::BackupAttempt read_catalog(std::optional<fsm::Catalog>& catalog) override;
     std::string confirm(const server::SavedTimes& saved) override;
     std::stop_token stop() const override { return stop_.get_token(); }
@@ -79,7 +79,6 @@ class BackupRun final : server::BackupSource, server::CopyRunner, server::Backup
     void change_cluster();
     void inject_fault();
     void harm_disk();
-    void read_bucket(const std::function<void(server::BackupReader&)>& read);
     void check_newest();
 
     Random random_;

@@ -35,9 +35,8 @@ InitialCluster founders_of(std::string_view text) {
 const std::string three = "1=10.0.0.1:70,2=10.0.0.2:70,3=10.0.0.3:70";
 
 std::string restore(MemoryFileSystem& files, raft::NodeId id) {
-    std::string error;
-    std::optional<LoadedSnapshot> backup = read_backup(files, sample_snapshot(5, 4), error);
-    REQUIRE_MESSAGE(backup.has_value(), error);
+    Expected<LoadedSnapshot> backup = read_backup(files, sample_snapshot(5, 4));
+    REQUIRE_MESSAGE(backup.has_value(), backup.error().text);
     return restore_backup(files, target, *std::move(backup), id, founders_of(three), numbers,
                           small_wal_options());
 }
@@ -50,15 +49,12 @@ TEST_CASE("restore: any flipped bit and any cut of a backup is found") {
         for (std::uint64_t bit = byte % 3; bit < 8; bit += 3) {
             const auto files = data.files->clone();
             files->flip_bit(path, byte * 8 + bit);
-            std::string error;
-            REQUIRE_FALSE(read_backup(*files, path, error).has_value());
-            REQUIRE(error.find(path) != std::string::npos);
+            REQUIRE(read_backup(*files, path).error().text.find(path) != std::string::npos);
         }
         if (byte % 13 == 0) {
             const auto files = data.files->clone();
             files->truncate(path, byte);
-            std::string error;
-            REQUIRE_FALSE(read_backup(*files, path, error).has_value());
+            REQUIRE_FALSE(read_backup(*files, path).has_value());
         }
     }
 }

@@ -52,6 +52,9 @@ topologySpreadConstraints:
     {{- with .Values.restore.to }}
     - --to={{ . }}
     {{- end }}
+    {{- range .Values.restore.skipStores }}
+    - --skip-store={{ . }}
+    {{- end }}
     - --data-dir=$(CAIRN_DATA_DIR)
     - --id=$(CAIRN_ID)
     - --raft=$(CAIRN_ADVERTISE_RAFT)

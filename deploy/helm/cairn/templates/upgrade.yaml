@@ -6,7 +6,7 @@
 {{- /* With this, the last pod tells what it has restored from what an earlier installation has left on its volume. */}}
 {{- $installation := "" }}
 {{- if .Values.restore.enabled }}
-  {{- $restore = list .Values.bucket.remote (.Values.restore.to | default "") | toJson | sha256sum }}
+  {{- $restore = concat (list .Values.bucket.remote (.Values.restore.to | default "")) (.Values.restore.skipStores | default list) | toJson | sha256sum }}
   {{- $applied := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-applied") }}
   {{- if eq (dig "data" "pods" "" $applied) (include "cairn.podEndpoints" .) }}
     {{- $installation = $applied.data.installation }}

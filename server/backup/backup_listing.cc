@@ -1,0 +1,273 @@
+#include "server/backup/backup_listing.h"
+
+#include <algorithm>
+#include <ranges>
+#include <utility>
+
+#include <spdlog/fmt/fmt.h>
+
+#include "server/base/moment.h"
+#include "server/base/printable.h"
+
+namespace cairn::server {
+
+Expected<> BackupListing::open(const std::string& path, std::set<std::string> skipped) {
+    constexpr std::ptrdiff_t checkpoints_max = 10'000;  // more than are written in an hour
+    path_ = path;
+    skipped_ = std::move(skipped);
+    if (const auto names = files_->list(path); !names) {
+        return Error::at(in_quotes(path, 1000), names.error());
+    }
+    // The checkpoints are listed first, because a running backup writes them last.
+    std::vector<std::uint64_t> checkpoints = list_checkpoints(*files_, path);
+    checkpoints.erase(checkpoints.begin(),
+                      checkpoints.end() - std::min(std::ssize(checkpoints), checkpoints_max));
+    unread_checkpoints_ = checkpoints;
+    has_all_stores_ = is_cluster_backup(*files_, path);
+    for (const std::string& name :
+         has_all_stores_ ? list_saved_stores(*files_, path) : std::vector<std::string>(1)) {
+        const std::string store_path = has_all_stores_ ? store_backup_path(path, name) : path;
+        for (const std::uint64_t number : list_generations(*files_, store_path)) {
+            BackupDirectory directory(*files_, generation_path(store_path, number));
+            RAFT_RETURN_IF_FAILED(directory.list());
+            stores_[name].emplace(number, std::move(directory));
+        }
+    }
+    if (stores_.empty() && !has_all_stores_) {
+        return Error::invalid(in_quotes(path, 1000) +
+                              ": the directory has no files of cairn backup --follow");
+    }
+    leave_out_forks();
+    choose_checkpoint(checkpoints);
+    find_end();
+    return {};
+}
+
+Expected<> BackupListing::inspect(const std::vector<StoreFile>& files) {
+    if (remote_ != nullptr) {
+        std::vector<std::string> paths;
+        paths.reserve(files.size());
+        for (const StoreFile& each : files) {
+            paths.push_back(stores_.at(each.store).at(each.generation).path_of(each.file));
+        }
+        remote_->fetch(paths);
+        RAFT_RETURN_IF_FAILED(remote_->status());
+    }
+    // The newest come first, because a running backup soon merges them.
+    for (const StoreFile& each : files | std::views::reverse) {
+        stores_.at(each.store).at(each.generation).inspect(each.file);
+    }
+    return {};
+}
+
+const BackupDirectory* BackupListing::find(const std::string& store,
+                                           std::uint64_t generation) const {
+    const auto found = stores_.find(store);
+    return found != stores_.end() && found->second.contains(generation)
+               ? &found->second.at(generation)
+               : nullptr;
+}
+
+bool BackupListing::reaches(const std::string& store, const StoreMark& mark) const {
+    const BackupDirectory* const generation = find(store, mark.generation);
+    return generation != nullptr && generation->has_index(mark.index);
+}
+
+// Reads the newest `count` of those that are unread. Every checkpoint counts, so that a later one
+// whose files are missing takes no moment away.
+void BackupListing::read_checkpoints(std::size_t count) {
+    std::vector<std::uint64_t> numbers;
+    std::vector<std::string> paths;
+    for (; numbers.size() < count && has_unread_checkpoints(); unread_checkpoints_.pop_back()) {
+        numbers.push_back(unread_checkpoints_.back());
+        paths.push_back(checkpoint_path(path_, numbers.back()));
+    }
+    if (remote_ != nullptr) {
+        remote_->fetch(paths);
+    }
+    for (const std::uint64_t number : numbers) {
+        const std::string path = checkpoint_path(path_, number);
+        const std::optional<Checkpoint> read = read_checkpoint(*files_, path);
+        if (!read && files_->exists(path) == raft::IoResult<bool>(true)) {
+            unreadable_checkpoints_.insert(number);
+        }
+        for (const auto& [name, mark] : read.value_or(Checkpoint())) {
+            if (find(name, mark.generation) == nullptr) {
+                continue;
+            }
+            BackupDirectory& generation = stores_.at(name).at(mark.generation);
+            generation.extend({{mark.index}, mark.time_ns});
+            if (name == saved_default_store) {
+                // The number is the time on the backup's machine, so one wrong clock does no harm.
+                const auto written_ms = static_cast<std::int64_t>(
+                    std::min<std::uint64_t>(number, INT64_MAX / ns_per_ms));
+                std::int64_t& seen_ns = clusters_[generation.founding_id()].last_seen_ns;
+                seen_ns = std::max(seen_ns, std::min(mark.time_ns, written_ms * ns_per_ms));
+            }
+        }
+    }
+}
+
+void BackupListing::leave_out_forks() {
+    if (!stores_.contains(saved_default_store)) {
+        return;
+    }
+    Generations& defaults = stores_.at(saved_default_store);
+    for (const auto& [number, generation] : defaults) {
+        SavedCluster& cluster = clusters_[generation.founding_id()];
+        const bool is_another =
+            current_cluster_ != 0 && current_cluster_ != generation.founding_id();
+        if (is_another) {
+            read_older_checkpoints();
+        }
+        cluster.is_fork =
+            is_another &&
+            std::cmp_greater(clusters_.at(current_cluster_).last_seen_ns / ns_per_ms, number);
+        if (!cluster.is_fork) {
+            current_cluster_ = generation.founding_id();
+            current_generation_ = number;
+            continue;
+        }
+        cluster.cluster_id = generation.read_cluster_id();
+        fork_generations_.insert(number);
+        warnings_.push_back(
+            fmt::format("cluster {:016x} is ignored, because its backup began while the original "
+                        "cluster was still running; to restore it, copy the backup, and remove the "
+                        "default store's generations before {}",
+                        cluster.cluster_id, generation.path()));
+    }
+    std::erase_if(defaults,
+                  [this](const auto& each) { return fork_generations_.contains(each.first); });
+}
+
+bool BackupListing::is_ignored(const std::string& store, std::uint64_t generation,
+                               std::vector<StoreFile>& unread) const {
+    const auto request_header = [&](const std::string& name, std::uint64_t number) {
+        const BackupDirectory& directory = stores_.at(name).at(number);
+        if (!directory.bases().empty() && !directory.is_inspected(directory.bases().back())) {
+            unread.push_back({name, number, directory.bases().back()});
+        }
+    };
+    if (current_cluster_ == 0 || store == saved_default_store ||
+        (!has_forks() && generation <= current_generation_)) {
+        return false;
+    }
+    const std::uint64_t id = stores_.at(store).at(generation).origin().cluster_id;
+    if (id == 0) {
+        request_header(store, generation);
+        return false;
+    }
+    std::vector<std::uint64_t> unknown;
+    for (const auto& [number, kept] : stores_.at(saved_default_store)) {
+        if (kept.origin().cluster_id == id) {
+            return false;
+        }
+        if (kept.origin().cluster_id == 0) {
+            unknown.push_back(number);
+        }
+    }
+    for (const std::uint64_t number : unknown) {
+        request_header(saved_default_store, number);
+    }
+    const auto is_its_fork = [id](const auto& each) {
+        return each.second.is_fork && each.second.cluster_id == id;
+    };
+    // The default store of an earlier generation may have expired.
+    return std::ranges::any_of(clusters_, is_its_fork) ||
+           (unknown.empty() && generation > current_generation_);
+}
+
+void BackupListing::read_clusters() {
+    read_older_checkpoints();
+    for (auto& [name, generations] : stores_) {
+        for (auto& [number, generation] : generations) {
+            while (!generation.bases().empty() && !generation.inspect(generation.bases().back())) {
+            }
+            if (name == saved_default_store) {
+                clusters_[generation.founding_id()].cluster_id = generation.origin().cluster_id;
+            }
+        }
+    }
+    std::vector<StoreFile> none;
+    for (auto& [name, generations] : stores_) {
+        std::erase_if(generations, [&, &store = name](const auto& each) {
+            return is_ignored(store, each.first, none);
+        });
+    }
+    std::erase_if(stores_, [](const auto& each) { return each.second.empty(); });
+}
+
+// A copy can have checkpoints that were written after it had passed the directory of some store.
+void BackupListing::choose_checkpoint(const std::vector<std::uint64_t>& numbers) {
+    const auto lacks_files = [this](const auto& each) {
+        return each.second.generation != 0 && !skipped_.contains(each.first) &&
+               !reaches(each.first, each.second);
+    };
+    std::string lacking;
+    for (const std::uint64_t number : numbers | std::views::reverse) {
+        if (has_unread_checkpoints() && unread_checkpoints_.back() == number) {
+            read_checkpoints(1 + 8 * (numbers.size() - unread_checkpoints_.size()));
+        }
+        const std::string path = checkpoint_path(path_, number);
+        const std::optional<Checkpoint> read = read_checkpoint(*files_, path);
+        if (!read) {
+            damaged_checkpoints_.push_back(path);
+            warnings_.push_back(path +
+                                ": can't be read, so each store's own files show where it ends");
+            continue;
+        }
+        if (fork_generations_.contains(read->at(saved_default_store).generation)) {
+            continue;
+        }
+        if (newest_checkpoint_.empty()) {
+            checkpoint_ = newest_checkpoint_ = *read;
+        }
+        const auto missing = std::ranges::find_if(*read, lacks_files);
+        if (missing == read->end()) {
+            checkpoint_ = *read;
+            complete_checkpoint_ = number;
+            break;
+        }
+        // An unfinished copy lacks only the newest files. A hole or an old file means that files
+        // were lost, and then the user has to choose what to restore.
+        lacking = missing->first;
+        const BackupDirectory* const generation = find(lacking, missing->second.generation);
+        if ((generation != nullptr && generation->newest() >= fsm::Cursor{missing->second.index}) ||
+            std::cmp_greater(numbers.back() - number, copy_time_max_ns / ns_per_ms)) {
+            break;
+        }
+    }
+    if (complete_checkpoint_ != 0 && !lacking.empty() && damaged_checkpoints_.empty()) {
+        warnings_.push_back(fmt::format(
+            "the backup is complete only up to {}, not {}, because later files of the store {} are "
+            "missing; that is normal if it was being copied then",
+            local_time_text(checkpoint_.at(saved_default_store).time_ns),
+            local_time_text(newest_checkpoint_.at(saved_default_store).time_ns), lacking));
+    }
+}
+
+// A generation that the checkpoint doesn't name can be a fork's.
+void BackupListing::find_end() {
+    for (const auto& [name, generations] : stores_) {
+        const BackupDirectory* const generation =
+            checkpoint_.empty()          ? &generations.rbegin()->second
+            : checkpoint_.contains(name) ? find(name, checkpoint_.at(name).generation)
+                                         : nullptr;
+        if (generation != nullptr && !generation->bases().empty()) {
+            end_ns_ = std::max(end_ns_, generation->ranges().back().last_ns);
+        }
+    }
+}
+
+std::vector<std::string> BackupListing::warnings() const {
+    std::vector<std::string> warnings = warnings_;
+    if (const auto newer = unreadable_checkpoints_.lower_bound(complete_checkpoint_);
+        newer != unreadable_checkpoints_.begin()) {
+        warnings.push_back("older checkpoints such as " +
+                           checkpoint_path(path_, *std::prev(newer)) +
+                           " can't be read; the newest moment doesn't need them");
+    }
+    return warnings;
+}
+
+}  // namespace cairn::server

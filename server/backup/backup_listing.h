@@ -1,0 +1,115 @@
+// What is known about a backup directory (backup_layout.h), which has one store or all of them: the
+// names of its files, and what reading some of them has shown.
+//
+// For one thread. The const functions read no files; the others block.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "server/backup/backup_directory.h"
+#include "server/backup/backup_layout.h"
+#include "server/backup/remote_files.h"
+
+namespace cairn::server {
+
+// One of the clusters that a backup of all stores has followed.
+struct SavedCluster {
+    std::uint64_t cluster_id = 0;
+    std::int64_t last_seen_ns = 0;  // UTC, according to the checkpoints
+    // Its backup began while that of an earlier cluster went on, as in a restore drill. Restores
+    // ignore its files.
+    bool is_fork = false;
+};
+
+struct StoreFile {
+    std::string store;
+    std::uint64_t generation = 0;
+    BackupFile file;
+};
+
+class BackupListing {
+ public:
+    using Generations = std::map<std::uint64_t, BackupDirectory>;
+
+    explicit BackupListing(raft::FileSystem& files) : files_(&files) {}
+    explicit BackupListing(RemoteFiles& remote) : files_(&remote), remote_(&remote) {}
+
+    // Lists the directory, and reads checkpoints until it can choose one. The `skipped` stores
+    // need no files for that.
+    Expected<> open(const std::string& path, std::set<std::string> skipped = {});
+    // Fetches the files together, and calls BackupDirectory::inspect() for each. Fails only if the
+    // remote as a whole does.
+    Expected<> inspect(const std::vector<StoreFile>& files);
+    // They show how long stores were idle before the chosen checkpoint.
+    void read_older_checkpoints() { read_checkpoints(unread_checkpoints_.size()); }
+    // Reads all checkpoints and the ids of clusters(), and drops the generations of ignored ones.
+    void read_clusters();
+
+    raft::FileSystem& files() const { return *files_; }
+    bool is_remote() const { return remote_ != nullptr; }
+    const std::string& path() const { return path_; }
+    bool has_all_stores() const { return has_all_stores_; }
+    const std::set<std::string>& skipped_stores() const { return skipped_; }
+    // Includes deleted stores. In the backup of one store, its name is empty.
+    std::map<std::string, Generations>& stores() { return stores_; }
+    const std::map<std::string, Generations>& stores() const { return stores_; }
+    // Returns null if the generation has no files.
+    const BackupDirectory* find(const std::string& store, std::uint64_t generation) const;
+    // Whether the names of the files show that the mark can be restored.
+    bool reaches(const std::string& store, const StoreMark& mark) const;
+    // The last time (UTC) that the backup covers.
+    std::int64_t end_ns() const { return end_ns_; }
+
+    // The newest checkpoint whose files all exist, or else the newest. Empty if none is intact.
+    const Checkpoint& checkpoint() const { return checkpoint_; }
+    const Checkpoint& newest_checkpoint() const { return newest_checkpoint_; }
+    // The number of checkpoint() if all its files are there, otherwise 0.
+    std::uint64_t complete_checkpoint() const { return complete_checkpoint_; }
+    // The paths of the unreadable checkpoints that are newer than checkpoint().
+    const std::vector<std::string>& damaged_checkpoints() const { return damaged_checkpoints_; }
+    bool has_unread_checkpoints() const { return !unread_checkpoints_.empty(); }
+
+    // The next three use the founding id of the default store; 0: there is none.
+    const std::map<std::uint64_t, SavedCluster>& clusters() const { return clusters_; }
+    std::uint64_t current_cluster() const { return current_cluster_; }
+    bool is_fork(std::uint64_t id) const {
+        return clusters_.contains(id) && clusters_.at(id).is_fork;
+    }
+    bool has_forks() const { return !fork_generations_.empty(); }
+    // Whether the generation is a fork's, or of a cluster whose default store hasn't arrived. If it
+    // adds to `unread`, the result can change once those files are inspected.
+    bool is_ignored(const std::string& store, std::uint64_t generation,
+                    std::vector<StoreFile>& unread) const;
+
+    std::vector<std::string> warnings() const;
+
+ private:
+    void read_checkpoints(std::size_t count);
+    void leave_out_forks();
+    void choose_checkpoint(const std::vector<std::uint64_t>& numbers);
+    void find_end();
+
+    raft::FileSystem* files_;
+    RemoteFiles* remote_ = nullptr;
+    std::string path_;
+    std::set<std::string> skipped_;
+    bool has_all_stores_ = false;
+    std::map<std::string, Generations> stores_;
+    std::map<std::uint64_t, SavedCluster> clusters_;
+    std::uint64_t current_cluster_ = 0;
+    std::uint64_t current_generation_ = 0;      // the default store's generation
+    std::set<std::uint64_t> fork_generations_;  // generations of the default store
+    std::vector<std::uint64_t> unread_checkpoints_;
+    std::set<std::uint64_t> unreadable_checkpoints_;
+    Checkpoint checkpoint_;
+    Checkpoint newest_checkpoint_;
+    std::uint64_t complete_checkpoint_ = 0;
+    std::int64_t end_ns_ = 0;
+    std::vector<std::string> damaged_checkpoints_;
+    std::vector<std::string> warnings_;
+};
+
+}  // namespace cairn::server

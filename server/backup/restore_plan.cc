@@ -1,0 +1,204 @@
+#include "server/backup/restore_plan.h"
+
+#include <algorithm>
+#include <ranges>
+#include <utility>
+
+#include <spdlog/fmt/fmt.h>
+
+namespace cairn::server {
+namespace {
+
+// Plans one store, and adds to `whole` what it would like to know.
+class StorePlanner {
+ public:
+    StorePlanner(const BackupListing& listing, const RestoreRequest& request,
+                 const std::string& name, RestorePlan& whole)
+        : listing_(listing),
+          to_(request.to),
+          name_(name),
+          id_(request.stores.at(name)),
+          is_for_cluster_(request.is_for_cluster),
+          mark_(listing.checkpoint().contains(name) ? listing.checkpoint().at(name) : StoreMark()),
+          whole_(whole) {}
+
+    StorePlan plan() {
+        const bool is_newest_cluster = is_for_cluster_ && !to_;
+        const bool uses_mark = is_newest_cluster && listing_.damaged_checkpoints().empty();
+        const bool is_known_empty = mark_.generation == 0 && !listing_.checkpoint().empty() &&
+                                    (uses_mark || (listing_.checkpoint().contains(name_) &&
+                                                   !listing_.stores().contains(name_)));
+        if (is_newest_cluster && is_known_empty && name_ != saved_default_store) {
+            return {StorePlan::Verdict::stale,
+                    Error::damaged("the store " + name_ +
+                                   " is left out, because it had no backup yet")};
+        }
+        if (const Expected<> chosen = uses_mark ? choose_marked() : choose_generation(); !chosen) {
+            return {StorePlan::Verdict::unreadable, chosen.error()};
+        }
+        plan_.time_ns = to_ && to_->utc_ns                ? *to_->utc_ns
+                        : uses_mark && mark_.time_ns != 0 ? mark_.time_ns
+                                                          : plan_.files->range.last_ns;
+        if (const std::string cause = to_ ? "" : why_stale(uses_mark); !cause.empty()) {
+            plan_.verdict = StorePlan::Verdict::stale;
+            plan_.reason = Error::damaged(
+                fmt::format("the store {} is stale, with its data of {} (index {}): {}", name_,
+                            local_time_text(plan_.time_ns), plan_.files->moment.index, cause));
+        }
+        return std::move(plan_);
+    }
+
+ private:
+    void request(std::uint64_t number, const std::vector<BackupFile>& files) {
+        for (const BackupFile& file : files) {
+            if (!listing_.find(name_, number)->is_inspected(file)) {
+                whole_.unread.push_back({name_, number, file});
+            }
+        }
+    }
+
+    Expected<MomentFiles> plan_generation(std::uint64_t number, const std::optional<Moment>& to) {
+        const BackupDirectory& directory = *listing_.find(name_, number);
+        // Any file can show that a clock was wrong, but a remote may have years of them.
+        if (to && to->utc_ns && (!listing_.is_remote() || has_doubtful_times(directory))) {
+            request(number, outermost_files(directory.changes()));
+        }
+        Expected<MomentFiles> files = plan_moment(directory, to);
+        if (files) {
+            request(number, {files->base});
+            request(number, files->changes);
+        } else if (to && to->utc_ns && listing_.has_unread_checkpoints() &&
+                   !directory.bases().empty() && directory.bases().front().time_ns <= *to->utc_ns) {
+            whole_.needs_older_checkpoints = true;  // the store may have been idle at that time
+        }
+        return files;
+    }
+
+    Expected<> take(std::uint64_t number, Expected<MomentFiles> files) {
+        RAFT_RETURN_IF_FAILED(files);
+        plan_.generation = number;
+        plan_.files = *std::move(files);
+        return {};
+    }
+
+    Expected<> choose_marked() {
+        const BackupDirectory* const directory = listing_.find(name_, mark_.generation);
+        if (directory == nullptr ||
+            (directory->damage().empty() && !directory->has_index(mark_.index))) {
+            return Error::damaged(fmt::format(
+                "{}: the backup lacks {}; see cairn verify, and choose a time with --to",
+                listing_.path(),
+                listing_.checkpoint().empty() ? "an intact checkpoint"
+                                              : "files of the store " + name_));
+        }
+        return take(mark_.generation, plan_generation(mark_.generation, Moment{mark_.index}));
+    }
+
+    // Takes the newest generation that has the moment.
+    Expected<> choose_generation() {
+        if (!listing_.stores().contains(name_)) {
+            return Error(is_for_cluster_ ? Error::Kind::damaged : Error::Kind::invalid,
+                         fmt::format("{}: the backup has no store {}; cairn verify lists the "
+                                     "stores for --from",
+                                     listing_.path(), name_));
+        }
+        Error failed;
+        for (const auto& [number, directory] : listing_.stores().at(name_) | std::views::reverse) {
+            Expected<MomentFiles> files = plan_generation(number, to_);
+            if (files && !directory.is_inspected(files->base)) {
+                return take(number, std::move(files));  // for now: its header may rule it out
+            }
+            const bool is_damaged = !files && files.error().kind == Error::Kind::damaged;
+            // Several generations can have the same index, so a damaged one has no substitute.
+            const bool is_last = files || !to_ || (is_damaged && !to_->utc_ns);
+            if (is_last && is_passed_over(number, directory)) {
+                continue;
+            }
+            if (files && to_ && id_ && directory.store_id() != *id_) {
+                files = Error::invalid(directory.path() +
+                                       ": has another store of that name; choose another time");
+            } else if (is_last) {
+                return take(number, std::move(files));
+            }
+            failed.text += (failed.text.empty() ? "" : ". ") + files.error().text;
+            failed.kind = is_damaged ? Error::Kind::damaged : failed.kind;
+        }
+        return failed.text.empty()
+                   ? Error::invalid(fmt::format("{}: only an ignored cluster has the store {}",
+                                                listing_.path(), name_))
+                   : failed;
+    }
+
+    bool is_passed_over(std::uint64_t number, const BackupDirectory& directory) {
+        if (number == mark_.generation) {
+            return false;
+        }
+        if (listing_.is_ignored(name_, number, whole_.unread)) {
+            return true;
+        }
+        // A fork's files never expire, so the bucket may have archived them. Their headers, which
+        // identify the cluster, are then unreadable.
+        const bool is_archived = !to_ && listing_.has_forks() && mark_.generation != 0 &&
+                                 mark_.generation < number &&
+                                 number < listing_.complete_checkpoint() &&
+                                 directory.origin().cluster_id == 0 && directory.bases().empty();
+        if (is_archived) {
+            plan_.warnings.push_back(directory.path() +
+                                     ": can't be read, but a later checkpoint doesn't use it");
+        }
+        return is_archived;
+    }
+
+    // Returns an empty string if the planned moment is the store's newest.
+    std::string why_stale(bool uses_mark) const {
+        const fsm::Index index = plan_.files->moment.index;
+        const Checkpoint& newest = listing_.newest_checkpoint();
+        if (const auto mark = newest.find(name_);
+            mark != newest.end() && mark->second.generation >= plan_.generation &&
+            !listing_.reaches(name_, mark->second) &&
+            (mark->second.generation > plan_.generation || mark->second.index > index)) {
+            return fmt::format("it had reached index {}, but the backup lacks files for it",
+                               mark->second.index);
+        }
+        const BackupListing::Generations& generations = listing_.stores().at(name_);
+        if (uses_mark &&
+            (generations.at(plan_.generation).ranges().back().last_index() > index ||
+             (!listing_.has_forks() && generations.rbegin()->first > plan_.generation))) {
+            return "its later files have no complete checkpoint; cairn store restore reads them";
+        }
+        // The backup visits the stores in turn, so their times differ by up to one round.
+        const std::int64_t round_ns_max =
+            2 * ns_per_s + std::ssize(listing_.checkpoint()) * 20 * ns_per_ms;
+        std::int64_t latest_ns = 0;
+        for (const auto& [name, mark] : listing_.checkpoint()) {
+            latest_ns = std::max(latest_ns, mark.time_ns);
+        }
+        return mark_.generation == plan_.generation && plan_.time_ns < latest_ns - round_ns_max
+                   ? fmt::format(
+                         "its backup had stopped, while others went on to {}; the log of "
+                         "the backup says why",
+                         local_time_text(latest_ns))
+                   : "";
+    }
+
+    const BackupListing& listing_;
+    const std::optional<Moment>& to_;
+    const std::string& name_;
+    const std::optional<fsm::StoreId> id_;
+    const bool is_for_cluster_;
+    const StoreMark mark_;
+    RestorePlan& whole_;
+    StorePlan plan_;
+};
+
+}  // namespace
+
+RestorePlan plan_restore(const BackupListing& listing, const RestoreRequest& request) {
+    RestorePlan plan;
+    for (const auto& [name, id] : request.stores) {
+        plan.stores[name] = StorePlanner(listing, request, name, plan).plan();
+    }
+    return plan;
+}
+
+}  // namespace cairn::server
