@@ -169,16 +169,20 @@ class StorePlanner {
         // The backup visits the stores in turn, so their times differ by up to one round.
         const std::int64_t round_ns_max =
             2 * ns_per_s + std::ssize(listing_.checkpoint()) * 20 * ns_per_ms;
-        std::int64_t latest_ns = 0;
+        // Without the newest checkpoint, only the other stores' files show how far the backup came.
+        const bool lacks_checkpoint = !listing_.damaged_checkpoints().empty();
+        std::int64_t latest_ns = lacks_checkpoint ? listing_.end_ns() : 0;
         for (const auto& [name, mark] : listing_.checkpoint()) {
             latest_ns = std::max(latest_ns, mark.time_ns);
         }
-        return mark_.generation == plan_.generation && plan_.time_ns < latest_ns - round_ns_max
-                   ? fmt::format(
-                         "its backup had stopped, while others went on to {}; the log of "
-                         "the backup says why",
-                         local_time_text(latest_ns))
-                   : "";
+        if (plan_.time_ns >= latest_ns - round_ns_max ||
+            (mark_.generation != plan_.generation && !lacks_checkpoint)) {
+            return {};
+        }
+        return fmt::format("others went on to {}, and {}", local_time_text(latest_ns),
+                           lacks_checkpoint
+                               ? "no readable checkpoint shows whether this one had changed"
+                               : "the log of the backup says why this one had stopped");
     }
 
     const BackupListing& listing_;

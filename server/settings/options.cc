@@ -100,6 +100,7 @@ std::string help(const std::string& text, const std::string& name, const Value& 
 // How the clients of a store depend on an option, which `cairn store move` checks.
 enum class Clients : std::uint8_t {
     ignore_it,
+    may_need,       // like the next, but a difference only causes a warning
     need_at_least,  // another cluster must have the option too, as high, or with these items
     need_the_same,
 };
@@ -123,6 +124,9 @@ struct OptionTable {
         if (clients != Clients::ignore_it) {
             client_settings[name][clients == Clients::need_the_same ? "equals" : "at_least"] =
                 setting_json(value);
+        }
+        if (clients == Clients::may_need) {
+            client_settings[name]["optional"] = true;
         }
         return help(text, name, value);
     }
@@ -306,8 +310,7 @@ void add_node_options(OptionTable& table, ServeOptions& options) {
 
 void add_client_options(OptionTable& table, ServeOptions& options) {
     table.begin_group("Browsers and proxies");
-    add(table, "allowed-host", "HOST", options.allowed_hosts, parse_allowed_host,
-        Clients::ignore_it,
+    add(table, "allowed-host", "HOST", options.allowed_hosts, parse_allowed_host, Clients::may_need,
         "Additional host name by which clients reach this node, such as\n"
         "that of a proxy. Repeat the option or separate names with commas");
     add(table, "allowed-origin", "ORIGIN", options.allowed_origins, parse_allowed_origin,
@@ -332,7 +335,7 @@ void add_client_options(OptionTable& table, ServeOptions& options) {
              "the cores and the memory that this process may use",
              "gateway-threads", std::string()));
     add(table, "max-connections", "N", options.max_connections, whole_number(1, limit_max),
-        Clients::ignore_it,
+        Clients::may_need,
         "Client connections, 1 to 1000000. The default is 60000, or less\n"
         "with little memory");
     add(table, "default-timeout-ms", "MS", options.default_timeout_ms, whole_number(1, 60'000),

@@ -84,13 +84,15 @@ int verify_backup(const VerifyOptions& options, const std::shared_ptr<RemoteBack
 
 int verify_continuous_backup(const std::string& path, const VerifyOptions& options,
                              RemoteBackup* remote) {
-    const bool is_quick = options.is_quick || options.to;
+    const bool is_quick = options.is_quick || options.to || !options.skipped_stores.empty();
     if (remote != nullptr && !is_quick) {
         remote->files().fetch_all();
     }
     BackupListing listing = remote != nullptr ? BackupListing(remote->files())
                                               : BackupListing(raft::posix_file_system());
-    if (const Expected<> opened = listing.open(path); !opened) {
+    if (const Expected<> opened =
+            listing.open(path, {options.skipped_stores.begin(), options.skipped_stores.end()});
+        !opened) {
         return print_error(opened.error());
     }
     const BackupReport report = is_quick
@@ -108,7 +110,8 @@ std::string other_nodes_text(const RestoreOptions& options, const RestoreSource&
     const std::optional<Moment> to =
         source.has_one_history ? Moment{source.backup.state.applied_index()} : options.to;
     if (options.readmits_members) {
-        return "Start this node. On the others, run cairn restore --join with its URL.\n";
+        return "The data directory is " + printable(options.data_dir) +
+               ". On the other nodes, run cairn restore --join with this one's URL.\n";
     }
     if (source.has_all_stores && options.founders.size() == 1) {
         return "Start this node, and let the others join it with empty data directories.\n";
@@ -212,6 +215,11 @@ int request_join(const raft::DataDirectory& directory, const Endpoint& member) {
 }
 
 Expected<> check_convert_output(const ConvertOptions& options) {
+    if (is_remote_path(options.output) &&
+        has_rclone_remote(options.output.substr(0, options.output.find_first_of(":,")))) {
+        return Error::invalid(
+            "OUT: can't be in a remote; write a local file, and copy it with rclone");
+    }
     std::error_code unknown;  // the conversion reports a path that it can't use
     const auto status = std::filesystem::symlink_status(options.output, unknown);
     if (options.output == "-" ||

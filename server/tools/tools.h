@@ -26,6 +26,7 @@ struct VerifyOptions {
     bool json = false;
     bool is_quick = false;          // checks only what a restore of one moment reads
     std::optional<Moment> to = {};  // that moment; none: the newest
+    std::vector<std::string> skipped_stores = {};
 };
 
 struct RestoreOptions {

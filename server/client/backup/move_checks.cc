@@ -37,7 +37,8 @@ Json client_settings_of(const Json& cluster) {
 
 // Returns the settings of the source that the target lacks, such as "--etcd". It skips the options
 // that one of them doesn't report.
-std::vector<std::string> missing_client_settings(const Json& source, const Json& target) {
+std::vector<std::string> missing_client_settings(const Json& source, const Json& target,
+                                                 bool are_optional) {
     const Json needs = client_settings_of(source);
     const Json offers = client_settings_of(target);
     std::vector<std::string> missing;
@@ -49,7 +50,7 @@ std::vector<std::string> missing_client_settings(const Json& source, const Json&
         const char* const rule = must_equal ? "equals" : "at_least";
         const Json& needed = member_of(need, rule);
         const Json& offered = member_of(member_of(offers, option.c_str()), rule);
-        if (offered.is_null() || offered == needed) {
+        if (offered.is_null() || offered == needed || need.contains("optional") != are_optional) {
             continue;
         }
         if (needed.is_array()) {
@@ -122,8 +123,15 @@ class TargetCheck {
                 "the settings that the store's clients need, such as --etcd and --allowed-origin. "
                 "A source before cluster version 22 also stays suspended if the move fails");
         }
-        const std::vector<std::string> missing =
-            missing_client_settings(source_.cluster.all, target_.cluster.all);
+        const auto doubtful =
+            missing_client_settings(source_.cluster.all, target_.cluster.all, true);
+        if (!doubtful.empty()) {
+            complain(fmt::format(
+                "warning: the target lacks the source's {}, which the store's clients may need",
+                fmt::join(doubtful, ", ")));
+        }
+        const auto missing =
+            missing_client_settings(source_.cluster.all, target_.cluster.all, false);
         return missing.empty() || is_forced_ ||
                refuse(fmt::format("the target lacks the source's {}; set that on its nodes, or add "
                                   "--force if the store's clients don't need it",

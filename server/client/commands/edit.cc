@@ -1,5 +1,6 @@
 // `cairn edit`: opens a value in the user's editor, and saves it if nobody else has changed it
 // meanwhile.
+#include <csignal>
 #include <cstdint>
 #include <cstdlib>
 #include <optional>
@@ -73,9 +74,16 @@ class EditCommand final : public ClusterCommand {
             return exit_refused;
         }
         const std::string kept = "; your text is in " + path;
+        // A lost terminal ends the editor, and this process then removes the file or names it.
+        if (std::signal(SIGHUP, [](int /*signal*/) {}) == SIG_IGN) {
+            std::signal(SIGHUP, SIG_IGN);
+        }
         const server::ParseResult<std::string> edited = edit_and_check(before->value.bytes, path);
         if (!edited) {
-            complain(edited.error().text + kept);
+            const auto left = read_file(path, sendable_bytes_max());
+            const bool is_removed =
+                left && *left == before->value.bytes && ::unlink(path.c_str()) == 0;
+            complain(edited.error().text + (is_removed ? "" : kept));
             return exit_refused;
         }
         if (*edited == before->value.bytes) {

@@ -11,6 +11,7 @@
 
 #include "fsm/catalog.h"
 #include "server/base/clock.h"
+#include "server/base/nearest_word.h"
 #include "server/base/printable.h"
 #include "server/client/commands/command.h"
 #include "server/client/commands/offline_command.h"
@@ -100,6 +101,8 @@ class VerifyCommand final : public OfflineCommand<server::VerifyOptions> {
                      "moment reads");
         add_option(app, "--to", "MOMENT", options_.to, parse_restored_moment,
                    "Like --quick, for this moment of cairn restore");
+        server::add_list(app, "--skip-store", "NAME", options_.skipped_stores, parse_skipped_store,
+                         "Like --quick, without this store; can be repeated");
         app.add_flag("--json", options_.json, "Print JSON");
     }
 
@@ -218,11 +221,21 @@ class RestoreCommand final : public OfflineCommand<server::RestoreOptions> {
         server::ServeOptions node;
         CLI::App serve;
         server::add_serve_options(serve, node);
+        server::read_variables(serve, server::process_environment());
         for (const auto& [name, texts, place] :
              server::parse_or_throw(source, server::read_settings_file, config_)) {
             if (CLI::Option* const option = serve.get_option_no_throw("--" + name)) {
                 server::set_option(*option, texts, fmt::format("{}: {}: {}", source, place, name));
+            } else if (const std::string meant = server::nearest_word(
+                           name, {"id", "data-dir", "raft", "advertise-raft", "initial-cluster"});
+                       !meant.empty()) {
+                throw CLI::ValidationError(
+                    source + ": " + place,
+                    "unknown option " + server::in_quotes(name) + "; did you mean " + meant + "?");
             }
+        }
+        if (const std::string wrong = server::complete_options(node); !wrong.empty()) {
+            throw CLI::ValidationError(source, wrong);
         }
         options_.data_dir = app.count("--data-dir") > 0 ? options_.data_dir : node.data_dir;
         options_.id = app.count("--id") > 0 ? options_.id : node.id;
@@ -235,6 +248,10 @@ class RestoreCommand final : public OfflineCommand<server::RestoreOptions> {
             }
         }
         raft_ = app.count("--raft") > 0 ? raft_ : own;
+        if (raft_.is_wildcard()) {
+            throw CLI::ValidationError(
+                source, "nodes can't connect to " + raft_.text() + "; set advertise-raft");
+        }
         options_.readmits_members = true;
     }
 

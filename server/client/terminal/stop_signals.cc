@@ -3,6 +3,7 @@
 #include <atomic>
 #include <csignal>
 #include <initializer_list>
+#include <vector>
 
 namespace cairn::client {
 namespace {
@@ -33,8 +34,12 @@ void defer_stop_signals() {
     struct sigaction action{};
     action.sa_handler = on_stop_signal;
     action.sa_flags = SA_RESTART;
-    for (const int signal :
-         {SIGINT, SIGTERM, SIGQUIT, SIGHUP, SIGPIPE, SIGUSR1, SIGUSR2, SIGALRM, SIGXCPU, SIGXFSZ}) {
+    std::vector signals{SIGINT,  SIGTERM, SIGQUIT, SIGHUP,  SIGPIPE,   SIGUSR1, SIGUSR2, SIGALRM,
+                        SIGXCPU, SIGXFSZ, SIGPWR,  SIGPROF, SIGVTALRM, SIGIO,   SIGABRT};
+    for (int signal = SIGRTMIN; signal <= SIGRTMAX; ++signal) {
+        signals.push_back(signal);
+    }
+    for (const int signal : signals) {
         struct sigaction before{};
         if (::sigaction(signal, nullptr, &before) == 0 && before.sa_handler != SIG_IGN) {
             ::sigaction(signal, &action, nullptr);

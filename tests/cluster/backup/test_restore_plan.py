@@ -11,6 +11,7 @@ import cluster as harness
 from buckets import Bucket, counts
 from cluster_backups import cairn, environment_of, following, new_store, now, wait_saved
 from offsite import files_in, write_checkpoint
+from rejoining import wait_for_refusal
 from stand_in import proxy
 from stores import Store, eventually
 
@@ -46,10 +47,23 @@ def test_a_damaged_checkpoint_loses_nothing(make_cluster, directory):
             result = bucket.restore(source=source)
             assert counts(result) == {"default": 0, "red": 100, "blue": 2} and name in result.stderr
             assert "100 values" in bucket.run("store", "restore", "red", source, "--replace").stdout
-            assert set(verdicts(bucket, source, "--quick").values()) == {"current"}
+            assert "unreadable" not in verdicts(bucket, source, "--quick").values()
             assert "CORRUPT" in bucket.run("verify", source, status=1).stdout
     shutil.rmtree(bucket.local / "stores/blue")  # without a checkpoint, nothing shows that it had no backup yet
     assert "--skip-store blue" in bucket.restore(source=bucket.local, status=1).stderr
+
+
+def test_a_damaged_checkpoint_hides_no_lost_file(make_cluster, directory):
+    bucket = saved_twice(make_cluster, directory)
+    red, blue = Store(bucket.cluster, "red"), Store(bucket.cluster, "blue")
+    red.client().put("brief", "", ttl="3s")
+    blue.write("lost", "1")
+    eventually(lambda: red.client().get("brief").status == 404, "more time has passed than a round takes")
+    cairn(bucket.cluster, "backup", "--all-stores", bucket.local)
+    (bucket.local / bucket.names("stores/blue/*/*.changes")[-1]).unlink()
+    os.truncate(bucket.local / bucket.names("checkpoints/*")[-1], 12)
+    stderr = bucket.restore(source=bucket.local).stderr
+    assert "the store blue is stale" in stderr and "the store red is stale" not in stderr, stderr
 
 
 def test_an_unfinished_copy_restores_one_moment_and_names_what_is_newer(make_cluster, directory):
@@ -75,13 +89,14 @@ def test_a_lost_file_takes_the_other_stores_back_by_no_more_than_a_copy_takes(ma
 def test_a_store_whose_backup_has_stopped_is_named(make_cluster, directory):
     """test_old_release.py has the same with a real backup that stops."""
     bucket = saved_twice(make_cluster, directory)
-    write_checkpoint(bucket.local, later_s=60, stopped={"red"})
+    later = now()
+    write_checkpoint(bucket.local, later_s=5, stopped={"red"})
     for source in sources(bucket):
         for result in (bucket.restore(source=source), bucket.run("store", "restore", "red", source, "--replace")):
             assert result.stderr.count("is stale") == 1 and "the store red is stale, with its data of 20" in result.stderr
         for options in ((), ("--quick",)):
             assert verdicts(bucket, source, *options) == {"default": "current", "red": "stale", "blue": "current"}
-        assert "--skip-store red" in bucket.restore("--to", now(), source=source, status=2).stderr
+        assert "--skip-store red" in bucket.restore("--to", later, source=source, status=2).stderr
     write_checkpoint(bucket.local, later_s=120, stopped={"default"})
     assert "the store default is stale" in bucket.restore(source=bucket.local).stderr
 
@@ -97,6 +112,7 @@ def test_unreadable_stores_can_be_skipped(make_cluster, directory):
         assert " ".join(skips) in bucket.restore(source=source, status=1).stderr
         assert verdicts(bucket, source, "--quick", status=1) == {
             "default": "current", "green": "current", "red": "unreadable", "blue": "unreadable"}
+        assert verdicts(bucket, source, *skips) == {"default": "current", "green": "current"}
         result = bucket.restore(*skips, source=source)
         assert counts(result) == {"default": 0, "green": 1} and "red is left out" in result.stderr
     assert not any("/red/" in name for name in bucket.logged("fetched"))
@@ -104,7 +120,8 @@ def test_unreadable_stores_can_be_skipped(make_cluster, directory):
         assert "--skip-store" in bucket.restore("--skip-store", name, source=source, status=2).stderr
 
     copy = make_cluster(1, start=False)
-    bucket.run("restore", "offsite:", "--data-dir", copy.nodes[0].data_dir, "--initial-cluster", copy.initial_cluster, *skips)
+    bucket.run("restore", "offsite:", *skips, "--data-dir", copy.nodes[0].data_dir,
+               "--initial-cluster", copy.initial_cluster)
     assert new_store(copy.start(), "red").contents() == Store(copy, "red").contents() == {"name": "red"}
 
 
@@ -160,6 +177,7 @@ def test_the_name_of_a_remote_is_no_local_path(make_cluster, directory):
     assert "warning" not in bucket.run("backup", "--all-stores", "backup", "--copy-to", "./offsite").stderr
     assert "write folder:" in bucket.run("backup", "--all-stores", "backup", "--copy-to", "folder").stderr
     bucket.run("verify", "offsite")
+    assert "remote" in bucket.run("convert", "backup", "offsite:etcd.db", "--format", "etcd", status=2).stderr
     bucket.run("backup", "at-12:30")
 
 
@@ -205,6 +223,18 @@ def test_nodes_start_with_their_settings_unchanged(make_cluster, directory):
         assert Store(new, "red").contents() == {"name": "red"}
     for words in ((), (path, "--join", "127.0.0.1:1"), (path, "--config", "missing.toml")):
         cairn(old, "restore", *words, "--data-dir", f"{directory}/unused", status=2)
+    for text, cause in (('data_dir = "a"', "data-dir?"), ('id = 9\ninitial-cluster = "1=a:1"', "node 9"),
+                        ('raft = "0.0.0.0:7080"', "advertise-raft")):
+        configs[restored].write_text(text)
+        assert cause in cairn(old, "restore", path, "--config", configs[restored], status=2).stderr
+
+
+def test_a_node_that_is_to_join_creates_no_cluster(make_cluster):
+    cluster = make_cluster(1, start=False)
+    node = cluster.nodes[0]
+    cairn(cluster, "restore", "--data-dir", node.data_dir, "--join", f"127.0.0.1:{harness.free_port()}")
+    node.start()
+    wait_for_refusal(node, "It waits for its cluster")
 
 
 def test_a_lost_terminal_ends_a_backup_cleanly(make_cluster, directory):
@@ -226,3 +256,6 @@ def test_a_lost_terminal_ends_a_backup_cleanly(make_cluster, directory):
         follower.send_signal(signal.SIGHUP)
         assert follower.wait() == 0
     assert "1 value" in cairn(cluster, "store", "restore", "copy", path, "--from", "default").stdout
+    editor = ("setsid", "-w", "env", "--default-signal=HUP", f"TMPDIR={directory}", "VISUAL=kill -HUP 0; true")
+    assert "the editor failed" in cairn(cluster, "edit", "last", wrapper=editor, status=1).stderr
+    assert os.listdir(directory) == ["all"]

@@ -55,6 +55,12 @@ def test_lint(directory):
         helm(directory, "lint", "--strict", CHART, "--set", f"image=cairn:1,{values}")
 
 
+def test_skipped_stores_reach_the_restore(directory):
+    pods = pods_among(render(directory, "restore.enabled=true,bucket.existingSecret=b,restore.skipStores={red,blue}"))
+    restores = [each for pod in pods.values() for each in pod["spec"].get("initContainers", ()) if each["name"] == "restore"]
+    assert restores and all({"--skip-store=red", "--skip-store=blue"} <= set(each["args"]) for each in restores)
+
+
 def test_schema_names_each_wrong_value(directory):
     values = "image=cairn:1,replicas=2,unheardOf=5,storage.size=10GB,backup.keep=week,restore.to=10m"
     error = helm(directory, "template", CHART, "--set", values, status=1).partition("Error:")[2]

@@ -143,6 +143,7 @@ def test_a_failed_restore_says_so_and_can_be_corrected(make_cluster, directory):
     pods.fill_bucket()
     assert "restore.to" in pods.restore("--to", "2026-13-01T00:00:00Z", status=2)
     assert "nothing was restored" in pods.restore("--to", "2001-01-01T00:00:00Z", status=1)
+    assert "has no store typo" in pods.restore("--skip-store=typo", status=1)
     os.mkdir(f"{pods.last.data_dir}/snapshot")
     assert "identity: missing" in pods.restore(status=1)
     os.mkdir(f"{pods.last.data_dir}/unfinished-restore")  # as after a kill

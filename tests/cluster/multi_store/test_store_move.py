@@ -10,7 +10,7 @@ import stores
 from cluster_backups import cairn, new_store, restore
 from moves import Clusters, is_restore, is_step
 from stand_in import StandIn
-from stores import Store, eventually, expect
+from stores import Store, expect
 
 
 @harness.quick

@@ -40,7 +40,7 @@ def test_every_signal_cancels_the_move(make_cluster, directory):
     with Clusters(make_cluster, directory) as both:
         new_store(both.a, "shop")
         both.intervene = interrupt
-        for number in (signal.SIGINT, signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGPIPE):
+        for number in (signal.SIGINT, signal.SIGHUP, signal.SIGQUIT, signal.SIGRTMIN, signal.SIGPIPE):
             with moving(both, "shop") as process:
                 assert process.wait() == -number and both.serving("shop") == [both.a]
 
@@ -85,7 +85,8 @@ def test_a_stalled_run_finds_that_another_has_finished(make_cluster, directory):
                 both.run("store", "delete", name, "--context", "a", "--if-moved")
 
     with Clusters(make_cluster, directory) as both:
-        for name, is_stalled in (("checking", lambda request: b"dry_run" in request.body), ("suspending", is_step("leaving")),
+        for name, is_stalled in (("checking", lambda request: b"dry_run" in request.body),
+                                 ("suspending", is_step("leaving")),
                                  ("uploading", lambda request: "/uploads/" in request.path), ("deleted", is_restore)):
             new_store(both.a, name)
             both.intervene = overtake
@@ -95,12 +96,14 @@ def test_a_stalled_run_finds_that_another_has_finished(make_cluster, directory):
 
 
 def test_a_target_that_would_refuse_the_clients_is_refused(make_cluster, directory):
-    origins = ["--allowed-origin", "https://a.example.com,https://b.example.com", "--lease-reads"]
+    origins = ["--allowed-origin", "https://a.example.com,https://b.example.com", "--lease-reads",
+               "--allowed-host", "kv.example.com"]
     with Clusters(make_cluster, directory, source_options=origins, with_tokens="b", target_options=[
             "--allowed-origin", "https://b.example.com", "--max-connections-per-address", "500"]) as both:
         new_store(both.a, "shop")
-        assert ("--lease-reads, --allowed-origin https://a.example.com, --max-connections-per-address 1000000 (it has 500);"
-                in both.move("shop", status=1))
+        output = both.move("shop", status=1)
+        assert "--lease-reads, --allowed-origin https://a.example.com, --max-connections-per-address 1000000" in output
+        assert "warning: the target lacks the source's --allowed-host kv.example.com," in output
 
         def report(settings):
             both.stand_in_for = lambda side, request: request.path.startswith("/v1/cluster?") and {

@@ -37,7 +37,8 @@ def test_init_creates_the_cluster_once_all_nodes_respond(make_cluster):
     for node in (first, second):
         node.start()
     wait_for_refusal(first, "run cairn init. Node 3")
-    assert json.load(urllib.request.urlopen(f"http://{first.host}:{first.http_port}/v1/cluster/init"))["awaited_nodes"] == [3]
+    with urllib.request.urlopen(f"http://{first.host}:{first.http_port}/v1/cluster/init") as response:
+        assert json.load(response)["awaited_nodes"] == [3]
     assert "nothing was changed" in init([first, second], "--timeout", "500ms", status=5)
     third.start()
     assert "created the cluster" in init([second])

@@ -302,8 +302,8 @@ def test_an_old_client_replaces_no_store_with_another(make_cluster, directory):
     old, cluster, file = old_program(14), make_cluster(1), pathlib.Path(directory, "red.backup")
     red, blue = new_store(cluster, "red"), new_store(cluster, "blue")
     cairn(cluster, "backup", file, "--store", "red", program=old)
-    assert cairn(cluster, "store", "restore", "blue", file, "--replace", "--from", "blue", program=old, status=None).returncode
-    assert blue.contents() == {"name": "blue"}
+    refused = cairn(cluster, "store", "restore", "blue", file, "--replace", "--from", "blue", program=old, status=None)
+    assert refused.returncode and blue.contents() == {"name": "blue"}
     red.write("later", "1")
     cairn(cluster, "store", "restore", "red", file, "--replace", program=old)
     assert red.contents() == {"name": "red"}

@@ -21,8 +21,8 @@ void damage_objects(SimBucket::Content& content, Random& random) {
     for (const auto& [name, object] : content.objects) {
         names.push_back(name);
     }
-    std::ranges::stable_sort(names, std::greater(), [&](const std::string& name) {
-        return content.objects.at(name).uploaded_ns;
+    std::ranges::sort(names, std::greater(), [&](const std::string& name) {
+        return std::pair(content.objects.at(name).uploaded_ns, name);
     });
     for (std::uint64_t count = random.below(4); count > 0 && names.size() > 1; --count) {
         const std::size_t among = random.chance(7000) ? 6 : names.size();
