@@ -202,6 +202,7 @@ HttpQuestion ListValues::http() const {
     add_if_given("after", after, target);
     add_if_given("at_index", at_index, target);
     add_if_given("at", at, target);
+    add_if_given("after_index", needs_index ? "0" : "", target);
     add_if_given("lease", lease, target);
     add_if_given("only", only, target);
     return {.target = target};

@@ -152,6 +152,7 @@ struct ListValues {
     std::string after = {};
     std::string at_index = {};  // for later pages: the index of the first
     std::string at = {};
+    bool needs_index = false;  // also in a list of one page; excludes `at` and `at_index`
 
     server::HttpQuestion http() const;
     void explain(Asked& asked) const;

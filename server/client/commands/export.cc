@@ -1,8 +1,10 @@
 // `cairn export`.
 #include <utility>
 
+#include "server/base/printable.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
+#include "server/client/documents/nested_values.h"
 #include "server/client/files/export_folder.h"
 #include "server/client/files/folder_options.h"
 #include "server/client/terminal/output.h"
@@ -30,55 +32,120 @@ class ExportCommand final : public ClusterCommand {
         add_moment(app, "--at", request_.at, at_help);
         add_option(app, "--dir", "DIR", folder_.directory, server::parse_path,
                    "Write each value to a file in this folder, as cairn sync reads them");
+        add_choice(app, "--format", "json|yaml", format_,
+                   "Write the folder as one nested document");
+        add_option(
+            app, "--output,-o", "FILE", output_, server::parse_path,
+            "Replace this file with that document, atomically. Its extension\ngives the format");
+        app.add_flag("--strings", as_strings_,
+                     "Write numbers, true and false as strings too, except within lists");
+        app.get_option("--dir")->excludes("--format", "--output", "--strings");
+        add_defaults(app, defaults_);
         add_exclude(app, folder_);
         app.get_option("--exclude")->needs("--dir");
         app.add_flag("--prune", folder_.prune, "Also delete files that have no value")
             ->needs("--dir");
-        app.add_flag("--allow-empty", folder_.allow_empty, "Prune even if there are no values")
-            ->needs("--prune");
+        app.add_flag("--allow-empty", folder_.allow_empty,
+                     "Prune, or replace --output, even if there are no values");
         app.add_flag("--dry-run", folder_.dry_run,
-                     "Only show the changes; exit status 4 if there are any")
-            ->needs("--dir");
+                     "Only show the changes; exit status 4 if there are any");
     }
 
     void check(const CLI::App& /*app*/) override {
-        if (!folder_.directory.empty()) {
-            folder_.prefix = request_.prefix = as_folder(request_.prefix);
-            check_exclude_patterns(folder_);
-        }
+        const auto require = [](bool is_met, const char* text) {
+            if (!is_met) {
+                throw CLI::ValidationError(text);
+            }
+        };
+        syntax_ = syntax_of_extension(format_.empty() ? extension_of(output_) : "." + format_);
+        require(
+            output_.empty() || (syntax_ && syntax_ != Syntax::toml),
+            "--output: the name doesn't end in .json, .yaml or .yml; add --format json or yaml");
+        require(!as_strings_ || syntax_, "--strings requires --format or --output");
+        require(defaults_.empty() || is_folder(),
+                "--defaults requires --format, --output or --dir");
+        require(!folder_.allow_empty || folder_.prune || !output_.empty(),
+                "--allow-empty requires --prune or --output");
+        require(!folder_.dry_run || !folder_.directory.empty() || !output_.empty(),
+                "--dry-run requires --dir or --output");
+        prefixes_ = folders_by_precedence(request_.prefix, defaults_);
+        folder_.prefix = prefixes_.front();
+        check_exclude_patterns(folder_);
     }
 
+    bool is_folder() const { return syntax_ || !folder_.directory.empty(); }
+
     std::optional<CurlRequest> curl_request() const override {
-        if (!folder_.directory.empty()) {
-            return std::nullopt;
-        }
-        return CurlRequest{request_.http()};
+        return is_folder() ? std::nullopt : std::optional(CurlRequest{request_.http()});
     }
 
     int run(Session& session) override {
-        if (!folder_.directory.empty()) {
-            StoredValues values;
-            const int status = read_stored_values(request_, session, values);
-            return status != exit_done ? status
-                                       : export_folder(folder_, std::move(values), session);
+        if (!is_folder()) {
+            const int status = for_each_page(request_, session, [](const Json& values, bool) {
+                return print(json_lines(values));
+            });
+            if (status == exit_done) {
+                warn_if_leases_are_missing(session.endpoints);
+            }
+            return status;
         }
-        const int status = for_each_page(
-            request_, session, [](const Json& values, bool) { return print(json_lines(values)); });
-        if (status == exit_done) {
-            warn_if_leases_are_missing(session.endpoints);
+        std::vector<StoredValues> folders;
+        if (const int status = read_folders(prefixes_, request_.at, session, folders);
+            status != exit_done) {
+            return status;
         }
-        return status;
+        StoredValues values;
+        for (std::size_t i = 0; i < folders.size(); ++i) {
+            if (folders[i].empty() && (syntax_ || folders.size() > 1)) {
+                complain("there are no values under " + server::in_quotes(prefixes_[i]));
+            }
+            values.merge(folders[i]);
+        }
+        return syntax_ ? export_document(std::move(values), *syntax_, session)
+                       : export_folder(folder_, std::move(values), session);
+    }
+
+    int export_document(StoredValues values, Syntax syntax, Session& session) {
+        server::Expected<std::string> text =
+            nested_text(bytes_of(std::move(values)), folder_.prefix, syntax, as_strings_);
+        if (!text) {
+            complain(text.error().text);
+            return exit_refused;
+        }
+        if (output_.empty() || is_standard_output(output_)) {
+            return printed(*text);
+        }
+        // The likely cause is a misspelled prefix, or a cluster without its data.
+        if (*text == "{}\n" && !folder_.allow_empty) {
+            complain("nothing was written; to write an empty document, add --allow-empty");
+            return exit_refused;
+        }
+        std::error_code unknown;  // export_folder() reports a path that it can't use
+        folder_.choose_file(std::filesystem::is_symlink(output_, unknown)
+                                ? std::filesystem::weakly_canonical(output_, unknown)
+                                : std::filesystem::path(output_));
+        StoredValues file;
+        file[std::filesystem::path(folder_.file).filename()].bytes = *std::move(text);
+        folder_.prefix.clear();
+        return export_folder(folder_, std::move(file), session);
     }
 
     ListValues request_;
     FolderOptions folder_;
+    std::vector<std::string> defaults_;
+    std::vector<std::string> prefixes_;  // see folders_by_precedence()
+    std::string format_;
+    std::string output_;
+    std::optional<Syntax> syntax_;  // set for a nested document
+    bool as_strings_ = false;
 };
 
 }  // namespace
 
 void add_export_commands(CommandSet& commands) {
-    commands.add<ExportCommand>("Files and programs", "export",
-                                "Print values for cairn import, or write them to files");
+    commands.add<ExportCommand>(
+        "Files and programs", "export",
+        "Print values for cairn import, or write them to files or one document");
 }
 
 }  // namespace cairn::client

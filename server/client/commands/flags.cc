@@ -138,6 +138,27 @@ CLI::Option& add_stop_timeout(CLI::App& command, milliseconds& timeout) {
         "How long the command has from the signal to end until SIGKILL\n[default 10s]");
 }
 
+void add_profiles(CLI::App& command, std::vector<std::string>& profiles) {
+    server::add_list(command, "--profile", "NAME", profiles, any_text,
+                     "Also apply the file's documents for this Spring profile. Can be\nrepeated");
+}
+
+void add_defaults(CLI::App& command, std::vector<std::string>& folders) {
+    add_repeated(command, "--defaults", "PREFIX", folders,
+                 "Also use the values of this folder, unless PREFIX has them. Can be\n"
+                 "repeated; a later folder overrides an earlier one");
+}
+
+std::vector<std::string> folders_by_precedence(const std::string& prefix,
+                                               const std::vector<std::string>& defaults) {
+    std::vector<std::string> folders{as_folder(prefix)};
+    for (auto folder = defaults.rbegin(); folder != defaults.rend(); ++folder) {
+        check_name("--defaults", *folder, false);
+        folders.push_back(as_folder(*folder));
+    }
+    return folders;
+}
+
 void add_exclude(CLI::App& command, FolderOptions& options) {
     add_repeated(command, "--exclude", "PATTERN", options.excluded,
                  "Skip the files that match this pattern, as in .gitignore or\n"

@@ -62,6 +62,8 @@ void add_consistency(CLI::App& command, Consistency& consistency);
 void add_index(CLI::App& command, std::string& if_match);
 void add_idempotency_key(CLI::App& command, std::string& key);
 CLI::Option& add_stop_timeout(CLI::App& command, std::chrono::milliseconds& timeout);
+void add_profiles(CLI::App& command, std::vector<std::string>& profiles);
+void add_defaults(CLI::App& command, std::vector<std::string>& folders);
 void add_exclude(CLI::App& command, FolderOptions& options);
 // --dry-run, --atomic and --keys-only.
 void add_plan_flags(
@@ -73,6 +75,9 @@ std::string as_folder(const std::string& prefix);
 
 // These throw CLI::ValidationError.
 void check_name(const std::string& operand, const std::string& name, bool may_be_empty);
+// Returns the folder of `prefix`, and then those of --defaults, the one that counts most first.
+std::vector<std::string> folders_by_precedence(const std::string& prefix,
+                                               const std::vector<std::string>& defaults);
 void check_exclude_patterns(const FolderOptions& options);
 
 void add_validate(CLI::App& app, bool& validates);

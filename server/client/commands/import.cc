@@ -17,8 +17,10 @@ class ImportCommand final : public ClusterCommand {
                    "Put the values into this folder, such as app/");
         add_option(app, "--strip-prefix", "PREFIX", options_.stripped_prefix, any_text,
                    "Remove this from the start of the names in the file, such as /app/");
+        add_profiles(app, options_.profiles);
         app.add_flag("--replace", options_.replace,
-                     "Also replace values that exist\n[default keep them]");
+                     "Also replace values that exist; cairn sync FILE --prune also\ndeletes "
+                     "removed ones\n[default keep them]");
         app.add_flag("--dry-run", options_.dry_run,
                      "Check the file and show what would change, but write nothing");
     }

@@ -1,7 +1,9 @@
 // `cairn run`: runs a command with the values under a prefix as environment variables. Without
 // --restart, the command replaces this process.
 #include <algorithm>
+#include <list>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "server/base/printable.h"
@@ -28,10 +30,23 @@ struct RunOptions : VariableOptions {
 // As with env and docker run: a status that commands rarely use themselves.
 constexpr int exit_not_started = 125;
 
-using ValuesByRest = std::map<std::string, std::string>;
+using Folders = std::vector<ValuesByRest>;
+
+// Returns nullopt after reporting a failure.
+std::optional<Folders> read_values(const RunOptions& options, Session& session) {
+    std::vector<StoredValues> stored;
+    if (read_folders(options.prefixes, "", session, stored) != exit_done) {
+        return std::nullopt;
+    }
+    Folders folders;
+    for (StoredValues& values : stored) {
+        folders.push_back(bytes_of(std::move(values)));
+    }
+    return folders;
+}
 
 // None, after reporting the causes and `outcome`, if the values can't be variables.
-std::optional<Variables> checked_variables(const RunOptions& options, const ValuesByRest& values,
+std::optional<Variables> checked_variables(const RunOptions& options, const Folders& values,
                                            const std::string& outcome) {
     Faults faults;
     Variables variables = make_variables(options, values, faults);
@@ -39,8 +54,10 @@ std::optional<Variables> checked_variables(const RunOptions& options, const Valu
         faults.report(outcome);
         return std::nullopt;
     }
-    if (variables.empty()) {
-        complain("there are no values under " + server::in_quotes(options.prefix));
+    for (std::size_t i = 0; i < values.size(); ++i) {
+        if (values[i].empty() || variables.empty()) {
+            complain("there are no values under " + server::in_quotes(options.prefixes[i]));
+        }
     }
     return variables;
 }
@@ -71,16 +88,9 @@ std::string changed_names(const Variables& before, const Variables& after) {
 }
 
 int become_command(const RunOptions& options, Session& session) {
-    StoredValues stored;
-    if (read_stored_values({options.prefix}, session, stored) != exit_done) {
-        return exit_not_started;
-    }
-    ValuesByRest values;
-    for (auto& [rest, value] : stored) {
-        values.emplace(rest, std::move(value.bytes));
-    }
+    const std::optional<Folders> values = read_values(options, session);
     const std::optional<Variables> variables =
-        checked_variables(options, values, "the command was not started");
+        values ? checked_variables(options, *values, "the command was not started") : std::nullopt;
     if (!variables) {
         return exit_not_started;
     }
@@ -91,12 +101,14 @@ int become_command(const RunOptions& options, Session& session) {
 // Starts the command again whenever its variables change.
 class Supervisor {
  public:
-    Supervisor(const RunOptions& options, const Session& session, ChildProcess& child)
-        : options_(options),
-          session_(session),
-          child_(child),
-          feed_(options.prefix, session.endpoints, TransactionFeed::Patience::unlimited,
-                [&child] { child.wake(); }) {}
+    Supervisor(const RunOptions& options, Session& session, ChildProcess& child)
+        : options_(options), session_(session), child_(child) {
+        for (const std::string& prefix : options.prefixes) {
+            starting_.insert(&feeds_.emplace_back(prefix, session.endpoints,
+                                                  TransactionFeed::Patience::unlimited,
+                                                  [&child] { child.wake(); }));
+        }
+    }
 
     // Returns the exit status. Processes that the command has left behind may still run.
     int run();
@@ -104,31 +116,59 @@ class Supervisor {
  private:
     // Updates `wanted_`, unless the new values can't be variables. False: nothing has arrived.
     bool take_changes(const std::string& outcome);
+    bool update_values();
+    std::optional<ChildProcess::Ended> wait() { return child_.wait(needs_read_ ? 1000 : -1); }
 
     const RunOptions& options_;
-    const Session& session_;
+    Session& session_;
     ChildProcess& child_;
-    ValuesByRest values_;
+    Folders values_{1};
+    bool needs_read_ = false;
     std::optional<Variables> wanted_;
-    TransactionFeed feed_;
+    std::list<TransactionFeed> feeds_;
+    std::set<const TransactionFeed*> starting_;  // the feeds that have sent nothing yet
 };
 
-bool Supervisor::take_changes(const std::string& outcome) {
-    const std::optional<ValueBatch> batch = feed_.take();
-    if (!batch) {
-        return false;
-    }
-    for (const auto& [name, message] : batch->messages) {
-        const std::string rest = name.substr(std::min(options_.prefix.size(), name.size()));
-        if (std::optional<std::string> bytes = value_bytes(parse_json(message))) {
-            values_[rest] = *std::move(bytes);
-        } else {
-            values_.erase(rest);
+// A transaction can change several folders, and their feeds don't keep pace with each other. So
+// these only say when to read all folders at one moment.
+bool Supervisor::update_values() {
+    for (TransactionFeed& feed : feeds_) {
+        const std::optional<ValueBatch> batch = feed.take();
+        if (!batch) {
+            continue;
+        }
+        starting_.erase(&feed);
+        needs_read_ = feeds_.size() > 1;
+        if (!needs_read_) {
+            for (const auto& [name, message] : batch->messages) {
+                const std::string rest =
+                    name.substr(std::min(options_.prefixes[0].size(), name.size()));
+                if (std::optional<std::string> bytes = value_bytes(parse_json(message))) {
+                    values_[0][rest] = *std::move(bytes);
+                } else {
+                    values_[0].erase(rest);
+                }
+            }
+            return true;
         }
     }
+    std::optional<Folders> read =
+        needs_read_ && starting_.empty() ? read_values(options_, session_) : std::nullopt;
+    if (!read) {
+        return false;
+    }
+    values_ = *std::move(read);
+    needs_read_ = false;
+    return true;
+}
+
+bool Supervisor::take_changes(const std::string& outcome) {
+    if (!update_values()) {
+        return false;
+    }
     // Most likely a mistake, such as a node that was started with an empty data directory.
-    if (values_.empty() && wanted_) {
-        complain("all values under " + server::in_quotes(options_.prefix) + " are gone; " +
+    if (std::ranges::all_of(values_, &ValuesByRest::empty) && wanted_) {
+        complain("all values under " + server::in_quotes(options_.prefixes[0]) + " are gone; " +
                  outcome);
     } else if (std::optional<Variables> variables = checked_variables(options_, values_, outcome)) {
         wanted_ = std::move(variables);
@@ -138,14 +178,16 @@ bool Supervisor::take_changes(const std::string& outcome) {
 
 int Supervisor::run() {
     while (!take_changes("the command was not started")) {
-        if (const std::optional<Asked> failure = feed_.failure()) {
-            (void)fail(session_, *failure);
-            return exit_not_started;
+        for (TransactionFeed& feed : feeds_) {
+            if (const std::optional<Asked> failure = feed.failure()) {
+                (void)fail(session_, *failure);
+                return exit_not_started;
+            }
         }
-        if (child_.stop_signal() != 0 || !child_.has_guard()) {
-            return child_.has_guard() ? 128 + child_.stop_signal() : exit_not_started;
+        if (child_.stop_signal() != 0 || !child_.has_guard() || starting_.empty()) {
+            return child_.stop_signal() != 0 ? 128 + child_.stop_signal() : exit_not_started;
         }
-        (void)child_.wait();
+        (void)wait();
     }
     const std::string keeps = "the command keeps its last valid environment";
     while (wanted_) {
@@ -153,7 +195,7 @@ int Supervisor::run() {
         child_.start(assignments_of(running));
         // A command that was told to end isn't started again.
         while (*wanted_ == running || child_.stop_signal() != 0) {
-            const std::optional<ChildProcess::Ended> ended = child_.wait();
+            const std::optional<ChildProcess::Ended> ended = wait();
             // Without --stop-timeout, the first process decides: it may survive Ctrl-C on purpose.
             if (child_.stop_signal() != 0 && (ended || options_.has_stop_timeout)) {
                 return child_.stop(options_.stop_timeout).status;
@@ -180,10 +222,15 @@ class RunCommand final : public ClusterCommand {
             "  cairn run app/ -- printenv DB_HOST\n\n"
             "Exit status: that of COMMAND; 125 if the values couldn't be read or can't be "
             "variables.");
-        add_prefix(app, options_.prefix, "Folder of the values, such as app/").required();
+        add_prefix(app, prefix_, "Folder of the values, such as app/").required();
         add_program(app, options_.command);
-        app.add_flag("--keep-case", options_.keep_case,
+        app.add_flag("--keep-case", keeps_case_,
                      "Don't turn names into capitals, for variables such as TF_VAR_region");
+        add_choice(
+            app, "--style", "dotnet|spring", style_,
+            "Name the variables as this framework reads them, with one for each\nitem of a list")
+            .excludes("--keep-case");
+        add_defaults(app, defaults_);
         app.add_flag("--restart", options_.restart,
                      "Stop the command and start it again when a variable changes, once\n"
                      "for a whole transaction");
@@ -194,13 +241,18 @@ class RunCommand final : public ClusterCommand {
     }
 
     void check(const CLI::App& app) override {
-        options_.prefix = as_folder(options_.prefix);
+        options_.prefixes = folders_by_precedence(prefix_, defaults_);
+        options_.style = style_ == "dotnet"   ? VariableStyle::dotnet
+                         : style_ == "spring" ? VariableStyle::spring
+                         : keeps_case_        ? VariableStyle::keep_case
+                                              : VariableStyle::capitals;
         options_.has_stop_timeout = app.count("--stop-timeout") > 0;
         for (const std::string& name : options_.allowed_variables) {
-            if (name.empty() || variable_name(name, options_.keep_case) != name) {
+            if (name.empty() || variable_name(name, options_.style) != name) {
                 throw CLI::ValidationError(
                     "--allow", server::in_quotes(name) + " is not the name of a variable" +
-                                   (options_.keep_case ? "" : " in capitals") + ", such as PATH");
+                                   (keeps_case_ || style_ == "dotnet" ? "" : " in capitals") +
+                                   ", such as PATH");
             }
         }
     }
@@ -216,6 +268,10 @@ class RunCommand final : public ClusterCommand {
         return status;
     }
 
+    std::string prefix_;
+    std::vector<std::string> defaults_;
+    std::string style_;
+    bool keeps_case_ = false;
     RunOptions options_;
 };
 

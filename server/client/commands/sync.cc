@@ -3,6 +3,8 @@
 
 #include "server/client/commands/command.h"
 #include "server/client/files/folder_options.h"
+#include "server/client/import/input.h"
+#include "server/client/terminal/output.h"
 #include "server/client/values/plan_writer.h"
 #include "server/settings/options.h"
 
@@ -11,16 +13,22 @@ namespace {
 
 class SyncCommand final : public ClusterCommand {
     void add_flags(CLI::App& app) override {
-        add_details(app,
-                    "The file DIR/db/host becomes the value PREFIX/db/host. Only what differs is "
-                    "written, in\n"
-                    "one transaction if it fits. cairn export PREFIX --dir DIR is the other "
-                    "direction.\n\n");
-        add_option(app, "DIR", "", options_.directory, server::parse_path, "Folder with the files")
+        add_details(
+            app,
+            "The file DIR/db/host becomes the value PREFIX/db/host, and so does the setting "
+            "db.host\n"
+            "of a nested file. Only what differs is written, in one transaction if it fits.\n"
+            "cairn export PREFIX with --dir or --output is the other direction.\n\n");
+        add_option(app, "DIR", "", options_.directory, server::parse_path,
+                   "Folder with the files, or a file of settings; - is standard input")
             .required();
         add_prefix(app, options_.prefix, "Folder of the values, such as app/").required();
+        add_choice(
+            app, "--format", "env|properties|json|yaml|toml", format_,
+            "Format of a file of settings\n[default found from the content and the extension]");
+        add_profiles(app, profiles_);
         add_exclude(app, options_);
-        app.add_flag("--prune", options_.prune, "Also delete values that have no file");
+        app.add_flag("--prune", options_.prune, "Also delete values that have no file or setting");
         app.add_flag("--allow-empty", options_.allow_empty, "Prune even if DIR has no files")
             ->needs("--prune");
         add_validate(app, options_.validates);
@@ -31,6 +39,16 @@ class SyncCommand final : public ClusterCommand {
         writing_.prefix = options_.prefix = as_folder(options_.prefix);
         options_.dry_run = writing_.dry_run;
         check_exclude_patterns(options_);
+        std::error_code unknown;  // reading reports a path that can't be used
+        const auto found = std::filesystem::status(options_.directory, unknown);
+        const bool has_file_options = !format_.empty() || !profiles_.empty();
+        if (std::filesystem::is_directory(found) && has_file_options) {
+            throw CLI::ValidationError("--format and --profile need a file, not a folder");
+        }
+        if (!std::filesystem::is_directory(found) &&
+            (std::filesystem::exists(found) || options_.directory == "-" || has_file_options)) {
+            options_.choose_file(options_.directory);
+        }
         // The cause is most likely a variable of the shell that isn't set.
         if (options_.prune && options_.prefix.empty()) {
             throw CLI::ValidationError("--prune",
@@ -40,8 +58,19 @@ class SyncCommand final : public ClusterCommand {
 
     bool writes() const override { return !options_.dry_run; }
 
-    int run(Session& session) override { return sync_folder(options_, writing_, session); }
+    int run(Session& session) override {
+        auto settings = options_.file.empty()
+                            ? FolderFiles()
+                            : importing::read_settings_by_name(options_.file, format_, profiles_);
+        if (!settings) {
+            complain(settings.error().text);
+            return exit_refused;
+        }
+        return sync_folder(options_, *std::move(settings), writing_, session);
+    }
 
+    std::string format_;
+    std::vector<std::string> profiles_;
     FolderOptions options_;
     PlanOptions writing_;
 };
@@ -49,8 +78,9 @@ class SyncCommand final : public ClusterCommand {
 }  // namespace
 
 void add_sync_commands(CommandSet& commands) {
-    commands.add<SyncCommand>("Files and programs", "sync",
-                              "Make the values under a prefix equal to the files of a folder");
+    commands.add<SyncCommand>(
+        "Files and programs", "sync",
+        "Make the values under a prefix equal to a folder or a file of settings");
 }
 
 }  // namespace cairn::client

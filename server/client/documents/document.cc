@@ -53,7 +53,9 @@ void Document::add_key(std::string key, std::uint64_t line) {
 
 const DocumentNode& Document::add(DocumentNode::Kind kind, std::string text) {
     DocumentNode& node = nodes_.emplace_back(DocumentNode{kind, std::move(text)});
-    if (!open_.empty()) {
+    if (open_.empty()) {
+        roots_.push_back(&node);
+    } else {
         add_alias(node);
     }
     if (kind == DocumentNode::Kind::list || kind == DocumentNode::Kind::table) {

@@ -55,6 +55,8 @@ class Document {
 
     // Returns the top node, or null if there is none yet.
     const DocumentNode* root() const { return nodes_.empty() ? nullptr : &nodes_.front(); }
+    // The top node of each YAML document that has content.
+    const std::vector<const DocumentNode*>& roots() const { return roots_; }
     std::size_t depth() const { return open_.size(); }
 
     // In a table, a key comes before each node. A key without one has the value null.
@@ -66,6 +68,7 @@ class Document {
 
  private:
     std::deque<DocumentNode> nodes_;
+    std::vector<const DocumentNode*> roots_;
     std::vector<DocumentNode*> open_;
 };
 
@@ -78,6 +81,9 @@ std::optional<DocumentError> parse_document(Syntax syntax, std::string_view text
 std::optional<DocumentError> parse_json_document(std::string_view text, Document* document);
 std::optional<DocumentError> parse_yaml_document(std::string_view text, Document* document);
 std::optional<DocumentError> parse_toml_document(std::string_view text, Document* document);
+
+// Replaces each comma between the last item and a closing bracket with a space, as .NET ignores it.
+void blank_final_commas(std::string& json);
 
 // Returns the line, from 1, of the byte at `offset`.
 std::uint64_t line_at(std::string_view text, std::size_t offset);

@@ -1,4 +1,6 @@
 // Reads JSON with nlohmann_json's SAX interface, which gives the spelling of numbers.
+#include <algorithm>
+#include <cctype>
 #include <sstream>
 #include <utility>
 
@@ -103,6 +105,29 @@ class JsonDocumentReader {
 };
 
 }  // namespace
+
+void blank_final_commas(std::string& json) {
+    std::size_t last = 0;       // the last character that is neither white space nor in a comment
+    bool follows_item = false;  // that is a comma after an item
+    for (std::size_t at = 0; at < json.size(); ++at) {
+        const char letter = json[at];
+        if (json.compare(at, 2, "//") == 0) {
+            at = std::min(json.find('\n', at), json.size());
+        } else if (json.compare(at, 2, "/*") == 0) {
+            at = std::min(json.find("*/", at + 2), json.size()) + 1;
+        } else if (std::isspace(static_cast<unsigned char>(letter)) == 0) {
+            if (follows_item && (letter == '}' || letter == ']')) {
+                json[last] = ' ';
+            }
+            follows_item =
+                letter == ',' && std::string_view("{[,").find(json[last]) == std::string_view::npos;
+            last = at;
+            while (letter == '"' && ++at < json.size() && json[at] != '"') {
+                at += json[at] == '\\' ? 1 : 0;
+            }
+        }
+    }
+}
 
 std::optional<DocumentError> parse_json_document(std::string_view text, Document* document) {
     return JsonDocumentReader(text, document).read();

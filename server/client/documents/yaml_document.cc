@@ -68,9 +68,6 @@ class YamlDocumentReader {
         if (open_.empty() && !event.opens() && yaml_scalar_kind(event, *type) == Kind::null) {
             return std::nullopt;  // a document without content
         }
-        if (open_.empty() && document_.root() != nullptr) {
-            return refuse(event.line, "this is a second document; import each from its own file");
-        }
         return event.type == YAML_ALIAS_EVENT ? take_alias(event) : take_node(event, *type);
     }
 

@@ -99,11 +99,20 @@ DocumentError yaml_error(const yaml_parser_t& parser, std::string_view text) {
             fmt::format(" {} that starts in line {}", parser.context, parser.context_mark.line + 1);
     }
     error.is_invalid = !may_be_newer_yaml(parser, error.text, text);
-    const std::string_view found = text.substr(yaml_offset(text, parser.problem_mark), 1);
+    const std::string_view rest = text.substr(yaml_offset(text, parser.problem_mark));
+    const std::string_view found = rest.substr(0, 1);
     if (found == "\t") {
         error.text = "found a tab; use spaces here";
     } else if (error.text.starts_with("found character that cannot start")) {
         error.text = "put text that starts with " + server::in_quotes(found) + " in quotes";
+        if (found == "@" && rest.find('@', 1) < rest.find_first_of(" \n")) {
+            error.text =
+                "Maven replaces this @…@ placeholder during the build; use the file in "
+                "target/classes, or " +
+                error.text;
+        }
+    } else if (text.find("<%") != std::string_view::npos) {
+        error.text += "; the file may be a template with <% … %>, which needs erb first";
     }
     return error;
 }

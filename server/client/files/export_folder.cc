@@ -39,7 +39,7 @@ class FolderExport {
           values_(std::move(values)),
           session_(session),
           folder_(options.directory),
-          rules_(options.directory, ignore_file_name, options.excluded, faults_) {}
+          rules_(options.root(), ignore_file_name, options.excluded, faults_) {}
 
     int run();
 
@@ -406,7 +406,7 @@ int FolderExport::verify() {
 
 int FolderExport::run() {
     if (const std::string fault = directory_fault(options_.directory); !fault.empty()) {
-        complain("--dir: " + fault);
+        complain((options_.file.empty() ? "--dir: " : "--output: ") + fault);
         return exit_refused;
     }
     if (!check_exclusions(options_, rules_, values_)) {
@@ -429,7 +429,9 @@ int FolderExport::run() {
         faults_.report("no file was changed");
         return exit_refused;
     }
-    warn_of_ignored_files();
+    if (options_.file.empty()) {
+        warn_of_ignored_files();
+    }
     if (!print_changes(session_, options_.prefix, folder_.path_of(""), changes_, false)) {
         return exit_refused;
     }

@@ -1,8 +1,10 @@
 // What `cairn sync` and `cairn export --dir` both take. Plain values, any thread.
 #pragma once
 
+#include <filesystem>
 #include <string>
 #include <vector>
+
 namespace cairn::client {
 
 struct FolderOptions {
@@ -13,6 +15,15 @@ struct FolderOptions {
     bool allow_empty = false;           // prunes even if that deletes everything
     bool dry_run = false;
     bool validates = false;  // sync refuses broken syntax, instead of warning
+    // sync reads settings from this file, and export writes them to it. `directory` is its parent.
+    std::string file = {};
+
+    // The path that the user has named. Nothing is below a file, not even a .cairnignore.
+    const std::string& root() const { return file.empty() ? directory : file; }
+    void choose_file(const std::filesystem::path& path) {
+        file = path;
+        directory = path.has_parent_path() ? path.parent_path() : ".";
+    }
 };
 
 }  // namespace cairn::client

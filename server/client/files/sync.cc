@@ -12,6 +12,7 @@
 #include "fsm/text.h"
 #include "server/base/printable.h"
 #include "server/client/api/value_requests.h"
+#include "server/client/documents/nested_values.h"
 #include "server/client/documents/syntax_check.h"
 #include "server/client/files/exclude_checks.h"
 #include "server/client/files/folder_reader.h"
@@ -153,6 +154,30 @@ void hide_ignored_by_git(const FolderOptions& options, const FolderFiles& files,
              ", but sync doesn't; to leave files out, list them in .cairnignore or use --exclude");
 }
 
+void hide_ignored_settings(const FolderOptions& options, SyncPlan& plan) {
+    const std::string name = std::filesystem::path(options.file).filename();
+    if (options.file != "-" && !plan.changes.empty() &&
+        !ignored_by_git(options.directory, {name}).empty()) {
+        complain("git ignores " + server::in_quotes(name) + ", so its values aren't shown");
+        for (FileChange& change : plan.changes) {
+            change.hides_content = true;
+        }
+    }
+}
+
+// Drops the excluded settings. A list that only has another layout counts as unchanged, because
+// exports and imports give lists their own layout.
+void match_settings(IgnoreRules& rules, const StoredValues& values, FolderFiles& settings) {
+    std::erase_if(settings, [&](const auto& each) { return rules.excludes(each.first, false); });
+    for (auto& [rest, bytes] : settings) {
+        if (const auto stored = values.find(rest); stored != values.end() &&
+                                                   stored->second.bytes != bytes &&
+                                                   are_same_list(stored->second.bytes, bytes)) {
+            bytes = stored->second.bytes;
+        }
+    }
+}
+
 // Reports the kept TTLs that the plan doesn't show: those of unchanged values, or all with --json.
 // Returns false if printing has failed.
 bool print_kept_ttls(const std::string& prefix, const FolderFiles& files,
@@ -197,15 +222,42 @@ bool check_folder_syntax(const FolderOptions& options, const FolderFiles& files,
     return faults.empty() || !options.validates;
 }
 
+int apply_sync_plan(const SyncPlan& plan, const FolderFiles& files, const StoredValues& values,
+                    const PlanOptions& options, Session& session) {
+    const auto operation_at = [&](std::size_t position) {
+        const auto& [change, stored, keeps_expiry] = plan.steps[position];
+        return planned_operation(options.prefix + change->rest, stored, change->after,
+                                 keeps_expiry);
+    };
+    PlanWriter writer(options, session, {plan.steps.size(), operation_at},
+                      "run the command again for the rest");
+    if (!writer.announce() ||
+        !print_changes(session, options.prefix, options.prefix, plan.changes, !options.keys_only) ||
+        !print_kept_ttls(options.prefix, files, values, session.json)) {
+        return exit_refused;
+    }
+    int status = writer.apply();
+    if (status == exit_done && !print_summary(session, options.dry_run, counts_of(plan.changes),
+                                              plan.untouched, writer.indexes())) {
+        status = exit_refused;
+    }
+    const bool has_drift = status == exit_done && options.dry_run && !plan.changes.empty();
+    return has_drift ? exit_condition : print_undo_line(session, writer.indexes(), status);
+}
+
 }  // namespace
 
-int sync_folder(const FolderOptions& options, const PlanOptions& writing, Session& session) {
+int sync_folder(const FolderOptions& options, FolderFiles settings, const PlanOptions& writing,
+                Session& session) {
     Faults faults;
     Faults rule_faults;
-    IgnoreRules rules(options.directory, ignore_file_name, options.excluded, rule_faults);
-    const FolderFiles files = read_folder(options.directory, rules, faults);
+    IgnoreRules rules(options.root(), ignore_file_name, options.excluded, rule_faults);
+    FolderFiles files =
+        options.file.empty() ? read_folder(options.directory, rules, faults) : std::move(settings);
     for (const auto& [rest, bytes] : files) {
-        if (options.prefix.size() + rest.size() > fsm::any_name_bytes_max) {
+        if (options.prefix.empty() && rest.empty()) {
+            faults.add("a setting has an empty name");
+        } else if (options.prefix.size() + rest.size() > fsm::any_name_bytes_max) {
             faults.add(server::in_quotes(rest) + ": with the prefix, the name exceeds 4096 bytes");
         }
     }
@@ -218,18 +270,22 @@ int sync_folder(const FolderOptions& options, const PlanOptions& writing, Sessio
         status != exit_done) {
         return status;
     }
-    if (!check_exclusions(options, rules, values)) {
+    if (options.file.empty() && !check_exclusions(options, rules, values)) {
         return exit_usage;
     }
     std::erase_if(values, [&](const auto& value) { return rules.excludes(value.first, false); });
+    if (!options.file.empty()) {
+        match_settings(rules, values, files);
+    }
     if (!rule_faults.empty()) {
         rule_faults.report("nothing was changed");
         return exit_refused;
     }
     // The likely cause is a volume that isn't mounted, or a failed checkout.
     if (options.prune && files.empty() && !values.empty() && !options.allow_empty) {
-        complain(server::printable(options.directory) +
-                 " has no files, so --prune would delete every value; if you want that, add "
+        complain(server::printable(options.root()) +
+                 (options.file.empty() ? " has no files" : " has no settings") +
+                 ", so --prune would delete every value; if you want that, add "
                  "--allow-empty");
         return exit_refused;
     }
@@ -237,26 +293,12 @@ int sync_folder(const FolderOptions& options, const PlanOptions& writing, Sessio
         return exit_refused;
     }
     SyncPlan plan = SyncPlanner(options, files, values).plan();
-    hide_ignored_by_git(options, files, plan);
-    const auto operation_at = [&](std::size_t position) {
-        const auto& [change, stored, keeps_expiry] = plan.steps[position];
-        return planned_operation(options.prefix + change->rest, stored, change->after,
-                                 keeps_expiry);
-    };
-    PlanWriter writer(writing, session, {plan.steps.size(), operation_at},
-                      "run the command again for the rest");
-    if (!writer.announce() ||
-        !print_changes(session, options.prefix, options.prefix, plan.changes, !writing.keys_only) ||
-        !print_kept_ttls(options.prefix, files, values, session.json)) {
-        return exit_refused;
+    if (options.file.empty()) {
+        hide_ignored_by_git(options, files, plan);
+    } else {
+        hide_ignored_settings(options, plan);
     }
-    int status = writer.apply();
-    if (status == exit_done && !print_summary(session, options.dry_run, counts_of(plan.changes),
-                                              plan.untouched, writer.indexes())) {
-        status = exit_refused;
-    }
-    const bool has_drift = status == exit_done && options.dry_run && !plan.changes.empty();
-    return has_drift ? exit_condition : print_undo_line(session, writer.indexes(), status);
+    return apply_sync_plan(plan, files, values, writing, session);
 }
 
 }  // namespace cairn::client

@@ -4,10 +4,13 @@
 #pragma once
 
 #include "server/client/files/folder_options.h"
+#include "server/client/files/folder_reader.h"
 #include "server/client/session/session.h"
 #include "server/client/values/plan_writer.h"
 namespace cairn::client {
 
-int sync_folder(const FolderOptions& options, const PlanOptions& writing, Session& session);
+// With options.file, `settings` take the place of the files.
+int sync_folder(const FolderOptions& options, FolderFiles settings, const PlanOptions& writing,
+                Session& session);
 
 }  // namespace cairn::client

@@ -336,7 +336,7 @@ Detected detect_format(std::string_view named, const Spool& text, const InputRep
         return {static_cast<Format>(found - names.begin())};
     }
     if (first == TextCursor::end) {
-        return {};
+        return {.is_empty = true};
     }
     if (syntax && !resembles_export(text)) {
         return {syntax == Syntax::json   ? Format::json

@@ -12,6 +12,7 @@ struct Detected {
     Format format = Format::cairn;
     std::string note = {};  // for the user, if another format would give other values; else empty
     bool may_be_settings = false;  // it resembles an export, but has the extension of settings
+    bool is_empty = false;         // it has only white space
 };
 
 // `named` is the argument of --format, or empty. Otherwise the content decides, and for lines of

@@ -18,12 +18,16 @@ namespace cairn::client::importing {
 enum class Format : std::uint8_t { cairn, consul, etcd, env, properties, json, yaml, toml };
 
 struct Entry {
+    // Whether it is the first of its document. Spring ignores a separator beside a comment.
+    enum class Start : std::uint8_t { none, document, separator_in_comment };
+
     Place place;
     std::string name;
     std::string value;
     std::string lease;                      // empty: none
     std::optional<std::int64_t> expire_ns;  // UTC, not negative
     std::int64_t ttl_ns = 0;                // counts from the write; 0: none
+    Start start = Start::none;
 };
 
 using EntrySink = std::function<void(Entry&)>;
@@ -42,6 +46,8 @@ void read_env(const Spool& text, const EntrySink& sink, InputReport& report);
 
 // The syntax of java.util.Properties.load().
 void read_properties(const Spool& text, const EntrySink& sink, InputReport& report);
+// Whether a line is #--- or !---, which begins another document for Spring.
+bool has_document_separator(const Spool& text);
 
 // Nested settings, whose keys are joined with slashes. Unlike the others, it holds the whole file
 // in memory, and throws Failure if that is too large.

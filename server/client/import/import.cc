@@ -7,18 +7,14 @@
 #include <utility>
 #include <vector>
 
-#include <fcntl.h>
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
-#include <unistd.h>
 
-#include "raft/base/descriptor.h"
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
 #include "server/client/backup/etcd_source.h"
-#include "server/client/import/decoding.h"
 #include "server/client/import/detection.h"
-#include "server/client/import/formats.h"
+#include "server/client/import/input.h"
 #include "server/client/import/path_warnings.h"
 #include "server/client/import/plan.h"
 #include "server/client/import/preview.h"
@@ -49,13 +45,10 @@ class Import {
 
  private:
     // These throw Failure and RequestFailure.
-    Spool read_text() const;
     Plan read_plan();
     void apply(Plan& plan);
     void check_entries(const Plan& plan, Target& target);
     void check_quotas(const Plan& plan, Target& target);
-    // Throws if there are errors.
-    void print_report();
     int fail_request(const RequestFailure& failure) const;
 
     const ImportOptions& options_;
@@ -68,7 +61,7 @@ int Import::run() {
     int exit_status = exit_done;
     try {
         Plan plan = read_plan();
-        print_report();
+        print_report(report_);
         if (plan.totals().count > 0) {
             apply(plan);
         }
@@ -98,23 +91,10 @@ int Import::fail_request(const RequestFailure& failure) const {
     return fail(session_, asked);
 }
 
-Spool Import::read_text() const {
-    if (report_.path().empty()) {
-        if (::isatty(STDIN_FILENO) == 1) {
-            complain("reading standard input; end it with Ctrl-D, or use cairn import FILE");
-        }
-        return decode_file(STDIN_FILENO, report_);
-    }
-    const Descriptor file(::open(report_.path().c_str(), O_RDONLY | O_CLOEXEC));
-    if (!file.is_open()) {
-        throw Failure(system_error(report_.path()));
-    }
-    return decode_file(file.get(), report_);
-}
-
 Plan Import::read_plan() {
-    const Spool text = read_text();
-    const auto [format, note, may_be_settings] = detect_format(options_.format, text, report_);
+    const Spool text = read_input(report_);
+    const auto [format, note, may_be_settings, is_empty] =
+        detect_format(options_.format, text, report_);
     if (!note.empty()) {
         complain(note);
     }
@@ -129,33 +109,8 @@ Plan Import::read_plan() {
         warnings.check(name_in_file, entry, report_);
         progress.advance(1, entry.value.size());
     };
-    std::uint64_t folders = 0;
-    switch (format) {
-        case Format::cairn:
-            read_cairn(text, sink, report_);
-            break;
-        case Format::consul:
-            folders = read_consul(text, sink, report_);
-            break;
-        case Format::etcd:
-            read_etcd(text, sink, report_);
-            break;
-        case Format::env:
-            read_env(text, sink, report_);
-            break;
-        case Format::properties:
-            read_properties(text, sink, report_);
-            break;
-        case Format::json:
-            read_settings(Syntax::json, text, sink, report_);
-            break;
-        case Format::yaml:
-            read_settings(Syntax::yaml, text, sink, report_);
-            break;
-        case Format::toml:
-            read_settings(Syntax::toml, text, sink, report_);
-            break;
-    }
+    const std::uint64_t folders =
+        is_empty ? 0 : read_entries(format, text, options_.profiles, sink, report_);
     if (may_be_settings && report_.error_count() > 0) {
         complain("reading the file as an export; if it has settings, add --format json");
     }
@@ -167,7 +122,7 @@ void Import::apply(Plan& plan) {
     Target target(session_.endpoints);
     plan.finish([&target](const Entry& entry) { return target.is_expired(entry); });
     check_entries(plan, target);
-    print_report();
+    print_report(report_);
     check_quotas(plan, target);
     if (!options_.dry_run) {
         write_plan(plan, options_.replace, target, *tally_, report_);
@@ -243,16 +198,6 @@ void Import::check_quotas(const Plan& plan, Target& target) {
             ? "raise --max-data-bytes or the store's quota (cairn store update)"
             : "raise --max-data-bytes");
     throw RequestFailure{write_over_quota(quota, reason), {}};
-}
-
-void Import::print_report() {
-    for (const std::string& line : report_.take_lines()) {
-        complain(line);
-    }
-    if (const std::uint64_t count = report_.error_count(); count > 0) {
-        throw Failure(fmt::format("{} has {} error{}; nothing was imported", report_.source(),
-                                  count, count == 1 ? "" : "s"));
-    }
 }
 
 }  // namespace

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "server/client/session/session.h"
 
@@ -15,6 +16,7 @@ struct ImportOptions {
     bool replace = false;
     bool dry_run = false;
     bool json = false;
+    std::vector<std::string> profiles = {};  // of Spring
 };
 
 // For the main thread; blocks. Returns the exit status.

@@ -9,16 +9,32 @@
 namespace cairn::client::importing {
 namespace {
 
+bool is_document_separator(std::string_view line) {
+    return (line.starts_with("#---") || line.starts_with("!---")) &&
+           without_indent(line.substr(4)).empty();
+}
+
 // Replaces `joined` with the next line and its continuations, without comments and blank lines.
-// False at the end of the text.
-bool take_logical_line(TextCursor& cursor, Place& place, std::string& joined) {
+// Sets the place and the start of `entry`. False at the end of the text.
+bool take_logical_line(TextCursor& cursor, Entry& entry, std::string& joined) {
     joined.clear();
     std::string line;
+    Place& place = entry.place;
     PieceLimit limit(place);
+    char comment = 0;  // the first character of the last comment
     for (Place next = cursor.place(); cursor.take_line(line); next = cursor.place()) {
         const std::string_view part = without_indent(line);
         if (joined.empty()) {
-            if (part.empty() || part.front() == '#' || part.front() == '!') {
+            if (part.empty()) {
+                continue;
+            }
+            if (part.front() == '#' || part.front() == '!') {
+                if (is_document_separator(line) || entry.start != Entry::Start::none) {
+                    entry.start = is_document_separator(line) && comment != part.front()
+                                      ? Entry::Start::document
+                                      : Entry::Start::separator_in_comment;
+                }
+                comment = part.front();
                 continue;
             }
             place = {next.line};
@@ -38,9 +54,9 @@ bool take_logical_line(TextCursor& cursor, Place& place, std::string& joined) {
 // Java's resource bundles also try UTF-8 first. Comments don't count.
 bool is_latin1(const Spool& text) {
     TextCursor cursor(text);
-    Place place;
+    Entry unused;
     bool has_invalid = false;
-    for (std::string line; take_logical_line(cursor, place, line);) {
+    for (std::string line; take_logical_line(cursor, unused, line);) {
         const auto is_high = [](char byte) { return static_cast<unsigned char>(byte) >= 0x80; };
         if (!fsm::is_valid_utf8(line)) {
             has_invalid = true;
@@ -145,17 +161,27 @@ std::string split_property(std::string_view line, Entry& entry, std::string_view
 
 }  // namespace
 
+bool has_document_separator(const Spool& text) {
+    TextCursor cursor(text);
+    for (std::string line; cursor.take_line(line);) {
+        if (is_document_separator(line)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void read_properties(const Spool& text, const EntrySink& sink, InputReport& report) {
     const bool needs_conversion = is_latin1(text);
     TextCursor cursor(text);
-    Place place;
-    for (std::string line; take_logical_line(cursor, place, line);) {
+    std::string line;
+    for (Entry entry; take_logical_line(cursor, entry, line); entry = {}) {
+        const Place place = entry.place;
         const bool is_utf8 = fsm::is_valid_utf8(line);
         if (!is_utf8 && !(needs_conversion && convert_latin1(line))) {
             report.error(place, "the file is neither UTF-8 nor ISO-8859-1; save it as UTF-8");
             continue;
         }
-        Entry entry{.place = place};
         std::string_view written;
         if (const std::string fault = split_property(line, entry, written); !fault.empty()) {
             report.error(place, entry.name, fault);

@@ -5,6 +5,8 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/printable.h"
+#include "server/client/import/spool.h"
+#include "server/client/terminal/output.h"
 
 namespace cairn::client::importing {
 
@@ -37,6 +39,12 @@ void InputReport::warn(Place place, std::string_view name, const std::string& te
     }
 }
 
+void InputReport::note(Place place, const std::string& text) {
+    if (notes_.size() < errors_shown_max) {
+        notes_.push_back(place.line == 0 ? text : place_text(place) + ": " + text);
+    }
+}
+
 std::vector<std::string> InputReport::take_lines() {
     std::vector<std::string> lines = std::exchange(errors_, {});
     const std::map<std::string, Warning> warnings = std::exchange(warnings_, {});
@@ -46,12 +54,23 @@ std::vector<std::string> InputReport::take_lines() {
         }
         return lines;
     }
+    lines = std::exchange(notes_, {});
     for (const auto& [text, warning] : warnings) {
         const std::string others =
             warning.count > 1 ? fmt::format(" and {} more", warning.count - 1) : "";
         lines.push_back(fmt::format("warning: {}{}: {}", warning.first, others, text));
     }
     return lines;
+}
+
+void print_report(InputReport& report) {
+    for (const std::string& line : report.take_lines()) {
+        complain(line);
+    }
+    if (const std::uint64_t count = report.error_count(); count > 0) {
+        throw Failure(fmt::format("{} has {} error{}; nothing was imported", report.source(), count,
+                                  count == 1 ? "" : "s"));
+    }
 }
 
 }  // namespace cairn::client::importing

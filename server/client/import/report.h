@@ -36,9 +36,11 @@ class InputReport {
     // Names only the first value for each `text`, which must be one of a few, and counts the
     // others.
     void warn(Place place, std::string_view name, const std::string& text);
+    // Keeps only the first errors_shown_max. Line 0 stands for the whole file.
+    void note(Place place, const std::string& text);
 
     std::uint64_t error_count() const { return error_count_; }
-    // The first errors; without any, the warnings. Forgets what it returns.
+    // The first errors; without any, the notes and warnings. Forgets what it returns.
     std::vector<std::string> take_lines();
 
  private:
@@ -50,7 +52,11 @@ class InputReport {
     std::string path_;
     std::vector<std::string> errors_;
     std::uint64_t error_count_ = 0;
+    std::vector<std::string> notes_;
     std::map<std::string, Warning> warnings_;
 };
+
+// Prints take_lines(). Throws Failure if there are errors.
+void print_report(InputReport& report);
 
 }  // namespace cairn::client::importing

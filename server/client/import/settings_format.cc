@@ -1,6 +1,7 @@
 // Turns the nested settings of JSON, YAML and TOML into values, one for each leaf.
 #include <map>
 #include <unordered_map>
+#include <utility>
 
 #include <spdlog/fmt/fmt.h>
 
@@ -20,6 +21,13 @@ class SettingsFlattener {
           report_(report),
           name_bytes_max_((std::size_t{32} << 20U) + 32 * file_bytes) {}
 
+    void add_document(const DocumentNode& table) {
+        lines_ = decltype(lines_)();
+        start_ = Entry::Start::document;
+        add_table(table, "");
+    }
+
+ private:
     void add_table(const DocumentNode& table, const std::string& folder) {
         if (!check_keys(table, folder)) {
             return;
@@ -38,12 +46,17 @@ class SettingsFlattener {
                 report_repeat(entry.name, line, first->second);
             } else {
                 entry.value = value_of(*node);
+                entry.start = std::exchange(start_, Entry::Start::none);
+                if ((entry.name + entry.value).find("<%") != std::string::npos) {
+                    report_.warn(entry.place, entry.name,
+                                 "<% … %> is stored as text; if Rails should fill it in, run the "
+                                 "file through erb first");
+                }
                 sink_(entry);
             }
         }
     }
 
- private:
     // If two tables have one key, some libraries take the last, and others merge them.
     bool check_keys(const DocumentNode& table, const std::string& folder) {
         std::map<std::string_view, std::uint64_t> lines;
@@ -92,6 +105,7 @@ class SettingsFlattener {
     InputReport& report_;
     const std::size_t name_bytes_max_;
     std::size_t name_bytes_ = 0;
+    Entry::Start start_ = Entry::Start::none;  // for the next entry
     // By name, because a key can contain a slash. order-free: it isn't iterated.
     std::unordered_map<std::string, std::uint64_t> lines_;
 };
@@ -104,17 +118,24 @@ void read_settings(Syntax syntax, const Spool& text, const EntrySink& sink, Inpu
             fmt::format("{} is too large; with this machine's memory, nested settings can have {}",
                         report.source(), server::byte_size_text(document_bytes_max())));
     }
-    SpoolReader reader(text);
+    std::string whole(SpoolReader(text).ahead(text.size_bytes()));
+    if (syntax == Syntax::json) {
+        blank_final_commas(whole);
+    }
     Document document;
-    if (const auto error = parse_document(syntax, reader.ahead(text.size_bytes()), &document)) {
+    if (const auto error = parse_document(syntax, whole, &document)) {
         report.error({error->line}, error->text);
-    } else if (const DocumentNode* const root = document.root();
-               root && root->kind == DocumentNode::Kind::table) {
-        SettingsFlattener(sink, report, text.size_bytes()).add_table(*root, "");
-    } else if (root != nullptr) {
-        report.error({},
-                     "the file is a list or a single value, so it has no names; to store it as one "
-                     "value, use cairn set NAME --file FILE");
+        return;
+    }
+    SettingsFlattener flattener(sink, report, whole.size());
+    for (const DocumentNode* const root : document.roots()) {
+        if (root->kind == DocumentNode::Kind::table) {
+            flattener.add_document(*root);
+        } else {
+            report.error({},
+                         "the file is a list or a single value, so it has no names; to store it as "
+                         "one value, use cairn set NAME --file FILE");
+        }
     }
 }
 

@@ -4,11 +4,15 @@
 #include <array>
 #include <cctype>
 #include <cstring>
+#include <set>
 
+#include <boost/algorithm/string/case_conv.hpp>
+#include <boost/algorithm/string/predicate.hpp>
 #include <unistd.h>
 
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
+#include "server/client/documents/nested_values.h"
 #include "server/client/values/listing.h"
 
 namespace cairn::client {
@@ -36,6 +40,22 @@ constexpr std::string_view guarded_variables =
     " HTTP_PROXY HTTPS_PROXY ALL_PROXY CURL_CA_BUNDLE REQUESTS_CA_BUNDLE NODE_EXTRA_CA_CERTS"
     " NODE_TLS_REJECT_UNAUTHORIZED SSLKEYLOGFILE ";
 
+// The styles of frameworks also guard these. Guarding them in the others would stop services.
+constexpr std::array guarded_framework_starts{"CORECLR_",
+                                              "COMPLUS_",
+                                              "DOTNET_ROOT",
+                                              "DOTNET_ADDITIONAL_DEPS",
+                                              "DOTNET_SHARED_STORE",
+                                              "DOTNET_DIAGNOSTICPORTS",
+                                              "DOTNET_HOSTINGSTARTUP",
+                                              "ASPNETCORE_HOSTINGSTARTUP",
+                                              "LOADER_PATH",
+                                              "LOADER_MAIN"};
+
+bool is_framework(VariableStyle style) {
+    return style == VariableStyle::dotnet || style == VariableStyle::spring;
+}
+
 // Editors add a line end to a file of one line, and some a byte order mark. Neither is part of
 // the setting.
 std::string_view without_editor_marks(std::string_view bytes) {
@@ -49,12 +69,19 @@ std::string_view without_editor_marks(std::string_view bytes) {
 }
 
 std::string variable_fault(const std::string& name, std::string_view bytes,
-                           const std::vector<std::string>& allowed) {
+                           const VariableOptions& options) {
+    const std::vector<std::string>& allowed = options.allowed_variables;
     if (name.empty()) {
-        return "can't be a variable: after the prefix, a name must be printable ASCII and not "
-               "empty";
+        return options.style == VariableStyle::dotnet
+                   ? "can't be a variable: after the prefix, a name must be printable and not "
+                     "empty, "
+                     "without =, and without _ at the end of a folder"
+                   : "can't be a variable: after the prefix, a name must be printable ASCII and "
+                     "not "
+                     "empty";
     }
-    if (is_guarded_variable(name) && std::ranges::find(allowed, name) == allowed.end()) {
+    if (is_guarded_variable(name, options.style) &&
+        std::ranges::find(allowed, name) == allowed.end()) {
         return "would set " + name + ", which controls what programs load or trust; if you want " +
                "that, add --allow " + name;
     }
@@ -86,50 +113,131 @@ void check_environment_size(const Variables& variables, Faults& faults) {
     }
 }
 
+// .NET splits a variable at each __, and also takes a colon in a key as a separator.
+std::string dotnet_name(std::string_view rest) {
+    std::string name;
+    for (const char letter : rest) {
+        const bool separates = letter == '/' || letter == ':';
+        const std::size_t underscores = name.size() - (name.find_last_not_of('_') + 1);
+        if (letter == '=' || (separates && underscores % 2 == 1)) {
+            return "";
+        }
+        name += separates ? std::string("__") : std::string(1, letter);
+    }
+    return server::printable(name) == name ? name : "";
+}
+
+class VariableMaker {
+ public:
+    VariableMaker(const VariableOptions& options, Faults& faults)
+        : options_(options), faults_(faults) {}
+
+    void add_folder(const std::string& prefix, const ValuesByRest& values) {
+        const std::set<std::string> overridden = taken_;
+        for (const auto& [rest, bytes] : values) {
+            const std::string key = key_of(variable_name(rest, options_.style));
+            if (is_folder_marker(rest, bytes) || overridden.contains(key)) {
+                continue;
+            }
+            taken_.insert(key);
+            Document document;
+            const std::string_view text = without_editor_marks(bytes);
+            if (const DocumentNode* const list =
+                    is_framework(options_.style) ? parse_list_value(text, document) : nullptr) {
+                add_items(prefix + rest, rest, *list, overridden);
+            } else {
+                add(prefix + rest, rest, text);
+            }
+        }
+    }
+
+    Variables take() { return std::move(variables_); }
+
+ private:
+    // .NET ignores case.
+    std::string key_of(const std::string& variable) const {
+        return options_.style == VariableStyle::dotnet ? boost::to_upper_copy(variable) : variable;
+    }
+
+    // Both frameworks read an empty list and null as an empty text.
+    void add_items(const std::string& source, const std::string& rest, const DocumentNode& node,
+                   const std::set<std::string>& overridden) {
+        const bool is_table = node.kind == DocumentNode::Kind::table;
+        for (std::size_t i = 0; i < node.members.size(); ++i) {
+            const DocumentNode::Member& member = node.members[i];
+            add_items(source, rest + "/" + (is_table ? member.key : std::to_string(i)),
+                      *member.node, overridden);
+        }
+        if (node.members.empty() && !is_table &&
+            !overridden.contains(key_of(variable_name(rest, options_.style)))) {
+            add(source, rest, node.text);
+        }
+    }
+
+    void add(const std::string& source, const std::string& rest, std::string_view text) {
+        const std::string name = variable_name(rest, options_.style);
+        if (const std::string fault = variable_fault(name, text, options_); !fault.empty()) {
+            faults_.add(server::in_quotes(source) + " " + fault);
+        } else if (const auto [first, is_new] = sources_.emplace(key_of(name), source); !is_new) {
+            const bool differ_in_case = options_.style == VariableStyle::capitals &&
+                                        variable_name(first->second, VariableStyle::keep_case) !=
+                                            variable_name(source, VariableStyle::keep_case);
+            faults_.add(server::in_quotes(first->second) + " and " + server::in_quotes(source) +
+                        " would both set " + name + "; rename or delete one" +
+                        (differ_in_case ? ", or add --keep-case" : ""));
+        } else {
+            variables_.emplace(name, text);
+            taken_.insert(first->first);
+        }
+    }
+
+    const VariableOptions& options_;
+    Faults& faults_;
+    Variables variables_;
+    std::map<std::string, std::string> sources_;  // the names of values, by key_of()
+    std::set<std::string> taken_;                 // the keys of variables and of whole lists
+};
+
 }  // namespace
 
-std::string variable_name(std::string_view rest, bool keep_case) {
+std::string variable_name(std::string_view rest, VariableStyle style) {
+    if (style == VariableStyle::dotnet) {
+        return dotnet_name(rest);
+    }
+    const bool is_spring = style == VariableStyle::spring;
     std::string name;
     for (const char letter : rest) {
         if (letter < ' ' || letter > '~') {
             return "";
         }
-        const char cased = keep_case ? letter : static_cast<char>(std::toupper(letter));
-        name += std::isalnum(letter) != 0 ? cased : '_';
+        if (std::isalnum(letter) != 0) {
+            name += style == VariableStyle::keep_case ? letter
+                                                      : static_cast<char>(std::toupper(letter));
+        } else if (!is_spring ||
+                   (letter != '-' && letter != ']' && !name.empty() && !name.ends_with('_'))) {
+            name += '_';
+        }
     }
     return name;
 }
 
-bool is_guarded_variable(std::string_view name) {
-    const std::string capitals = variable_name(name, false);
+bool is_guarded_variable(std::string_view name, VariableStyle style) {
+    const std::string capitals = variable_name(name, VariableStyle::capitals);
+    const auto is_start = [&](const char* start) {
+        return boost::istarts_with(name, start) || capitals.starts_with(start);
+    };
     return guarded_variables.find(" " + capitals + " ") != std::string_view::npos ||
-           std::ranges::any_of(guarded_variable_starts,
-                               [&](const char* start) { return capitals.starts_with(start); });
+           std::ranges::any_of(guarded_variable_starts, is_start) ||
+           (is_framework(style) && std::ranges::any_of(guarded_framework_starts, is_start));
 }
 
-Variables make_variables(const VariableOptions& options,
-                         const std::map<std::string, std::string>& values, Faults& faults) {
-    Variables variables;
-    std::map<std::string, std::string> rests;  // by variable
-    for (const auto& [rest, bytes] : values) {
-        if (is_folder_marker(rest, bytes)) {
-            continue;
-        }
-        const std::string name = variable_name(rest, options.keep_case);
-        const std::string source = server::in_quotes(options.prefix + rest);
-        if (const std::string fault = variable_fault(name, bytes, options.allowed_variables);
-            !fault.empty()) {
-            faults.add(source + " " + fault);
-        } else if (const auto [first, is_new] = rests.emplace(name, rest); !is_new) {
-            const bool differ_in_case =
-                variable_name(first->second, true) != variable_name(rest, true);
-            faults.add(server::in_quotes(options.prefix + first->second) + " and " + source +
-                       " would both set " + name + "; rename or delete one" +
-                       (differ_in_case ? ", or add --keep-case" : ""));
-        } else {
-            variables.emplace(name, without_editor_marks(bytes));
-        }
+Variables make_variables(const VariableOptions& options, const std::vector<ValuesByRest>& folders,
+                         Faults& faults) {
+    VariableMaker maker(options, faults);
+    for (std::size_t i = 0; i < folders.size(); ++i) {
+        maker.add_folder(options.prefixes[i], folders[i]);
     }
+    Variables variables = maker.take();
     check_environment_size(variables, faults);
     return variables;
 }

@@ -54,6 +54,14 @@ int for_each_page(ListValues request, Session& session, const PageSink& sink) {
     return exit_done;
 }
 
+std::map<std::string, std::string> bytes_of(StoredValues values) {
+    std::map<std::string, std::string> bytes;
+    for (auto& [rest, value] : values) {
+        bytes.emplace_hint(bytes.end(), rest, std::move(value.bytes));
+    }
+    return bytes;
+}
+
 bool is_folder_marker(const std::string& rest, const std::string& bytes) {
     return bytes.empty() && (rest.empty() || rest.ends_with('/'));
 }
@@ -91,6 +99,31 @@ int read_stored_values(const ListValues& request, Session& session, StoredValues
         }
         return true;
     });
+}
+
+int read_folders(const std::vector<std::string>& prefixes, const std::string& at, Session& session,
+                 std::vector<StoredValues>& folders) {
+    ListValues request{.at = at};
+    if (prefixes.size() > 1) {
+        const auto page = call(session.endpoints, ListValues{.prefix = prefixes.front(),
+                                                             .limit = 1,
+                                                             .keys_only = true,
+                                                             .at = at,
+                                                             .needs_index = at.empty()});
+        if (!page || !page->index) {
+            return page ? foreign_answer(page.asked) : fail(session, page.asked);
+        }
+        request.at = std::to_string(*page->index);
+    }
+    folders.clear();
+    for (const std::string& prefix : prefixes) {
+        request.prefix = prefix;
+        if (const int status = read_stored_values(request, session, folders.emplace_back());
+            status != exit_done) {
+            return status;
+        }
+    }
+    return exit_done;
 }
 
 }  // namespace cairn::client

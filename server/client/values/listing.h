@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "server/client/api/value_requests.h"
 #include "server/client/session/session.h"
@@ -42,6 +43,9 @@ int for_each_page(ListValues request, Session& session, const PageSink& sink);
 // By the rest of the name after the prefix.
 using StoredValues = std::map<std::string, StoredValue>;
 
+// Keeps only the bytes of each value.
+std::map<std::string, std::string> bytes_of(StoredValues values);
+
 // An empty value whose name ends with a slash, which is how Consul marks a folder. It is neither a
 // file nor a variable. `rest` is the name after the prefix of a folder.
 bool is_folder_marker(const std::string& rest, const std::string& bytes);
@@ -54,5 +58,9 @@ std::uint64_t held_bytes(std::size_t name_bytes, std::uint64_t content_bytes);
 // Reads all values of the list into memory, except folder markers. Refuses more than
 // held_bytes_max(). Returns the exit status.
 int read_stored_values(const ListValues& request, Session& session, StoredValues& values);
+
+// Reads each folder like read_stored_values(), and all at one moment: `at`, or else the present.
+int read_folders(const std::vector<std::string>& prefixes, const std::string& at, Session& session,
+                 std::vector<StoredValues>& folders);
 
 }  // namespace cairn::client

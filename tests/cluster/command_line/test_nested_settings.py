@@ -68,8 +68,8 @@ def test_errors_name_their_line_and_write_nothing(cluster, directory):
     laughs = "a0: &a0 [x]\n" + "".join(f"a{n}: &a{n} [{f'*a{n - 1},' * 10}]\n" for n in range(1, 30))
     chain = "a0: &a0 [x]\n" + "".join(f"a{n}: &a{n} [*a{n - 1}]\n" for n in range(1, 200))
     for file, text, cause in (
-            *((file, text, ":2: ") for file, text in BROKEN.items()),
-            ("a.yaml", "a: 1\n---\nb: 2", ":3: this is a second document"),
+            *((file, text, ":2: ") for file, text in BROKEN.items() if file != "a.json"),
+            ("a.json", '{\n"pool":30,,}', ":2: "), ("a.yaml", "a: 1\n---\na: 2", ':3: "a": another document'),
             ("a.yaml", "a: 1\nb: !Ref c", ":2: only the app"),
             ("a.yaml", "a: !!python/tuple [1]", "tag"),
             ("a.yaml", "a: {b: 1}\na/b: 2", ':2: "a/b": line 1 has the same name'),

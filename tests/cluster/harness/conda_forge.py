@@ -13,11 +13,11 @@ OPTIONAL_INSTALL_TIMEOUT_S = 45  # within the deadline of a quick test
 unavailable = {}  # maps optional packages to why their installation failed
 
 
-def program(name, package, optional=False):
+def program(name, package, optional=False, path=None):
     """Returns the path of the program `name`: the one in PATH, or else that of `package`, which is installed once.
 
     Skips the test if that needs micromamba and there is none. A failed installation fails the test, or skips it if the
-    program is `optional`.
+    program is `optional`. `path` is its place in the package, if that isn't bin/NAME.
     """
     if found := shutil.which(name):
         return found
@@ -30,7 +30,7 @@ def program(name, package, optional=False):
             if not shutil.which("micromamba"):
                 raise MissingTool(f"{name} is not installed, nor is micromamba, which gets {package} from conda-forge")
             (install_or_skip if optional else install)(package, prefix)
-    path = os.path.join(prefix, "bin", name)
+    path = os.path.join(prefix, path or f"bin/{name}")
     assert os.access(path, os.X_OK), f"{package} has no program {name}"
     return path
 

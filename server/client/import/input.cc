@@ -1,0 +1,121 @@
+#include "server/client/import/input.h"
+
+#include <algorithm>
+#include <utility>
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "raft/base/descriptor.h"
+#include "server/client/import/decoding.h"
+#include "server/client/import/detection.h"
+#include "server/client/import/profiles.h"
+#include "server/client/terminal/output.h"
+#include "server/client/values/listing.h"
+
+namespace cairn::client::importing {
+namespace {
+
+// An export of ours can have any names, even those of an error response, but has several lines.
+bool is_indented_json(const Spool& text, const InputReport& report) {
+    return extension_of(report.path()) == ".json" && SpoolReader(text).ahead(2).starts_with("{\n");
+}
+
+}  // namespace
+
+Spool read_input(const InputReport& report) {
+    if (report.path().empty()) {
+        if (::isatty(STDIN_FILENO) == 1) {
+            complain("reading standard input; end it with Ctrl-D, or use cairn import FILE");
+        }
+        return decode_file(STDIN_FILENO, report);
+    }
+    const Descriptor file(::open(report.path().c_str(), O_RDONLY | O_CLOEXEC));
+    if (!file.is_open()) {
+        throw Failure(system_error(report.path()));
+    }
+    return decode_file(file.get(), report);
+}
+
+std::uint64_t read_entries(Format format, const Spool& text,
+                           const std::vector<std::string>& profiles, const EntrySink& sink,
+                           InputReport& report) {
+    // A plain file of properties needs no memory.
+    const bool has_documents =
+        format == Format::yaml ||
+        (format == Format::properties && (!profiles.empty() || has_document_separator(text)));
+    if (!has_documents && !profiles.empty()) {
+        throw Failure("--profile: needs YAML or Java properties, but " + report.source() +
+                      " is neither");
+    }
+    std::vector<Entry> entries;
+    const EntrySink take =
+        has_documents ? [&entries](Entry& entry) { entries.push_back(std::move(entry)); } : sink;
+    switch (format) {
+        case Format::consul:
+            return read_consul(text, sink, report);
+        case Format::cairn:
+            read_cairn(text, sink, report);
+            break;
+        case Format::etcd:
+            read_etcd(text, sink, report);
+            break;
+        case Format::env:
+            read_env(text, sink, report);
+            break;
+        case Format::properties:
+            read_properties(text, take, report);
+            break;
+        case Format::json:
+        case Format::yaml:
+        case Format::toml:
+            read_settings(format == Format::json   ? Syntax::json
+                          : format == Format::yaml ? Syntax::yaml
+                                                   : Syntax::toml,
+                          text, take, report);
+            break;
+    }
+    if (has_documents) {
+        apply_documents(std::move(entries), profiles, format == Format::properties, sink, report);
+    }
+    return 0;
+}
+
+server::Expected<std::map<std::string, std::string>> read_settings_by_name(
+    const std::string& path, const std::string& format, const std::vector<std::string>& profiles) {
+    InputReport report(path == "-" ? "" : path);
+    std::map<std::string, std::string> values;
+    std::uint64_t total_bytes = 0;
+    const auto add = [&](Entry& entry) {
+        total_bytes += held_bytes(entry.name.size(), entry.value.size());
+        if (total_bytes > held_bytes_max()) {
+            throw Failure(report.source() + " is too large for the memory of this machine");
+        }
+        if (!is_folder_marker(entry.name, entry.value)) {
+            values[entry.name] = std::move(entry.value);
+        }
+    };
+    try {
+        const Spool text = read_input(report);
+        const Detected found = detect_format(
+            format.empty() && is_indented_json(text, report) ? "json" : format, text, report);
+        if (!found.note.empty()) {
+            complain(found.note);
+        }
+        const bool is_export = found.format == Format::cairn || found.format == Format::consul ||
+                               found.format == Format::etcd;
+        if (!is_export) {
+            read_entries(found.format, text, profiles, add, report);
+        } else if (!found.is_empty) {
+            throw Failure(report.source() +
+                          " looks like an export, which needs cairn import; if it has settings, "
+                          "add --format json");
+        }
+        print_report(report);
+    } catch (const Failure& failure) {
+        return server::Error::invalid(failure.what());
+    }
+    return values;
+}
+
+}  // namespace cairn::client::importing

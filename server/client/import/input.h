@@ -1,0 +1,28 @@
+// Reads a file of any format that `cairn import` and `cairn sync` take. For the main thread;
+// blocks.
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "server/base/expected.h"
+#include "server/client/import/formats.h"
+
+namespace cairn::client::importing {
+
+// Reads the file of `report`, or standard input. Throws Failure.
+Spool read_input(const InputReport& report);
+
+// Calls the reader of the format, and applies the documents of these Spring profiles. Returns the
+// number of Consul's folders. Throws Failure.
+std::uint64_t read_entries(Format format, const Spool& text,
+                           const std::vector<std::string>& profiles, const EntrySink& sink,
+                           InputReport& report);
+
+// Returns the settings of a file by name, and prints its warnings and errors. The path "-" is
+// standard input. An empty `format` is detected.
+server::Expected<std::map<std::string, std::string>> read_settings_by_name(
+    const std::string& path, const std::string& format, const std::vector<std::string>& profiles);
+
+}  // namespace cairn::client::importing

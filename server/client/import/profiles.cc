@@ -1,0 +1,275 @@
+#include "server/client/import/profiles.h"
+
+#include <algorithm>
+#include <cctype>
+#include <map>
+#include <set>
+#include <utility>
+
+#include <boost/algorithm/string/classification.hpp>
+#include <boost/algorithm/string/split.hpp>
+#include <boost/algorithm/string/trim.hpp>
+#include <spdlog/fmt/fmt.h>
+
+#include "server/base/printable.h"
+#include "server/client/documents/nested_values.h"
+#include "server/client/import/decoding.h"
+
+namespace cairn::client::importing {
+namespace {
+
+using ProfileNames = std::set<std::string, std::less<>>;
+
+// Spring has many spellings for one property, and replaces a list as a whole. So this returns the
+// same for server/max-size and server.maxSize[1].
+std::string property_of(std::string_view name) {
+    std::string property;
+    for (std::size_t at = 0; at < name.size(); ++at) {
+        const auto letter = static_cast<unsigned char>(name[at]);
+        if (letter == '[' && name.find_first_not_of("0123456789", at + 1) == name.find(']', at)) {
+            break;
+        }
+        if (letter != '-' && letter != '_') {
+            property += letter == '/' ? '.' : static_cast<char>(std::tolower(letter));
+        }
+    }
+    return property;
+}
+
+bool is_profile_condition(const std::string& property) {
+    return property == "spring.config.activate.onprofile" || property == "spring.profiles";
+}
+
+bool is_condition(const Entry& entry) {
+    const std::string property = property_of(entry.name);
+    return !entry.value.empty() &&
+           (is_profile_condition(property) || property.starts_with("spring.config.activate."));
+}
+
+// The value is a JSON list, or has commas between its items.
+std::vector<std::string> items_of(const std::string& value) {
+    std::vector<std::string> items;
+    Document document;
+    if (const DocumentNode* const list = parse_list_value(value, document)) {
+        for (const DocumentNode::Member& member : list->members) {
+            items.push_back(member.node->text);
+        }
+        return items;
+    }
+    for (std::string& item : boost::split(items, value, boost::is_any_of(","))) {
+        boost::trim(item);
+    }
+    return items;
+}
+
+// Evaluates an expression such as "prod & (eu | !us)", and adds the names in it to `named`.
+struct ProfileExpression {
+    // Returns nullopt if it is malformed.
+    std::optional<bool> evaluate(std::size_t depth = 0) {
+        std::optional<bool> result = operand(depth);
+        const char joint = rest.starts_with('&') ? '&' : '|';  // mixing them needs parentheses
+        while (result && take(joint)) {
+            const std::optional<bool> next = operand(depth);
+            result = !next ? next : joint == '&' ? *result && *next : *result || *next;
+        }
+        return (depth == 0 ? rest.empty() : take(')')) ? result : std::nullopt;
+    }
+
+    std::optional<bool> operand(std::size_t depth) {
+        bool is_negated = false;
+        while (take('!')) {
+            is_negated = !is_negated;
+        }
+        std::optional<bool> result;
+        if (take('(')) {
+            result = depth < document_depth_max ? evaluate(depth + 1) : std::nullopt;
+        } else if (const std::string_view name = rest.substr(0, rest.find_first_of("&|!() $@{"));
+                   !name.empty()) {  // the last three characters begin placeholders
+            named.emplace(name);
+            result = active.contains(name);
+            rest.remove_prefix(name.size());
+        }
+        rest = without_indent(rest);
+        return result ? std::optional(*result != is_negated) : result;
+    }
+
+    bool take(char symbol) {
+        const bool is_there = rest.starts_with(symbol);
+        rest = without_indent(rest.substr(is_there ? 1 : 0));
+        return is_there;
+    }
+
+    std::string_view rest;
+    const ProfileNames& active;
+    ProfileNames& named;
+};
+
+class DocumentMerger {
+ public:
+    DocumentMerger(std::vector<Entry> entries, InputReport& report) : report_(report) {
+        std::vector<std::vector<Entry>> parts;
+        for (Entry& entry : entries) {
+            is_spring_ = is_spring_ || property_of(entry.name).starts_with("spring.");
+            if (parts.empty() || entry.start != Entry::Start::none) {
+                parts.emplace_back();
+            }
+            parts.back().push_back(std::move(entry));
+        }
+        for (std::vector<Entry>& part : parts) {
+            if (documents_.empty() || part.front().start == Entry::Start::document ||
+                std::ranges::any_of(part, is_condition)) {
+                documents_.emplace_back();
+            }
+            std::ranges::move(part, std::back_inserter(documents_.back()));
+        }
+    }
+
+    void apply(const std::vector<std::string>& profiles, bool may_repeat, const EntrySink& sink) {
+        activate(profiles);
+        // A file for one profile, such as application-prod.yaml, needs no option.
+        const bool has_conditions = documents_.size() > 1 || !profiles.empty();
+        for (std::vector<Entry>& document : documents_) {
+            if (!has_conditions || is_met(document)) {
+                std::erase_if(document, [&](const Entry& each) {
+                    return has_conditions && is_condition(each);
+                });
+                add(document, may_repeat);
+            }
+        }
+        for (const std::string& profile : profiles) {
+            if (!named_.contains(profile)) {
+                report_.note(
+                    {0}, "warning: no document is for the profile " + server::in_quotes(profile));
+            }
+        }
+        for (auto& [property, entries] : merged_) {
+            // An empty key of one document can be the folder of another.
+            const auto below = merged_.lower_bound(property + (is_spring_ ? "." : "/"));
+            const bool is_folder = documents_.size() > 1 && below != merged_.end() &&
+                                   below->first.starts_with(property + (is_spring_ ? "." : "/"));
+            std::erase_if(entries, [&](const Entry* entry) {
+                return is_folder && (entry->value.empty() || entry->value == "{}");
+            });
+            kept_.insert(entries.begin(), entries.end());
+        }
+        for (std::vector<Entry>& document : documents_) {
+            for (Entry& entry : document) {
+                if (kept_.contains(&entry)) {
+                    sink(entry);
+                }
+            }
+        }
+    }
+
+ private:
+    // The file can add profiles, and group several under one name.
+    void activate(std::vector<std::string> profiles) {
+        std::multimap<std::string, const Entry*> groups;
+        for (const std::vector<Entry>& document : documents_) {
+            if (std::ranges::none_of(document, is_condition)) {
+                for (const Entry& entry : document) {
+                    groups.emplace(property_of(entry.name), &entry);
+                }
+            }
+        }
+        const auto add_group = [&](const std::string& property) {
+            const auto [first, last] = groups.equal_range(property);
+            for (auto entry = first; entry != last; ++entry) {
+                std::ranges::move(items_of(entry->second->value), std::back_inserter(profiles));
+            }
+            return first != last;
+        };
+        add_group("spring.profiles.include");
+        if (profiles.empty()) {
+            profiles.emplace_back("default");
+        }
+        while (!profiles.empty()) {  // each profile adds its group only once
+            const auto [name, is_new] = active_.insert(profiles.back());
+            profiles.pop_back();
+            if (is_new && add_group("spring.profiles.group." + property_of(*name))) {
+                named_.insert(*name);
+            }
+        }
+    }
+
+    bool is_met(const std::vector<Entry>& document) {
+        const Entry* profile = nullptr;
+        const Entry* unknown = nullptr;
+        bool has_match = false;
+        for (const Entry& entry : document) {
+            if (!is_condition(entry)) {
+                continue;
+            }
+            const std::string property = property_of(entry.name);
+            if (!is_profile_condition(property)) {
+                unknown = &entry;
+                continue;
+            }
+            profile = &entry;
+            const std::vector<std::string> items = items_of(entry.value);
+            for (const std::string& item : items) {
+                const std::optional<bool> matches =
+                    ProfileExpression{item, active_, named_}.evaluate();
+                // Before Spring Boot 2.4, the negated items of a list had rules of their own.
+                if (!matches ||
+                    (property == "spring.profiles" && items.size() > 1 && item.starts_with('!'))) {
+                    report_.error(entry.place, entry.name,
+                                  "can't evaluate " + server::in_quotes(item) +
+                                      "; write a profile or an expression, such as prod & !eu");
+                    return false;
+                }
+                has_match = has_match || *matches;
+            }
+        }
+        if (profile != nullptr && !has_match) {
+            report_.note(profile->place, "left out the document for " +
+                                             server::in_quotes(profile->value) +
+                                             "; choose profiles with --profile");
+            return false;
+        }
+        if (unknown != nullptr) {
+            report_.error(
+                unknown->place, unknown->name,
+                "only the application can evaluate this condition; remove it or its document");
+        }
+        return unknown == nullptr;
+    }
+
+    void add(std::vector<Entry>& document, bool may_repeat) {
+        std::map<std::string, std::vector<Entry*>> own;
+        for (Entry& entry : document) {
+            own[is_spring_ ? property_of(entry.name) : entry.name].push_back(&entry);
+        }
+        for (auto& [property, entries] : own) {
+            std::vector<Entry*>& earlier = merged_[property];
+            Entry& entry = *entries.front();
+            if (!earlier.empty() && !is_spring_ && !may_repeat) {
+                report_.error(entry.place, entry.name,
+                              fmt::format("another document has the same name, in line {}; import "
+                                          "each from its own file",
+                                          earlier.front()->place.line));
+            } else if (earlier.size() == 1 && entries.size() == 1 &&
+                       (earlier.front()->name + entry.name).find('[') == std::string::npos) {
+                entry.name = earlier.front()->name;  // so that all profiles give the same names
+            }
+            earlier = std::move(entries);
+        }
+    }
+
+    InputReport& report_;
+    std::vector<std::vector<Entry>> documents_;
+    bool is_spring_ = false;
+    ProfileNames active_;
+    ProfileNames named_;  // in the file's conditions and groups
+    std::map<std::string, std::vector<Entry*>> merged_;
+    std::set<const Entry*> kept_;
+};
+
+}  // namespace
+
+void apply_documents(std::vector<Entry> entries, const std::vector<std::string>& profiles,
+                     bool may_repeat, const EntrySink& sink, InputReport& report) {
+    DocumentMerger(std::move(entries), report).apply(profiles, may_repeat, sink);
+}
+
+}  // namespace cairn::client::importing
