@@ -5,6 +5,8 @@ import json
 import os
 import re
 import shutil
+import subprocess
+import sys
 
 import cluster as harness
 import etcd
@@ -18,7 +20,7 @@ from program import MissingTool, needs
 
 GUIDES = [f"guides/{name}.md" for name in ("configuration", "distributed-lock")]
 GO = [f"{page}#Go" for page in ("etcd-libraries.md", *GUIDES)]
-PYTHON = ["etcd-libraries.md#Python", "guides/service-discovery.md#Python"]  # test_manual_python.py has the others
+PYTHON = ["etcd-libraries.md#Python"]  # test_manual_python.py has the others
 SECURE = ("etcd.md#Turn it on", "etcd.md#TLS, tokens and client certificates")
 TENANTS = "stores.md#A Kubernetes control plane for each tenant"
 DATABASES = ("10.0.0.21", "10.0.0.22")
@@ -66,6 +68,10 @@ def needs_python_library():
 def test_python(etcd_cluster, directory):
     needs_python_library()
     follow_locally(etcd_cluster, directory, PYTHON)
+    use = ("from connection import client; lease = client.lease(15); client.put('python/1', 'up', lease); "
+           "assert lease.refresh()[0].TTL == 15; assert [value for value, _ in client.get_prefix('python/')] == [b'up']; "
+           "lease.revoke(); assert client.get('python/1')[0] is None")
+    subprocess.run([sys.executable, "-Bc", use], cwd=directory, env=harness.clean_environment(), check=True)
 
 
 @harness.nightly("etcd-programs")

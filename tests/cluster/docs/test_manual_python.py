@@ -5,7 +5,7 @@ import stores
 from python_programs import output_of, program, urls
 
 PLACES = [*(f"python.md#{block.heading}" for block in manual.blocks("python.md") if block.language == "python"),
-          "guides/distributed-lock.md#Python"]
+          "guides/distributed-lock.md#Python", "guides/service-discovery.md#Python"]
 
 
 @harness.quick
