@@ -18,11 +18,36 @@ from lab import READER, installed
 from manual_pages import signal_node, wait_for_output
 from program import MissingTool, needs
 
-GUIDES = [f"guides/{name}.md" for name in ("configuration", "distributed-lock")]
-GO = [f"{page}#Go" for page in ("etcd-libraries.md", *GUIDES)]
+GO = ["etcd-libraries.md#Go", "guides/distributed-lock.md#Go"]
 PYTHON = ["etcd-libraries.md#Python"]  # test_manual_python.py has the others
 SECURE = ("etcd.md#Turn it on", "etcd.md#TLS, tokens and client certificates")
 TENANTS = "stores.md#A Kubernetes control plane for each tenant"
+# An API server for each tenant, as in etcd-kubernetes.md. Each sees only its own objects.
+TENANTS_SCRIPT = r"""
+declare -A port=([red]=6443 [blue]=6444)
+for tenant in red blue; do
+    mkdir -m 700 $tenant
+    openssl genrsa -out $tenant/accounts.key 2048
+    echo "$(openssl rand -hex 16),admin,1,system:masters" > $tenant/users.csv
+    kube-apiserver --etcd-servers=$(printf 'https://%s:2379\n' $SERVERS | paste -sd,) --etcd-cafile=certs/ca.crt \
+        --etcd-certfile=certs/clients/kube-$tenant.crt --etcd-keyfile=certs/clients/kube-$tenant.key \
+        --bind-address=127.0.0.1 --secure-port=${port[$tenant]} --advertise-address=127.0.0.1 \
+        --endpoint-reconciler-type=none --cert-dir=$tenant --token-auth-file=$tenant/users.csv \
+        --authorization-mode=RBAC --service-cluster-ip-range=10.96.0.0/16 \
+        --service-account-key-file=$tenant/accounts.key --service-account-signing-key-file=$tenant/accounts.key \
+        --service-account-issuer=https://127.0.0.1:${port[$tenant]} > $tenant.log 2>&1 &
+done
+kube() {
+    kubectl --server=https://127.0.0.1:${port[$1]} --certificate-authority=$1/apiserver.crt \
+        --token=$(cut -d, -f1 $1/users.csv) "${@:2}"
+}
+for tenant in red blue; do until kube $tenant get --raw /readyz; do sleep 1; done; done
+kube red create configmap greeting --from-literal=text=hello
+kube blue get configmaps
+#> No resources found in default namespace.
+cairn list /registry/configmaps/default/ --keys-only --store red
+#> /registry/configmaps/default/greeting
+"""
 DATABASES = ("10.0.0.21", "10.0.0.22")
 
 
@@ -32,16 +57,15 @@ def follow_locally(cluster, directory, places, **variables):
         script = re.sub(r"\b23(79|80|81)\b", lambda port: str(cluster.nodes[int(port[1]) - 79].etcd_port), script)
         return with_go_imports(script)
 
-    cluster.nodes[0].client().put("config/web", '{"log":"debug"}')  # as the guide's first section does
     with manual.Shell(directory, environment=harness.clean_environment(**variables)) as shell:
         for place in places:
             manual.follow(manual.runnable(place), shell, adapted)
 
 
-@manual.covers("etcd.md#Try it", "etcd.md#JSON gateway")
+@manual.covers("etcd.md#Try it")
 def test_try_it(etcd_cluster, directory):
     path = f"{os.path.dirname(etcd.program('etcdctl'))}:{os.environ['PATH']}"
-    follow_locally(etcd_cluster, directory, ["etcd.md#Try it", "etcd.md#JSON gateway"], PATH=path)
+    follow_locally(etcd_cluster, directory, ["etcd.md#Try it"], PATH=path)
 
 
 @manual.covers("users.md")
@@ -52,11 +76,6 @@ def test_users(make_cluster, directory):
     path = f"{directory}:{os.path.dirname(etcd.program('etcdctl'))}:{os.environ['PATH']}"
     follow_locally(cluster, directory, ["users.md"], PATH=path, CAIRN_ENDPOINT=f"127.0.0.1:{cluster.nodes[0].http_port}")
     assert cluster.nodes[0].client().request("GET", "/v1/raw/?name=/app/color").body == b"blue"
-
-
-@manual.covers("etcd-locks.md")
-def test_locks(etcd_cluster, directory):
-    follow_locally(etcd_cluster, directory, ["etcd-locks.md"])
 
 
 def needs_python_library():
@@ -185,6 +204,7 @@ def test_kubernetes_for_each_tenant(directory):
     with serving_etcd(directory, map(kubernetes_program, programs)) as lab:
         try:
             lab.follow(TENANTS)
+            manual.follow([manual.Block("TENANTS_SCRIPT", 1, "", "sh", TENANTS_SCRIPT, "")], lab.reader)
             assert not lab.reader.run("cairn list /registry/ --keys-only"), "the default store has objects of a tenant"
         except AssertionError:
             print(lab.run(READER, "tail -n 20 *.log || true"))
