@@ -68,6 +68,11 @@ class ExportCommand final : public ClusterCommand {
                 "--allow-empty requires --prune or --output");
         require(!folder_.dry_run || !folder_.directory.empty() || !output_.empty(),
                 "--dry-run requires --dir or --output");
+        std::error_code unknown;  // export_folder() reports a path that it can't use
+        require(output_.empty() || is_standard_output(output_) ||
+                    !(output_.ends_with('/') ||
+                      std::filesystem::is_other(std::filesystem::status(output_, unknown))),
+                "--output: needs a regular file; without the option, the document is printed");
         prefixes_ = folders_by_precedence(request_.prefix, defaults_);
         folder_.prefix = prefixes_.front();
         check_exclude_patterns(folder_);
@@ -93,6 +98,15 @@ class ExportCommand final : public ClusterCommand {
         if (const int status = read_folders(prefixes_, request_.at, session, folders);
             status != exit_done) {
             return status;
+        }
+        // The defaults would hide a misspelled prefix from the checks for an empty folder.
+        std::error_code unknown;  // export_folder() reports a path that it can't use
+        if (folders.size() > 1 && folders.front().empty() && !folder_.allow_empty &&
+            (folder_.prune || std::filesystem::is_regular_file(output_, unknown)) &&
+            !is_standard_output(output_)) {
+            complain("there are no values under " + server::in_quotes(folder_.prefix) +
+                     "; to keep only the defaults, add --allow-empty");
+            return exit_refused;
         }
         StoredValues values;
         for (std::size_t i = 0; i < folders.size(); ++i) {

@@ -140,7 +140,11 @@ CLI::Option& add_stop_timeout(CLI::App& command, milliseconds& timeout) {
 
 void add_profiles(CLI::App& command, std::vector<std::string>& profiles) {
     server::add_list(command, "--profile", "NAME", profiles, any_text,
-                     "Also apply the file's documents for this Spring profile. Can be\nrepeated");
+                     "Also apply the file's documents for this Spring profile. Can be\nrepeated")
+        .check([](const std::string& text) {
+            // The cause is most likely a variable of the shell that isn't set.
+            return text.find_first_not_of(", ") == std::string::npos ? "must not be empty" : "";
+        });
 }
 
 void add_defaults(CLI::App& command, std::vector<std::string>& folders) {

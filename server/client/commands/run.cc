@@ -1,13 +1,16 @@
 // `cairn run`: runs a command with the values under a prefix as environment variables. Without
 // --restart, the command replaces this process.
 #include <algorithm>
+#include <future>
 #include <list>
 #include <map>
 #include <set>
+#include <thread>
 #include <utility>
 
 #include "server/base/printable.h"
 #include "server/client/commands/command.h"
+#include "server/client/files/git_ignored.h"
 #include "server/client/processes/child_process.h"
 #include "server/client/processes/guard.h"
 #include "server/client/processes/transaction_feed.h"
@@ -30,15 +33,15 @@ struct RunOptions : VariableOptions {
 // As with env and docker run: a status that commands rarely use themselves.
 constexpr int exit_not_started = 125;
 
-using Folders = std::vector<ValuesByRest>;
+using ValuesByFolder = std::vector<ValuesByRest>;
 
 // Returns nullopt after reporting a failure.
-std::optional<Folders> read_values(const RunOptions& options, Session& session) {
+std::optional<ValuesByFolder> read_values(const RunOptions& options, Session& session) {
     std::vector<StoredValues> stored;
     if (read_folders(options.prefixes, "", session, stored) != exit_done) {
         return std::nullopt;
     }
-    Folders folders;
+    ValuesByFolder folders;
     for (StoredValues& values : stored) {
         folders.push_back(bytes_of(std::move(values)));
     }
@@ -46,7 +49,7 @@ std::optional<Folders> read_values(const RunOptions& options, Session& session) 
 }
 
 // None, after reporting the causes and `outcome`, if the values can't be variables.
-std::optional<Variables> checked_variables(const RunOptions& options, const Folders& values,
+std::optional<Variables> checked_variables(const RunOptions& options, const ValuesByFolder& values,
                                            const std::string& outcome) {
     Faults faults;
     Variables variables = make_variables(options, values, faults);
@@ -54,10 +57,21 @@ std::optional<Variables> checked_variables(const RunOptions& options, const Fold
         faults.report(outcome);
         return std::nullopt;
     }
+    std::set<std::string> inexact;
     for (std::size_t i = 0; i < values.size(); ++i) {
         if (values[i].empty() || variables.empty()) {
             complain("there are no values under " + server::in_quotes(options.prefixes[i]));
         }
+        for (const auto& [rest, bytes] : values[i]) {
+            if (options.style == VariableStyle::spring && loses_map_key(rest)) {
+                inexact.insert(options.prefixes[i] + rest);
+            }
+        }
+    }
+    if (!inexact.empty()) {
+        complain("warning: Spring may miss " + listed_paths(inexact) +
+                 ", because a variable can't spell the keys of a map exactly; use cairn export "
+                 "--output");
     }
     return variables;
 }
@@ -88,7 +102,7 @@ std::string changed_names(const Variables& before, const Variables& after) {
 }
 
 int become_command(const RunOptions& options, Session& session) {
-    const std::optional<Folders> values = read_values(options, session);
+    const std::optional<ValuesByFolder> values = read_values(options, session);
     const std::optional<Variables> variables =
         values ? checked_variables(options, *values, "the command was not started") : std::nullopt;
     if (!variables) {
@@ -117,17 +131,33 @@ class Supervisor {
     // Updates `wanted_`, unless the new values can't be variables. False: nothing has arrived.
     bool take_changes(const std::string& outcome);
     bool update_values();
+    void start_reading();
     std::optional<ChildProcess::Ended> wait() { return child_.wait(needs_read_ ? 1000 : -1); }
 
     const RunOptions& options_;
     Session& session_;
     ChildProcess& child_;
-    Folders values_{1};
+    ValuesByFolder values_{1};
     bool needs_read_ = false;
     std::optional<Variables> wanted_;
     std::list<TransactionFeed> feeds_;
     std::set<const TransactionFeed*> starting_;  // the feeds that have sent nothing yet
+    std::future<std::optional<ValuesByFolder>> reading_;
+    std::jthread reader_;
 };
+
+// It has its own thread, so that signals reach the command while no node responds.
+void Supervisor::start_reading() {
+    std::promise<std::optional<ValuesByFolder>> result;
+    reading_ = result.get_future();
+    needs_read_ = false;
+    reader_ = std::jthread([this, result = std::move(result)](const std::stop_token& stop) mutable {
+        Session own{session_.connection,
+                    session_.endpoints.copy(session_.endpoints.timeout(), stop)};
+        result.set_value(read_values(options_, own));
+        child_.wake();
+    });
+}
 
 // A transaction can change several folders, and their feeds don't keep pace with each other. So
 // these only say when to read all folders at one moment.
@@ -152,14 +182,20 @@ bool Supervisor::update_values() {
             return true;
         }
     }
-    std::optional<Folders> read =
-        needs_read_ && starting_.empty() ? read_values(options_, session_) : std::nullopt;
-    if (!read) {
-        return false;
+    const bool has_read =
+        reading_.valid() && reading_.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
+    if (has_read) {
+        std::optional<ValuesByFolder> read = reading_.get();
+        if (!read) {
+            needs_read_ = true;  // after the next wait()
+            return false;
+        }
+        values_ = *std::move(read);
     }
-    values_ = *std::move(read);
-    needs_read_ = false;
-    return true;
+    if (needs_read_ && starting_.empty() && !reading_.valid()) {
+        start_reading();
+    }
+    return has_read;
 }
 
 bool Supervisor::take_changes(const std::string& outcome) {
@@ -184,7 +220,8 @@ int Supervisor::run() {
                 return exit_not_started;
             }
         }
-        if (child_.stop_signal() != 0 || !child_.has_guard() || starting_.empty()) {
+        if (child_.stop_signal() != 0 || !child_.has_guard() ||
+            (starting_.empty() && !reading_.valid())) {
             return child_.stop_signal() != 0 ? 128 + child_.stop_signal() : exit_not_started;
         }
         (void)wait();
@@ -207,10 +244,13 @@ int Supervisor::run() {
         }
         complain("restarting the command for " + changed_names(running, *wanted_));
         const int status = child_.stop(options_.stop_timeout).status;
+        while (!take_changes(keeps) && reading_.valid() && child_.stop_signal() == 0 &&
+               child_.has_guard()) {
+            (void)wait();
+        }
         if (child_.stop_signal() != 0 || !child_.has_guard()) {
             return status;
         }
-        take_changes(keeps);
     }
     return exit_not_started;
 }

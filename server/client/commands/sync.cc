@@ -61,7 +61,9 @@ class SyncCommand final : public ClusterCommand {
     int run(Session& session) override {
         auto settings = options_.file.empty()
                             ? FolderFiles()
-                            : importing::read_settings_by_name(options_.file, format_, profiles_);
+                            : importing::read_settings_by_name(
+                                  options_.file, format_,
+                                  {.names = profiles_, .refuses_unknown = options_.prune});
         if (!settings) {
             complain(settings.error().text);
             return exit_refused;

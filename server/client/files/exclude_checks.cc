@@ -71,10 +71,16 @@ std::vector<std::string> listed_patterns(const std::string& text) {
 
 // As IgnoreRules::matches_any() takes them.
 std::vector<std::string> known_paths(const FolderOptions& options, IgnoreRules& rules,
-                                     const StoredValues& values) {
+                                     const StoredValues& values, const FolderFiles& settings) {
     std::vector<std::string> paths;
     for (const auto& [rest, value] : values) {
         paths.push_back(rest);
+    }
+    if (!options.file.empty()) {
+        for (const auto& [rest, bytes] : settings) {
+            paths.push_back(rest);
+        }
+        return paths;
     }
     // A command that needs the whole folder reports it if the folder can't be read.
     if (const auto listing = FolderWriter(options.directory).list(rules)) {
@@ -89,8 +95,16 @@ std::vector<std::string> known_paths(const FolderOptions& options, IgnoreRules& 
 }
 
 // What else `text` can mean: each reading is a list of patterns.
-std::vector<std::vector<std::string>> other_readings(const std::string& directory,
+std::vector<std::vector<std::string>> other_readings(const FolderOptions& options,
                                                      const std::string& text) {
+    if (!options.file.empty()) {
+        std::string nested = text;
+        std::ranges::replace(nested, '.', '/');
+        const std::size_t start = text.starts_with(options.prefix) ? options.prefix.size() : 0;
+        return {
+            {"/" + text.substr(start)}, {escaped_pattern(text)}, {nested}, listed_patterns(text)};
+    }
+    const std::string& directory = options.directory;
     const std::string as_path = pattern_for_path(directory, text);
     std::string with_slashes = text;
     std::ranges::replace(with_slashes, '\\', '/');
@@ -114,12 +128,12 @@ std::string exclusion_fault(const std::string& directory, const std::string& pat
            (pattern_fault(as_path).empty() ? "; write " + exclude_options({as_path}) : "");
 }
 
-bool check_exclusions(const FolderOptions& options, IgnoreRules& rules,
-                      const StoredValues& values) {
+bool check_exclusions(const FolderOptions& options, IgnoreRules& rules, const StoredValues& values,
+                      const FolderFiles& settings) {
     if (options.excluded.empty()) {
         return true;
     }
-    const std::vector<std::string> paths = known_paths(options, rules, values);
+    const std::vector<std::string> paths = known_paths(options, rules, values, settings);
     const auto matches = [&paths](const std::string& pattern) {
         return IgnoreRules::matches_any(pattern, paths);
     };
@@ -128,17 +142,19 @@ bool check_exclusions(const FolderOptions& options, IgnoreRules& rules,
         if (matches(pattern)) {
             continue;
         }
-        const std::string start = "--exclude: " + server::in_quotes(pattern, 300) +
-                                  " matches nothing; it must be one pattern, relative to " +
-                                  server::in_quotes(options.directory, 300) + ": write ";
-        const auto readings = other_readings(options.directory, pattern);
+        const std::string start =
+            "--exclude: " + server::in_quotes(pattern, 300) +
+            " matches nothing; it must be one pattern, relative to " +
+            server::in_quotes(options.file.empty() ? options.directory : options.prefix, 300) +
+            ": write ";
+        const auto readings = other_readings(options, pattern);
         const auto meant = std::ranges::find_if(
             readings, [&](const auto& reading) { return std::ranges::any_of(reading, matches); });
         if (meant != readings.end()) {
             complain(start + exclude_options(*meant));
             are_valid = false;
         } else if (const std::string as_path = pattern_for_path(options.directory, pattern);
-                   as_path.size() < pattern.size() && !as_path.empty()) {
+                   as_path.size() < pattern.size() && !as_path.empty() && options.file.empty()) {
             // It starts with the folder, and would miss the file once that exists.
             complain("warning: " + start + exclude_options({as_path}));
         }

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "server/client/files/folder_options.h"
+#include "server/client/files/folder_reader.h"
 #include "server/client/files/ignore_rules.h"
 #include "server/client/values/listing.h"
 
@@ -15,7 +16,8 @@ namespace cairn::client {
 std::string exclusion_fault(const std::string& directory, const std::string& pattern);
 
 // False, after complain(), if a pattern matches no file or value but would as a path or as a list.
-// Call it before excluded names are removed from `values`.
-bool check_exclusions(const FolderOptions& options, IgnoreRules& rules, const StoredValues& values);
+// Call it before excluded names are removed from `values`, and from the `settings` of a file.
+bool check_exclusions(const FolderOptions& options, IgnoreRules& rules, const StoredValues& values,
+                      const FolderFiles& settings = {});
 
 }  // namespace cairn::client

@@ -168,10 +168,10 @@ FolderFiles read_folder(const std::string& directory, IgnoreRules& rules, Faults
     std::error_code error;
     const fs::path root = fs::canonical(directory, error);
     if (error || !fs::is_directory(root, error)) {
-        faults.add(server::printable(directory) + ": " +
-                   (error ? error.message() + "; the folder comes first: cairn sync DIR PREFIX"
-                          : "is not a folder; for one file, use cairn set NAME --file FILE, or "
-                            "cairn import FILE"));
+        faults.add(
+            server::printable(directory) + ": " +
+            (error ? error.message() + "; the file or folder comes first: cairn sync DIR PREFIX"
+                   : "is not a folder"));
         return {};
     }
     for (int attempt = 0; attempt < attempts_max; ++attempt) {

@@ -270,7 +270,7 @@ int sync_folder(const FolderOptions& options, FolderFiles settings, const PlanOp
         status != exit_done) {
         return status;
     }
-    if (options.file.empty() && !check_exclusions(options, rules, values)) {
+    if (!check_exclusions(options, rules, values, files)) {
         return exit_usage;
     }
     std::erase_if(values, [&](const auto& value) { return rules.excludes(value.first, false); });

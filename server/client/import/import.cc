@@ -110,7 +110,7 @@ Plan Import::read_plan() {
         progress.advance(1, entry.value.size());
     };
     const std::uint64_t folders =
-        is_empty ? 0 : read_entries(format, text, options_.profiles, sink, report_);
+        is_empty ? 0 : read_entries(format, text, {options_.profiles}, sink, report_);
     if (may_be_settings && report_.error_count() > 0) {
         complain("reading the file as an export; if it has settings, add --format json");
     }

@@ -9,7 +9,6 @@
 #include "raft/base/descriptor.h"
 #include "server/client/import/decoding.h"
 #include "server/client/import/detection.h"
-#include "server/client/import/profiles.h"
 #include "server/client/terminal/output.h"
 #include "server/client/values/listing.h"
 
@@ -37,14 +36,13 @@ Spool read_input(const InputReport& report) {
     return decode_file(file.get(), report);
 }
 
-std::uint64_t read_entries(Format format, const Spool& text,
-                           const std::vector<std::string>& profiles, const EntrySink& sink,
-                           InputReport& report) {
+std::uint64_t read_entries(Format format, const Spool& text, const Profiles& profiles,
+                           const EntrySink& sink, InputReport& report) {
     // A plain file of properties needs no memory.
     const bool has_documents =
         format == Format::yaml ||
-        (format == Format::properties && (!profiles.empty() || has_document_separator(text)));
-    if (!has_documents && !profiles.empty()) {
+        (format == Format::properties && (!profiles.names.empty() || has_document_separator(text)));
+    if (!has_documents && !profiles.names.empty()) {
         throw Failure("--profile: needs YAML or Java properties, but " + report.source() +
                       " is neither");
     }
@@ -82,7 +80,7 @@ std::uint64_t read_entries(Format format, const Spool& text,
 }
 
 server::Expected<std::map<std::string, std::string>> read_settings_by_name(
-    const std::string& path, const std::string& format, const std::vector<std::string>& profiles) {
+    const std::string& path, const std::string& format, const Profiles& profiles) {
     InputReport report(path == "-" ? "" : path);
     std::map<std::string, std::string> values;
     std::uint64_t total_bytes = 0;

@@ -4,10 +4,10 @@
 
 #include <map>
 #include <string>
-#include <vector>
 
 #include "server/base/expected.h"
 #include "server/client/import/formats.h"
+#include "server/client/import/profiles.h"
 
 namespace cairn::client::importing {
 
@@ -16,13 +16,12 @@ Spool read_input(const InputReport& report);
 
 // Calls the reader of the format, and applies the documents of these Spring profiles. Returns the
 // number of Consul's folders. Throws Failure.
-std::uint64_t read_entries(Format format, const Spool& text,
-                           const std::vector<std::string>& profiles, const EntrySink& sink,
-                           InputReport& report);
+std::uint64_t read_entries(Format format, const Spool& text, const Profiles& profiles,
+                           const EntrySink& sink, InputReport& report);
 
 // Returns the settings of a file by name, and prints its warnings and errors. The path "-" is
 // standard input. An empty `format` is detected.
 server::Expected<std::map<std::string, std::string>> read_settings_by_name(
-    const std::string& path, const std::string& format, const std::vector<std::string>& profiles);
+    const std::string& path, const std::string& format, const Profiles& profiles);
 
 }  // namespace cairn::client::importing

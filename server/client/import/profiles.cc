@@ -124,28 +124,24 @@ class DocumentMerger {
         }
     }
 
-    void apply(const std::vector<std::string>& profiles, bool may_repeat, const EntrySink& sink) {
-        activate(profiles);
+    void apply(const Profiles& profiles, bool are_properties, const EntrySink& sink) {
+        activate(profiles.names);
         // A file for one profile, such as application-prod.yaml, needs no option.
-        const bool has_conditions = documents_.size() > 1 || !profiles.empty();
+        const bool has_conditions = documents_.size() > 1 || !profiles.names.empty();
         for (std::vector<Entry>& document : documents_) {
             if (!has_conditions || is_met(document)) {
                 std::erase_if(document, [&](const Entry& each) {
                     return has_conditions && is_condition(each);
                 });
-                add(document, may_repeat);
+                add(document, are_properties);
             }
         }
-        for (const std::string& profile : profiles) {
-            if (!named_.contains(profile)) {
-                report_.note(
-                    {0}, "warning: no document is for the profile " + server::in_quotes(profile));
-            }
-        }
+        check_profiles(profiles);
         for (auto& [property, entries] : merged_) {
             // An empty key of one document can be the folder of another.
             const auto below = merged_.lower_bound(property + (is_spring_ ? "." : "/"));
-            const bool is_folder = documents_.size() > 1 && below != merged_.end() &&
+            const bool is_folder = documents_.size() > 1 && !are_properties &&
+                                   below != merged_.end() &&
                                    below->first.starts_with(property + (is_spring_ ? "." : "/"));
             std::erase_if(entries, [&](const Entry* entry) {
                 return is_folder && (entry->value.empty() || entry->value == "{}");
@@ -162,6 +158,31 @@ class DocumentMerger {
     }
 
  private:
+    void check_profiles(const Profiles& profiles) {
+        const auto is_named = [this](const std::string& name) { return named_.contains(name); };
+        // An unknown profile is also the way to leave out the document for "default".
+        const bool refuses = profiles.refuses_unknown && !named_.empty() && !is_named("default") &&
+                             std::ranges::none_of(profiles.names, is_named);
+        for (const std::string& name : profiles.names) {
+            const std::string text = "no document is for the profile " + server::in_quotes(name);
+            if (refuses) {
+                throw Failure(text + "; correct it, or leave out --profile");
+            }
+            if (!is_named(name)) {
+                report_.note({0}, "warning: " + text);
+            }
+        }
+        const auto active = merged_.find("spring.profiles.active");
+        if (active != merged_.end() && !profiles.names.empty()) {
+            const Entry& entry = *active->second.front();
+            if (!std::ranges::is_permutation(items_of(entry.value), profiles.names)) {
+                report_.warn(
+                    entry.place, entry.name,
+                    "the application will start with these profiles, which differ from --profile");
+            }
+        }
+    }
+
     // The file can add profiles, and group several under one name.
     void activate(std::vector<std::string> profiles) {
         std::multimap<std::string, const Entry*> groups;
@@ -180,7 +201,7 @@ class DocumentMerger {
             return first != last;
         };
         add_group("spring.profiles.include");
-        if (profiles.empty()) {
+        if (profiles.empty() && !add_group("spring.profiles.default")) {
             profiles.emplace_back("default");
         }
         while (!profiles.empty()) {  // each profile adds its group only once
@@ -235,7 +256,7 @@ class DocumentMerger {
         return unknown == nullptr;
     }
 
-    void add(std::vector<Entry>& document, bool may_repeat) {
+    void add(std::vector<Entry>& document, bool are_properties) {
         std::map<std::string, std::vector<Entry*>> own;
         for (Entry& entry : document) {
             own[is_spring_ ? property_of(entry.name) : entry.name].push_back(&entry);
@@ -243,7 +264,7 @@ class DocumentMerger {
         for (auto& [property, entries] : own) {
             std::vector<Entry*>& earlier = merged_[property];
             Entry& entry = *entries.front();
-            if (!earlier.empty() && !is_spring_ && !may_repeat) {
+            if (!earlier.empty() && !is_spring_ && !are_properties) {
                 report_.error(entry.place, entry.name,
                               fmt::format("another document has the same name, in line {}; import "
                                           "each from its own file",
@@ -267,9 +288,9 @@ class DocumentMerger {
 
 }  // namespace
 
-void apply_documents(std::vector<Entry> entries, const std::vector<std::string>& profiles,
-                     bool may_repeat, const EntrySink& sink, InputReport& report) {
-    DocumentMerger(std::move(entries), report).apply(profiles, may_repeat, sink);
+void apply_documents(std::vector<Entry> entries, const Profiles& profiles, bool are_properties,
+                     const EntrySink& sink, InputReport& report) {
+    DocumentMerger(std::move(entries), report).apply(profiles, are_properties, sink);
 }
 
 }  // namespace cairn::client::importing

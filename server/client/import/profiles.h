@@ -8,10 +8,15 @@
 
 namespace cairn::client::importing {
 
+struct Profiles {
+    std::vector<std::string> names;
+    bool refuses_unknown = false;  // it is an error if the file has only other profiles
+};
+
 // `entries` are those of the whole file, in their order. It passes on those that count with these
 // profiles, and reports each document that it leaves out. Without Spring's keys, a name in two
-// documents is an error unless `may_repeat`.
-void apply_documents(std::vector<Entry> entries, const std::vector<std::string>& profiles,
-                     bool may_repeat, const EntrySink& sink, InputReport& report);
+// documents is an error unless they are properties. Throws Failure.
+void apply_documents(std::vector<Entry> entries, const Profiles& profiles, bool are_properties,
+                     const EntrySink& sink, InputReport& report);
 
 }  // namespace cairn::client::importing

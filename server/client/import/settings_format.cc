@@ -40,6 +40,12 @@ class SettingsFlattener {
                 throw Failure(report_.place_text(entry.place) +
                               ": the names are too long; shorten the outer keys");
             }
+            // At the top level, a slash is the usual way to write a whole name.
+            if (!folder.empty() && key.find('/') != std::string::npos) {
+                report_.warn(
+                    entry.place, entry.name,
+                    "the key has a slash, so an export or a variable will show it as several keys");
+            }
             if (node->kind == Kind::table && !node->members.empty()) {
                 add_table(*node, entry.name + "/");
             } else if (const auto [first, is_new] = lines_.emplace(entry.name, line); !is_new) {

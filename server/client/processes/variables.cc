@@ -74,11 +74,9 @@ std::string variable_fault(const std::string& name, std::string_view bytes,
     if (name.empty()) {
         return options.style == VariableStyle::dotnet
                    ? "can't be a variable: after the prefix, a name must be printable and not "
-                     "empty, "
-                     "without =, and without _ at the end of a folder"
+                     "empty, without =, and without _ at the end of a folder"
                    : "can't be a variable: after the prefix, a name must be printable ASCII and "
-                     "not "
-                     "empty";
+                     "not empty";
     }
     if (is_guarded_variable(name, options.style) &&
         std::ranges::find(allowed, name) == allowed.end()) {
@@ -136,10 +134,12 @@ class VariableMaker {
         const std::set<std::string> overridden = taken_;
         for (const auto& [rest, bytes] : values) {
             const std::string key = key_of(variable_name(rest, options_.style));
-            if (is_folder_marker(rest, bytes) || overridden.contains(key)) {
+            const std::string list_key = list_key_of(rest, key);
+            if (is_folder_marker(rest, bytes) || overridden.contains(key) ||
+                overridden.contains(list_key)) {
                 continue;
             }
-            taken_.insert(key);
+            taken_.insert({key, list_key});
             Document document;
             const std::string_view text = without_editor_marks(bytes);
             if (const DocumentNode* const list =
@@ -157,6 +157,14 @@ class VariableMaker {
     // .NET ignores case.
     std::string key_of(const std::string& variable) const {
         return options_.style == VariableStyle::dotnet ? boost::to_upper_copy(variable) : variable;
+    }
+
+    // In properties, each item of a list is a value, such as hosts[0]. Others have their own `key`.
+    std::string list_key_of(const std::string& rest, const std::string& key) const {
+        const std::size_t open = rest.find('[');
+        const bool is_item = options_.style == VariableStyle::spring && open != std::string::npos &&
+                             rest.find_first_not_of("0123456789", open + 1) == rest.find(']', open);
+        return is_item ? variable_name(rest.substr(0, open), options_.style) : key;
     }
 
     // Both frameworks read an empty list and null as an empty text.
@@ -179,6 +187,11 @@ class VariableMaker {
         if (const std::string fault = variable_fault(name, text, options_); !fault.empty()) {
             faults_.add(server::in_quotes(source) + " " + fault);
         } else if (const auto [first, is_new] = sources_.emplace(key_of(name), source); !is_new) {
+            // A file can have one setting both nested and with dots.
+            if (const auto same = variables_.find(name);
+                is_framework(options_.style) && same != variables_.end() && same->second == text) {
+                return;
+            }
             const bool differ_in_case = options_.style == VariableStyle::capitals &&
                                         variable_name(first->second, VariableStyle::keep_case) !=
                                             variable_name(source, VariableStyle::keep_case);
@@ -219,6 +232,23 @@ std::string variable_name(std::string_view rest, VariableStyle style) {
         }
     }
     return name;
+}
+
+bool loses_map_key(std::string_view rest) {
+    // Only the application knows its maps. These are common, and their keys must be exact.
+    constexpr std::array maps{"LOGGING_LEVEL",       "JPA_PROPERTIES",      "KAFKA_PROPERTIES",
+                              "CONSUMER_PROPERTIES", "PRODUCER_PROPERTIES", "MAIL_PROPERTIES",
+                              "CLIENT_SERVICEURL",   "METADATAMAP",         "ZUUL_ROUTES"};
+    for (std::size_t end = 0; (end = rest.find_first_of("./", end + 1)) != std::string::npos;) {
+        const std::string map = variable_name(rest.substr(0, end), VariableStyle::spring);
+        if (std::ranges::any_of(maps, [&](const char* name) { return map.ends_with(name); })) {
+            const std::string_view key = rest.substr(end + 1);
+            return key != "ROOT" && std::ranges::any_of(key, [](unsigned char letter) {
+                       return std::isupper(letter) != 0 || letter == '-' || letter == '_';
+                   });
+        }
+    }
+    return false;
 }
 
 bool is_guarded_variable(std::string_view name, VariableStyle style) {

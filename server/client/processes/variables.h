@@ -22,6 +22,9 @@ enum class VariableStyle : std::uint8_t {
 // Empty if `rest` is, or if it has a character that the style can't have.
 std::string variable_name(std::string_view rest, VariableStyle style);
 
+// Whether `rest` is in a well-known map of Spring, and has a key that no variable can spell.
+bool loses_map_key(std::string_view rest);
+
 // Whether the variable chooses the code that programs load, or the servers that they trust. Write
 // access to a value must not give that much unless the user says so. Letter case doesn't count,
 // because programs also read names such as http_proxy and npm_config_registry.

@@ -3,6 +3,7 @@ import contextlib
 import os
 import pty
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -174,6 +175,45 @@ def test_the_command_outlasts_the_cluster(make_cluster):
         transact(ports, "app", host="b", port=None)
         process.send_signal(signal.SIGCONT)
         assert process.stdout.readline() == "b:\n" and "again" in process.stderr.readline()
+
+
+def test_folders_are_read_at_one_moment_and_again_after_a_failure(cluster, name):
+    _, ports = prepare(cluster)
+    transact(ports, name, **{"own/host": "a", "all/port": "a"})
+    steps, is_stuck, ends = [], threading.Event(), threading.Event()
+
+    def respond(request):
+        if request.path.startswith("/v1/values") and "all" in request.path.replace(name, "") and steps:
+            if steps.pop(0)():
+                with contextlib.suppress(OSError):  # the last request outlasts its client
+                    request.answer(403, {"detail": "Not now.", "outcome": "not_applied"})
+                return
+        with socket.create_connection(("127.0.0.1", ports[0])) as node, contextlib.suppress(OSError):
+            request.headers.replace_header("Host", f"127.0.0.1:{ports[0]}")
+            node.sendall(f"{request.requestline}\r\nConnection: close\r\n".encode()
+                         + request.headers.as_bytes().replace(b"\n", b"\r\n"))
+            while piece := node.recv(65536):
+                request.wfile.write(piece)
+
+    def write(text):
+        transact(ports, name, **{"own/host": text, "all/port": text})
+
+    with StandIn(respond) as proxy, started([proxy.port], "run", f"{name}/own", "--defaults", f"{name}/all", "--restart",
+                                            "--timeout", "300s", "--", "sh", "-c", SERVICE) as process:
+        assert process.stdout.readline() == "a:a\n"
+        steps.append(lambda: write("c"))  # between the reads of the two folders
+        write("b")
+        while (line := process.stdout.readline()) != "c:c\n":
+            assert line == "b:b\n"
+        steps.extend([lambda: True] * 3)  # more often than the feeds report the change
+        write("d")
+        assert process.stdout.readline() == "d:d\n"
+        steps.append(lambda: is_stuck.set() or ends.wait())
+        write("e")
+        is_stuck.wait()
+        process.terminate()
+        assert process.wait() == 7
+        ends.set()
 
 
 def test_the_command_outlasts_its_token(make_cluster):

@@ -35,11 +35,11 @@ APPSETTINGS = r"""{ // as Visual Studio writes it
   "Hosts": ["a", "b",], "Empty": [], "Flat:Key": "x",
   "Serilog": {"WriteTo": [{"Name": "File", "Args": {"paths": [["x"], ["y", 2]]}}]},
 }"""
-TEXTS = ("", " ", "true", "True",
-         "NO", "on", "y", "null", "~", "010", "1.10", "1.0", "1e3", "-0", "0x1f", "1_000", "12:30",
-         "2026-01-02", "9007199254740993", "0.00001", ".inf", "<<", "=", "a: b", "a\nb: c\n", "- a", "#", "a #b", "!tag x",
-         "&a", "*a", "{a}", '{"a":1}', "[", "[1,]", '[{"a":1,"a":2}]', "[/**/]", "'", '"', "\\", "\0", "\x7f", "\x85", "\r\n",
-         "\u2028", "\ufeff", "\uffff", "\U0001f600", "${a}", "---", "%", "@a@", "x" * 300, "cairn", "name", "value", "error")
+TEXTS = ("", " ", "true", "True", "NO", "on", "y", "null", "~", "010", "1.10", "1.0", "1e3", "-0", "0x1f", "1_000",
+         "12:30", "2026-01-02", "9007199254740993", "0.00001", ".inf", "<<", "=", "a: b", "a\nb: c\n", "- a", "#",
+         "a #b", "!tag x", "&a", "*a", "{a}", '{"a":1}', "[", "[1,]", '[{"a":1,"a":2}]', "[/**/]", "'", '"', "\\", "\0",
+         "\x7f", "\x85", "\r\n", "\u2028", "\ufeff", "\uffff", "\U0001f600", "${a}", "---", "%", "@a@", "x" * 300,
+         "cairn", "name", "value", "error")
 TYPED = {"true": True, "false": False, "-5": -5, "0": 0, "0.25": 0.25, "{}": {}, "[]": [], '[1, "NO"]\n': [1, "NO"],
          '[{"a/b":[null,true,{}]},"\\u00e9"]': [{"a/b": [None, True, {}]}, "é"]}
 
@@ -80,6 +80,8 @@ def test_a_file_is_synced_with_its_removals(cluster, directory, name):
     assert f"delete {name}/debug" in folder.sync("app.yaml", "db: {host: b}", "--prune", "--dry-run", status=4)
     assert "+ b" in folder.sync("app.yaml", "db: {host: b}\nlocks: {b: 1}", "--prune", "--exclude", "locks/")
     assert folder.values() == {"db/host": "b", "locks/a": "held"}
+    for pattern, meant in (("locks/,db/", "locks/ --exclude db/"), ("db.host", "db/host"), (f"{name}/locks/", "/locks/")):
+        assert f"write --exclude {meant}" in folder.sync("app.yaml", "a: 1", "--prune", "--exclude", pattern, status=2)
     for file, text, cause in (("a.yaml", "# nothing", "--allow-empty"), ("a.json", "", "--allow-empty"),
                               ("a.yaml", "a: [", ":1: "), ("a.json", '{"error":"denied","code":3}', "error message"),
                               ("a.ndjson", '{"name":"a","value":"1"}', "cairn import")):
@@ -102,7 +104,11 @@ def test_documents_apply_by_profile(cluster, directory, name):
                               ("prod,eu", {"server/port": "83", "logging": ""})):
         output = folder.sync("application.yml", SPRING, "--prune", *(["--profile", profiles] if profiles else []))
         assert folder.values() == base | changes and "left out the document" in output and "warning" not in output
+    before = folder.values()
+    assert '"prd"' in folder.sync("application.yml", SPRING, "--profile", "prd", "--prune", status=1)
+    assert "empty" in folder.sync("application.yml", SPRING, "--profile", "", status=2) and folder.values() == before
     assert 'no document is for the profile "prd"' in folder.sync("application.yml", SPRING, "--profile", "prd")
+    assert "differ from --profile" in folder.sync("a.yml", "spring.profiles.active: dev\n" + SPRING, "--profile", "prod")
     on = "spring.config.activate.on-profile"
     for file, text, profile, values in (
             ("a.properties", f"a=1\nl[0]=x\nl[1]=y\n#---\n{on}=dev\na=2\nl[0]=z", "", {"a": "1", "l[0]": "x", "l[1]": "y"}),
@@ -110,6 +116,9 @@ def test_documents_apply_by_profile(cluster, directory, name):
             ("a.properties", f"a=1\n# dev\n#---\n{on}=dev\n#---\n# more\na=2", "", {"a": "1"}),
             ("a.properties", "a=1\n#---\na=2\n #---\nb=3", "", {"a": "2", "b": "3"}),
             ("a.yaml", f"{on}: dev\na: 1", "", {on: "dev", "a": "1"}),
+            ("a.properties", "spring.a=\nspring.a.b=1\n#---\nc=2", "", {"spring.a": "", "spring.a.b": "1", "c": "2"}),
+            *(("a.yaml", f"spring.profiles.{key}: q\n---\n{on}: q\na: 2", "", {f"spring.profiles.{key}": "q", "a": "2"})
+              for key in ("include", "default")),
             ("a.yaml", "a: 1\n---\nb: 2", "", {"a": "1", "b": "2"}),
             ("a.yaml", f"a: 1\n---\n{on}: '!(a | b)'\na: 2\n---\n{on}: default\nb: 3", "", {"a": "2", "b": "3"}),
             ("a.yaml", f"spring.profiles.group.p: q, r\n---\n{on}: r\na: 2", "p",
@@ -130,6 +139,7 @@ def test_placeholders_of_other_tools_are_explained(cluster, directory, name):
     assert "Maven" in folder.sync("a.yaml", "version: @project.version@", status=1)
     assert "warning" in folder.sync("a.yaml", "pool: <%= ENV['POOL'] %>") and folder.values()["pool"].startswith("<%")
     assert "erb" in folder.sync("a.yaml", "a: 1\n<% if x %>\nb: 2\n<% end %>", status=1)
+    assert "has a slash" in folder.sync("a.json", '{"types":{"text/html":1}}')
     for text in ('{"a":[,]}', '{,}', '{"a":1,,}', '{"a":,}'):
         folder.sync("a.json", text, status=1)
 
@@ -192,6 +202,8 @@ def test_an_export_replaces_its_file_or_nothing(cluster, directory, name):
     assert json.loads(file.read_text()) == {"a": 2} and before.st_mode & 0o777 == 0o640 and link.is_symlink()
     folder.cairn("export", name, "--output", file)
     assert "--allow-empty" in folder.cairn("export", f"{name}-typo", "--output", file, status=1)
+    for more in (("--output", file), ("--dir", directory, "--prune")):
+        assert "--allow-empty" in folder.cairn("export", f"{name}-typo", "--defaults", name, *more, status=1)
     for rest, value, cause in (("a/b", "1", "both a value and a folder"), ("bytes", b"\xff", "not UTF-8"),
                                ("d/" * 100 + "x", "1", "too many folders")):
         folder.client.put(f"{name}/{rest}", value)
@@ -199,7 +211,8 @@ def test_an_export_replaces_its_file_or_nothing(cluster, directory, name):
         folder.client.delete(f"{name}/{rest}")
     assert (file.stat().st_ino, file.stat().st_mtime_ns) == (before.st_ino, before.st_mtime_ns)
     for words in (("--output", "a.toml"), ("--strings",), ("--defaults", "a"), ("--format", "json", "--dir", "a"),
-                  ("--format", "json", "--dry-run"), ("--format", "json", "--defaults", "")):
+                  ("--format", "json", "-o", "/dev/null"), ("--format", "json", "--dry-run"),
+                  ("--format", "json", "--defaults", "")):
         folder.cairn("export", name, *words, status=2)
 
 
@@ -218,6 +231,9 @@ def test_styles_name_variables_and_guard_them(cluster, directory, name):
                                ("spring", "a: [1]\na.0: 2", "would both set"), ("spring", 'a: ["\\0"]', "NUL")):
         folder.sync("a.yaml", text, "--prune")
         assert cause in folder.cairn("run", name, "--style", style, "--", "true", status=125), text
+    folder.sync("a.yaml", "a.b: 1\na: {b: 1}\nlogging.level: {ROOT: warn, org.Shop: info}", "--prune")
+    warning = folder.cairn("run", name, "--style", "spring", "--", "true")
+    assert "org.Shop" in warning and "ROOT" not in warning
     folder.sync("a.yaml", "Path: x", "--prune")
     assert folder.variables("--style", "dotnet", "--allow", "Path") == {"Path": "x"}
 
@@ -230,6 +246,11 @@ def test_defaults_count_unless_overridden(cluster, directory, name):
     defaults = ("--defaults", f"{name}/all", "--defaults", f"{name}/team")
     assert folder.variables("--style", "spring", *defaults, below="own") == {
         "A": "1", "B": "2", "DB_HOST": "3", "HOSTS_0": "z"}
+    folder.sync("a.properties", "hosts[0]=p", below="short")
+    folder.sync("a.properties", "hosts[0]=q\nhosts[1]=r", below="long")
+    for own, shared, hosts in (("short", "all", "p"), ("short", "long", "p"), ("own", "long", "z"), ("long", "own", "qr")):
+        variables = folder.variables("--style", "spring", "--defaults", f"{name}/{shared}", below=own)
+        assert "".join(value for key, value in sorted(variables.items()) if "HOSTS" in key) == hosts
     index = folder.client.put(f"{name}/team/b", "5").json["index"]
     assert json.loads(folder.export("--format", "json", "--at", str(index - 1), *defaults, below="own")) == {
         "a": 1, "b": 2, "Db.Host": 1, "db": {"host": 3}, "hosts": ["z"]}
