@@ -62,9 +62,22 @@ export function visibleText(text: string): string {
   );
 }
 
-/** The same for a name, in which line ends, tabs and bytes that aren't UTF-8 count, too. */
-export function visibleName(name: string): string {
-  return visibleText(name)
+/** The same for one line, in which line ends, tabs and bytes that aren't UTF-8 count, too. */
+export function visibleLine(line: string): string {
+  return visibleText(line)
     .replace(/[\t\n\r]/g, (c) => String.fromCharCode(0x2400 + c.charCodeAt(0)))
     .replace(/[\udc80-\udcff]/gu, (c) => `\\x${(c.charCodeAt(0) & 0xff).toString(16)}`);
+}
+
+/** The same for a name. It also shows the spaces at both ends of each part, and those without a width. */
+export function visibleName(name: string): string {
+  const shown = (space: string) => (space === " " ? "␣" : toHex(new TextEncoder().encode(space)).replace(/^| /g, "\\x"));
+  return visibleLine(name).replace(/[\s\u200b\u2060]+/g, (run, at: number, line: string) => {
+    const is_at_end = [line[at - 1], line[at + run.length]].some((neighbor) => neighbor === undefined || neighbor === "/");
+    return run.replace(is_at_end ? /[^]/g : /[\u200b\u2060\ufeff]/g, shown);
+  });
+}
+
+export function hasHiddenSpace(name: string): boolean {
+  return visibleName(name) !== visibleLine(name);
 }

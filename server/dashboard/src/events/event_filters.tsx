@@ -8,7 +8,7 @@ import { kinds, type Kind } from "../past/timeline";
 
 /** The search as the start of a name. People type control characters and other bytes as visibleName() shows them. */
 export function searchedPrefix({ prefix, search }: Pick<Place, "prefix" | "search">): string {
-  const typed = search.replace(/[\u2400-\u241f]/g, (symbol) => String.fromCharCode(symbol.charCodeAt(0) - 0x2400));
+  const typed = search.replace(/␣/g, " ").replace(/[\u2400-\u241f]/g, (symbol) => String.fromCharCode(symbol.charCodeAt(0) - 0x2400));
   const parts = typed.split(/\\x([89a-f][0-9a-f])/).map((part, i) => (i % 2 === 0 ? [...new TextEncoder().encode(part)] : [parseInt(part, 16)]));
   return nameFromBytes(Uint8Array.from([...nameToBytes(prefix), ...parts.flat()]));
 }

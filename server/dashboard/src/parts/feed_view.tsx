@@ -1,7 +1,7 @@
 // What the views of a folder have in common: where they are, and what has become of their stream.
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { visibleName } from "../base/bytes";
+import { visibleLine, visibleName } from "../base/bytes";
 import { connection } from "../connection/connection";
 import type { FeedState } from "../connection/feed";
 import { useKey } from "../base/keys";
@@ -209,7 +209,7 @@ export function ReadablePrefixes({ place }: { place: Place }) {
       ))}
       {unlisted.map((grant) => {
         const { name } = grant;
-        const text = visibleName(grantText(grant));
+        const text = visibleLine(grantText(grant));
         return <p key={text}>{name ? <a href={formatPlace({ view: "values", prefix: place.prefix, name })}>{text}</a> : text}</p>;
       })}
       {unlisted.some(({ name }) => name === undefined) && <RangeForm />}

@@ -1,17 +1,16 @@
 // Several values of a list, marked to delete, export or copy them together.
-import { useMemo, useRef, useState } from "preact/hooks";
-import { hasStatus } from "cairn-client/error";
+import { useRef, useState } from "preact/hooks";
 import { toJson } from "cairn-client/names";
-import { getRequest, transactionRequest, type Operation } from "cairn-client/requests";
+import { getRequest } from "cairn-client/requests";
 import { encodeValue, type Value } from "cairn-client/values";
-import { visibleName } from "../base/bytes";
 import { cairn, connection } from "../connection/connection";
 import { copyAndTell } from "./copy";
 import { curlLine } from "../connection/curl";
-import { Confirm } from "./dialog";
+import type { Seen } from "./delete_marked";
 import { clickLink } from "../base/download";
-import { count, counted } from "../base/format";
-import { EndsWith } from "./ends_with";
+import { counted } from "../base/format";
+import { lazyView } from "./lazy_view";
+import { partsOf } from "./parts_of";
 import { tell } from "./toast";
 import { fileStem } from "./target";
 
@@ -51,7 +50,7 @@ export function useMarks(rows: Rows): Marks {
     names,
     toggle,
     indexOf: (name) => rows.at(rows.find(name))?.index || (indexes.current.get(name) ?? 0),
-    has: (position) => names.has(rows.at(position)?.name ?? ""),
+    has: (position) => rows.at(position)?.index !== 0 && names.has(rows.at(position)?.name ?? ""),
     clear: () => {
       indexes.current.clear();
       setNames(new Set());
@@ -59,15 +58,7 @@ export function useMarks(rows: Rows): Marks {
   };
 }
 
-const operations_max = 128;
 const reads_at_once = 16;
-const shown_max = 8;
-
-/** In parts of at most `size`. Pure. */
-export function partsOf<Item>(items: readonly Item[], size: number): Item[][] {
-  const count = Math.ceil(items.length / size);
-  return Array.from({ length: count }, (_, i) => items.slice(i * size, (i + 1) * size));
-}
 
 /** As `cairn export` writes it. Pure. */
 export function exportLine({ value, index, expire, lease, name }: Value): string {
@@ -88,84 +79,7 @@ async function exportValues(names: readonly string[]): Promise<void> {
   tell(`Exported ${counted(lines.length, "value")}.`);
 }
 
-/** A value as the list showed it. */
-interface Seen {
-  name: string;
-  index: number;
-}
-
-function deletionsOf(values: readonly Seen[]): Operation[] {
-  return values.map(({ name, index }) => ({ delete: { name, index } }));
-}
-
-/** In one transaction, without those that are gone. Returns how many it deleted, or the name of one that has changed. */
-async function deleteUnchanged(values: readonly Seen[], onWrite: (index: number) => void): Promise<number | string> {
-  for (let left = values; left.length > 0; ) {
-    try {
-      onWrite((await cairn.txn(deletionsOf(left))).index);
-      return left.length;
-    } catch (error) {
-      if (!hasStatus(error, 412) || !error.failed?.length) throw error;
-      const { failed } = error;
-      const changed = failed.find(({ currentIndex }) => currentIndex);
-      if (changed) return changed.name;
-      left = left.filter((_, i) => !failed.some(({ operation }) => operation === i));
-    }
-  }
-  return 0;
-}
-
-function DeleteAll({ values, onClose }: { values: readonly Seen[]; onClose(is_done: boolean): void }) {
-  const { base } = connection.get();
-  const names = useMemo(() => values.map(({ name }) => name), [values]);
-  const parts = useMemo(() => partsOf(values, operations_max), [values]);
-  const [stage, setStage] = useState<"looking" | "asking" | "done">("looking");
-  const run = async () => {
-    let deleted = 0;
-    const indexes: number[] = [];
-    for (const part of parts) {
-      const outcome = await deleteUnchanged(part, (index) => indexes.push(index));
-      if (typeof outcome === "string") {
-        const state = deleted === 0 ? "Nothing was deleted." : `Stopped after deleting ${counted(deleted, "value")}.`;
-        throw new Error(`${visibleName(outcome)} has changed meanwhile. ${state} Check it, and select it again.`);
-      }
-      deleted += outcome;
-    }
-    setStage("done");
-    const gone = values.length - deleted;
-    return { indexes, text: `${counted(deleted, "value")} deleted.${gone > 0 ? ` ${count(gone)} had ended already.` : ""}` };
-  };
-  const lines = () => parts.map((part) => curlLine(base, transactionRequest(deletionsOf(part)))).join("\n");
-  return (
-    <Confirm
-      title={`Delete ${counted(names.length, "value")}?`}
-      action="Delete"
-      dangerous
-      disabled={stage === "looking"}
-      onClose={() => onClose(stage === "done")}
-      run={run}
-    >
-      <ul class="names">
-        {names.slice(0, shown_max).map((name) => (
-          <li key={name} class="mono cut">
-            {visibleName(name)}
-          </li>
-        ))}
-        {names.length > shown_max && <li>and {names.length - shown_max} more</li>}
-      </ul>
-      <p>
-        {parts.length === 1
-          ? "They are deleted in one transaction: all of them or none."
-          : `They are deleted in ${parts.length} transactions.`}{" "}
-        If one has changed meanwhile, the deletion stops. You can restore each one from its history.
-      </p>
-      {stage !== "done" && <EndsWith names={names} onShown={() => setStage("asking")} />}
-      <button type="button" class="quiet" onClick={() => void copyAndTell(lines())}>
-        Copy as curl
-      </button>
-    </Confirm>
-  );
-}
+const DeleteAll = lazyView(async () => (await import("./delete_marked")).DeleteAll);
 
 export function MarkBar({ marks, may_delete }: { marks: Marks; may_delete: boolean }) {
   const [deleting, setDeleting] = useState<Seen[] | null>(null);

@@ -35,6 +35,7 @@ async function preloadParts(): Promise<void> {
   const loaders = [
     () => import("../editor/dialogs"),
     () => import("./lazy_views"),
+    () => import("../parts/delete_marked"),
     () => import("../cluster/admin_dialogs"),
     () => import("../folders/dialogs"),
     () => import("../editor/yaml_check"),
@@ -182,7 +183,7 @@ export function App() {
       <header class="top">
         <img src="/dashboard/icon.svg" alt="" width="22" height="22" />
         <h1>Cairn</h1>
-        {cluster_name && <strong class="cluster-name cut" title={`Cluster ${cluster_name}`}>{cluster_name}</strong>}
+        {cluster_name && <strong class="cluster-name cut" title={`Cluster ${cluster_name}`}><Sign name="node" />{cluster_name}</strong>}
         {!must_sign_in && <StoreName may_choose={views.includes("stores")} />}
         {!must_sign_in && (
           <nav aria-label="Views">

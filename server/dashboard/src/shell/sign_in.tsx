@@ -2,7 +2,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { CairnError, hasReason, hasStatus } from "cairn-client/error";
 import { memberBase, problemText } from "../connection/api";
-import { visibleName } from "../base/bytes";
+import { visibleLine, visibleName } from "../base/bytes";
 import { connection } from "../connection/connection";
 import { Confirm, Dialog } from "../parts/dialog";
 import { clock, counted } from "../base/format";
@@ -199,7 +199,7 @@ export function Account() {
       <button type="button" class="quiet account" title={`Signed in as ${name}`} onClick={() => setShown(true)}>
         {name}
       </button>
-      {shown && <SessionDialog name={name} rights={visibleName(grantsText(last.grants))} onClose={() => setShown(false)} />}
+      {shown && <SessionDialog name={name} rights={visibleLine(grantsText(last.grants))} onClose={() => setShown(false)} />}
     </>
   );
 }

@@ -13,7 +13,7 @@ import { fetchThere } from "../connection/reach";
 import { currentStore, session, signInWithFirst, useManagesCluster } from "../connection/session";
 import { Sign } from "../parts/sign";
 import { useStore } from "../base/store";
-import { visibleName } from "../base/bytes";
+import { visibleLine } from "../base/bytes";
 import { grantsText } from "../connection/rights";
 import { grantsOf, type GrantDraft } from "./grant_drafts";
 import "./tokens.css";
@@ -114,7 +114,7 @@ function Created({ made, onCopied }: { made: NewToken; onCopied(): void }) {
   const example = () => curlLine(base, { method: "GET", path }) + (is_for_backups ? " -o cairn.backup" : "");
   return (
     <>
-      <p>Access: {visibleName(grantsText(made.grants))}</p>
+      <p>Access: {visibleLine(grantsText(made.grants))}</p>
       <p>
         Copy the token and keep it safe. <b>It is not shown again.</b>
       </p>

@@ -2,7 +2,7 @@
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { isMissing } from "cairn-client/error";
 import { createTokenRequest, problemText, revokeTokenRequest, tokensRequest, type Token } from "../connection/api";
-import { visibleName } from "../base/bytes";
+import { visibleLine, visibleName } from "../base/bytes";
 import { cairn, connection } from "../connection/connection";
 import { CopyButton } from "../parts/copy";
 import { Countdown } from "../parts/countdown";
@@ -27,7 +27,7 @@ const columns: Column[] = [
 ];
 
 function Row({ token }: { token: Token }) {
-  const access = visibleName(grantsText(token.grants) + (token.certificate ? ` · certificate ${token.certificate}` : ""));
+  const access = visibleLine(grantsText(token.grants) + (token.certificate ? ` · certificate ${token.certificate}` : ""));
   return (
     <>
       <NameCell name={token.name} />
@@ -67,7 +67,7 @@ function TokenDialog({ token, onClose }: { token: Token; onClose(): void }) {
     >
       <dl class="details">
         <dt>Access</dt>
-        <dd>{visibleName(grantsText(token.grants))}</dd>
+        <dd>{visibleLine(grantsText(token.grants))}</dd>
         {token.certificate && (
           <>
             <dt>Client certificate</dt>

@@ -1,6 +1,6 @@
 // The users and roles of the store, for administrators. Only the etcd API changes them.
 import { useEffect, useMemo, useState } from "preact/hooks";
-import { visibleName } from "../base/bytes";
+import { visibleLine, visibleName } from "../base/bytes";
 import { counted } from "../base/format";
 import { useStore } from "../base/store";
 import { problemText } from "../connection/api";
@@ -39,8 +39,8 @@ export function useUsers(wanted: boolean): [Users | null, () => void] {
 }
 
 function detailText(entry: Entry): string {
-  if ("grants" in entry) return visibleName(grantsText(entry.grants));
-  return visibleName(`${entry.roles.join(", ") || "none"}${entry.has_password ? "" : " · no password"}`);
+  if ("grants" in entry) return visibleLine(grantsText(entry.grants));
+  return visibleLine(`${entry.roles.join(", ") || "none"}${entry.has_password ? "" : " · no password"}`);
 }
 
 function Row({ entry }: { entry: Entry }) {
