@@ -2,6 +2,7 @@
 import { toBytes, type Bytes } from "cairn-client/values";
 import { sizeText, visibleText } from "./bytes";
 import { kubernetesKind } from "./kubernetes";
+import { maskPasswords } from "./secrets";
 
 const preview_characters = 160;
 
@@ -11,4 +12,10 @@ export function previewOf(value: Bytes): string {
   if (kind || typeof value !== "string") return `${kind ?? "binary"}, ${sizeText(toBytes(value).length)}`;
   const beginning = value.slice(0, preview_characters).split("").join("");
   return visibleText(beginning).replace(/\s+/g, " ");
+}
+
+/** The same without the passwords inside the value, even if the preview ends before them. Undefined: it has none. */
+export function maskedPreviewOf(value: Bytes): string | undefined {
+  const masked = kubernetesKind(value) ? undefined : maskPasswords(value);
+  return masked === undefined ? undefined : previewOf(masked);
 }

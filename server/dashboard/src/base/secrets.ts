@@ -1,4 +1,4 @@
-// Guesses from a name whether its value should stay off a shared screen. This is no access control. Pure.
+// Guesses which values, and which parts of values, should stay off a shared screen. This is no access control. Pure.
 import type { Bytes } from "cairn-client/values";
 import { flagOf } from "./flag_text";
 
@@ -19,9 +19,83 @@ function wordsOf(name: string): string {
   return (name.match(/ed25519|[A-Z]+(?![a-z])|[A-Z]?[a-z]+|\d+|\//g) ?? []).join(" ").toLowerCase();
 }
 
+function isSecretName(name: string): boolean {
+  const words = wordsOf(name);
+  return !setting_ending.test(words) && secret_words.some((pattern) => pattern.test(words));
+}
+
 /** Whether to hide these values of `name`. A flag such as flags/reset-password is no secret, nor is an empty value. */
 export function isSecret(name: string, ...values: (Bytes | null)[]): boolean {
   if (values.every((value) => !value || flagOf(value))) return false;
-  const words = wordsOf(name);
-  return /\.env(\.\w+)?$/.test(name) || (!setting_ending.test(words) && secret_words.some((pattern) => pattern.test(words)));
+  return /\.env(\.\w+)?$/.test(name) || isSecretName(name);
+}
+
+export const mask = "••••••••";
+
+const scanned_characters_max = 64 << 10;
+
+// The first group of each stays. A password can have @ and / in it, but digits before a slash are a port.
+const address_passwords = [
+  /(:(?:\\?\/){2}[^\s:/@"[]*:)(?!\d+[/?#,;\\])(?:(?!:\\?\/\\?\/)[^\s"])+(?=@)/g,
+  // A token in place of the user.
+  /(:(?:\\?\/){2})[\w-]{20,}(?=@)/g,
+  // Go's MySQL driver, and Oracle's JDBC driver.
+  /((?<![^\s"'=])[\w.-]+:)(?!\/\/)[^\s"]{1,256}(?=@(?:tcp|unix)\()/g,
+  /(jdbc:oracle:\w+:\w+\/)[^\s@]{1,256}(?=@)/g,
+];
+
+/** As in JSON, also inside a string of JSON; in a connection string or a query; in YAML. */
+const key_pattern = /(?<![\w.-])([\w.-]+)(?:\\*["']\s*:\s*|[ \t]*=[ \t]*|:[ \t]+)/g;
+const quoted_value = /(\\"|"|')((?:\1\1(?![\s,;}\]]|$)|(?!\1)(?:\\[^]|[^\\]))*)/y;
+
+/** After the bracket that closes the one at `begin`. */
+function bracketsEnd(text: string, begin: number): number {
+  const tokens = /"[^"\\]*(?:\\.[^"\\]*)*"?|[{}[\]]/g;
+  tokens.lastIndex = begin;
+  let depth = 0;
+  for (let found = tokens.exec(text); found; found = tokens.exec(text)) {
+    if (found[0] === "{" || found[0] === "[") depth += 1;
+    else if ((found[0] === "}" || found[0] === "]") && --depth === 0) return tokens.lastIndex;
+  }
+  return text.length;
+}
+
+/** Where the value after this match of `key_pattern` begins and ends, without its quotes. */
+function valueRange(text: string, { 0: key, index }: RegExpExecArray): [number, number] {
+  const begin = index + key.length;
+  quoted_value.lastIndex = begin;
+  const [, quote = "", content = ""] = quoted_value.exec(text) ?? [];
+  if (quote) return [begin + quote.length, begin + quote.length + content.length];
+  const is_assignment = key.includes("=");
+  if (!is_assignment && /[{[]/.test(text.charAt(begin))) return [begin, bracketsEnd(text, begin)];
+  let pattern = /[|>][+-]?(?:\n[ \t].*)+|.*/y;
+  if (/["']/.test(key)) pattern = /[^\s,}\]]*/y;
+  else if (is_assignment && /[?&]/.test(text.charAt(index - 1))) pattern = /[^&\s"]*/y;
+  // Only a connection string ends its values with a semicolon, and another key follows it there.
+  else if (is_assignment) pattern = /\{(?:[^}]|\}\})*\}(?=;|\s*$)|(?:(?!;\s*(?:[\w ]{1,40}=|$)|;?"\s*[,}\]]).)*/y;
+  pattern.lastIndex = begin;
+  return [begin, begin + (pattern.exec(text)?.[0].length ?? 0)];
+}
+
+function withoutPasswords(whole: string): string {
+  const text = address_passwords.reduce((rest, pattern) => rest.replace(pattern, `$1${mask}`), whole);
+  let [shown, end] = ["", 0];
+  key_pattern.lastIndex = 0;
+  for (let key = key_pattern.exec(text); key; key = key_pattern.exec(text)) {
+    const name = key[1] ?? "";
+    if (!isSecretName(name) && !/^(sig|SharedAccessSignature)$/i.test(name)) continue;
+    const [from, to] = valueRange(text, key);
+    if (to - from <= "false".length && /^(|null|true|false|\{\}|\[\])$/i.test(text.slice(from, to))) continue;
+    shown += text.slice(end, from) + mask;
+    end = key_pattern.lastIndex = to;
+  }
+  return shown + text.slice(end);
+}
+
+/** The first 64 KiB of a text, with a mask for each password in a URL, a connection string or JSON. Undefined: they have none. */
+export function maskPasswords(value: Bytes | null): string | undefined {
+  if (typeof value !== "string" || !/[:=]/.test(value)) return undefined;
+  const text = value.slice(0, scanned_characters_max);
+  const masked = withoutPasswords(text);
+  return masked === text ? undefined : masked;
 }

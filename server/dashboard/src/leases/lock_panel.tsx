@@ -50,7 +50,7 @@ function Facts({ row, addressOf }: PartProps) {
   const etcd_id = etcdLeaseId(name);
   return (
     <dl class="details">
-      {text && <Fact name={etcd_id ? "Kind" : "Value"}>{etcd_id ? holderText(row) : <code><SecretText name={name} text={text} is_tab_stop /></code>}</Fact>}
+      {text && <Fact name={etcd_id ? "Kind" : "Value"}>{etcd_id ? holderText(row) : <code><SecretText name={name} text={text} masked={row.masked} is_tab_stop /></code>}</Fact>}
       {etcd_id && <Fact name="Lease id"><code>{etcd_id}</code></Fact>}
       {time && (
         <Fact name={time_names[timeMeaning(row)]}>

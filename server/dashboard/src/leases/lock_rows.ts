@@ -1,19 +1,21 @@
 // What the Locks view says about a value. The store knows only TTLs and ties; etcd's leases and locks show in names. Pure.
 import { binaryOf } from "cairn-client/names";
 import { decodeValue } from "cairn-client/values";
-import { previewOf } from "../base/preview";
+import { maskedPreviewOf, previewOf } from "../base/preview";
 import type { ListedValue } from "../connection/lease_reads";
 
 export interface LockRow extends Omit<ListedValue, "value" | "value_base64"> {
   /** The beginning of the value; undefined: it wasn't read. */
   text?: string;
+  /** The same without the passwords inside it, if it has any. */
+  masked?: string;
   /** It has ended, and only keeps its place while the list holds still. */
   is_gone?: boolean;
 }
 
 export function lockRowOf({ value, value_base64, ...rest }: ListedValue): LockRow {
   const content = decodeValue({ value, value_base64 });
-  return { ...rest, text: content === null ? undefined : previewOf(content) };
+  return { ...rest, text: content === null ? undefined : previewOf(content), masked: maskedPreviewOf(content ?? "") };
 }
 
 /** In hexadecimal, as etcd's clients write it; null: it isn't the name of one of their leases. */

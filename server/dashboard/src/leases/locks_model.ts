@@ -182,7 +182,7 @@ export class LocksModel {
     const { rows: before, next } = this.state.get();
     const read = page.values.map(lockRowOf).map((row) => {
       const old = keys_only ? this.at(this.find(row.name)) : undefined;
-      return old?.index === row.index ? { ...row, text: old.text } : row;
+      return old?.index === row.index ? { ...row, text: old.text, masked: old.masked } : row;
     });
     const later = page.next === undefined ? [] : before.slice(positionAfter(before, page.next));
     const earlier = before.slice(0, positionAfter(before, after));

@@ -61,7 +61,7 @@ function Cells({ row, model, marked, onMark }: { row: LockRow; model: LocksModel
       <NameCell name={name} sign={lease && !etcdQueueOf(row) ? "file" : "lock"} />
       <span class={is_gone ? "cell-value gone" : "cell-value"} role="gridcell">
         {ahead !== null && <QueueBadge ahead={ahead} />}
-        {is_gone ? "no longer held" : <SecretText name={row.name} text={holderText(row)} />}
+        {is_gone ? "no longer held" : <SecretText name={row.name} text={holderText(row)} masked={row.masked} />}
       </span>
       <span class="cell-ties" role="gridcell" title={tiesText(row)}>
         {tiesText(row)}

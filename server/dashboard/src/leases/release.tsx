@@ -44,7 +44,7 @@ export function Release({ row, onClose }: Props) {
       onClose={() => onClose(stage === "gone")}
       run={run}
     >
-      {row.text && !isSecret(name, row.text) && <p class="mono cut">{holderText(row)}</p>}
+      {row.text && !isSecret(name, row.text) && <p class="mono cut">{row.masked ?? holderText(row)}</p>}
       {stage !== "gone" && (
         <p>
           This deletes the value if its index is still {index}. If a program holds it as a lock, that keeps running until it

@@ -4,9 +4,9 @@ import { useState } from "preact/hooks";
 import type { Bytes } from "cairn-client/values";
 import { visibleName } from "../base/bytes";
 import { count } from "../base/format";
-import { previewOf } from "../base/preview";
+import { maskedPreviewOf, previewOf } from "../base/preview";
 import { Difference } from "../editor/difference";
-import { isSecret } from "../base/secrets";
+import { isSecret, maskPasswords } from "../base/secrets";
 import { Mask } from "../parts/secret_text";
 
 export interface NamedDifference {
@@ -31,12 +31,13 @@ interface RowProps {
 
 function Row({ item: { name, label, badge, remark, old, now }, starts_open, below }: RowProps) {
   const is_secret = isSecret(name, old, now);
-  const [is_open, setOpen] = useState(starts_open && !is_secret);
+  const [is_open, setOpen] = useState(() => starts_open && !is_secret && !maskPasswords(old) && !maskPasswords(now));
+  const value = now ?? old ?? "";
   return (
     <details open={is_open} onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary>
         <span class={`badge ${badge}`}>{label}</span> <span class="mono preview-name">{visibleName(name)}</span>{" "}
-        {remark ? <span class="preview-remark">{remark}</span> : !is_open && <span class="preview-remark mono cut">{is_secret ? <Mask /> : previewOf(now ?? old ?? "")}</span>}
+        {remark ? <span class="preview-remark">{remark}</span> : !is_open && <span class="preview-remark mono cut">{is_secret ? <Mask /> : (maskedPreviewOf(value) ?? previewOf(value))}</span>}
       </summary>
       {is_open && <Difference old={old} now={now} />}
       {is_open && below?.(name)}

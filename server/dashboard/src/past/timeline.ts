@@ -1,7 +1,7 @@
 // Events, grouped by the write that caused them, and the rows that show them. Pure.
 import type { ChangesPage, Moment, PastChange } from "cairn-client/changes";
 import { count, counted } from "../base/format";
-import { previewOf } from "../base/preview";
+import { maskedPreviewOf, previewOf } from "../base/preview";
 import { isSecret } from "../base/secrets";
 
 export const kinds = ["created", "updated", "deleted", "expired"] as const;
@@ -12,6 +12,8 @@ export interface ValueEvent {
   kind: Kind;
   name: string;
   text: string;
+  /** `text` without the passwords inside it, if it has any. */
+  masked?: string;
   is_secret: boolean;
 }
 
@@ -65,11 +67,11 @@ export function kindOf({ type, expired }: PastChange): Kind {
 }
 
 /** The old and the new value if both are short, or else only the new one. */
-function changeText({ type, value, previous, expiryChanged }: PastChange): string {
-  const now = previewOf(value);
+function changeText({ type, value, previous, expiryChanged }: PastChange, preview = previewOf): string {
+  const now = preview(value);
   if (expiryChanged) return `TTL added: ${now}`;
   if (!previous || type === "deleted") return now;
-  const before = previewOf(previous.value);
+  const before = preview(previous.value);
   return Math.max(now.length, before.length) > both_characters_max || now === before ? now : `${before} → ${now}`;
 }
 
@@ -81,7 +83,9 @@ export function takePage(hole: Hole, { changes, next }: ChangesPage, bytes: numb
     if (writes.at(-1)?.index !== index) writes.push({ type: "write", index, events: [], is_whole: true, at_ms: Date.parse(time) });
     const write = writes.at(-1) as Write;
     const is_secret = isSecret(name, change.value, change.previous?.value ?? null);
-    write.events.push({ kind: kindOf(change), name, text: changeText(change), is_secret });
+    const text = changeText(change);
+    const masked = changeText(change, (value) => maskedPreviewOf(value) ?? previewOf(value));
+    write.events.push({ kind: kindOf(change), name, text, masked: masked === text ? undefined : masked, is_secret });
     // Expiries have no author, and can share their index with a write.
     write.by ??= by;
   }
