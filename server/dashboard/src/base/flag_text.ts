@@ -10,9 +10,14 @@ export interface Flag {
   setting: boolean | number;
 }
 
-const flag_pattern = /^\ufeff?[ \t\r\n]*(true|false|True|False|TRUE|FALSE|(?:100|[1-9]?\d)%)[ \t\r\n]*$/;
+const flag_pattern = /^\ufeff?[ \t-\r]*(true|false|True|False|TRUE|FALSE|(?:100|[1-9]?\d)%)[ \t-\r]*$/;
 // Lists keep the text of every flag in memory.
 const flag_characters_max = 1024;
+
+/** Whether programs read this name as a flag unless they choose another folder. */
+export function isFlagName(name: string): boolean {
+  return name.startsWith("flags/");
+}
 
 export function flagOf(text: Bytes): Flag | undefined {
   if (typeof text !== "string" || text.length > flag_characters_max) return undefined;

@@ -10,6 +10,8 @@ export interface Fault {
   offset: number;
   /** Ends a sentence. */
   reason: string;
+  /** `cairn set --validate` accepts it, because some programs do. */
+  is_tolerated?: boolean;
 }
 
 /** Such as "line 2, column 7". */
@@ -48,8 +50,28 @@ function foundText(text: string, offset: number): string {
 
 type Expected = "a value" | "a key in double quotes" | "a colon" | "more";
 
-/** Null: it is valid. JSON.parse() names no place for many errors, and in some browsers for none. */
-export function jsonFault(text: string): Fault | null {
+/** Has spaces in place of comments and byte order marks, so that all offsets stay. */
+function withoutComments(text: string): string {
+  const blank = (part: string) => " ".repeat(part.length);
+  const parts = /^\ufeff+|"[^"\\\n]*(?:\\.[^"\\\n]*)*"?|\/\/[^\r\n]*|\/\*[^]*?(\*\/|$)/g;
+  return text.replace(parts, (part, comment_end?: string) => (part.startsWith('"') || comment_end === "" ? part : blank(part)));
+}
+
+/** Whether it is an object or an array. It may have comments. */
+export function isJsonContainer(text: string): boolean {
+  const plain = /^\s*[{[/]/.test(text) ? withoutComments(text) : "";
+  return /^\s*[{[]/.test(plain) && isJson(plain);
+}
+
+function unexpectedText(text: string, offset: number, wanted: string): string {
+  if (text.startsWith("/*", offset)) return "this comment has no closing */.";
+  return text.startsWith("#", offset) ? "begin a comment with //." : `expected ${wanted}${foundText(text, offset)}.`;
+}
+
+/** Null: it is valid, apart from comments. JSON.parse() names no place for many errors, and in some browsers for none. */
+export function jsonFault(commented: string): Fault | null {
+  if (isJson(commented)) return null;
+  const text = withoutComments(commented);
   if (isJson(text)) return null;
   const tokens = /[ \t\r\n]*((?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)(?![\w.])|[^]|$)/y;
   const closers: string[] = [];
@@ -80,7 +102,7 @@ export function jsonFault(text: string): Fault | null {
       expected = closer === "}" ? "a key in double quotes" : "a value";
     } else {
       const wanted = expected !== "more" ? expected : closer ? `a comma or ${closer}` : "the end of the text";
-      return { offset, reason: token === "/" || token === "#" ? "JSON has no comments." : `expected ${wanted}${foundText(text, offset)}.` };
+      return { offset, reason: unexpectedText(text, offset, wanted) };
     }
     previous = { token, offset };
   }

@@ -1,5 +1,5 @@
-// Somebody else was faster: both versions side by side, what differs marked, and the person chooses.
-import { useEffect, useMemo, useRef } from "preact/hooks";
+// Somebody else was faster: both versions side by side, their merge if there is one, and the person chooses.
+import { useEffect, useLayoutEffect, useMemo, useRef } from "preact/hooks";
 import type { Bytes, Value } from "cairn-client/values";
 import { visibleName } from "../base/bytes";
 import { Dialog } from "../parts/dialog";
@@ -7,8 +7,10 @@ import { Countdown } from "../parts/countdown";
 import { EndsWith } from "../parts/ends_with";
 import { expiryOptions, type ExpiryInput } from "./expiry";
 import { changedParts, diffLines, lineCount, type Stretch } from "../base/line_diff";
-import { shownPair } from "./difference";
-import { sameBytes } from "./value_text";
+import { counted } from "../base/format";
+import { mergeTexts } from "../base/merge";
+import { Difference, shownPair } from "./difference";
+import { bytesOfDraft, draftOf, lineEndsOf, sameBytes, type Draft } from "./value_text";
 import { Author } from "./value_history";
 
 export interface Clash {
@@ -33,6 +35,8 @@ interface Props extends Clash {
   /** Saves or deletes, whatever is there by now. */
   onForce(): void;
   onTakeTheirs(): void;
+  /** Goes on editing with this draft, from the current version. */
+  onMerge(draft: Draft): void;
   onReadAgain(): void;
   /** Back to the editor, which changes nothing: what Escape means as well. The next save asks again. */
   onEditOn(): void;
@@ -98,8 +102,68 @@ function Ending({ theirs, input }: { theirs: Value; input: ExpiryInput | null })
   );
 }
 
+interface Merge {
+  draft: Draft;
+  overlaps: number;
+}
+
+/** Null: one of the versions is no text, or they can't be merged. */
+function mergeOf(basis: Bytes, mine: Bytes, theirs: Bytes): Merge | null {
+  const [base, own, other] = [draftOf(basis), draftOf(mine), draftOf(theirs)];
+  if (base.format !== "text" || own.format !== "text" || other.format !== "text") return null;
+  const merged = mergeTexts(base.text, own.text, other.text);
+  if (!merged) return null;
+  // The encoding and the line ends come from the edit that changed them.
+  const { encoding } = own.encoding === base.encoding ? other : own;
+  const { source } = lineEndsOf(own.source) === lineEndsOf(base.source) ? other : own;
+  return { draft: { format: "text", text: merged.text, encoding, source }, overlaps: merged.overlaps };
+}
+
+function MergePreview({ merge: { draft, overlaps }, theirs }: { merge: Merge; theirs: Value }) {
+  const merged = useMemo(() => bytesOfDraft(draft), [draft]);
+  return (
+    <figure class="merge">
+      <figcaption>
+        {overlaps === 0
+          ? "The merged text has both edits. It changes this in the current version:"
+          : `The edits overlap in ${counted(overlaps, "place")}. There, the merged text has both versions, and you choose in the editor:`}
+      </figcaption>
+      <Difference old={theirs.value} now={merged} brief />
+    </figure>
+  );
+}
+
+/** The green button never loses anything. */
+function Choices(props: Props & { merge: Merge | null }) {
+  const { theirs, unread, wanted, busy, merge } = props;
+  const footer = useRef<HTMLElement>(null);
+  // The dialog can open while the refused save still disables its buttons.
+  useLayoutEffect(() => footer.current?.querySelector<HTMLElement>("[autofocus]")?.focus(), [busy]);
+  return (
+    <footer class="dialog-foot" ref={footer}>
+      {unread === null && (wanted === "save" || theirs) && (
+        <button type="button" class="danger" disabled={busy} onClick={props.onForce}>
+          {busy ? "Working…" : forceText(wanted, theirs)}
+        </button>
+      )}
+      <button type="button" disabled={busy} onClick={unread === null ? props.onTakeTheirs : props.onReadAgain}>
+        {unread !== null ? "Retry" : theirs ? "Use current version" : "Leave deleted"}
+      </button>
+      <button type="button" class={merge ? "" : "primary"} autofocus={!merge} disabled={busy} onClick={props.onEditOn}>
+        Back to editor
+      </button>
+      {merge && (
+        <button type="button" class="primary" autofocus disabled={busy} onClick={() => props.onMerge(merge.draft)}>
+          Use merged text
+        </button>
+      )}
+    </footer>
+  );
+}
+
 export function Conflict(props: Props) {
-  const { name, mine, basis, theirs, unread, wanted, input, busy } = props;
+  const { name, mine, basis, theirs, unread, wanted, input } = props;
+  const merge = useMemo(() => (wanted === "save" && basis && theirs ? mergeOf(basis.value, mine, theirs.value) : null), [wanted, basis, mine, theirs]);
   // Nothing differs from what isn't there.
   const stretches = useMemo(() => diffLines(...shownPair(theirs ? theirs.value : mine, mine)), [theirs, mine]);
   const sides = useRef<HTMLDivElement>(null);
@@ -121,7 +185,7 @@ export function Conflict(props: Props) {
       )}
       {theirs && <Ending theirs={theirs} input={wanted === "save" ? input : null} />}
       {theirs && wanted === "delete" && <EndsWith names={[name]} />}
-      <div class="sides" ref={sides}>
+      <div class={merge ? "sides with-merge" : "sides"} ref={sides}>
         <figure>
           <figcaption>
             Current version{unread !== null ? ": unknown" : theirs ? `, index ${theirs.index}` : ": deleted"}
@@ -133,24 +197,8 @@ export function Conflict(props: Props) {
           <Side stretches={stretches} side="other" />
         </figure>
       </div>
-      <footer class="dialog-foot">
-        {unread === null && (wanted === "save" || theirs) && (
-          <button type="button" class="danger" disabled={busy} onClick={props.onForce}>
-            {busy ? "Working…" : forceText(wanted, theirs)}
-          </button>
-        )}
-        <button type="button" autofocus disabled={busy} onClick={props.onEditOn}>
-          Back to editor
-        </button>
-        <button
-          type="button"
-          class="primary"
-          disabled={busy}
-          onClick={unread === null ? props.onTakeTheirs : props.onReadAgain}
-        >
-          {unread !== null ? "Retry" : theirs ? "Use current version" : "Leave deleted"}
-        </button>
-      </footer>
+      {merge && theirs && <MergePreview merge={merge} theirs={theirs} />}
+      <Choices {...props} merge={merge} />
     </Dialog>
   );
 }

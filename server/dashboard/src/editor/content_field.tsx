@@ -2,6 +2,7 @@
 import { useMemo, useRef, useState } from "preact/hooks";
 import { toBytes } from "cairn-client/values";
 import { prettyJson, sizeText } from "../base/bytes";
+import { flagOf } from "../base/flag_text";
 import { useStore } from "../base/store";
 import { live_characters_max, useFinding, type Finding } from "./content_check";
 import { booleanOf, flipped, languageOf } from "./content_kind";
@@ -23,7 +24,7 @@ interface SwitchProps {
 function Switch({ text, before, fixed, onText }: SwitchProps) {
   const word = booleanOf(text) === null ? before : text;
   const is_on = booleanOf(word);
-  if (is_on === null) return null;
+  if (is_on === null || typeof flagOf(text)?.setting === "number") return null;
   const is_unsaved = text !== before;
   return (
     <button
@@ -98,9 +99,9 @@ function Upload({ edit }: { edit: ValueEdit }) {
 }
 
 /** Whether the text is what it should be, or what became of the last save. */
-function Verdict({ edit, finding: { text, question, offset } }: { edit: ValueEdit; finding: Finding }) {
+function Verdict({ edit, finding: { text, question, is_doubtful, offset } }: { edit: ValueEdit; finding: Finding }) {
   const { bytes, note } = useStore(edit.state);
-  const is_bad = bytes === null || (note ? note.bad : question !== null);
+  const is_bad = bytes === null || (note ? note.bad : question !== null || is_doubtful);
   return (
     <p id={verdict_id} role="status" class={`verdict ${is_bad ? "bad" : note ? "good" : ""}`}>
       {note?.text ?? (bytes === null ? "Enter pairs of hexadecimal digits, such as 00 ff." : text)}

@@ -1,8 +1,8 @@
 // What a text is meant to be, by the value's name and by what the value was. Pure.
-import { isJson, looksLikeJson } from "../base/json_text";
+import { isJson, isJsonContainer, looksLikeJson } from "../base/json_text";
 
-/** `yaml?`: only if the text before was YAML, which takes the parser to find out. */
-export type Kind = "boolean" | "json" | "yaml" | "yaml?" | "toml" | "text";
+/** A kind with `?` is a guess. `yaml?` holds only if the text before was YAML, which takes the parser to find out. */
+export type Kind = "json" | "json?" | "yaml" | "yaml?" | "toml" | "text";
 export type Language = "JSON" | "YAML" | "TOML";
 
 const boolean_pattern = /^(true|false|True|False|TRUE|FALSE)(\n?)$/;
@@ -17,6 +17,8 @@ const opposites: Record<string, string> = {
 // Names such as app.db.host or example.com have dots too, so only known extensions count.
 const other_extensions =
   /\.(cfg|conf|csv|env|hcl|html?|ini|j2|js|json[5cl]|log|md|ndjson|properties|py|sh|te?mpl|tpl|txt|xml)$/i;
+// A file of these kinds can be JSON by chance. The list is that of `cairn set --validate`.
+const unchecked_extensions = /\.(ini|j2|js|json[5cl]|md|ndjson|tmpl|tpl|txt)$/i;
 
 /** Null: it is neither. */
 export function booleanOf(text: string): boolean | null {
@@ -36,14 +38,13 @@ function looksLikeYaml(text: string): boolean {
 
 /** `before`: the text that `text` replaces; empty: there is none. */
 export function kindOf(name: string, before: string, text: string): Kind {
-  if (booleanOf(before) !== null) return "boolean";
   if (/\.json$/i.test(name)) return "json";
   if (/\.ya?ml$/i.test(name)) return "yaml";
   if (/\.toml$/i.test(name)) return "toml";
+  if (!unchecked_extensions.test(name) && isJsonContainer(before)) return "json";
   if (other_extensions.test(name)) return "text";
-  if (/^\s*[{[]/.test(before) && isJson(before)) return "json";
   if (looksLikeYaml(before)) return "yaml?";
-  return looksLikeJson(text) && (!looksLikeJson(before) || isJson(text)) ? "json" : "text";
+  return looksLikeJson(text) && (!looksLikeJson(before) || isJson(text)) ? "json?" : "text";
 }
 
 const sample_characters = 4000;
@@ -52,7 +53,7 @@ const sample_characters = 4000;
 export function languageOf(name: string, text: string): Language | null {
   const sample = text.slice(0, sample_characters);
   const kind = kindOf(name, "", sample);
-  if (kind === "json" || /\.(jsonl|ndjson)$/i.test(name)) return "JSON";
+  if (kind.startsWith("json") || /\.(jsonl|ndjson)$/i.test(name)) return "JSON";
   if (kind === "yaml") return "YAML";
   if (kind === "toml") return "TOML";
   if (other_extensions.test(name)) return null;

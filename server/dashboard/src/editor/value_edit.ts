@@ -31,6 +31,8 @@ export interface EditState extends ExpiryInput {
   note: { text: string; bad: boolean } | null;
   clash: Clash | null;
   asked: AskedExpiry | null;
+  /** The edit that the last Revert or "Use current version" has dropped; null: there is none. */
+  discarded: Pick<EditState, "name" | "basis" | "is_foreign" | "draft" | keyof ExpiryInput> | null;
 }
 
 /** Only if nobody has changed the value since `against`, or created it. */
@@ -93,6 +95,7 @@ export class ValueEdit {
       note: null,
       clash: null,
       asked: null,
+      discarded: null,
     });
   }
 
@@ -121,13 +124,28 @@ export class ValueEdit {
 
   /** Drops what was typed or uploaded. */
   revert(): void {
+    this.keepDiscarded();
     this.setDraft(draftOf(this.state.get().basis?.value ?? ""));
     this.state.update({ ...no_input, note: null });
   }
 
+  private keepDiscarded(): void {
+    const { name, basis, is_foreign, draft, ttl, drops_expiry } = this.state.get();
+    if (this.is_dirty) this.state.update({ discarded: { name, basis, is_foreign, draft, ttl, drops_expiry } });
+  }
+
+  /** The draft gets its own basis back, so that saving it overwrites no later version unasked. */
+  restoreDiscarded(): void {
+    const { discarded } = this.state.get();
+    if (discarded) this.state.update({ ...discarded, bytes: bytesOfDraft(discarded.draft), discarded: null, note: null });
+  }
+
   /** The value as it is now: an edit in which nothing is typed goes along. */
   follow(value: Value): void {
-    if (this.seen && !canFollow(this.seen, value)) this.state.update({ is_foreign: true });
+    if (this.seen && !canFollow(this.seen, value)) {
+      const { discarded } = this.state.get();
+      this.state.update({ is_foreign: true, discarded: discarded && { ...discarded, is_foreign: true } });
+    }
     this.seen = value;
     const { basis, is_foreign, busy, clash } = this.state.get();
     if (basis?.index === value.index && !is_foreign) return this.state.update({ basis: value });
@@ -270,7 +288,7 @@ export class ValueEdit {
     const saved = { name, value, index, ...expiryOf(options.keepExpiry ? (before ?? {}) : { lease: options.lease }) };
     const is_edited_since = this.state.get().bytes !== bytes;
     const note = is_edited_since ? null : { text: `Saved. The index is now ${index}.`, bad: false };
-    this.state.update({ basis: saved, is_foreign: false, ...no_input, unconfirmed: null, clash: null, note });
+    this.state.update({ basis: saved, is_foreign: false, ...no_input, unconfirmed: null, clash: null, discarded: null, note });
     this.is_created = true;
     return true;
   }
@@ -310,7 +328,13 @@ export class ValueEdit {
     this.state.update({ clash: null });
   }
 
+  /** `draft` has both edits. Saving it is compare-and-set against `theirs`. */
+  takeMerged(theirs: Value, draft: Draft): void {
+    this.state.update({ basis: theirs, is_foreign: false, draft, bytes: bytesOfDraft(draft), unconfirmed: null, clash: null, note: null });
+  }
+
   takeTheirs(theirs: Value): void {
+    this.keepDiscarded();
     this.beginWith(theirs);
     this.state.update({ unconfirmed: null, clash: null, note: null });
   }

@@ -1,13 +1,13 @@
 // The form of an edit: the text of the value, how long it lasts, and what is wrong with it.
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Bytes, Value } from "cairn-client/values";
-import { visibleName } from "../base/bytes";
+import { hasHiddenSpace, visibleLine, visibleName } from "../base/bytes";
 import { Question } from "../parts/dialog";
 import { useLacksLeader, waiting_text } from "../connection/leader";
 import { allowingGrants, mayWrite, scopeText, writablePrefixes } from "../connection/rights";
 import { credentialWord, useGrants } from "../connection/session";
 import { useStore } from "../base/store";
-import { checkContent, type Finding } from "./content_check";
+import { checkSave, type Finding } from "./content_check";
 import { ContentField } from "./content_field";
 import { Difference } from "./difference";
 import { useSettled } from "./settled";
@@ -15,7 +15,6 @@ import { showPlace } from "./text_field";
 import { hasNewText, type ValueEdit } from "./value_edit";
 import { upload } from "./value_file";
 import { text_selector } from "./value_focus";
-import { textDraft } from "./value_text";
 import { Author } from "./value_history";
 import { Target } from "../parts/target";
 import "./content.css";
@@ -52,6 +51,24 @@ function Changed({ edit, live }: { edit: ValueEdit; live: Value | null }) {
         onClick={() => edit.state.update({ clash: { wanted: "save", theirs: live, unread: null } })}
       >
         Compare
+      </button>
+    </p>
+  );
+}
+
+/** One click must not lose a draft. */
+function Discarded({ edit }: { edit: ValueEdit }) {
+  const state = useStore(edit.state);
+  if (!state.discarded || hasNewText(state)) return null;
+  const restore = (button: HTMLButtonElement) => {
+    button.form?.querySelector<HTMLElement>(`${text_selector}, .tools button`)?.focus();
+    edit.restoreDiscarded();
+  };
+  return (
+    <p class="warn" role="status">
+      Your draft was discarded.{" "}
+      <button type="button" disabled={state.busy} onClick={(event) => restore(event.currentTarget)}>
+        Bring it back
       </button>
     </p>
   );
@@ -113,9 +130,8 @@ function useCheckedSave(edit: ValueEdit, onSaved: Props["onSaved"]) {
     if (is_checking || state.busy || bytes === null) return;
     // A new TTL alone needs no check.
     if (basis && !hasNewText(state)) return save();
-    const text = textDraft(bytes)?.text ?? null;
     setChecking(true);
-    const finding = await checkContent(name, edit.text_before, text).finally(() => setChecking(false));
+    const finding = await checkSave(name, basis?.value ?? "", bytes).finally(() => setChecking(false));
     // Loading a check takes time, in which the person may have discarded the text or typed on.
     if (!is_shown.current) return;
     if (edit.state.get().bytes !== bytes || edit.state.get().name !== name) await submit();
@@ -184,7 +200,7 @@ function Refusal({ is_new }: { is_new: boolean }) {
   const writable = allowingGrants(grants, true);
   const has_only_prefixes = writable.every(({ prefix }) => prefix !== undefined);
   const names = has_only_prefixes ? `names that start with ${writablePrefixes(grants).join(" or ")}` : writable.map(scopeText).join(" or ");
-  const ability = !is_new ? "can't change this value" : writable.length === 0 ? "can't create values" : `can create ${visibleName(names)}`;
+  const ability = !is_new ? "can't change this value" : writable.length === 0 ? "can't create values" : `can create ${visibleLine(names)}`;
   return (
     <p class="note" role="status">
       Your {credentialWord()} {ability}.
@@ -212,6 +228,12 @@ export function ValueForm({ edit, live, onSaved }: Props) {
       }}
     >
       {is_new && <NameField edit={edit} />}
+      {is_new && hasHiddenSpace(name) && (
+        <p class="warn" role="status">
+          This name has a space that is easy to miss: <span class="mono">{visibleName(name)}</span>
+        </p>
+      )}
+      <Discarded edit={edit} />
       <Changed edit={edit} live={live} />
       {is_waiting && (
         <p class="warn" role="status">

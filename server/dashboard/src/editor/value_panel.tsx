@@ -8,7 +8,6 @@ import { serverNow } from "../connection/clock";
 import { connection } from "../connection/connection";
 import { copyAndTell } from "../parts/copy";
 import { curlLine } from "../connection/curl";
-import { DeleteValue } from "./delete_value";
 import { Question } from "../parts/dialog";
 import { Difference } from "./difference";
 import { lazyView } from "../parts/lazy_view";
@@ -31,6 +30,7 @@ import { ValueForm } from "./value_form";
 import { changeText, Timeline, useVersions, type Versions } from "./value_history";
 
 const Conflict = lazyView(async () => (await import("./dialogs")).Conflict);
+const DeleteValue = lazyView(async () => (await import("./dialogs")).DeleteValue);
 const ExpiryQuestion = lazyView(async () => (await import("./dialogs")).ExpiryQuestion);
 
 /** Asks before what is typed is lost: by leaving for another place, or by closing. */
@@ -48,12 +48,23 @@ function useDraftGuard(edit: ValueEdit) {
   return { close, question };
 }
 
-function Clashes({ edit }: { edit: ValueEdit }) {
+interface QuestionsProps {
+  edit: ValueEdit;
+  /** Closes the value, after a question if it has a draft. */
+  onClose(): void;
+}
+
+function Clashes({ edit, onClose }: QuestionsProps) {
   const { clash, name, basis, bytes, ttl, drops_expiry, busy, unconfirmed } = useStore(edit.state);
   if (!clash) return null;
   const force = async () => {
     if (clash.wanted === "save") await edit.overwrite();
     else if (await edit.remove()) closeValue();
+  };
+  const takeTheirs = () => {
+    if (clash.theirs) return edit.takeTheirs(clash.theirs);
+    edit.editOn();
+    return onClose();
   };
   return (
     <Conflict
@@ -65,18 +76,19 @@ function Clashes({ edit }: { edit: ValueEdit }) {
       busy={busy}
       is_uncertain={unconfirmed !== null}
       onForce={() => void force()}
-      onTakeTheirs={() => (clash.theirs ? edit.takeTheirs(clash.theirs) : closeValue())}
+      onTakeTheirs={takeTheirs}
+      onMerge={(draft) => clash.theirs && edit.takeMerged(clash.theirs, draft)}
       onReadAgain={() => void edit.readTheirs(clash.wanted)}
       onEditOn={() => edit.editOn()}
     />
   );
 }
 
-function Questions({ edit }: { edit: ValueEdit }) {
+function Questions({ edit, onClose }: QuestionsProps) {
   const { asked } = useStore(edit.state);
   return (
     <>
-      <Clashes edit={edit} />
+      <Clashes edit={edit} onClose={onClose} />
       {asked && <ExpiryQuestion {...asked} />}
     </>
   );
@@ -98,7 +110,7 @@ function NewValue({ prefix }: { prefix: string }) {
       <div class="panel-body" ref={form}>
         <ValueForm edit={edit} live={null} onSaved={openValue} />
       </div>
-      <Questions edit={edit} />
+      <Questions edit={edit} onClose={close} />
       {question}
     </SidePanel>
   );
@@ -273,7 +285,7 @@ function OpenValue({ name, version: wanted, takes_focus, live, failure }: OpenPr
           onShow={(index) => openValue(name, index)}
         />
       </div>
-      <Questions edit={edit} />
+      <Questions edit={edit} onClose={close} />
       {question}
       {deleting && (
         <DeleteValue

@@ -11,7 +11,7 @@ function parse(text: string): Document.Parsed[] {
   return parseAllDocuments(text, { prettyErrors: false, uniqueKeys: false, logLevel: "silent" });
 }
 
-/** Aliases without an anchor, and keys that occur twice. */
+/** An alias without an anchor, or else a key that occurs twice. */
 function referenceFault(document: Document.Parsed): Fault | null {
   const anchors = new Set<string>();
   let fault: Fault | null = null;
@@ -29,25 +29,26 @@ function referenceFault(document: Document.Parsed): Fault | null {
       const keys = new Set<unknown>();
       for (const { key } of map.items) {
         if (!isScalar(key) || key.source === "<<") continue;
-        if (keys.has(key.value)) return found(key.range?.[0], "this key occurs twice.");
+        if (keys.has(key.value)) fault ??= { offset: key.range?.[0] ?? 0, reason: "this key occurs twice.", is_tolerated: true };
         keys.add(key.value);
       }
-      return undefined;
     },
   });
   return fault;
 }
 
 function firstFault(documents: Document.Parsed[]): Fault | null {
+  let tolerated: Fault | null = null;
   for (const document of documents) {
     // A tag's own rules are the business of the program that reads the text.
     const error = document.errors.find(({ code }) => code !== "TAG_RESOLVE_FAILED");
     if (error?.code === "RESOURCE_EXHAUSTION") return { offset: error.pos[0], reason: too_deep };
     if (error) return { offset: error.pos[0], reason: error.message.slice(0, 200).replace(/\.?$/, ".") };
     const fault = referenceFault(document);
-    if (fault) return fault;
+    if (fault && !fault.is_tolerated) return fault;
+    tolerated ??= fault;
   }
-  return null;
+  return tolerated;
 }
 
 /** Null: nothing is wrong. */
