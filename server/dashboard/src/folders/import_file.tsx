@@ -1,5 +1,5 @@
 // The file of an import: choosing it, and why the page can't take it.
-import { sizeText, visibleName } from "../base/bytes";
+import { sizeText, visibleLine, visibleName } from "../base/bytes";
 import { count } from "../base/format";
 import { Command } from "../parts/command";
 import { faults_max, readImport, type ImportFile } from "./import_reader";
@@ -31,14 +31,35 @@ const kinds = {
   large: `The dashboard imports up to ${sizeText(file_bytes_max)} and ${count(entries_max)} values.`,
 };
 
+const settings_extension = /\.(json|ya?ml|toml|properties|env)$/i;
+
+/** Outside a folder, the file's name suggests one. */
+function SyncCommand({ name, path, prefix }: { name: string; path: string; prefix: string }) {
+  const folder = prefix.endsWith("/") ? prefix : `${prefix}${name.replace(settings_extension, "") || "app"}/`;
+  return (
+    <>
+      <p>
+        To store each setting of this file as a value in <span class="mono">{visibleName(folder)}</span>, use the command line. This shows
+        what would change; run it again without <code>--dry-run</code>:
+      </p>
+      <Command text={commandLine("sync", [path, folder], " --dry-run")} />
+    </>
+  );
+}
+
 /** For a file that the page doesn't read. */
-export function OtherFormat({ file: { name, format }, prefix }: { file: ChosenFile; prefix: string }) {
-  if (format === "cairn") return null;
+export function OtherFormat({ file: { name, format, faults }, prefix }: { file: ChosenFile; prefix: string }) {
   const path = name.startsWith("-") ? `./${name}` : name;
+  const sync = settings_extension.test(name) && <SyncCommand name={name} path={path} prefix={prefix} />;
+  // Settings with the keys "name" and "value" look like an export with mistakes.
+  if (format === "cairn") return faults.some(({ text }) => text.startsWith("unknown member")) ? sync || null : null;
+  if (sync && (format === "env" || format === "properties" || format === "lines")) return sync;
   if (format === "document") {
     return (
       <>
-        <p>This is not an export of Cairn, Consul or etcd. To store the whole file as one value:</p>
+        <p>This is not an export of Cairn, Consul or etcd.</p>
+        {sync}
+        <p>To store the whole file as one value:</p>
         <Command text={commandLine("set", prefix + name, ` --file ${nameWord(path)}`)} />
       </>
     );
@@ -65,7 +86,7 @@ export function Faults({ faults }: { faults: readonly Fault[] }) {
         {faults.map(({ line, text }, i) => (
           <li key={i}>
             {line > 0 && <b>Line {line}: </b>}
-            {visibleName(text)}
+            {visibleLine(text)}
           </li>
         ))}
       </ul>

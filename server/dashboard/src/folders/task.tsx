@@ -78,9 +78,11 @@ export function useObstacle(): string {
 }
 
 /** `cairn` for the node in use. `name` is a file, name or prefix; `options` are quoted already. */
-export function commandLine(verb: string, name: string, options = ""): string {
+export function commandLine(verb: string, names: string | string[], options = ""): string {
   const all = `${options}${targetOptions(connection.get().base)}`;
-  return name.startsWith("-") ? `cairn ${verb}${all} -- ${nameWord(name)}` : `cairn ${verb} ${nameWord(name)}${all}`;
+  const operands = [names].flat();
+  const words = operands.map((name) => nameWord(name)).join(" ");
+  return operands.some((name) => name.startsWith("-")) ? `cairn ${verb}${all} -- ${words}` : `cairn ${verb} ${words}${all}`;
 }
 
 export interface FolderDialogProps {
