@@ -153,6 +153,9 @@ export const toast = (page) => page.locator(".toast");
 
 export const row = (page, name) => page.locator(".virtual-row", { hasText: name });
 
+/** The rows in an open folder have its name, too. */
+export const folderRow = (page, name) => page.locator(".virtual-row[aria-expanded]", { hasText: name }).first();
+
 const cases = [];
 
 const inTier = (tier) => (name, run) => {

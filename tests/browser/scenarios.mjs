@@ -7,6 +7,7 @@ import {
   equal,
   field,
   fieldText,
+  folderRow,
   good,
   longScenario,
   open,
@@ -41,15 +42,18 @@ import "./scenarios_history.mjs";
 import "./scenarios_leases.mjs";
 import "./scenarios_lists.mjs";
 import "./scenarios_live.mjs";
+import "./scenarios_merge.mjs";
 import "./scenarios_names.mjs";
 import "./scenarios_openfeature.mjs";
 import "./scenarios_orientation.mjs";
 import "./scenarios_pages.mjs";
 import "./scenarios_quota.mjs";
+import "./scenarios_rules.mjs";
 import "./scenarios_readme.mjs";
 import "./scenarios_security.mjs";
 import "./scenarios_stores.mjs";
 import "./scenarios_streams.mjs";
+import "./scenarios_tree.mjs";
 import "./scenarios_users.mjs";
 import "./scenarios_values.mjs";
 import "./units.mjs";
@@ -82,7 +86,7 @@ quickScenario("a value is created, edited and deleted", async (browser) => {
   await field(page).fill('{"a":[1,2]}');
   await page.getByRole("button", { name: "Create", exact: true }).click();
   await panel(page, "edit/me & you?").waitFor();
-  await row(page, "edit/").waitFor();
+  await folderRow(page, "edit/").waitFor();
   await page.getByRole("button", { name: "Format JSON" }).click();
   equal(await fieldText(page), '{\n  "a": [\n    1,\n    2\n  ]\n}', "pretty-printed");
   await field(page).fill("<b>text</b> only");
@@ -164,7 +168,7 @@ scenario("values are text, whatever is in them; nothing is loaded from elsewhere
   const evil = '<img src=x onerror="document.title=1"><script>document.title=2</script>';
   await put(cluster.base, `evil/${"<b>bold</b>".replace(/\//g, "")}`, evil);
   const { page, close } = await open(browser, cluster, "#/values");
-  await row(page, "evil/").click();
+  await folderRow(page, "evil/").click();
   await row(page, "evil/<b>").click();
   equal(await fieldText(page), evil, "as it is");
   equal(await page.title(), "Values – Cairn", "no script has run");
@@ -183,7 +187,7 @@ scenario("keyboard: a value is found, opened and closed without a mouse", async 
   equal(await page.locator(".virtual-row").count(), 1, "rows that match");
   await page.getByLabel("Search").fill("");
   await page.getByText("3 entries").waitFor();
-  await page.getByRole("grid").focus();
+  await page.getByRole("treegrid").focus();
   await page.keyboard.press("ArrowDown");
   await page.keyboard.press("Enter");
   await field(panel(page, "k/b")).fill("typed");
@@ -193,9 +197,9 @@ scenario("keyboard: a value is found, opened and closed without a mouse", async 
   await panel(page).waitFor({ state: "detached" });
   // Up to its folder, and back into it.
   await page.keyboard.press("ArrowLeft");
-  await row(page, "k/c").waitFor({ state: "detached" });
-  await row(page, "k/").waitFor();
+  await folderRow(page, "k/").waitFor();
   await page.keyboard.press("Enter");
+  await folderRow(page, "k/").waitFor({ state: "detached" });
   await row(page, "k/c").waitFor();
   await page.keyboard.press("/");
   await page.keyboard.type("k/a");
@@ -222,7 +226,7 @@ for (const theme of ["light", "dark"]) {
       await check("add a member");
       await page.keyboard.press("Escape");
       await page.getByRole("link", { name: "Values" }).click();
-      await row(page, "axe/").click();
+      await folderRow(page, "axe/").click();
       await row(page, "axe/0").waitFor();
       await check("values");
       await row(page, "axe/0").click();

@@ -102,7 +102,7 @@ scenario("unit: editing knows what a text is meant to be, and where it is wrong"
     ["A.JSON", "", '{\n"😀":1 "b":2}', "Not valid JSON at line 2, column 7: expected a comma or }, not \"."],
     ["a.json", "", '["C:\\dir"]', "Not valid JSON at line 1, column 5: write a backslash as \\\\."],
     ["a.json", "", '{"a":"b\n}', "Not valid JSON at line 1, column 6: this string has no closing quote."],
-    ["a.json", "", "[1, // one\n2]", "Not valid JSON at line 1, column 5: JSON has no comments."],
+    ["a.json", "", "[1, // one\n2 /* two", "Not valid JSON at line 2, column 3: this comment has no closing */."],
     ["a.json", "", "", "Not valid JSON at line 1, column 1: expected a value."],
     ["a.json", "", "[".repeat(100_000), "Not valid JSON at line 1, column 100001: expected a value."],
     ["a", "[1]", "NaN", "Not valid JSON at line 1, column 1: expected a value, not NaN."],
@@ -112,7 +112,7 @@ scenario("unit: editing knows what a text is meant to be, and where it is wrong"
     ["a", '{"a":1}\n{"a":2}', '{"a":1}\n{"a":3}', ""],
     ["a.jsonc", "{}", "{} // none", ""],
     ...["[db]\nport=1", "[[db]]\n", "{{ name }}", "[2024-01-01] up", "[::1]:80"].map((text) => ["a", "", text, ""]),
-    ["a", "false\n", "ture\n", "This value was true or false. Now it is neither."],
+    ["a", "false\n", "ture\n", "This value was false. Now it is not true, false or a percentage."],
     ["a", "false\n", "true", ""],
     ["a.json", "", null, "This value is meant to be text, but these bytes are not UTF-8."],
     ["a", "text", null, ""],
@@ -134,7 +134,7 @@ scenario("unit: editing knows what a text is meant to be, and where it is wrong"
     const what = `${name} ${JSON.stringify(text?.slice(0, 40))}`;
     if (expected instanceof RegExp) good(expected.test(finding.text), `${what}: ${finding.text}`);
     else equal(finding.text, expected, what);
-    equal(finding.question === null, /^(Valid|$)/.test(finding.text), `${what} is saved without a question`);
+    equal(finding.question === null && !finding.is_doubtful, /^(Valid|$)/.test(finding.text), `${what} is fine`);
   }
   // No error is found before the first character that was changed, except at the beginning of its token.
   const below = randomBelow();
@@ -149,7 +149,7 @@ scenario("unit: editing knows what a text is meant to be, and where it is wrong"
 
 scenario("editing: a check asks before broken JSON, YAML or a typo for false is saved", async (browser) => {
   const cluster = await startCluster(1);
-  await put(cluster.base, "flag", "False\n", { ttl: "1h" });
+  await put(cluster.base, "flags/a", "False\n", { ttl: "1h" });
   await put(cluster.base, "app.yaml", "a: 1\n");
   const { page, close } = await open(browser, cluster, "#/values");
   await create(page, "new.json");
@@ -163,24 +163,24 @@ scenario("editing: a check asks before broken JSON, YAML or a typo for false is 
   await panel(page, "new.json").waitFor();
   equal(String(await stored(cluster, "new.json")), '{"a":1,}', "a check doesn't forbid");
 
-  await show(page, "flag");
+  await show(page, "flags/a");
   await field(page).fill("ture");
   await button(page, "Save").click();
-  await question(page, "Save text that isn't true or false?").waitFor();
+  await question(page, "Save text that isn't a flag?").waitFor();
   await button(page, "Keep editing").click();
   await panel(page).getByRole("switch", { checked: false }).press("Space");
   await panel(page).getByRole("switch", { checked: true }).waitFor();
   same(await page.locator(".changes .difference > div > span:last-child").allTextContents(), ["False", "True"], "the change");
-  equal(String(await stored(cluster, "flag")), "False\n", "before saving");
+  equal(String(await stored(cluster, "flags/a")), "False\n", "before saving");
   await button(page, "Save").click();
   await saved(page);
-  equal(String(await stored(cluster, "flag")), "True\n", "case and line end");
-  good((await (await fetch(`${cluster.base}/v1/values/flag`)).json()).expire, "it still expires");
+  equal(String(await stored(cluster, "flags/a")), "True\n", "case and line end");
+  good((await (await fetch(`${cluster.base}/v1/values/flags/a`)).json()).expire, "it still expires");
 
   await show(page, "app.yaml");
-  await field(page).fill("a: 1\na: 2\n");
+  await field(page).fill("a: 1\n\tb: 2\n");
   await page.keyboard.press("Control+s");
-  await question(page, "Save text that isn't valid YAML?").getByText("line 2, column 1").waitFor();
+  await question(page, "Save text that isn't valid YAML?").getByText(/at line \d/).waitFor();
   await close();
 });
 

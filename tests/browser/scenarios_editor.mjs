@@ -224,11 +224,11 @@ scenario("editor: what was typed isn't lost without a question, and the focus co
   const focused = () => page.evaluate(() => document.activeElement.getAttribute("role") || document.activeElement.tagName);
   await row(page, "kept").click();
   await field(page).waitFor();
-  equal(await focused(), "grid", "after a click the keys are for the list");
+  equal(await focused(), "treegrid", "after a click the keys are for the list");
   await page.keyboard.press("Enter");
   await until("focus in the text", async () => (await focused()) === "textbox");
   await page.keyboard.press("Escape");
-  await until("focus in the list", async () => (await focused()) === "grid");
+  await until("focus in the list", async () => (await focused()) === "treegrid");
   await page.keyboard.press("Enter");
   await field(page).fill("typed");
   for (let i = 0; i < 3; i += 1) {
@@ -246,7 +246,7 @@ scenario("editor: what was typed isn't lost without a question, and the focus co
   await button(page, "Discard").click();
   await panel(page).waitFor({ state: "detached" });
   equal(await valueOf(cluster, "kept"), "before", "not written");
-  await until("focus in the list again", async () => (await focused()) === "grid");
+  await until("focus in the list again", async () => (await focused()) === "treegrid");
   await close();
 });
 

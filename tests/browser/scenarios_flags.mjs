@@ -5,7 +5,7 @@ import { load, same } from "./units.mjs";
 
 const phone = { viewport: { width: 390, height: 760 }, hasTouch: true, isMobile: true, bypassCSP: true };
 const button = (page, name) => page.getByRole("button", { name, exact: true });
-const flag = (page, name, checked) => page.getByRole("grid").getByRole("switch", { name, checked });
+const flag = (page, name, checked) => page.getByRole("treegrid").getByRole("switch", { name, checked });
 const message = (page, text) => toast(page).getByText(text).waitFor();
 
 scenario("flags: which texts are flags, and which names are secrets", async () => {
@@ -118,7 +118,7 @@ scenario("flags: lists, feeds and previews hide secrets until asked, and the pas
   await row(page, "true").locator(".cell-name").click();
   await panel(page, "A").waitFor();
   await page.clock.install();
-  await page.getByRole("grid").press("ArrowDown");
+  await page.getByRole("treegrid").press("ArrowDown");
   await page.clock.runFor(500);
   good(!page.url().includes("DB_PASSWORD"), "an arrow key opened a secret");
   await page.keyboard.press("Control+k");

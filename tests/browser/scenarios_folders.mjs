@@ -72,6 +72,7 @@ scenario("folders: export, delete and import make a round trip with the command 
   const printed = await command(cluster.base, ["export", "app/"]);
   const { page, close } = await open(browser, cluster, "#/values?prefix=app/");
   await page.locator(".folder-facts", { hasText: "4 values" }).waitFor();
+  await page.getByRole("button", { name: "Collapse app/db/" }).click();
   await row(page, "db").getByText("1 value · 223 B").waitFor();
 
   await act(page, "Export folder…");
@@ -150,7 +151,7 @@ longScenario("folders: a file that can't be imported says why", async (browser) 
     dataTransfer.items.add(new File(["A=1\n"], "my shop.env"));
     document.body.dispatchEvent(new DragEvent("drop", { dataTransfer, bubbles: true }));
   });
-  await dialog(page).getByText(`cairn import 'my shop.env' --format env --prefix app/ --dry-run --store default --endpoint ${cluster.base}`).waitFor();
+  await dialog(page).getByText(`cairn sync 'my shop.env' app/ --dry-run --store default --endpoint ${cluster.base}`).waitFor();
   await checkAccess(page, "another format");
   const many = (count, value) => numbered("app/", count).map((name) => ({ name, value }));
   await offer(page, lines(...many(300, "x".repeat(1900))));

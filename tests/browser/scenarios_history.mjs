@@ -208,6 +208,7 @@ scenario("history: a deleted folder is viewed as it was, and reverted in steps",
   await choose(page, "Actions for this list", "View earlier state");
   for (const expected of [`${object},shop/holder,shop/prod/,shop/session`, `${object},shop/prod/,shop/session`]) {
     await button(page, "Go before it").click();
+    if (expected.includes("holder")) await button(page, "Collapse shop/prod/").click();
     await shows(page, expected);
   }
   await page.getByText(/^As of index \d+ · read-only/).waitFor();
@@ -218,7 +219,7 @@ scenario("history: a deleted folder is viewed as it was, and reverted in steps",
   await checkAccess(page, "an earlier moment");
   await page.keyboard.press("Escape");
   await panel(page).waitFor({ state: "detached" });
-  await page.getByRole("grid").press("ArrowLeft");
+  await page.getByRole("treegrid").press("ArrowLeft");
   await row(page, "session").waitFor();
   await cairn.set("shop/session", "2");
   await button(page, "Revert to this…").click();
@@ -276,7 +277,7 @@ longScenario("history: a revert stops at a newer change and goes on; one that is
   const { index } = await cairn.set("mark", "1");
   await cairn.deletePrefix("a/");
   const { page, close } = await open(browser, cluster, `#/values?prefix=a/&at=${index}`);
-  await until("the last page", () => page.getByRole("grid").press("End").then(() => row(page, "11199").count()));
+  await until("the last page", () => page.getByRole("treegrid").press("End").then(() => row(page, "11199").count()));
   await button(page, "Revert to this…").click();
   await button(page, "Revert 1,200 changes").waitFor();
   let is_first = true;

@@ -114,7 +114,7 @@ scenario("what is selected and what is read stay as other rows come", async (bro
   await page.getByText("No events yet").waitFor();
   for (let i = 100; i < 160; i += 1) await put(cluster.base, `s/${i}`, "1");
   await row(page, "s/159").waitFor();
-  const list = page.getByRole("grid");
+  const list = page.locator(".virtual");
   await list.focus();
   await page.keyboard.press("ArrowDown");
   await page.keyboard.press("ArrowDown");
@@ -178,7 +178,7 @@ for (const width of [1280, 390]) {
     for (let i = 100; i < 160; i += 1) await put(cluster.base, `c/${i}`, `value ${i}`, i % 2 ? {} : { ttl: "3h" });
     const { page, close } = await open(browser, cluster, "#/values?prefix=c/", { viewport: { width, height: 700 } });
     await row(page, "c/100").waitFor();
-    const list = page.getByRole("grid", { name: "Values" });
+    const list = page.getByRole("treegrid", { name: "Values" });
     equal(await list.getAttribute("aria-rowcount"), "61", "rows and the headings");
     // On a phone they are only read aloud.
     const is_wide = width > 700;

@@ -130,7 +130,7 @@ scenario("live: lists hold still under the pointer, the keys and a finger, and c
 
   await view(page, "Events");
   await page.getByText("7 events").waitFor();
-  const holds = { keys: () => page.getByRole("grid").press("ArrowDown"), pointer: () => row(page, "h/g").hover() };
+  const holds = { keys: () => page.locator(".virtual").press("ArrowDown"), pointer: () => row(page, "h/g").hover() };
   const releases = { keys: () => page.getByLabel("Search").focus(), pointer: () => page.mouse.move(0, 0) };
   for (const [by, hold] of Object.entries(holds)) {
     await hold();
@@ -234,17 +234,17 @@ longScenario("live: any name opens by click, keys, link and search", async (brow
       await go(page, "#/values");
       for (const folder of ["", ...name.matchAll(/\//g)].keys()) {
         const expected = shown.split("/").slice(0, folder + 1).join("/") + (folder < shown.split("/").length - 1 ? "/" : "");
-        await shows(page, expected);
+        await until(`the first row ${expected}`, async () => (await names(page))[0] === expected);
         await enter();
       }
     };
-    await descend(() => page.locator(".virtual-row").click());
+    await descend(() => page.locator(".virtual-row").first().click());
     await isOpen("by click");
     equal((await page.locator(".crumbs a").allTextContents()).join(), crumbs, "the folders above it");
     await page.reload();
     await isOpen("by link");
     await checkAccess(page, "an odd name");
-    await descend(() => page.getByRole("grid").press("Enter"));
+    await descend(() => page.getByRole("treegrid").press("Home").then(() => page.keyboard.press("Enter")));
     await isOpen("by keys");
     await page.keyboard.press("Escape");
     await panel(page).waitFor({ state: "detached" });
@@ -381,7 +381,7 @@ longScenario("live: 100,000 values scroll while 50 a second change, and are read
   const cairn = connect(cluster.base);
   await putMany(cairn, "m/", 100_000);
   const { page, close } = await open(browser, cluster, "#/values?prefix=m/");
-  const list = page.getByRole("grid");
+  const list = page.getByRole("treegrid");
   await until("all are read", () => list.press("End").then(() => row(page, "m/099999").count()), 100_000);
   await list.press("Home");
   const stop = keepWriting(50, (i) => put(cluster.base, `${numbered("m/", (i * 37) % 8000)}+`, "new"));

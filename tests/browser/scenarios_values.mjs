@@ -39,6 +39,7 @@ scenario("unit: places and several values", async () => {
     "base/place.ts",
     "parts/feed_view.tsx",
     "parts/marks.tsx",
+    "parts/parts_of.ts",
     "shell/palette_items.ts",
   );
   const place = { view: "values", prefix: "app/", search: "a b", hidden: "", only: "", at: "", since: "", until: "", by: "", name: "app/x?y", version: 7 };
@@ -62,7 +63,7 @@ scenario("values: without a quorum the list and the search are complete", async 
   for (const node of [2, 3]) await ask({ do: "kill", node });
   await until("no leader", async () => (await clusterOf(cluster.base)).leader === 0);
   const { page, close } = await open(browser, cluster, "#/values?prefix=many/");
-  const list = page.getByRole("grid", { name: "Values" });
+  const list = page.getByRole("treegrid", { name: "Values" });
   await until("the last value", async () => {
     await list.press("End");
     return (await row(page, "many/11999").count()) === 1;

@@ -40,6 +40,19 @@ async function fill(write) {
   await write("web-team", "config/maintenance", "false");
   await write("web-team", "config/new-checkout", "25%");
   await write("deploy", "config/shipping.json", `${JSON.stringify({ carriers: ["post", "courier"], days: 3, timeout_ms: 2500 }, null, 2)}\n`);
+  const settings = {
+    "Cache/Enabled": "true",
+    "Cache/Url": "redis://shop:not-a-real-one@cache-1:6379/0",
+    "ConnectionStrings/Default": "Server=db-1;Database=shop;User Id=shop;Password=not-a-real-one",
+    "Logging/LogLevel/Default": "Information",
+    "Logging/LogLevel/Shop": "Debug",
+    "Mail/From": "shop@example.com",
+    "Mail/Smtp/Host": "mail-1",
+    "Mail/Smtp/Password": "not-a-real-one",
+    "Mail/Smtp/Port": "587",
+    Region: "eu-west",
+  };
+  for (const [name, value] of Object.entries(settings)) await write("web-team", `shop/${name}`, value);
 }
 
 export async function takeScreenshots(directory) {
@@ -68,6 +81,8 @@ export async function takeScreenshots(directory) {
     await field(page).fill((await fieldText(page)).replace("2500", "250,"));
     await page.getByText("remove this comma").waitFor();
   });
+
+  await shoot("values", "#/values?prefix=shop/", (page) => page.getByRole("button", { name: "Collapse shop/Logging/", exact: true }).click(), { viewport: { width: 1280, height: 600 } });
 
   const puts = { "config/db/host": "db-3", "config/limits": JSON.stringify({ uploads_mb: 20, requests_per_minute: 6 }) };
   const operations = [...Object.entries(puts).map(([name, value]) => ({ put: { name, value } })), { delete: { name: "config/db/replica" } }];

@@ -7,6 +7,7 @@ import "./cluster/cluster.css";
 import "./clients/clients.css";
 import "./parts/lists.css";
 import "./parts/row_controls.css";
+import "./parts/tree.css";
 import "./editor/panel.css";
 import "./editor/conflict.css";
 import { startTheme } from "./shell/theme";

@@ -3,7 +3,7 @@ import { binaryOf } from "cairn-client/names";
 import type { Bytes, Expiry, Value } from "cairn-client/values";
 import { visibleName } from "./bytes";
 import { kubernetesKind } from "./kubernetes";
-import { previewOf } from "./preview";
+import { maskedPreviewOf, previewOf } from "./preview";
 import { flagOf, type Flag } from "./flag_text";
 
 export interface Row extends Expiry {
@@ -15,6 +15,8 @@ export interface Row extends Expiry {
   index: number;
   /** The beginning of the value: the rest stays with the cluster. */
   text: string;
+  /** The same without the passwords inside the value, if it has any. */
+  masked?: string;
   is_binary: boolean;
   flag?: Flag;
   /** When and with which token it was written, if that is known. */
@@ -24,6 +26,8 @@ export interface Row extends Expiry {
   is_unsure?: boolean;
   /** It was deleted, and only keeps its place while the list holds still. */
   is_gone?: boolean;
+  /** Of a folder whose rows follow it in a tree; see Listing. */
+  open?: { is_whole: boolean; note: string };
 }
 
 /** These strings sort as the names do on a node. */
@@ -33,7 +37,8 @@ export function orderOf(name: string): string {
 
 export function rowOf({ name, value, index, expire, lease }: Value, more: Partial<Row> = {}): Row {
   const is_binary = typeof value !== "string" || kubernetesKind(value) !== null;
-  return { name, order: orderOf(name), index, text: previewOf(value), is_binary, flag: flagOf(value), expire, lease, ...more };
+  const [text, masked] = [previewOf(value), maskedPreviewOf(value)];
+  return { name, order: orderOf(name), index, text, masked, is_binary, flag: flagOf(value), expire, lease, ...more };
 }
 
 export function folderRow(name: string): Row {
@@ -61,7 +66,7 @@ const search_bytes_max = 512;
 
 /** What a node can search for: UTF-8 of a limited length, and not the symbols of visibleName(). It may find more. */
 export function nodeSearch(search: string): string {
-  const text = search.replace(/\\x[89a-f][0-9a-f]|[\u2400-\u241f\ufffd\p{Surrogate}]/giu, " ").trim();
+  const text = search.replace(/\\x[89a-f][0-9a-f]|[\u2400-\u241f\u2423\ufffd\p{Surrogate}]/giu, " ").trim();
   // Long names differ at their end.
   return orderOf(text).length <= search_bytes_max ? text : [...text].slice(-search_bytes_max / 4).join("");
 }
@@ -71,6 +76,10 @@ export class RowList {
 
   get count(): number {
     return this.rows.length;
+  }
+
+  get all(): readonly Row[] {
+    return this.rows;
   }
 
   at(position: number): Row | undefined {
@@ -97,6 +106,13 @@ export class RowList {
   find(name: string): number {
     const position = this.after(name) - 1;
     return this.rows[position]?.name === name ? position : -1;
+  }
+
+  /** In a tree, an open folder can be followed by a value of the same name. Index 0 means the folder. */
+  findRow({ name, index }: Pick<Row, "name" | "index">): number {
+    const last = this.find(name);
+    const isIt = (row: Row | undefined) => row?.name === name && (row.index === 0) === (index === 0);
+    return [last, last - 1].find((position) => isIt(this.rows[position])) ?? -1;
   }
 
   /** Unless it is no newer than the value that is there. */
@@ -127,9 +143,10 @@ export class RowList {
   heldAt(still: readonly Row[], is_top: boolean): { rows: RowList; waiting: number } {
     const [first, last] = [still[0], still.at(-1)];
     if (!first || !last) return { rows: new RowList(this.rows.slice()), waiting: 0 };
-    const from = is_top ? 0 : this.after(first.name) - (this.find(first.name) < 0 ? 0 : 1);
-    const to = this.after(last.name);
-    const held = still.map((row) => this.rows[this.find(row.name)] ?? (row.is_gone ? row : { ...row, is_gone: true }));
+    const [first_at, last_at] = [this.findRow(first), this.findRow(last)];
+    const from = is_top ? 0 : first_at < 0 ? this.after(first.name) : first_at;
+    const to = last_at < 0 ? this.after(last.name) : last_at + 1;
+    const held = still.map((row) => this.rows[this.findRow(row)] ?? (row.is_gone ? row : { ...row, is_gone: true }));
     const gone = held.filter((row) => row.is_gone).length;
     const added = to - from - (held.length - gone);
     return { rows: new RowList(this.rows.slice(0, from).concat(held, this.rows.slice(to))), waiting: added + gone };

@@ -33,6 +33,8 @@ const asked_max = 4;
 const refresh_min_ms = 1000;
 const same_totals_ms = 30_000;
 const open_weight = 20;
+// A list waits no longer for its folder's size.
+const count_patience_ms = 1000;
 
 const shown = new Map<string, CachedUsage>();
 let asked = 0;
@@ -103,6 +105,32 @@ export function recount(): void {
   readSoon();
 }
 
+/** Calls `listener` after each count, until the returned function is called. */
+function follow(prefix: string, is_open: boolean, listener: (usage: Usage | null) => void): [CachedUsage, () => void] {
+  const counted = shown.get(prefix) ?? { usage: null, stamp: null, is_asked: false, is_open, listeners: new Set() };
+  counted.is_open ||= is_open;
+  counted.listeners.add(listener);
+  shown.set(prefix, counted);
+  const stop = () => {
+    if (counted.listeners.delete(listener) && counted.listeners.size === 0) shown.delete(prefix);
+  };
+  return [counted, stop];
+}
+
+/** The size that the screen shows or is about to show, so it costs no request of its own. Null: not known in time. */
+export function countSoon(prefix: string): Promise<Usage | null> {
+  const known = shown.get(prefix)?.usage ?? null;
+  if (known || !canCount()) return Promise.resolve(known);
+  return new Promise((resolve) => {
+    const [counted, stop] = follow(prefix, false, resolve);
+    setTimeout(() => {
+      stop();
+      resolve(null);
+    }, count_patience_ms);
+    if (!counted.is_asked) void read(prefix, counted);
+  });
+}
+
 /** Null: not known, also for a prefix that the token can't read as a whole. */
 export function useUsage(prefix: string | null, is_open = false): Usage | null {
   const [known, setKnown] = useState<{ prefix: string; usage: Usage | null } | null>(null);
@@ -110,17 +138,11 @@ export function useUsage(prefix: string | null, is_open = false): Usage | null {
   const wanted = prefix !== null && mayRead(grants, prefix) ? prefix : null;
   useEffect(() => {
     if (wanted === null) return undefined;
-    const counted = shown.get(wanted) ?? { usage: null, stamp: null, is_asked: false, is_open, listeners: new Set() };
     const listener = (usage: Usage | null) => setKnown({ prefix: wanted, usage });
-    counted.is_open ||= is_open;
-    counted.listeners.add(listener);
-    shown.set(wanted, counted);
+    const [counted, stop] = follow(wanted, is_open, listener);
     listener(counted.usage);
     readSoon();
-    return () => {
-      counted.listeners.delete(listener);
-      if (counted.listeners.size === 0) shown.delete(wanted);
-    };
+    return stop;
   }, [wanted]);
   return known?.prefix === wanted ? known.usage : null;
 }

@@ -33,8 +33,10 @@ interface Props {
   onSight?(first: number, rows: number): void;
   /** For a list whose rows come and go. */
   hold?: Hold;
-  /** More keys. True: it was one of them. */
-  onKey?(key: string): boolean;
+  /** More keys. True: it was one of them. `select` also scrolls to the row. */
+  onKey?(key: string, select: (position: number) => void): boolean;
+  /** Makes the list a tree. `level` counts from 1; `is_open` is undefined for a row that can't open. */
+  branch?(position: number): { level: number; indent: number; is_open?: boolean };
   /** Its cells, with role="gridcell". */
   row(position: number): ComponentChildren;
   rowKey(position: number): string;
@@ -177,10 +179,17 @@ function useKeys(props: Props, box: { current: Element | null }, { height, row_p
       if (event.shiftKey && marks) marks.toggle(moved_to, true);
       select(moved_to);
     } else if (event.key === "Enter" && is_there) props.onOpen(selected, true);
-    else if (event.key === " " && is_there && marks) marks.toggle(selected, false);
-    else if (!props.onKey?.(event.key)) return;
+    else if (!props.onKey?.(event.key, select)) {
+      if (event.key !== " " || !is_there || !marks) return;
+      marks.toggle(selected, false);
+    }
     event.preventDefault();
   };
+}
+
+function rowPlace({ branch }: Props, position: number, row_px: number) {
+  const { level, indent, is_open } = branch?.(position) ?? {};
+  return { "aria-level": level, "aria-expanded": is_open, style: { top: `${position * row_px}px`, height: `${row_px}px`, "--indent": indent } };
 }
 
 export function VirtualList(props: Props) {
@@ -213,7 +222,7 @@ export function VirtualList(props: Props) {
       class={`virtual ${props.kind}`}
       style={{ "--name-length": longest.current }}
       ref={box}
-      role="grid"
+      role={props.branch ? "treegrid" : "grid"}
       tabIndex={0}
       aria-label={props.label}
       aria-rowcount={count + 1}
@@ -240,7 +249,7 @@ export function VirtualList(props: Props) {
             role="row"
             aria-selected={marks ? marks.has(position) : position === selected}
             aria-rowindex={position + 2}
-            style={{ top: `${position * row_px}px`, height: `${row_px}px` }}
+            {...rowPlace(props, position, row_px)}
             onPointerDown={(event) => pointer.onDown(event, position)}
             onClick={(event) => pointer.onClick(event, position)}
           >

@@ -1,8 +1,6 @@
 // A folder as it was at an earlier moment. Nothing in it can be edited, but the folder can be reverted to it.
-import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import { withQuery } from "cairn-client/requests";
-import { decodeValue } from "cairn-client/values";
-import { visibleName } from "../base/bytes";
 import { count } from "../base/format";
 import { serverNow } from "../connection/clock";
 import { connection } from "../connection/connection";
@@ -14,14 +12,16 @@ import { ChangedCell } from "../parts/changed_cell";
 import { copyAndTell } from "../parts/copy";
 import { Crumbs, ReadablePrefixes } from "../parts/feed_view";
 import { Menu } from "../parts/menu";
-import { NameCell } from "../parts/name_cell";
+import { pressInTree, TreeName, treeShape } from "../parts/tree";
 import { Sign } from "../parts/sign";
 import { VirtualList, type Column } from "../parts/virtual_list";
 import { formatPlace, goTo, openValue, type Place } from "../base/place";
-import { folderRow, levelName, rowOf, type Row } from "../base/value_rows";
+import type { Row } from "../base/value_rows";
+import { findInTree, type RowName } from "../base/value_tree";
 import { MomentField } from "./filter_field";
 import { fixedMoment, isDuration, isIndex, momentLabel, timeText } from "./moments";
 import { PastPanel } from "./past_panel";
+import { usePastTree } from "./past_tree";
 import { ReadFailure } from "./read_failure";
 import { readChanges, useRead } from "./reading";
 import { RevertDialog } from "./restore_dialog";
@@ -33,48 +33,14 @@ const columns: Column[] = [
   { cell: "cell-changed", heading: "Changed" },
 ];
 
-const page_rows = 500;
-
-interface Listing {
-  /** The index that the moment stands for. */
-  index: number;
-  rows: Row[];
-  next?: string;
-}
-
-/** `before` with at least one more row, if there is one. */
-async function readMore(prefix: string, at: string, before: Listing | undefined, signal: AbortSignal): Promise<Listing> {
-  const rows: Row[] = [];
-  let { index, next } = before ?? {};
-  do {
-    const page = await readPage({ prefix, at: index ?? at, after: next, delimiter: "/", details: "true", limit: page_rows }, signal);
-    rows.push(...(page.folders ?? []).map(folderRow));
-    for (const item of page.values) {
-      rows.push(rowOf({ ...item, value: decodeValue(item) ?? "" }, { at_ms: item.time ? Date.parse(item.time) : undefined, by: item.by }));
-    }
-    index ??= page.index ?? 0;
-    next = page.next;
-  } while (next !== undefined && rows.length === 0);
-  return { index, next, rows: [...(before?.rows ?? []), ...rows.sort((one, other) => (one.order < other.order ? -1 : 1))] };
-}
-
-/** The pages that were read so far. */
-function useListing(prefix: string, at: string) {
-  const [before, setBefore] = useState<Listing>();
-  const read = useRead(before, (signal) => readMore(prefix, at, before, signal));
-  const more = () => {
-    if (read.result?.next !== undefined) setBefore(read.result);
-  };
-  return { read, listing: read.result ?? before, more };
-}
-
-function Cells({ row, prefix }: { row: Row; prefix: string }) {
+function Cells({ row, prefix, onToggled }: { row: Row; prefix: string; onToggled(): void }) {
   const ending = row.lease !== undefined ? "with lease" : row.expire !== undefined ? "with TTL" : "";
   return (
     <>
-      <NameCell name={row.name} folder_length={row.name.length > prefix.length ? prefix.length : 0} sign={row.index === 0 ? "folder" : "file"} />
+      <TreeName row={row} prefix={prefix} onToggled={onToggled} />
       <span class={`cell-value ${row.is_binary ? "bytes" : ""}`} role="gridcell">
-        {ending && <span class="badge">{ending}</span>} {row.is_binary ? row.text : <SecretText name={row.name} text={row.text} />}
+        {ending && <span class="badge">{ending}</span>} {row.is_binary ? row.text : <SecretText name={row.name} text={row.text} masked={row.masked} />}
+        {row.open?.note}
       </span>
       <ChangedCell index={row.index} at_ms={row.at_ms} by={row.by} />
     </>
@@ -84,13 +50,11 @@ function Cells({ row, prefix }: { row: Row; prefix: string }) {
 /** The folder that was left, and what gets the focus in the next folder or moment, so that the keys go on there. */
 type Trail = { current: { name: string | null; focus: "list" | "step" | null } };
 
-function PastList({ place, rows, trail, onEnd }: { place: Place; rows: Row[]; trail: Trail; onEnd(): void }) {
+function PastList({ place, tree, trail }: { place: Place; tree: ReturnType<typeof usePastTree>; trail: Trail }) {
   const { prefix } = place;
-  const [selected, setSelected] = useState(place.name ?? trail.current.name);
-  const selected_at = useMemo(() => {
-    const wanted = selected?.startsWith(prefix) ? levelName(prefix, selected) : null;
-    return Math.max(0, rows.findIndex(({ name }) => name === wanted));
-  }, [rows, selected]);
+  const { rows } = tree;
+  const [selected, setSelected] = useState<RowName>(place.name ? { name: place.name, index: 1 } : { name: trail.current.name ?? "", index: 0 });
+  const selected_at = selected.name.startsWith(prefix) ? Math.max(0, findInTree(rows, prefix, selected)) : 0;
   useEffect(() => {
     if (trail.current.focus !== "list") return;
     document.querySelector<HTMLElement>(".virtual")?.focus();
@@ -100,26 +64,27 @@ function PastList({ place, rows, trail, onEnd }: { place: Place; rows: Row[]; tr
     trail.current = { name: from, focus: "list" };
     goTo({ prefix: folder });
   };
-  const onKey = (key: string) => {
-    if ((key !== "ArrowLeft" && key !== "Backspace") || !prefix) return false;
-    enter(prefix.slice(0, prefix.slice(0, -1).lastIndexOf("/") + 1), prefix);
+  const onKey = (key: string, moveTo: (position: number) => void) => {
+    const position = pressInTree(key, rows, prefix, selected_at);
+    if (position !== undefined) moveTo(position);
+    else if ((key !== "ArrowLeft" && key !== "Backspace") || !prefix) return false;
+    else enter(prefix.slice(0, prefix.slice(0, -1).lastIndexOf("/") + 1), prefix);
     return true;
   };
-  const rowAt = (position: number) => rows[position] as Row;
+  const rowAt = (position: number) => rows.at(position) as Row;
   return (
     <VirtualList
+      {...treeShape(rows, prefix)}
       label="Earlier values"
       kind="past"
       columns={columns}
-      count={rows.length}
       selected={selected_at}
-      onSelect={(position) => setSelected(rowAt(position).name)}
+      onSelect={(position) => setSelected(rowAt(position))}
       onOpen={(position) => (rowAt(position).index === 0 ? enter(rowAt(position).name, null) : openValue(rowAt(position).name))}
       onKey={onKey}
-      onEnd={onEnd}
-      rowKey={(position) => rowAt(position).name}
-      nameLength={(position) => visibleName(rowAt(position).name.slice(prefix.length)).length}
-      row={(position) => <Cells row={rowAt(position)} prefix={prefix} />}
+      onEnd={tree.onEnd}
+      onSight={tree.onSight}
+      row={(position) => <Cells row={rowAt(position)} prefix={prefix} onToggled={() => setSelected(rowAt(position))} />}
     />
   );
 }
@@ -165,11 +130,12 @@ function LastChange({ prefix, index, trail }: { prefix: string; index: number; t
 
 function PastFolder({ place, trail }: { place: Place; trail: Trail }) {
   const { prefix, at, name } = place;
-  const { read, listing, more } = useListing(prefix, at);
+  const tree = usePastTree(prefix, at);
+  const { read, rows, listing } = tree;
   const [is_reverting, setReverting] = useState(false);
   const may_write = mayWriteBelow(useGrants(), prefix);
   const label = `${momentLabel(at)}${listing && !isIndex(at) ? ` (index ${listing.index})` : ""}`;
-  const size = listing && `${count(listing.rows.length)}${listing.next === undefined ? "" : "+"} ${listing.rows.length === 1 ? "entry" : "entries"}`;
+  const size = listing && `${count(rows.count)}${tree.is_complete ? "" : "+"} ${rows.count === 1 ? "entry" : "entries"}`;
   return (
     <>
       <div class="bar past-banner">
@@ -185,8 +151,8 @@ function PastFolder({ place, trail }: { place: Place; trail: Trail }) {
         )}
       </div>
       <div class="split">
-        {listing && listing.rows.length > 0 ? (
-          <PastList place={place} rows={listing.rows} trail={trail} onEnd={more} />
+        {rows.count > 0 ? (
+          <PastList place={place} tree={tree} trail={trail} />
         ) : (
           <div class="empty">{read.error !== undefined ? <ReadFailure {...read} /> : listing ? "This folder had no values then." : "Loading…"}</div>
         )}

@@ -1,7 +1,7 @@
 // The controls for flags in the list of values. A row only ever shows what the cluster has stored.
 import { useState } from "preact/hooks";
 import { visibleName } from "../base/bytes";
-import { flagOf } from "../base/flag_text";
+import { flagOf, isFlagName } from "../base/flag_text";
 import { Confirm } from "../parts/dialog";
 import { reportingFailure, setFlag, type SeenFlag } from "./flag_write";
 
@@ -12,7 +12,7 @@ interface Props {
   onPercentage(seen: SeenFlag): void;
 }
 
-function FlagSwitch({ seen, disabled, is_tab_stop }: Props) {
+function FlagSwitch({ seen, disabled, is_tab_stop, onPercentage }: Props) {
   const { name, index, flag } = seen;
   // The switch stays busy until the list has a newer version, because another write with this index would fail.
   const [replaced_index, setReplacedIndex] = useState(0);
@@ -38,6 +38,17 @@ function FlagSwitch({ seen, disabled, is_tab_stop }: Props) {
         onKeyDown={(event) => event.repeat && event.key === "Enter" && event.preventDefault()}
       />
       {flag.word}
+      {!disabled && !is_saving && (
+        <button
+          type="button"
+          class={isFlagName(name) ? "roll-out" : "roll-out on-demand"}
+          tabIndex={is_tab_stop ? 0 : -1}
+          title="Turn on for a percentage of users"
+          aria-label={`Roll out ${visibleName(name)}`}
+          aria-haspopup="dialog"
+          onClick={() => onPercentage(seen)}
+        />
+      )}
       {is_saving && <span class="flag-saving"> Saving…</span>}
     </>
   );
@@ -68,16 +79,18 @@ export function FlagControl(props: Props) {
 /** Only Save writes: a slider that saved while it moves would turn the flag on for users by accident. */
 export function PercentageDialog({ seen, onClose }: { seen: SeenFlag; onClose(): void }) {
   const { name, flag } = seen;
-  const [typed, setTyped] = useState(String(flag.setting));
+  const is_switch = typeof flag.setting === "boolean";
+  const percent = Number(flag.setting) * (is_switch ? 100 : 1);
+  const [typed, setTyped] = useState(String(percent));
   const wanted = flagOf(`${typed}%`);
-  const is_changed = wanted !== undefined && wanted.setting !== flag.setting;
+  const is_changed = wanted !== undefined && wanted.setting !== percent;
   const save = async () => {
     await setFlag(seen, Number(typed));
     return "";
   };
   const field = { min: 0, max: 100, value: typed, onInput: (event: { currentTarget: HTMLInputElement }) => setTyped(event.currentTarget.value) };
   return (
-    <Confirm title={`Change ${visibleName(name)}`} action="Save" disabled={!is_changed} run={save} onClose={onClose}>
+    <Confirm title={`${is_switch ? "Roll out" : "Change"} ${visibleName(name)}`} action="Save" disabled={!is_changed} run={save} onClose={onClose}>
       <div class="flag-fields">
         <input type="range" aria-label="Percentage" autofocus {...field} />
         <input type="number" aria-label="Exact percentage" class="short" inputMode="numeric" aria-invalid={!wanted} {...field} />%
@@ -86,6 +99,9 @@ export function PercentageDialog({ seen, onClose }: { seen: SeenFlag; onClose():
         <p class="note">{is_changed ? `Not saved yet: ${flag.word} → ${wanted.word}` : "Choose the share of users for whom this flag is on."}</p>
       ) : (
         <p class="bad">Enter a whole number from 0 to 100, without leading zeros.</p>
+      )}
+      {is_switch && !isFlagName(name) && (
+        <p class="warn">This value is not in flags/. A program that expects true or false here can't read a percentage.</p>
       )}
     </Confirm>
   );

@@ -15,6 +15,8 @@ interface ListResponse {
 export interface PageQuery {
   prefix: string;
   search: string;
+  /** The values at any depth, in place of one level. */
+  is_whole: boolean;
   after: string;
   limit: number;
 }
@@ -32,8 +34,8 @@ export interface Page {
 // Then what the node has itself is better than nothing.
 const patience = "3s";
 
-async function list({ prefix, search, after, limit }: PageQuery, signal: AbortSignal, consistency?: "local") {
-  const kind = search ? { search: nodeSearch(search) || undefined } : { delimiter: "/" };
+async function list({ prefix, search, is_whole, after, limit }: PageQuery, signal: AbortSignal, consistency?: "local") {
+  const kind = is_whole ? { search: nodeSearch(search) || undefined } : { delimiter: "/" };
   const path = withQuery("/v1/values", { prefix, ...kind, after: after || undefined, limit, consistency });
   const ask = async (details?: "true") =>
     (await cairn.request({ method: "GET", path: withQuery(path, { details }) }, { signal, timeout: patience })) as ListResponse;

@@ -14,14 +14,15 @@ import { count, counted } from "../base/format";
 import { HoldNote, useHold, type Hold } from "../parts/hold";
 import { MarkBar, useMarks, type Marks } from "../parts/marks";
 import { Menu } from "../parts/menu";
-import { NameCell } from "../parts/name_cell";
+import { pressInTree, TreeName, treeShape } from "../parts/tree";
 import { goTo, openValue, place as current_place, type Place } from "../base/place";
 import { mayWrite, mayWriteBelow } from "../connection/rights";
 import { useGrants } from "../connection/session";
 import { Sign } from "../parts/sign";
 import { useStore } from "../base/store";
 import { ValuePanel } from "../editor/value_panel";
-import { levelName, RowList, type Row } from "../base/value_rows";
+import { RowList, type Row } from "../base/value_rows";
+import { findInTree, type RowName } from "../base/value_tree";
 import { valuesOf, type ValuesModel } from "./values_model";
 import { VirtualList, type Column } from "../parts/virtual_list";
 import { isSecret } from "../base/secrets";
@@ -40,27 +41,35 @@ const columns: Column[] = [
 
 interface CellsProps {
   row: Row;
-  /** Of the folder that is shown, which all names begin with. */
-  folder_length: number;
+  /** The folder at the top of the tree; null: the row is a match of a search. */
+  prefix: string | null;
   marked: boolean;
   is_selected: boolean;
   may_change: boolean;
   onMark(): void;
+  onSelect(row: Row): void;
   onPercentage(seen: SeenFlag): void;
 }
 
 function RowValue({ row, is_selected, may_change, onPercentage }: CellsProps) {
-  const { name, index, flag, text } = row;
+  const { name, index, flag, text, masked, open } = row;
+  if (index === 0) {
+    // A folder that is shown whole needs no count.
+    return (
+      <>
+        {open?.note && <span class="folder-size">{open.note} </span>}
+        {!open?.is_whole && <FolderSize prefix={name} />}
+      </>
+    );
+  }
   if (flag) return <FlagControl seen={{ name, index, flag }} disabled={!may_change} is_tab_stop={is_selected} onPercentage={onPercentage} />;
-  return row.is_binary ? <>{text}</> : <SecretText name={name} text={text} is_tab_stop={is_selected} />;
+  return row.is_binary ? <>{text}</> : <SecretText name={name} text={text} masked={masked} is_tab_stop={is_selected} />;
 }
 
 function Cells(props: CellsProps) {
-  const { row, folder_length, marked, is_selected, may_change, onMark } = props;
+  const { row, prefix, marked, is_selected, may_change, onMark, onSelect } = props;
   const is_folder = row.index === 0;
   const name = visibleName(row.name);
-  // A value can have the name of the folder itself.
-  const hidden_length = row.name.length > folder_length ? folder_length : 0;
   // The same elements as before aren't looked at again.
   return useMemo(
     () => (
@@ -70,9 +79,9 @@ function Cells(props: CellsProps) {
             <input type="checkbox" tabIndex={-1} aria-label={`Select ${name}`} checked={marked} onChange={onMark} />
           )}
         </span>
-        <NameCell name={row.name} folder_length={hidden_length} sign={is_folder ? "folder" : "file"} />
+        <TreeName row={row} prefix={prefix} onToggled={() => onSelect(row)} />
         <span class={`cell-value ${row.is_gone ? "gone" : row.is_binary ? "bytes" : ""}`} role="gridcell">
-          {row.is_gone ? "no longer in this list" : is_folder ? <FolderSize prefix={row.name} /> : <RowValue {...props} />}
+          {row.is_gone ? "no longer in this list" : <RowValue {...props} />}
         </span>
         <span class="cell-expire" role="gridcell">
           {row.is_gone ? null : row.expire ? (
@@ -84,15 +93,15 @@ function Cells(props: CellsProps) {
         <ChangedCell index={row.is_gone ? 0 : row.index} at_ms={row.at_ms} by={row.by} />
       </>
     ),
-    [row, folder_length, marked, is_selected, may_change],
+    [row, prefix, marked, is_selected, may_change],
   );
 }
 
 function NoValues({ place, model }: { place: Place; model: ValuesModel }) {
   const { base } = useStore(connection);
   const may_write = mayWriteBelow(useGrants(), place.prefix);
-  const problem = model.failure || model.feed.state.get().problem;
-  if (model.next !== null) return <p class="empty">{problem || (place.search ? "Searching…" : "Loading…")}</p>;
+  const problem = model.top.failure || model.feed.state.get().problem;
+  if (model.top.next !== null) return <p class="empty">{problem || (place.search ? "Searching…" : "Loading…")}</p>;
   if (place.search) return <p class="empty">No values match your search.</p>;
   return (
     <div class="empty">
@@ -111,38 +120,40 @@ function NoValues({ place, model }: { place: Place; model: ValuesModel }) {
 }
 
 /** Empty for a folder that isn't read completely: its facts say how large it is. */
-function countText({ rows, is_complete, search }: ValuesModel): string {
+function countText({ is_complete, search }: ValuesModel, total: number): string {
   if (!is_complete && !search) return "";
   const [one, many] = search ? ["match", "matches"] : ["entry", "entries"];
-  return `${count(rows.count)}${is_complete ? "" : "+"} ${rows.count === 1 ? one : many}`;
+  return `${count(total)}${is_complete ? "" : "+"} ${total === 1 ? one : many}`;
 }
 
 /** The rows to draw. While the list holds still, none comes or goes in sight. */
 function useRows(model: ValuesModel, version: number, is_held: boolean) {
-  const drawn = useMemo(() => ({ rows: new RowList(), first: 0, room: 0 }), [model]);
-  const { rows, waiting } = useMemo(() => {
-    const still = is_held ? drawn.rows.slice(drawn.first, drawn.first + drawn.room + 1) : [];
-    return model.rows.heldAt(still, drawn.first === 0);
+  const drawn = useMemo(() => ({ rows: new RowList(), first: 0, room: 0, layout: 0 }), [model]);
+  const { rows, waiting, total, layout } = useMemo(() => {
+    const { layout } = model;
+    const still = is_held && layout === drawn.layout ? drawn.rows.slice(drawn.first, drawn.first + drawn.room + 1) : [];
+    const current = model.rows();
+    return { ...current.heldAt(still, drawn.first === 0), total: current.count, layout };
   }, [model, version, is_held]);
   const onSight = (first: number, room: number) => {
-    Object.assign(drawn, { rows, first, room });
-    model.look(rows.at(first - 1)?.name ?? "", room);
+    Object.assign(drawn, { rows, first, room, layout });
+    model.look(rows.at(first - 1)?.name ?? "", rows.slice(first, first + room + 1), room);
   };
-  return { rows, waiting, onSight };
+  return { rows, waiting, total, onSight };
 }
 
 const follow_after_ms = 120;
 
 /** Folders are entered, values opened. While one is open, the keys that select another open that, unless it is a secret. */
 function useOpening(place: Place, rows: RowList) {
-  const [selected, setSelected] = useState<string | null>(place.name);
+  const [selected, setSelected] = useState<RowName | null>(place.name ? { name: place.name, index: 1 } : null);
   const [takes_focus, setTakesFocus] = useState(false);
   const timer = useRef<ReturnType<typeof setTimeout>>();
   /** The next list goes on with the keys. */
   const entered = useRef(false);
   useEffect(() => () => clearTimeout(timer.current), []);
   const enter = (prefix: string, from: string | null) => {
-    setSelected(from);
+    setSelected(from === null ? null : { name: from, index: from.endsWith("/") ? 0 : 1 });
     entered.current = true;
     goTo({ prefix, search: "" });
   };
@@ -158,23 +169,25 @@ function useOpening(place: Place, rows: RowList) {
   };
   const select = (position: number) => {
     const row = rows.at(position);
-    setSelected(row?.name ?? null);
+    setSelected(row ?? null);
     clearTimeout(timer.current);
     timer.current = setTimeout(() => {
       const { name } = current_place.get();
-      if (row?.index && name && name !== row.name && !isSecret(row.name, row.text)) openValue(row.name);
+      if (row?.index && name && name !== row.name && !row.masked && !isSecret(row.name, row.text)) openValue(row.name);
     }, follow_after_ms);
   };
-  const onKey = (key: string) => {
-    const { prefix } = place;
-    if ((key !== "ArrowLeft" && key !== "Backspace") || !prefix) return false;
-    enter(prefix.slice(0, prefix.slice(0, -1).lastIndexOf("/") + 1), prefix);
+  const { prefix, search } = place;
+  // The first, until one was chosen in this folder. A link to a folder further up selects the way back.
+  const is_below = selected !== null && selected.name.startsWith(prefix) && (selected.index !== 0 || selected.name !== prefix);
+  const selected_at = !is_below ? 0 : search ? rows.find(selected.name) : findInTree(rows, prefix, selected);
+  const onKey = (key: string, moveTo: (position: number) => void) => {
+    const position = search ? undefined : pressInTree(key, rows, prefix, selected_at);
+    if (position !== undefined) moveTo(position);
+    else if ((key !== "ArrowLeft" && key !== "Backspace") || !prefix) return false;
+    else enter(prefix.slice(0, prefix.slice(0, -1).lastIndexOf("/") + 1), prefix);
     return true;
   };
-  // The first, until one was chosen in this folder. A link to a folder further up selects the way back.
-  const is_below = selected !== null && selected.startsWith(place.prefix);
-  const selected_at = is_below ? rows.find(place.search ? selected : levelName(place.prefix, selected)) : 0;
-  return { open, select, onKey, entered, takes_focus, selected_at };
+  return { open, select, setSelected, onKey, entered, takes_focus, selected_at };
 }
 
 interface ListProps {
@@ -198,13 +211,13 @@ function ValueList({ place, rows, hold, onSight, marks, marking, opening, onPerc
     if (opening.entered.current) document.querySelector<HTMLElement>(".virtual")?.focus();
     opening.entered.current = false;
   }, []);
-  const folder_length = place.search ? 0 : place.prefix.length;
+  const prefix = place.search ? null : place.prefix;
   return (
     <VirtualList
+      {...treeShape(rows, prefix)}
       label="Values"
       kind="values"
       columns={columns}
-      count={rows.count}
       selected={opening.selected_at}
       marks={{ ...marks, byClick: (position) => marking && rows.at(position)?.index !== 0 }}
       onSelect={opening.select}
@@ -212,15 +225,13 @@ function ValueList({ place, rows, hold, onSight, marks, marking, opening, onPerc
       onKey={opening.onKey}
       hold={hold}
       onSight={onSight}
-      rowKey={(position) => rows.at(position)?.name ?? ""}
-      nameLength={(position) => visibleName(rows.at(position)?.name.slice(folder_length) ?? "").length}
       row={(position) => {
         const row = rows.at(position);
         const mark = () => marks.toggle(position, false);
         if (!row) return null;
         const is_selected = position === opening.selected_at;
         const may_change = !is_selecting && !replaced && mayWrite(grants, row.name);
-        return <Cells {...{ row, folder_length, is_selected, may_change, onPercentage }} marked={marks.names.has(row.name)} onMark={mark} />;
+        return <Cells {...{ row, prefix, is_selected, may_change, onPercentage }} marked={marks.names.has(row.name)} onMark={mark} onSelect={opening.setSelected} />;
       }}
     />
   );
@@ -231,7 +242,7 @@ export function ValuesView({ place }: { place: Place }) {
   const model = valuesOf(prefix, search);
   const state = useFeed(model.feed);
   const hold = useHold(model);
-  const { rows, waiting, onSight } = useRows(model, state.version, hold.is_held);
+  const { rows, waiting, total, onSight } = useRows(model, state.version, hold.is_held);
   const { base, cluster } = useStore(connection);
   const grants = useGrants();
   const marks = useMarks(rows);
@@ -259,7 +270,7 @@ export function ValuesView({ place }: { place: Place }) {
         place={place}
         note={
           <FeedNote state={state} pace={model.is_busy ? "Busy, updated at intervals" : undefined}>
-            {countText(model)}
+            {countText(model, total)}
           </FeedNote>
         }
       >

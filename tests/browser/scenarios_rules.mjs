@@ -1,0 +1,176 @@
+// What the dashboard objects to, hides and points out in names and values.
+import { spawnSync } from "node:child_process";
+import { readFile } from "node:fs/promises";
+import { connect } from "cairn-client";
+import { checkAccess, choose, equal, field, good, open, panel, row, scenario, startCluster, until } from "./harness.mjs";
+import { load, same } from "./units.mjs";
+
+const button = (page, name) => page.getByRole("button", { name, exact: true });
+const examples = JSON.parse(await readFile(`${process.env.REPOSITORY}/tests/browser/validation.json`, "utf8"));
+
+async function misjudged(objects) {
+  const wrong = [];
+  for (const example of examples) if ((await objects(example)) !== example.objects) wrong.push(example);
+  return wrong;
+}
+
+scenario("rules: the editor asks about the examples of validation.json", async () => {
+  const { checkSave } = await load("editor/content_check.ts");
+  same(await misjudged(async ({ name, previous, value }) => (await checkSave(name, previous ?? "", value)).question !== null), [], "misjudged");
+  good((await checkSave("flags/a", "true", Buffer.from("\ufefffalse", "utf16le"))).question, "a flag in UTF-16");
+});
+
+scenario("rules: cairn set --validate rejects the examples of validation.json", async () => {
+  const { base } = await startCluster(1);
+  const client = connect(base);
+  const rejects = async ({ name, previous, value }) => {
+    await client.txn([previous === null ? { delete: { name } } : { put: { name, value: previous } }]);
+    const { status, stderr } = spawnSync(process.env.CAIRN, ["set", "--validate", "--endpoint", base, "--", name, value], { encoding: "utf8" });
+    good(status === 0 || / is not (valid|true)/.test(stderr), `${name}: ${stderr}`);
+    equal((await client.get(name))?.value ?? null, status === 0 ? value : previous, `${name} afterwards`);
+    return status !== 0;
+  };
+  same(await misjudged(rejects), [], "misjudged");
+});
+
+scenario("rules: a switch begins a rollout, and the editor asks only about a broken flag", async (browser) => {
+  const cluster = await startCluster(1);
+  const client = connect(cluster.base);
+  await client.set("flags/pay", "false\n", { ttl: "1h" });
+  await client.set("verbose", "true");
+  const { page, close } = await open(browser, cluster, "#/values", { bypassCSP: true });
+  await row(page, "flags/pay").waitFor();
+  await page.getByRole("treegrid").focus();
+  for (const key of ["ArrowDown", "Tab", "Tab", "Enter"]) await page.keyboard.press(key);
+  await page.getByRole("dialog", { name: "Roll out flags/pay" }).waitFor();
+  good(await button(page, "Save").isDisabled(), "0% can be saved");
+  await page.getByRole("spinbutton").fill("10");
+  await page.keyboard.press("Enter");
+  await button(page, "Change flags/pay, now 10%").waitFor();
+  const { value, expire } = await client.get("flags/pay");
+  same([value, Boolean(expire)], ["10%\n", true], "the flag");
+  await row(page, "verbose").hover();
+  await checkAccess(page, "a switch");
+  await button(page, "Roll out verbose").click();
+  await page.getByText("This value is not in flags/.").waitFor();
+  await button(page, "Cancel").click();
+
+  await row(page, "flags/pay").locator(".cell-name").click();
+  await field(page).fill("50");
+  await button(page, "Save").click();
+  await page.getByRole("dialog", { name: "Save text that isn't a flag?" }).waitFor();
+  await button(page, "Keep editing").click();
+  for (const text of ["false", "25%"]) {
+    await field(page).fill(text);
+    await button(page, "Save").click();
+    await until(`${text} is saved`, async () => (await client.get("flags/pay")).value === text);
+    await page.getByText(/^Saved\./).waitFor();
+  }
+  await close();
+});
+
+scenario("rules: which parts of a value are passwords", async () => {
+  const { maskedPreviewOf, maskPasswords, mask } = await load("base/secrets.ts", "base/preview.ts");
+  // The password is between « and ».
+  const texts = [
+    "redis://:«hunter2»@cache:6379/0",
+    "postgres://app:«p@ss/w:rd»@db/shop?sslmode=require",
+    "http://a:80,amqp://u:«1234»@b,amqp://u:«x»@c",
+    "https://«ghp_0123456789abcdefghij»@github.com/a",
+    "app:«hunter2»@tcp(db:3306)/shop",
+    "jdbc:oracle:thin:scott/«tiger»@db:1521:orcl",
+    "jdbc:mysql://db/shop?user=app&password=«hunter2»&ssl=true",
+    "Server=db;User Id=app;Password=«two words»;Encrypt=true",
+    "Server=db; pwd = «a;b»",
+    "Server=db;Password=\"«a;B=\"\"c»\";Encrypt=true",
+    "Driver={SQL};PWD=«{a;B=}}c}»;UID=app",
+    "AccountName=a;AccountKey=«bXk=»;EndpointSuffix=b",
+    "cache:6379,password=«hunter2,ssl=True»",
+    '{"user": "app", "password": "«a\\"b»", "port": 1}',
+    '{"db": {"apiKey":\n  «1234», "host": "db"}}',
+    '{"credentials": «{"a": "}", "b": [1]}», "port": 1}',
+    '{"Default": "Server=db;Password=«hunter2»", "port": 1}',
+    '{"url": "redis:\\/\\/:«hunter2»@cache"}',
+    '{"inner": "{\\"password\\":\\"«hunter2»\\"}"}',
+    '{"password": "«unfinished»',
+    "db:\n  password: «hunter2»\n  secret: «|\n    one\n    two»\nport: 1",
+  ];
+  for (const text of texts) equal(maskPasswords(text.replace(/[«»]/g, "")), text.replace(/«[^»]*»/g, mask), "masked");
+  const plain = ["http://db:8080/a?to=me@example.com", "ssh://git@host/a", "http://[::1]:80/@me", "http://secret:8200", "Server=db;Password=;A=1"];
+  plain.push('{"password": "", "token": null, "reset_password": true, "token_ttl": 60, "key": "a"}', "me@example.com");
+  same(plain.filter(maskPasswords), [], "texts without a password");
+  equal(maskedPreviewOf(`redis://:${"x".repeat(500)}@cache`), `redis://:${mask}@cache`, "a password that is longer than the preview");
+  // A pattern that backtracks would hang here.
+  for (const part of ["a", "://:", "a:", "password=", '"password":{', " ", "\\", "pwd=;  ", 'pwd="']) maskPasswords(`=${part.repeat(1 << 18)}`);
+});
+
+scenario("rules: lists, events and previews hide passwords inside values", async (browser) => {
+  const cluster = await startCluster(1);
+  const client = connect(cluster.base);
+  await client.set("A", "plain");
+  await client.set("ConnectionStrings/Default", "Server=db;Password=hunter1;Encrypt=true");
+  await client.set("B.json", JSON.stringify({ padding: "x".repeat(200), password: "hunter2" }));
+  await client.set("REDIS_URL", "redis://:hunter3@cache", { ttl: "1h" });
+  const { index } = await client.set("REDIS_URL", "redis://:hunter4@cache", { ttl: "1h" });
+  const { page, close } = await open(browser, cluster, "#/values?name=A");
+  const checkHidden = async (where) => {
+    await page.getByText("redis://:••••••••@cache").first().waitFor();
+    good(!(await page.content()).includes("hunter"), `a password shows in ${where}`);
+  };
+  await button(page, "Show ConnectionStrings/Default").click();
+  await row(page, "Password=hunter1;").waitFor();
+  await button(page, "Hide ConnectionStrings/Default").click();
+  await page.clock.install();
+  await page.getByRole("treegrid").press("ArrowDown");
+  await page.clock.runFor(500);
+  good(page.url().endsWith("name=A"), "an arrow key opened a value with a password");
+  for (const place of ["values", "values?search=redis", `values?at=${index}`, "locks", "events"]) {
+    await page.goto(`${cluster.base}/#/${place}`);
+    await page.reload();
+    await checkHidden(place);
+  }
+  await row(page, "updated").locator(".cell-name").click();
+  await panel(page).locator("summary").waitFor();
+  await checkHidden("a change");
+  await close();
+});
+
+scenario("rules: a space at the end of a name shows, and the cluster's name is no tab", async (browser) => {
+  const { visibleName } = await load("base/bytes.ts");
+  const names = ["a b/c d", " a / b  ", "a\u00a0", "a\u200bb", "\ufeffa"];
+  same(names.map(visibleName), ["a b/c d", "␣a␣/␣b␣␣", "a\\xc2\\xa0", "a\\xe2\\x80\\x8bb", "\\xef\\xbb\\xbfa"], "names");
+  const cluster = await startCluster(1, false, ["--cluster-name", "production"]);
+  for (const name of ["flags/pay", "flags/pay "]) await connect(cluster.base).set(name, "true");
+  const { page, close } = await open(browser, cluster, "#/values?prefix=flags/");
+  await row(page, "flags/pay␣").locator(".cell-name").click();
+  await panel(page, "flags/pay␣").waitFor();
+  await page.getByLabel("Search").fill("pay␣");
+  await page.getByText("1 match").waitFor();
+  await button(page, "Create value").click();
+  await panel(page).getByLabel("Name").fill("flags/new ");
+  await page.getByText("This name has a space that is easy to miss: flags/new␣").waitFor();
+  const background = (selector) => page.locator(selector).evaluate((own) => getComputedStyle(own).backgroundColor);
+  good((await background(".cluster-name")) !== (await background(".top nav [aria-current]")), "the cluster's name looks like a tab");
+  await close();
+});
+
+scenario("rules: Import names cairn sync for a file of settings", async (browser) => {
+  const cluster = await startCluster(1);
+  const { page, close } = await open(browser, cluster, "#/values?prefix=shop/");
+  const offer = (name, text) => page.locator("dialog input[type=file]").setInputFiles({ name, mimeType: "text/plain", buffer: Buffer.from(text) });
+  const named = (command) => page.getByRole("dialog").getByText(`${command} --dry-run --store default --endpoint ${cluster.base}`).waitFor();
+  await choose(page, "Actions for this list", "Import");
+  const files = { "a.json": '// one\n{"a": 1}', "b.json": '{"name": "shop", "value": 1, "port": 2}', "a.yml": "a: 1", "a.toml": "[a]", "a.properties": "a=1", ".env": "A=1" };
+  for (const [name, text] of Object.entries(files)) {
+    await offer(name, text);
+    await named(`cairn sync ${name} shop/`);
+  }
+  await offer(".env.local", "A=1");
+  await named("cairn import .env.local --format env --prefix shop/");
+  await page.goto(`${cluster.base}/#/values`);
+  await page.reload();
+  await choose(page, "Actions for this list", "Import");
+  await offer("billing.yaml", "a: 1");
+  await named("cairn sync billing.yaml billing/");
+  await close();
+});
