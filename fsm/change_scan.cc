@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "fsm/work_limit.h"
+
 namespace cairn::fsm {
 
 bool ChangeScan::wants(std::string_view author, std::int64_t time_ns) const {
@@ -10,12 +12,12 @@ bool ChangeScan::wants(std::string_view author, std::int64_t time_ns) const {
 }
 
 void ChangeScan::add(Event event) {
-    constexpr std::size_t page_bytes_max = std::size_t{1} << 20;
+    constexpr WorkLimit page_bytes_max(std::size_t{1} << 20, 1);
     if (Cursor::before(event) < since) {
         place = since;
         return;
     }
-    has_more = changes.size() == limit || bytes > page_bytes_max;
+    has_more = changes.size() == limit || bytes > page_bytes_max.get();
     if (has_more) {
         return;
     }

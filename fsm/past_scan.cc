@@ -4,12 +4,14 @@
 #include <iterator>
 #include <utility>
 
+#include "fsm/work_limit.h"
+
 namespace cairn::fsm {
 
 namespace {
 
 constexpr std::size_t counting_work = 100;
-constexpr std::size_t window_copied_bytes_max = std::size_t{512} << 10;  // or one value
+constexpr WorkLimit window_copied_bytes_max(std::size_t{512} << 10, 1);  // or one value
 
 bool was_hidden(Index overdue_index, const PastQuery& query) {
     return query.hides_overdue && overdue_index != 0 && overdue_index <= query.at_index;
@@ -41,7 +43,7 @@ void EndedValues::keep(const Event& event, bool is_copy) {
     copied_bytes_ += ended.copied_bytes;
     values_.emplace(event.name, std::move(ended));
     while (values_.size() > query_.values_max ||
-           (values_.size() > 1 && copied_bytes_ > window_copied_bytes_max)) {
+           (values_.size() > 1 && copied_bytes_ > window_copied_bytes_max.get())) {
         auto last = values_.extract(std::prev(values_.end()));
         copied_bytes_ -= last.mapped().copied_bytes;
         end_ = std::move(last.key());

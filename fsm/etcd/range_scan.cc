@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "fsm/etcd/leases.h"
+#include "fsm/work_limit.h"
 
 namespace cairn::fsm {
 
@@ -16,7 +17,7 @@ constexpr std::size_t compared_bytes_per_work_unit = 1024;
 constexpr std::size_t name_bytes_per_work_unit = 256;
 // Up to this limit, a sorted range keeps only the best items while it is read.
 constexpr std::size_t trimmed_limit_max = 10'000;
-constexpr std::size_t page_copied_bytes_max = std::size_t{1} << 20;
+constexpr WorkLimit page_copied_bytes_max(std::size_t{1} << 20, 1);
 
 bool needs_bytes(const RangeRequest& request) {
     return !request.keys_only() || request.sort_target() == RangeRequest::VALUE;
@@ -145,7 +146,8 @@ bool RangeScan::add(std::string_view name, Value value, std::size_t copied_bytes
         }
         result_.copied_bytes = std::min(result_.copied_bytes, result_.bytes);
     }
-    return items.size() < items_max_ && !(is_page_ && result_.copied_bytes > page_copied_bytes_max);
+    return items.size() < items_max_ &&
+           !(is_page_ && result_.copied_bytes > page_copied_bytes_max.get());
 }
 
 bool arrange(const RangeRequest& request, std::vector<RangeItem>& items) {

@@ -4,12 +4,14 @@
 #include <ranges>
 #include <utility>
 
+#include "fsm/work_limit.h"
+
 namespace cairn::history {
 namespace {
 
 // A call begins no further section or file after this ChangeFile::read_cost().
-constexpr std::uint64_t read_cost_per_call = std::uint64_t{1} << 20;
-constexpr std::uint64_t file_opening_cost = read_cost_per_call / 32;
+constexpr fsm::WorkLimit read_cost_per_call(std::size_t{1} << 20, 1);
+constexpr std::uint64_t file_opening_cost = std::uint64_t{32} << 10;
 
 bool has_section(SectionMask sections, int number) {
     return ((sections >> static_cast<unsigned>(number)) & 1U) != 0;
@@ -29,7 +31,7 @@ Progress progress_after(const Archive& archive, const Archive::Span& span,
 Progress read_files(Archive& archive, const fsm::Cursor& place, const auto& read_file,
                     const auto& has_enough) {
     Progress progress = place < archive.oldest().place ? Progress::too_old : Progress::more;
-    for (std::uint64_t cost = 0; progress == Progress::more && cost < read_cost_per_call;) {
+    for (std::uint64_t cost = 0; progress == Progress::more && cost < read_cost_per_call.get();) {
         const std::optional<Archive::Span> span = archive.span_after(place);
         if (!span) {
             return Progress::done;
@@ -66,7 +68,7 @@ IoResult<void> read_forward(ChangeFile& file, RecordIndex& index, const fsm::Cha
                             fsm::Cursor& place, const Use& use) {
     const IoResult<SectionMask> sections = sections_for(file, index, filter, all_sections);
     RAFT_RETURN_IF_FAILED(sections);
-    const std::uint64_t cost_max = file.read_cost() + read_cost_per_call;
+    const std::uint64_t cost_max = file.read_cost() + read_cost_per_call.get();
     for (int number = file.section_at(place); number < file.section_count(); ++number) {
         if (!has_section(*sections, number)) {
             continue;
@@ -179,7 +181,7 @@ IoResult<void> scan_file(ChangeFile& file, RecordIndex& index, fsm::ChangeScan& 
     const IoResult<SectionMask> sections =
         sections_for(file, index, {ranges}, sections_by_author_and_time(file, scan));
     RAFT_RETURN_IF_FAILED(sections);
-    const std::uint64_t cost_max = file.read_cost() + read_cost_per_call;
+    const std::uint64_t cost_max = file.read_cost() + read_cost_per_call.get();
     for (int number = std::min(file.section_at(scan.place), file.section_count() - 1); number >= 0;
          --number) {
         if (has_section(*sections, number) && file.before_section(number).place < scan.place) {

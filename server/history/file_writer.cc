@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "fsm/work_limit.h"
 #include "raft/base/crc32c.h"
 #include "raft/core/little_endian.h"
 #include "server/history/timeline.h"
@@ -14,9 +15,9 @@ namespace cairn::history {
 namespace {
 
 // These two limit the memory of the index.
-constexpr std::size_t section_records_max = 512;
+constexpr fsm::WorkLimit section_records_max(512, 1);
 constexpr std::size_t index_name_bytes_max = std::size_t{2} << 20;
-constexpr std::size_t index_page_names = 128;
+constexpr fsm::WorkLimit index_page_names(128, 1);
 constexpr std::size_t write_buffer_bytes = std::size_t{128} << 10;
 
 // The writers of all stores share one buffer between their jobs. On a small machine, a new one for
@@ -41,7 +42,7 @@ FileWriter::~FileWriter() {
 }
 
 bool FileWriter::is_section_full() const {
-    return section_count() == 0 || section_records_ >= section_records_max ||
+    return section_count() == 0 || section_records_ >= section_records_max.get() ||
            bytes() - footer_.sections().rbegin()->offset() >= options_.file_bytes / sections_max;
 }
 
@@ -185,7 +186,8 @@ IoResult<void> FileWriter::write_index() {
     std::int32_t created = 0;
     std::string entries;
     for (std::span<const Entry> rest = sorted; !rest.empty();) {
-        const std::span<const Entry> some = rest.first(std::min(rest.size(), index_page_names));
+        const std::span<const Entry> some =
+            rest.first(std::min(rest.size(), index_page_names.get()));
         rest = rest.subspan(some.size());
         server::v1::HistoryFooter::IndexPage& page = *footer_.add_pages();
         page.set_first_name(std::string(some.front().first));

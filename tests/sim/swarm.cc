@@ -58,6 +58,7 @@ void draw_bounds(Swarm& swarm, Random random) {
     draw(swarm.log_memory_bytes_max, 100'000);
     draw(swarm.short_values_max, 2);
     draw(swarm.short_values_max, 0);
+    swarm.work_limit_factor = random.pick<std::size_t>({0, 0, 1, 1, 3, 300});
 }
 
 void draw_history(Swarm& swarm, Random random) {

@@ -65,7 +65,8 @@ struct Swarm {
     std::uint64_t history_disk_bytes = 1U << 20;
     std::uint64_t history_file_bytes = 4096;
     std::size_t history_backlog_bytes = 16U << 20;
-    int drift_per_mille = 0;  // at most, of a node's clock against the others
+    std::size_t work_limit_factor = 0;  // see fsm::WorkLimit::shrink_all()
+    int drift_per_mille = 0;            // at most, of a node's clock against the others
 
     // The network.
     std::int64_t delay_ns = 200 * us;

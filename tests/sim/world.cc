@@ -4,6 +4,7 @@
 #include <set>
 #include <sstream>
 
+#include "fsm/work_limit.h"
 #include "server/store/snapshot/new_cluster.h"
 
 namespace cairn::sim {
@@ -60,7 +61,13 @@ World::World(std::uint64_t seed, const Overrides& overrides)
       random_(seed),
       network_(queue_, trace_, swarm_, random_.stream("network")),
       faults_(surroundings(), nodes_, *this),
-      operator_(surroundings(), nodes_) {}
+      operator_(surroundings(), nodes_) {
+    fsm::WorkLimit::shrink_all(swarm_.work_limit_factor);
+}
+
+World::~World() {
+    fsm::WorkLimit::shrink_all(0);
+}
 
 void World::found_cluster() {
     std::vector<raft::NodeId> founders;

@@ -50,6 +50,7 @@ Report run(std::uint64_t seed, const Overrides& overrides = {});
 class World final : public BatchListener {
  public:
     World(std::uint64_t seed, const Overrides& overrides);
+    ~World();
 
     // Throws Violation.
     void run();

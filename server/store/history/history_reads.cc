@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "fsm/work_limit.h"
 #include "server/base/duration.h"
 
 namespace cairn::server {
@@ -12,7 +13,7 @@ namespace {
 // Each holds up to about 2 MiB.
 constexpr std::size_t active_reads_max = 6;
 constexpr std::ptrdiff_t active_reads_per_user_max = 3;
-constexpr std::size_t past_work_per_turn = 10'000;  // a few milliseconds
+constexpr fsm::WorkLimit past_work_per_turn(10'000, 2);  // a few milliseconds
 constexpr std::size_t past_step_work_min = 100;
 constexpr std::int64_t past_expiry_interval_ns = 20 * ns_per_ms;
 
@@ -106,7 +107,7 @@ fsm::TimedCursor HistoryReads::oldest() const {
 void HistoryReads::turn(std::int64_t now_ns, bool is_copying) {
     is_copying_ = is_copying;
     if (next_turn_ns() == next_turn::never) {
-        work_left_ = past_work_per_turn;
+        work_left_ = past_work_per_turn.get();
         return;
     }
     if (now_ns - expired_ns_ >= past_expiry_interval_ns) {
@@ -120,7 +121,7 @@ void HistoryReads::turn(std::int64_t now_ns, bool is_copying) {
         }
     }
     admit();
-    has_more_work_ = std::exchange(work_left_, past_work_per_turn) == 0;
+    has_more_work_ = std::exchange(work_left_, past_work_per_turn.get()) == 0;
 }
 
 void HistoryReads::fail_waiting(std::int64_t due_ns, Failure failure) {

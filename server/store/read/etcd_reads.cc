@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "fsm/command_cost.h"
+#include "fsm/work_limit.h"
 #include "server/base/duration.h"
 
 namespace cairn::server {
@@ -11,18 +12,18 @@ namespace cairn::server {
 namespace {
 
 // Enough for the usual pages; about a millisecond.
-constexpr std::size_t first_step_work = 2'500;
-constexpr std::size_t later_step_work = 10'000;
+constexpr fsm::WorkLimit first_step_work(2'500, 1);
+constexpr fsm::WorkLimit later_step_work(10'000, 8);
 constexpr std::size_t ranges_reading_max = 4;
 constexpr std::size_t ranges_waiting_max = 10'000;
-constexpr std::size_t leases_per_page = 2'500;
+constexpr fsm::WorkLimit leases_per_page(2'500, 1);
 
 // Each range that is read in a later turn has to pass over all writes since the first turn. So a
 // job reads a transaction of many small ranges at once, until it holds `bytes_max`.
 void read_ahead(fsm::TxnReader& reader, const fsm::StateMachine& state, std::size_t bytes_max) {
     constexpr std::size_t ranges_per_step = 50;
     for (std::size_t steps = reader.range_count() / ranges_per_step; steps > 0; --steps) {
-        std::size_t work_left = later_step_work;
+        std::size_t work_left = later_step_work.get();
         if (reader.step(state, work_left) || reader.for_disk() != nullptr ||
             reader.held_bytes() > bytes_max) {
             return;
@@ -139,7 +140,7 @@ std::size_t EtcdReads::serve(const fsm::StateMachine& data, AskedPointer<ReadRan
     }
     std::shared_ptr<fsm::TxnReader> reader =
         has_long_compares(data, asked->query) ? nullptr : reader_for(data, asked->query);
-    std::size_t work_left = reader ? first_step_work : 0;
+    std::size_t work_left = reader ? first_step_work.get() : 0;
     if (reader && reader->step(data, work_left)) {
         asked->answer = std::move(reader->reading());
         answer(asked);
@@ -150,7 +151,7 @@ std::size_t EtcdReads::serve(const fsm::StateMachine& data, AskedPointer<ReadRan
     } else {
         answer(asked, Failure::overloaded);
     }
-    return first_step_work - work_left;
+    return first_step_work.get() - work_left;
 }
 
 bool EtcdReads::turn(std::int64_t now_ns) {
@@ -217,7 +218,7 @@ void EtcdReads::start_first(const fsm::StateMachine& data, RangeQueue& queue, bo
 
 void EtcdReads::step(const fsm::StateMachine& data, RangeRead range) {
     // The reads share the turn's work.
-    std::size_t work_left = later_step_work / (reading_.size() + 1);
+    std::size_t work_left = later_step_work.get() / (reading_.size() + 1);
     const bool is_done = range.reader->step(data, work_left);
     const std::size_t bytes = range.reader->held_bytes();
     const bool fits = bytes <= bytes_max_ || bytes - bytes_max_ <= state_.free_bytes();
@@ -314,7 +315,7 @@ std::size_t EtcdReads::serve(const fsm::StateMachine& data, AskedPointer<ListLea
             asked->answer.leases.push_back(
                 {deadline_ns != 0 ? deadline_ns : INT64_MAX, lease->index(), id});
         }
-        if (++work == leases_per_page) {
+        if (++work == leases_per_page.get()) {
             asked->answer.next = lease->name();
             break;
         }

@@ -3,15 +3,16 @@
 #include <string>
 
 #include "fsm/legacy_encoding.h"
+#include "fsm/work_limit.h"
 
 namespace cairn::server {
 
 bool StateLoader::step() {
-    constexpr std::size_t piece_bytes = 1U << 20;
+    constexpr fsm::WorkLimit piece_bytes(1U << 20, 64);
     constexpr int pieces_per_step = 8;
     std::string piece;
     for (int i = 0; i < pieces_per_step && offset_ < reader_.content_bytes(); ++i) {
-        error_ = error_text(reader_.read(offset_, piece_bytes, piece), reader_);
+        error_ = error_text(reader_.read(offset_, piece_bytes.get(), piece), reader_);
         if (!error_.empty() || !loader_.feed(piece)) {
             return false;
         }
