@@ -267,10 +267,14 @@ nlohmann::ordered_json describe_backup_directory(const BackupDirectory& director
 
 Error refuse_backup_moment(const BackupDirectory& directory, const std::optional<Moment>& moment) {
     const std::vector<BackupRange> ranges = directory.ranges();
-    const bool is_outside = moment && !ranges.empty() && directory.damage().empty() &&
-                            (is_before_range(directory, *moment, ranges.front()) ||
-                             (is_after_range(directory, *moment, ranges.back()) &&
-                              ranges.back().end == directory.newest()));
+    // A range begins with a base, so damaged changes can't hide an earlier one.
+    const bool has_damaged_base = std::ranges::any_of(
+        directory.damage(), [](const auto& each) { return each.first.is_base; });
+    const bool is_outside =
+        moment && !ranges.empty() &&
+        ((!has_damaged_base && is_before_range(directory, *moment, ranges.front())) ||
+         (is_after_range(directory, *moment, ranges.back()) &&
+          ranges.back().end == directory.newest()));
     std::string error = fmt::format(
         "{}: can't restore {}: {}", directory.path(),
         !moment          ? "the newest moment"

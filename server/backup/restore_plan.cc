@@ -70,6 +70,9 @@ class StorePlanner {
         } else if (to && to->utc_ns && listing_.has_unread_checkpoints() &&
                    !directory.bases().empty() && directory.bases().front().time_ns <= *to->utc_ns) {
             whole_.needs_older_checkpoints = true;  // the store may have been idle at that time
+        } else if (const Expected<MomentFiles> newest = plan_moment(directory, std::nullopt);
+                   to && newest && to->utc_ns > newest->range.last_ns) {
+            request(number, newest->changes);  // the error says where the backup really ends
         }
         return files;
     }
@@ -162,9 +165,9 @@ class StorePlanner {
         }
         const BackupListing::Generations& generations = listing_.stores().at(name_);
         if (uses_mark &&
-            (generations.at(plan_.generation).ranges().back().last_index() > index ||
+            (generations.at(plan_.generation).newest() >= fsm::Cursor{index + 1} ||
              (!listing_.has_forks() && generations.rbegin()->first > plan_.generation))) {
-            return "its later files have no complete checkpoint; cairn store restore reads them";
+            return "its later files have no complete checkpoint; cairn store restore can try them";
         }
         // The backup visits the stores in turn, so their times differ by up to one round.
         const std::int64_t round_ns_max =

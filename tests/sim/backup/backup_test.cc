@@ -2,9 +2,11 @@
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
+#include <deque>
 
 #include <doctest/doctest.h>
 
+#include "server/backup/backup_reader.h"
 #include "tests/sim/backup/run.h"
 
 namespace cairn::sim {
@@ -40,6 +42,55 @@ TEST_CASE("backup: whatever was reported as saved can be restored from the remot
 
 TEST_CASE("backup: the same holds for more seeds" * doctest::test_suite("long")) {
     check_seeds(3, 60);
+}
+
+// Whether the directory has the store "red" as it was at each of these moments.
+bool has_moments(BackupRun& run, const std::deque<std::int64_t>& moments_ns) {
+    server::BackupListing listing(run.disk.files());
+    return listing.open(run.options.directory, {}) &&
+           std::ranges::all_of(moments_ns, [&](std::int64_t utc_ns) {
+               const auto read = server::BackupReader(listing).read_store(
+                   "red", server::Moment{.utc_ns = utc_ns});
+               return read && digest_of_values(read->state) ==
+                                  run.cluster.current().at("red")->entry_at(utc_ns).digest;
+           });
+}
+
+TEST_CASE("backup: a running follower deletes no substitute for a file that was damaged since") {
+    constexpr std::size_t unsaved_rounds = 3;
+    for (std::uint64_t seed = 1; seed <= 3; ++seed) {
+        INFO("seed ", seed);
+        BackupRun run(seed);
+        run.step_ns = 4 * hour_ns;
+        Random random(seed);
+        std::deque<std::int64_t> unsaved_ns;
+        std::deque<std::int64_t> kept_ns;
+        std::size_t damaged_count = 0;
+        const auto act = [&] {
+            std::erase_if(kept_ns, [&](std::int64_t utc_ns) {
+                return utc_ns < run.clock.now_ns - *run.options.keep_ns;
+            });
+            REQUIRE_MESSAGE((kept_ns.empty() || has_moments(run, kept_ns)), run.log);
+            unsaved_ns.push_back(run.clock.now_ns);
+            if (unsaved_ns.size() > unsaved_rounds) {
+                kept_ns.push_back(unsaved_ns.front());
+                unsaved_ns.pop_front();
+            }
+            std::vector<std::string> paths = run.disk.files().paths();
+            std::erase_if(paths, [](const std::string& path) {
+                return path.find("/red/") == std::string::npos || !path.ends_with(".backup");
+            });
+            // The changes after an older full backup stand in for a damaged one.
+            if (paths.size() > 1 && random.chance(1500)) {
+                const std::string path = paths.back();
+                run.disk.files().damage(path, run.disk.files().content(path).size() / 2);
+                ++damaged_count;
+            }
+            run.cluster.write("red");
+        };
+        CHECK(run.follow(14 * day_ns, act) == "");
+        CHECK(damaged_count > 0);
+    }
 }
 
 TEST_CASE("backup: no restore needs an object older than about twice --keep") {
