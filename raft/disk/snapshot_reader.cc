@@ -57,7 +57,7 @@ bool SnapshotReader::load(SnapshotFailure& failure) {
     }
     const std::optional<std::size_t> header_bytes = snapshot_header_bytes(buffer_);
     if (!header_bytes) {
-        return damaged("corrupt header", 0);
+        return damaged("not a snapshot or backup of Cairn, or its header is corrupt", 0);
     }
     header_bytes_ = *header_bytes;
     if (!read(0, *header_bytes)) {

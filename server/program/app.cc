@@ -473,8 +473,8 @@ void App::end_as_removed(const Retirement& retirement) {
     if (options_.rejoin) {
         retirement_ = retirement;
     } else {
-        spdlog::error("node {} was removed from the cluster: shutting down; its data stays in {}",
-                      options_.id, options_.data_dir);
+        spdlog::warn("node {} was removed from the cluster: shutting down; its data stays in {}",
+                     options_.id, options_.data_dir);
     }
     net::post(raft_->context(), [this] { begin_drain(); });
 }

@@ -8,6 +8,7 @@
 
 #include <CLI/CLI.hpp>
 
+#include "fsm/types.h"
 #include "server/base/nearest_word.h"
 #include "server/base/printable.h"
 #include "server/base/version.h"
@@ -106,6 +107,10 @@ void describe_program(CLI::App& app, CommandLineResult& result, std::string& con
     app.set_version_flag("--version",
                          std::string("cairn ") + program_version + " (" + program_commit + ")",
                          "Print the version and exit");
+    app.add_flag_callback(
+        "--cluster-version",
+        [] { throw CLI::CallForVersion(std::to_string(fsm::latest_version), 0); },
+        "Print the newest cluster version that this program knows, and exit");
     app.set_help_flag("--help,-h", "Print this help and exit");
     app.footer("`cairn help COMMAND` or `cairn COMMAND --help` lists the options of a command.");
     app.require_subcommand(0, 1);

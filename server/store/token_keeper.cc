@@ -125,6 +125,10 @@ void TokenKeeper::maybe_create_operator_token(std::int64_t steady_ns) {
     write->on_done = [this, &answered = *write] {
         is_creating_token_ = false;
         has_tried_creation_ = has_tried_creation_ || !needs_next_leader(answered);
+        if (answered.failure == Failure::none && answered.answer.output.status == fsm::Status::ok) {
+            spdlog::info("--admin-token-file: added the token {}",
+                         hexadecimal(operator_token_->id));
+        }
     };
     submit_(std::move(write), own_requests_);
 }

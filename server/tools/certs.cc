@@ -398,6 +398,11 @@ void require_new_pair(const std::string& path) {
 void require_distinct_servers(const CertsOptions& options) {
     std::set<std::string> seen;
     for (const std::vector<std::string>& hosts : options.hosts) {
+        if (hosts.front() == "ca") {
+            throw CertsError{
+                "HOST: the files ca.crt and ca.key belong to the CA; name the server differently, "
+                "or put its address first"};
+        }
         if (!seen.insert(hosts.front()).second) {
             throw CertsError{"HOST: " + hosts.front() +
                              " is given twice; the nodes of one host can share a certificate"};

@@ -173,7 +173,7 @@ class BackupCommand final : public ClusterCommand {
 }  // namespace
 
 void add_backup_commands(CommandSet& commands) {
-    commands.add<BackupCommand>("Cluster", "backup", "Download a backup of the cluster");
+    commands.add<BackupCommand>("Backups", "backup", "Download a backup of the cluster");
 }
 
 }  // namespace cairn::client

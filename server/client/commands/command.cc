@@ -25,8 +25,9 @@ void ClusterCommand::declare(CLI::App& app) {
     const Traits own = traits();
     connection_.timeout = own.timeout;
     app.footer(exit_statuses);
-    app.option_defaults()->group("Common options");
+    app.option_defaults()->group(connection_group);
     add_connection_flags(app, connection_, own.chooses_store);
+    app.option_defaults()->group("Common options");
     add_option(app, "--timeout", "DURATION", connection_.timeout, duration_up_to(timeout_max),
                own.timeout_help);
     app.add_flag("--json", is_json_, "Print JSON, one object per line");

@@ -20,6 +20,9 @@
 
 namespace cairn::client {
 
+// The help of a command only names the options of this group.
+inline constexpr const char* connection_group = "Connection";
+
 // Has --endpoint, --context, --json, --curl and the other common options.
 class ClusterCommand : public Command {
  public:

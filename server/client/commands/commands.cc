@@ -2,16 +2,47 @@
 
 #include "server/client/commands/command.h"
 #include "server/client/commands/command_files.h"
+#include "server/client/commands/connection_flags.h"
 
 namespace cairn::client {
 
 #define CAIRN_DECLARE(name) void add_##name##_commands(CommandSet& commands);
 CAIRN_COMMAND_FILES(CAIRN_DECLARE)
 
+namespace {
+
+class HelpFormatter final : public CLI::Formatter {
+    std::string make_group(std::string group, bool is_positional,
+                           std::vector<const CLI::Option*> options) const override {
+        if (group != connection_group) {
+            return Formatter::make_group(std::move(group), is_positional, std::move(options));
+        }
+        const auto name_of = [](const CLI::Option* option) { return option->get_name(); };
+        return "\n" + group + " (see cairn help connection):\n  " +
+               CLI::detail::join(options, name_of, " ") + "\n";
+    }
+};
+
+// This hidden command does nothing but show its help.
+void add_connection_help(CLI::App& program) {
+    CLI::App& app = *program.add_subcommand(
+        "connection", "Options that choose the nodes, the credentials and the store");
+    const auto unused = std::make_shared<Connection>();
+    add_connection_flags(app, *unused, true);
+    app.group("")->footer("All commands that talk to a cluster have these options.");
+    app.callback([unused] { throw CLI::CallForHelp(); });
+}
+
+}  // namespace
+
 void add_commands(CLI::App& program, std::shared_ptr<Command>& chosen) {
+    const auto formatter = std::make_shared<HelpFormatter>();
+    formatter->column_width(program.get_formatter()->get_column_width());
+    program.formatter(formatter);
     CommandSet commands(program, chosen);
 #define CAIRN_ADD(name) add_##name##_commands(commands);
     CAIRN_COMMAND_FILES(CAIRN_ADD)
+    add_connection_help(program);
 }
 
 CLI::App& CommandSet::add_parent(const char* group, const char* name, const char* help) {

@@ -129,7 +129,7 @@ class HistoryCommand final : public ClusterCommand {
 }  // namespace
 
 void add_history_commands(CommandSet& commands) {
-    commands.add<HistoryCommand>("Values", "history",
+    commands.add<HistoryCommand>("History", "history",
                                  "Show the latest versions of a value, also of a deleted one");
 }
 

@@ -249,6 +249,8 @@ void add_kubernetes_commands(CommandSet& commands) {
                                  "Refuse to stop a needed node, and remove members that leave");
     commands.add<PostUpgradeHook>(parent, "post-upgrade", "Remove the members whose pods are gone");
     commands.add<BackupProbe>(parent, "check-backup", "Fail unless the backup is up to date");
+    // Nobody types these commands. This comes last, because subcommands inherit the group.
+    parent.group("");
 }
 
 }  // namespace cairn::client

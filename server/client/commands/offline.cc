@@ -341,13 +341,14 @@ class CertsCommand final : public OfflineCommand<server::CertsOptions> {
 
 void add_offline_commands(CommandSet& commands) {
     constexpr const char* group = "Offline tools";
-    commands.add<VerifyCommand>(group, "verify",
+    commands.add<VerifyCommand>("Backups", "verify",
                                 "Check a backup or a data directory for corruption");
     commands.add<DumpCommand>(group, "dump", "Show the log or the newest snapshot");
     commands.add<RecoverCommand>(group, "recover",
                                  "Turn one survivor into a new cluster after losing the majority");
-    commands.add<RestoreCommand>(group, "restore", "Create a node of a new cluster from a backup");
-    commands.add<ConvertCommand>(group, "convert", "Turn a backup into a snapshot for etcd");
+    commands.add<RestoreCommand>("Backups", "restore",
+                                 "Create a node of a new cluster from a backup");
+    commands.add<ConvertCommand>("Backups", "convert", "Turn a backup into a snapshot for etcd");
     commands.add<CertsCommand>(group, "certs", "Create certificates for a secure cluster");
 }
 

@@ -95,6 +95,9 @@ class CreateTokenCommand final : public WriteCommand<CreateToken> {
             explain(asked, "backup", "--backup");
         }
         explain(asked, "certificate", "--certificate");
+        if (asked.reply.status == 409 && !request_.admin && request_.common_name.empty()) {
+            asked.verdict.reason += " To create an administrator's token, use --admin.";
+        }
         return report_response(session, asked, token.secret + "\n");
     }
 };

@@ -347,7 +347,7 @@ std::string status_text(const Json& cluster) {
                "version  {}\n"
                "restart  {}\n{}\n",
                cluster_label(cluster),
-               founding_id.empty() ? "" : ", founding " + shown(cluster, "founding_id"),
+               founding_id.empty() ? "" : ", founding id " + shown(cluster, "founding_id"),
                store.empty() ? "" : "store    " + store + "\n",
                leader == 0 ? "none" : fmt::format("node {}", leader), shown(cluster, "term"),
                shown(cluster, "node"), shown(cluster, "state"),

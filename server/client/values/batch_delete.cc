@@ -14,6 +14,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "fsm/text.h"
+#include "fsm/transaction.h"
 #include "server/base/printable.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/terminal/output.h"
@@ -25,7 +26,7 @@
 namespace cairn::client {
 namespace {
 
-constexpr std::size_t batch_names_max = 128;  // the operations of one transaction
+constexpr std::size_t batch_names_max = fsm::transaction_operations_max;
 constexpr std::chrono::seconds report_interval{1};
 
 // In whole characters.

@@ -186,7 +186,7 @@ void MemberRecords::update_transport() {
         return;
     }
     if (current.was_removed(core.id()) && !current.contains(core.id()) && !retirement_) {
-        spdlog::error("this node was removed from the cluster");
+        spdlog::warn("this node was removed from the cluster");
         retirement_.emplace();
     }
     options_.on_members(addresses);

@@ -30,8 +30,8 @@ std::string text_of(raft::ChangeError error, raft::NodeId id) {
                    " is already a member with another address, or another member has this address.";
         case raft::ChangeError::was_removed:
             return member_text(id) +
-                   " was removed from the cluster, and its id can't be used again; choose a new "
-                   "id.";
+                   " was removed from the cluster, and its id can't be added again; choose a new "
+                   "id, or start the node with --rejoin.";
         case raft::ChangeError::too_many:
             return "The cluster already has the maximum number of members.";
         case raft::ChangeError::invalid_member:

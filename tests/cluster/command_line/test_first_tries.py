@@ -51,8 +51,11 @@ class Shell:
 def test_help_version_and_members_list(cluster: harness.Cluster, directory: str) -> None:
     shell = Shell(cluster, directory)
     for typed, same in (("help", "-h"), ("help set", "set --help"), ("help token create", "token create -h"),
-                        ("version", "--version")):
+                        ("version", "--version"), ("help connection", "connection")):
         assert shell.out("cairn " + typed) == shell.out("cairn " + same) != "", typed
+    assert "CAIRN_ENDPOINT" in shell.out("cairn help connection") and "CAIRN_ENDPOINT" not in shell.out("cairn help get")
+    assert "kubernetes" not in shell.out("cairn help") and "pre-upgrade" in shell.out("cairn help kubernetes")
+    assert int(shell.out("cairn --cluster-version")) == json.loads(shell.out("cairn status --json"))["cluster_version"]
     assert shell.out("cairn members list").count("127.0.0.1") >= 3
     alone = shell.run("cairn token")
     assert alone.returncode == 2 and "revoke" in alone.stderr, alone
@@ -67,6 +70,7 @@ def test_a_typo_gets_the_nearest_name(cluster: harness.Cluster, directory: str) 
         assert shell.error("cairn " + typed).endswith("--help"), typed
     for typed in ("get a --token SECRET", "--token=SECRET get a", "--user root:SECRET kv get a"):
         assert "SECRET" not in shell.error("cairn " + typed), typed
+    assert "belong to the CA" in shell.error("cairn certs new ca")
     assert "given twice" in shell.error("cairn certs twice a a") and not os.listdir(directory)
 
 

@@ -58,7 +58,8 @@ def variable(option):
 def listed(command):
     shown = run(*command.split(), "--help")
     assert shown.returncode == 0 and "Usage: cairn " in shown.stdout and "Usage: cairn [" not in shown.stdout, shown
-    return set(re.findall(r"^  (?:-\w,)?--([\w-]+)", shown.stdout, re.MULTILINE))
+    named = "".join(re.findall(r"see cairn help connection\):\n(.*)", shown.stdout)).replace("--", "").split()
+    return {*re.findall(r"^  (?:-\w,)?--([\w-]+)", shown.stdout, re.MULTILINE), *named}
 
 
 def test_the_help_has_every_released_option_but_the_deprecated_ones():
