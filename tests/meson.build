@@ -183,6 +183,7 @@ test_files = {
     'unit/server/tool_options_test.cc',
     'unit/server/topic_test.cc',
     'unit/server/value_api_test.cc',
+    'unit/server/value_fields_test.cc',
     'unit/server/value_json_test.cc',
     'unit/server/verify_test.cc',
     'unit/server/websocket_rules_test.cc',

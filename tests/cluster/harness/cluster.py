@@ -279,7 +279,7 @@ class Node:
     def default_client(self, timeout=15.0):
         """A client of `default`, also in a store variant."""
         client = self.client(timeout)
-        client.store = None
+        client.store, client.token = None, self.cluster.default_token or client.token
         return client
 
     def stream(self, path, headers=None, **options):
@@ -354,6 +354,7 @@ class Cluster:
         self.started = set()  # nodes that ever ran, also those that are in `nodes` no more
         self.crashes = []
         self.lacks_store = True  # wait_ready() creates the store of a variant; set it again when the nodes start over
+        self.default_token = None  # for `default`, if `token` belongs to the store of a variant
         self.store_backup = None  # arguments of `cairn store restore`, if the store of a variant isn't to start empty
         self.nodes = [Node(self, i + 1) for i in range(size)]
         self.initial_cluster = ",".join(f"{n.id}={n.raft_address}" for n in self.nodes)

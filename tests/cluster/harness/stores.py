@@ -69,6 +69,7 @@ class Store(harness.Cluster):
         self.real, self.name = real, name
         self.token = token or real.token
         self.headers = {} if token else {"Cairn-Store": name}
+        self.default_token = real.default_token
         self.views = {}
 
     @property

@@ -6,6 +6,7 @@ import base64
 import ctypes
 import functools
 
+import cluster as harness
 import etcd
 import leaks
 from client import Client
@@ -86,12 +87,17 @@ def signed_in(node, name, kind=etcd.Json, **options):
 
 
 def http_client(node, token, store=None):
-    return Client(node.http_port, host=node.host, token=token, store=store)
+    return Client(node.http_port, host=node.host, token=token, store=store or harness.store)
 
 
 def protect(cluster):
     """Enables authentication on an open cluster, whose clients then send root's token. Returns root's etcd client."""
     with etcd.client(cluster.nodes[0]) as admin:
+        if harness.store:  # only an administrator of the cluster can give a store its first user
+            admin.headers["Cairn-Store"] = "default"
+            enable(admin)
+            cluster.default_token = sign_in(cluster.nodes[0], "root", store="default")
+            admin.headers.update({"Authorization": cluster.default_token, "Cairn-Store": harness.store})
         enable(admin)
     (token,) = {sign_in(node, "root") for node in cluster.nodes if node.running}
     cluster.use_token(token)

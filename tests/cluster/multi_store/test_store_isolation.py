@@ -16,15 +16,20 @@ from transports import READERS, WRITERS, Caller
 SECRET = "hush"  # in the name of the other store, and in all that it has
 WRITE_ALL = {"access": "write", "prefix": ""}
 ADMIN_TOKEN = {"name": "more", "grants": [{"access": "admin"}]}
-STORE_ROUTES = (
-    ("POST", "/ofrep/v1/evaluate/flags", {}), ("POST", "/ofrep/v1/evaluate/flags/k", {}),
-    ("GET", "/v1/values/k", None), ("PUT", "/v1/values/k", {"value": "x"}), ("DELETE", "/v1/values/k", None),
-    ("GET", "/v1/raw/k", None), ("GET", "/v1/values", None), ("GET", "/v1/history/k", None), ("GET", "/v1/changes", None),
-    ("POST", "/v1/txn", {"operations": [{"get": {"name": "k"}}]}), ("GET", "/v1/usage", None), ("GET", "/v1/watch/k", None),
-    ("GET", "/v1/events/k", None), ("GET", "/v1/cluster", None), ("GET", "/v1/clients", None), ("GET", "/metrics", None),
-    ("GET", "/v1/cluster/backup", None), ("GET", "/v1/cluster/history?after=1", None), ("GET", "/v1/tokens", None),
-    ("POST", "/v1/cluster/snapshot", None), ("POST", "/v1/cluster/forget", {"before": "1s"}), ("GET", "/v1/users", None),
-    ("POST", "/v1/tokens", ADMIN_TOKEN), ("DELETE", "/v1/tokens/0123456789abcdef", None), ("POST", "/v1/session", None))
+PUBLIC_ROUTES = ("get /livez", "get /readyz", "get /openapi.json", "get /", "get /dashboard/{file}", "get /cairn.js",
+                 "post /v1/authenticate", "delete /v1/session")
+
+
+def routes_of(node):
+    """(method, target, body) for each operation of the API that needs a token."""
+    for path, operations in node.client().request("GET", "/openapi.json").json["paths"].items():
+        for method, operation in operations.items():
+            if f"{method} {path}" in PUBLIC_ROUTES:
+                continue
+            query = "&".join(f"{each['name']}=1" for each in operation["parameters"]
+                             if each.get("in") == "query" and each.get("required"))
+            target = path.format(name="k", key="k", id="1" if "members" in path else "0123456789abcdef")
+            yield method.upper(), f"{target}?{query}".rstrip("?"), {} if "requestBody" in operation else None
 
 
 def tenants(cluster, name):
@@ -71,7 +76,7 @@ def test_other_stores_look_the_same_whether_they_exist_or_not(etcd_cluster):
     for node, tenant, names in ((own.nodes[0], own, (other.name, "none", "default")),
                                 (writer.nodes[1], writer, (other.name, "none"))):
         client = node.client()
-        for method, path, body in STORE_ROUTES:
+        for method, path, body in routes_of(etcd_cluster.nodes[0]):
             texts = set()
             for name in names:
                 for answer in (client.request(method, path, body, {"Cairn-Store": name}),

@@ -52,6 +52,7 @@ def test_without_a_token_every_operation_is_refused_on_every_node(token_cluster)
 
 
 @harness.quick
+@harness.regular_store_variant
 def test_a_token_allows_what_it_says_on_every_way_in(token_cluster):
     token, _ = token_cluster.create_token("write app/", "read flags/")
     token_cluster.nodes[0].client().put("flags/a", "on")
@@ -97,6 +98,7 @@ def test_a_web_page_sends_its_token_as_a_subprotocol(token_cluster, name):
     opened.close()
 
 
+@harness.regular_store_variant
 def test_a_revoked_token_ends_everywhere(token_cluster, name):
     index = token_cluster.nodes[0].client().put(name, "x").json["index"]
     token, token_id = token_cluster.create_token("write ")

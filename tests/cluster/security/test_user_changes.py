@@ -44,6 +44,7 @@ def answers_of(readers):
     return answers
 
 
+@harness.regular_store_variant
 def test_losing_a_right_cancels_only_the_affected_etcd_watches(etcd_cluster):
     lost = on_prefix(READ, "w/b")
     admin, token = add_user(etcd_cluster, "watcher", on_prefix(READWRITE, "w/a"), lost)
@@ -65,6 +66,7 @@ def test_losing_a_right_cancels_only_the_affected_etcd_watches(etcd_cluster):
             assert summary(stream.receive()) == (1, b"w/a")
 
 
+@harness.regular_store_variant
 def test_losing_a_right_ends_only_the_affected_streams_and_polls(etcd_cluster):
     lost = on_prefix(READ, "s/lost")
     admin, token = add_user(etcd_cluster, "reader", on_prefix(READ, "s/kept"), lost)
@@ -87,6 +89,7 @@ def test_losing_a_right_ends_only_the_affected_streams_and_polls(etcd_cluster):
         assert socket.hear()["name"] == "s/kept"
 
 
+@harness.regular_store_variant
 def test_a_waiter_that_loses_its_right_gets_no_lock(etcd_cluster):
     permission = on_prefix(READWRITE, "lock/")
     admin, token = add_user(etcd_cluster, "waiter", permission)
@@ -98,6 +101,7 @@ def test_a_waiter_that_loses_its_right_gets_no_lock(etcd_cluster):
         assert etcd.error_of(waiting.result).message == DENIED[1]
 
 
+@harness.regular_store_variant
 def test_an_observer_that_loses_its_right_sees_no_further_leader(etcd_cluster):
     permission = on_prefix(READ, "election/")
     admin, token = add_user(etcd_cluster, "observer", permission)
@@ -110,6 +114,7 @@ def test_an_observer_that_loses_its_right_sees_no_further_leader(etcd_cluster):
         assert DENIED[1] in etcd.error_of(observing.result).message
 
 
+@harness.regular_store_variant
 def test_a_retry_gets_no_result_that_the_user_may_no_longer_read(etcd_cluster):
     admin, token = add_user(etcd_cluster, "retrying", on_key(READWRITE, "retried"))
     admin.put("retried", "secret")
@@ -129,6 +134,7 @@ def requests_for(node, token, key):
             lambda: api.get(key, "?after=1&wait=10ms").status in (200, 304, 404)]
 
 
+@harness.regular_store_variant
 def test_a_change_of_rights_applies_at_once_on_a_node_that_is_behind(etcd_cluster):
     _, token = add_user(etcd_cluster, "hasty", on_key(READ, "other"))
     admin, follower = etcd.client(etcd_cluster.leader()), etcd_cluster.followers()[0]
@@ -143,6 +149,7 @@ def test_a_change_of_rights_applies_at_once_on_a_node_that_is_behind(etcd_cluste
             assert finish() == expected, (number, change)
 
 
+@harness.regular_store_variant
 def test_a_new_password_ends_the_token_and_its_streams(etcd_cluster):
     admin, token = add_user(etcd_cluster, "renewed", on_prefix(READWRITE, "renewed"))
     clients = [etcd.client(node, kind, token=token) for node in etcd_cluster.nodes for kind in KINDS]

@@ -107,6 +107,7 @@ def placements(operation):
     yield from requests
 
 
+@harness.regular_store_variant
 def test_rule_2_nested_transactions_and_both_branches_are_checked(etcd_cluster):
     """CVE-2026-33343."""
     admin = users.root_of(etcd_cluster)
@@ -121,6 +122,7 @@ def test_rule_2_nested_transactions_and_both_branches_are_checked(etcd_cluster):
     assert admin.get("2/other")["value"] == b"secret"
 
 
+@harness.regular_store_variant
 def test_rule_3_prev_kv_and_leases_are_checked_inside_transactions(etcd_cluster):
     """etcd's issue 21681."""
     admin = users.root_of(etcd_cluster)
@@ -141,6 +143,7 @@ def test_rule_3_prev_kv_and_leases_are_checked_inside_transactions(etcd_cluster)
     assert admin.call("LeaseTimeToLive", ID=foreign, keys=True)["keys"] == [b"3/other"]
 
 
+@harness.regular_store_variant
 def test_rule_4_a_watch_with_an_open_end_is_no_single_key(etcd_cluster):
     """GHSA-xg4h-6gfc-h4m8."""
     for client in clients_of(etcd_cluster, "fourth", on_key(READ, "4/a"), on_key(READ, "\0"), (READ, b"z", b"\0")):
@@ -151,6 +154,7 @@ def test_rule_4_a_watch_with_an_open_end_is_no_single_key(etcd_cluster):
             assert refusal is None if is_allowed else DENIED[1] in (refusal or ""), (key, end, refusal)
 
 
+@harness.regular_store_variant
 def test_rule_5_leases_reveal_no_unreadable_keys(etcd_cluster):
     """etcd's issue 15815."""
     admin, node = users.root_of(etcd_cluster), etcd_cluster.nodes[0]
@@ -272,6 +276,7 @@ def test_rule_7_rights_are_rebuilt_after_restarts_and_snapshots(make_cluster):
     restart(cluster.nodes)  # from snapshots
 
 
+@harness.regular_store_variant
 def test_rule_8_missing_permissions_and_empty_ranges_are_refused(etcd_cluster):
     """etcd's issues 13086 and 15619."""
     users.add_role(users.root_of(etcd_cluster), "eighth")

@@ -74,7 +74,7 @@ void check_reader(Reader read, const Examples& examples) {
 std::string format_of(const std::string& bytes, const std::string& path = {}) {
     const std::vector<std::string> names{"cairn", "consul", "etcd", "env", "properties"};
     try {
-        const auto [format, note, is_suspect] =
+        const auto [format, note, is_suspect, is_empty] =
             detect_format("", decoded(bytes), InputReport(path));
         return names.at(static_cast<std::size_t>(format)) + (note.empty() ? "|" : ", noted|");
     } catch (const Failure& failure) {
