@@ -77,6 +77,12 @@ scenario("rules: which parts of a value are passwords", async () => {
     "postgres://app:«p@ss/w:rd»@db/shop?sslmode=require",
     "http://a:80,amqp://u:«1234»@b,amqp://u:«x»@c",
     "https://«ghp_0123456789abcdefghij»@github.com/a",
+    "smtp://me@example.com:«hunter2»@mail:587",
+    "redis://«hunter2»@cache:6379",
+    "app:«hunter2»@/shop",
+    '[{"name": "DB_PASSWORD", "value": "«hunter2»"}, {"name": "PORT", "value": "1"}]',
+    '{"Authorization": "«Bearer hunter2»"}',
+    "secret: «|\r\n  one\r\n  two»\r\nport: 1",
     "app:«hunter2»@tcp(db:3306)/shop",
     "jdbc:oracle:thin:scott/«tiger»@db:1521:orcl",
     "jdbc:mysql://db/shop?user=app&password=«hunter2»&ssl=true",
@@ -96,7 +102,7 @@ scenario("rules: which parts of a value are passwords", async () => {
     "db:\n  password: «hunter2»\n  secret: «|\n    one\n    two»\nport: 1",
   ];
   for (const text of texts) equal(maskPasswords(text.replace(/[«»]/g, "")), text.replace(/«[^»]*»/g, mask), "masked");
-  const plain = ["http://db:8080/a?to=me@example.com", "ssh://git@host/a", "http://[::1]:80/@me", "http://secret:8200", "Server=db;Password=;A=1"];
+  const plain = ["http://db:8080/a?to=me@example.com", "ssh://git@host:22/a@b", "http://[::1]:80/@me", "http://secret:8200", "Server=db;Password=;A=1"];
   plain.push('{"password": "", "token": null, "reset_password": true, "token_ttl": 60, "key": "a"}', "me@example.com");
   same(plain.filter(maskPasswords), [], "texts without a password");
   equal(maskedPreviewOf(`redis://:${"x".repeat(500)}@cache`), `redis://:${mask}@cache`, "a password that is longer than the preview");
@@ -132,6 +138,20 @@ scenario("rules: lists, events and previews hide passwords inside values", async
   await row(page, "updated").locator(".cell-name").click();
   await panel(page).locator("summary").waitFor();
   await checkHidden("a change");
+  await close();
+});
+
+scenario("rules: the preview of an import hides passwords inside values", async (browser) => {
+  const cluster = await startCluster(1);
+  const client = connect(cluster.base);
+  await client.set("gains", "plain");
+  await client.set("loses", "redis://:hunter1@cache");
+  const { page, close } = await open(browser, cluster, "#/values");
+  await choose(page, "Actions for this list", "Import");
+  const lines = [{ name: "gains", value: "redis://:hunter2@cache" }, { name: "loses", value: "plain" }].map((entry) => `${JSON.stringify(entry)}\n`);
+  await page.locator("dialog input[type=file]").setInputFiles({ name: "a.jsonl", mimeType: "text/plain", buffer: Buffer.from(lines.join("")) });
+  await page.getByRole("group", { name: "Preview" }).getByText("redis://:••••••••@cache").waitFor();
+  good(!(await page.content()).includes("hunter"), "a password shows");
   await close();
 });
 

@@ -34,18 +34,20 @@ export const mask = "••••••••";
 
 const scanned_characters_max = 64 << 10;
 
-// The first group of each stays. A password can have @ and / in it, but digits before a slash are a port.
+// The first group of each stays. A user can have @ in it, and a password also /, but digits before a slash are a port.
 const address_passwords = [
-  /(:(?:\\?\/){2}[^\s:/@"[]*:)(?!\d+[/?#,;\\])(?:(?!:\\?\/\\?\/)[^\s"])+(?=@)/g,
+  /(:(?:\\?\/){2}[^\s:/"[]*:)(?!\d+[/?#,;\\])(?:(?!:\\?\/\\?\/)[^\s"])+(?=@)/g,
   // A token in place of the user.
   /(:(?:\\?\/){2})[\w-]{20,}(?=@)/g,
+  // redis-cli takes a lone word for the password.
+  /(rediss?:\/\/)[^\s:/@"]+(?=@)/g,
   // Go's MySQL driver, and Oracle's JDBC driver.
-  /((?<![^\s"'=])[\w.-]+:)(?!\/\/)[^\s"]{1,256}(?=@(?:tcp|unix)\()/g,
+  /((?<![^\s"'=])[\w.-]+:)(?!\/\/)[^\s"]{1,256}(?=@(?:tcp\(|unix\(|\/))/g,
   /(jdbc:oracle:\w+:\w+\/)[^\s@]{1,256}(?=@)/g,
 ];
 
-/** As in JSON, also inside a string of JSON; in a connection string or a query; in YAML. */
-const key_pattern = /(?<![\w.-])([\w.-]+)(?:\\*["']\s*:\s*|[ \t]*=[ \t]*|:[ \t]+)/g;
+/** As in JSON, also inside a string of JSON; in a connection string or a query; in YAML. Also {"name": KEY, "value": …}. */
+const key_pattern = /(?<![\w.-])([\w.-]+)(?:(?:",\s*"[Vv]alue)?\\*["']\s*:\s*|[ \t]*=[ \t]*|:[ \t]+)/g;
 const quoted_value = /(\\"|"|')((?:\1\1(?![\s,;}\]]|$)|(?!\1)(?:\\[^]|[^\\]))*)/y;
 
 /** After the bracket that closes the one at `begin`. */
@@ -68,7 +70,7 @@ function valueRange(text: string, { 0: key, index }: RegExpExecArray): [number, 
   if (quote) return [begin + quote.length, begin + quote.length + content.length];
   const is_assignment = key.includes("=");
   if (!is_assignment && /[{[]/.test(text.charAt(begin))) return [begin, bracketsEnd(text, begin)];
-  let pattern = /[|>][+-]?(?:\n[ \t].*)+|.*/y;
+  let pattern = /[|>][+-]?(?:\r?\n[ \t].*)+|.*/y;
   if (/["']/.test(key)) pattern = /[^\s,}\]]*/y;
   else if (is_assignment && /[?&]/.test(text.charAt(index - 1))) pattern = /[^&\s"]*/y;
   // Only a connection string ends its values with a semicolon, and another key follows it there.
@@ -83,7 +85,7 @@ function withoutPasswords(whole: string): string {
   key_pattern.lastIndex = 0;
   for (let key = key_pattern.exec(text); key; key = key_pattern.exec(text)) {
     const name = key[1] ?? "";
-    if (!isSecretName(name) && !/^(sig|SharedAccessSignature)$/i.test(name)) continue;
+    if (!isSecretName(name) && !/^(Authorization|sig|SharedAccessSignature)$/i.test(name)) continue;
     const [from, to] = valueRange(text, key);
     if (to - from <= "false".length && /^(|null|true|false|\{\}|\[\])$/i.test(text.slice(from, to))) continue;
     shown += text.slice(end, from) + mask;

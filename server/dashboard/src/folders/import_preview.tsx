@@ -2,10 +2,10 @@
 import { useMemo, useState } from "preact/hooks";
 import { visibleName } from "../base/bytes";
 import { count, span } from "../base/format";
-import { previewOf } from "../base/preview";
+import { maskedPreviewOf, previewOf } from "../base/preview";
 import { Difference } from "../editor/difference";
 import { hasSameEnding, isSameValue, type Item } from "./import_plan";
-import { isSecret } from "../base/secrets";
+import { isSecret, maskPasswords } from "../base/secrets";
 import { Mask } from "../parts/secret_text";
 
 const page_rows = 100;
@@ -44,14 +44,14 @@ function Row({ item, is_first, now_ms }: { item: Item; is_first: boolean; now_ms
   const { entry, current, action } = item;
   const differs = (action === "change" || action === "keep") && !isSameValue(current?.value ?? null, entry.value);
   const is_secret = isSecret(entry.name, entry.value, current?.value ?? null);
-  const [is_open, setOpen] = useState(is_first && differs && !is_secret);
+  const [is_open, setOpen] = useState(() => is_first && differs && !is_secret && !maskPasswords(entry.value) && !maskPasswords(current?.value ?? null));
   const remark = remarkOf(item, now_ms);
   return (
     <details open={is_open} onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary>
         <span class={`badge ${actions[action].badge}`}>{actions[action].label}</span>{" "}
         <span class="mono preview-name">{visibleName(entry.name)}</span>{" "}
-        {remark ? <span class="preview-remark">{remark}</span> : <span class="preview-remark mono cut">{is_secret ? <Mask /> : previewOf(entry.value)}</span>}
+        {remark ? <span class="preview-remark">{remark}</span> : <span class="preview-remark mono cut">{is_secret ? <Mask /> : (maskedPreviewOf(entry.value) ?? previewOf(entry.value))}</span>}
       </summary>
       {is_open && <Content {...item} />}
     </details>
