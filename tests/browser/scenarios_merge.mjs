@@ -27,6 +27,17 @@ scenario("merge: texts, JSON in one line, and what is too large", async () => {
   equal(mergeTexts(repeated, `1\n${repeated}`, `${repeated}2\n`), null, "too many equal lines");
 });
 
+scenario("merge: no edit of JSON moves to another key", async () => {
+  const { mergeTexts } = await load("base/merge.ts");
+  const [off, on] = [false, true].map((is_on) => ({ first: 1, is_on, last: 1 }));
+  for (const indent of [0, 2]) {
+    const merge = (...versions) => mergeTexts(...versions.map((version) => JSON.stringify(version, null, indent)));
+    equal(merge({ pay: off, beta: off }, { pay: on, beta: off }, { beta: off, pay: off }), null, "reordered keys");
+    equal(merge({ a: 1, b: 1, c: 1 }, { x: 1, a: 1, b: 1, c: 1 }, { a: 1, b: 1, c: 1, x: 2 }), null, "one key added twice");
+    same(JSON.parse(merge({ a: [off, off] }, { a: [on, off] }, { a: [off, on], b: null }).text), { a: [on, on], b: null }, "one array");
+  }
+});
+
 scenario("merge: a conflict offers both edits, and saving them is compare-and-set", async (browser) => {
   const cluster = await startCluster(1);
   const client = connect(cluster.base);
@@ -42,6 +53,9 @@ scenario("merge: a conflict offers both edits, and saving them is compare-and-se
   await page.keyboard.press("Enter");
   await hasText(page, typed(2, 1, 3));
   equal((await client.get("app.yaml")).value, text(1, 1, 3), "before saving");
+  // Saving the text from before the merge would now remove the other edit without a conflict.
+  await field(page).press("Control+z");
+  equal(await fieldText(page), typed(2, 1, 3), "after Ctrl+Z");
 
   await client.set("app.yaml", text(4, 4, 3), { keepExpiry: true });
   await button(page, "Save").click();
@@ -57,6 +71,20 @@ scenario("merge: a conflict offers both edits, and saving them is compare-and-se
   await page.getByText(/^Saved\./).waitFor();
   const { value, expire } = await client.get("app.yaml");
   same([value, Boolean(expire)], [text(2, 4, 3), true], "with its line ends and its TTL");
+  await close();
+});
+
+scenario("merge: a double click in a conflict opens no other value", async (browser) => {
+  const cluster = await startCluster(1);
+  const client = connect(cluster.base);
+  await client.txn(Array.from({ length: 40 }, (_, i) => ({ put: { name: `v${i}`, value: "old" } })));
+  const { page, close } = await open(browser, cluster, "#/values?name=v0");
+  await replaceText(page, "mine");
+  await client.set("v0", "theirs");
+  await button(page, "Save").click();
+  await button(page, "Use current version").dblclick({ delay: 60 });
+  await button(page, "Bring it back").click();
+  await hasText(page, "mine");
   await close();
 });
 

@@ -33,12 +33,39 @@ function mergePieces(texts: readonly string[], split: (text: string) => string[]
 /** The members of JSON, and the commas and brackets between them. */
 const json_pieces = /(?:"[^"\\]*(?:\\.[^"\\]*)*"|[^",{}[\]]+)+|[^]/g;
 
-/** The texts end their lines with \n. Returns null if they are too large, or if the result would only be both texts. */
-export function mergeTexts(base: string, mine: string, theirs: string): Merged | null {
-  const texts = [base, mine, theirs];
+const isObject = (value: unknown): value is object => typeof value === "object" && value !== null && !Array.isArray(value);
+
+/** `versions`: the parsed base, both edits and their merge. An array that both have changed passes: its items have no keys. */
+function hasBothEdits(versions: readonly unknown[]): boolean {
+  if (versions.slice(1).every(isObject)) {
+    const members = versions.map((version) => new Map(isObject(version) ? Object.entries(version) : []));
+    const keys = new Set(members.flatMap((own) => [...own.keys()]));
+    return [...keys].every((key) => hasBothEdits(members.map((own) => own.get(key))));
+  }
+  const [base, mine, theirs, merged] = versions.map((version) => JSON.stringify(version));
+  if (mine === base) return merged === theirs;
+  return theirs === base || theirs === mine ? merged === mine : versions.every(Array.isArray);
+}
+
+/** A merge of texts knows no keys. If one edit has reordered them, it can apply the other edit to the wrong one. */
+function isWrongJson(texts: readonly string[]): boolean {
+  try {
+    return !hasBothEdits(texts.map((text): unknown => JSON.parse(text)));
+  } catch {
+    return false;
+  }
+}
+
+function mergeAsText(texts: readonly string[]): Merged | null {
   const by_lines = mergePieces(texts, (text) => text.split("\n"), "\n");
   if (!by_lines?.overlaps || texts.some((text) => text.trimEnd().includes("\n"))) return by_lines;
   // Programs write JSON in one line.
   const by_members = texts.every(isJson) ? mergePieces(texts, (text) => text.match(json_pieces) ?? [], "") : null;
   return by_members?.overlaps === 0 && isJson(by_members.text) ? by_members : null;
+}
+
+/** The texts end their lines with \n. Returns null if they are too large, or if the result would be wrong JSON or only both texts. */
+export function mergeTexts(base: string, mine: string, theirs: string): Merged | null {
+  const merged = mergeAsText([base, mine, theirs]);
+  return merged && isWrongJson([base, mine, theirs, merged.text]) ? null : merged;
 }

@@ -142,7 +142,7 @@ export function ContentField({ edit, fixed }: { edit: ValueEdit; fixed: boolean 
         <TextField
           key={draft.format}
           text={draft.text}
-          is_stored={!hasNewText(edit.state.get())}
+          is_stored={!hasNewText(edit.state.get()) || draft === edit.merged}
           language={draft.format === "text" ? languageOf(name, draft.text) : null}
           finding={finding}
           invalid={bytes === null}

@@ -7,7 +7,7 @@ import type { Language } from "./content_kind";
 
 interface Props {
   text: string;
-  /** The cluster has this text. */
+  /** The cluster has this text, or it was merged with the cluster's. */
   is_stored: boolean;
   language: Language | null;
   finding: Finding;

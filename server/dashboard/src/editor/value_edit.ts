@@ -72,6 +72,8 @@ export async function deleteValue(name: string, index: number | undefined, offer
 
 export class ValueEdit {
   readonly state: Store<EditState>;
+  /** The draft that the last merge gave. */
+  merged: Draft | null = null;
   private is_created = false;
   /** The last version that follow() got. */
   private seen: Value | null = null;
@@ -330,6 +332,7 @@ export class ValueEdit {
 
   /** `draft` has both edits. Saving it is compare-and-set against `theirs`. */
   takeMerged(theirs: Value, draft: Draft): void {
+    this.merged = draft;
     this.state.update({ basis: theirs, is_foreign: false, draft, bytes: bytesOfDraft(draft), unconfirmed: null, clash: null, note: null });
   }
 

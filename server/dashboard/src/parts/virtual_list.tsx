@@ -141,6 +141,10 @@ function usePointer({ count, marks, rowKey, onSelect, onOpen }: Props) {
     onDown({ button, target, clientX: x, clientY: y }: PointerEvent, position: number) {
       pressed.current = button !== 0 || isControl(target) ? null : { position, key: rowKey(position), x, y };
     },
+    // A double click can begin in a dialog and end here. Pointer events don't count clicks.
+    onMouseDown({ detail }: MouseEvent) {
+      if (detail > 1) pressed.current = null;
+    },
     onUp({ clientX, clientY, ctrlKey, metaKey, shiftKey }: PointerEvent) {
       if (!pressed.current) return;
       const { position, key, x, y } = pressed.current;
@@ -230,6 +234,7 @@ export function VirtualList(props: Props) {
       aria-activedescendant={is_in_sight ? row_id(selected) : undefined}
       onScroll={({ currentTarget: { scrollTop, clientHeight } }) => updateSight({ top: scrollTop, height: clientHeight })}
       onKeyDown={onKeyDown}
+      onMouseDown={pointer.onMouseDown}
       onPointerUp={pointer.onUp}
       {...hold?.list}
     >
