@@ -38,6 +38,18 @@ scenario("merge: no edit of JSON moves to another key", async () => {
   }
 });
 
+scenario("merge: no edit of YAML moves to another block", async () => {
+  const { mergeTexts } = await load("base/merge.ts");
+  const block = (name, is_on = false) => `${name}:\n  first: 1\n  on: ${is_on}\n  last: 1\n`;
+  const text = (blocks, pool = 1) => `${blocks.join("")}db:\n  host: a\n  pool: ${pool}\n`;
+  const [base, swapped] = [[block("pay"), block("beta")], [block("beta"), block("pay")]];
+  for (const edited of [[block("pay", true), block("beta")], [block("pay"), block("beta", true)]]) {
+    equal(mergeTexts(text(base), text(edited), text(swapped)), null, "they have reordered");
+    equal(mergeTexts(text(base), text(swapped), text(edited)), null, "I have reordered");
+  }
+  equal(mergeTexts(text(base), text(base, 2), text(swapped)).text, text(swapped, 2), "an edit elsewhere");
+});
+
 scenario("merge: a conflict offers both edits, and saving them is compare-and-set", async (browser) => {
   const cluster = await startCluster(1);
   const client = connect(cluster.base);

@@ -56,6 +56,26 @@ function isWrongJson(texts: readonly string[]): boolean {
   }
 }
 
+/** By its text without a final comma, the position of each line that occurs once. */
+function uniqueLines(lines: readonly string[]): Map<string, number> {
+  const positions = new Map<string, number>();
+  for (const [position, line] of lines.entries()) {
+    const text = line.replace(/,$/, "");
+    positions.set(text, positions.has(text) ? -1 : position);
+  }
+  return new Map([...positions].filter(([, position]) => position >= 0));
+}
+
+/** The part of `base` in which `edited` has put lines into another order; empty: there is none. */
+function reorderedPart(base: string, edited: string): string {
+  const lines = base.split("\n");
+  const before = uniqueLines(lines);
+  const order = [...uniqueLines(edited.split("\n")).keys()].flatMap((text) => before.get(text) ?? []);
+  const sorted = [...order].sort((one, other) => one - other);
+  const moved = sorted.flatMap((position, i) => (position === order[i] ? [] : [i]));
+  return moved.length === 0 ? "" : lines.slice(sorted[moved[0] ?? 0], sorted[(moved.at(-1) ?? 0) + 1]).join("\n");
+}
+
 function mergeAsText(texts: readonly string[]): Merged | null {
   const by_lines = mergePieces(texts, (text) => text.split("\n"), "\n");
   if (!by_lines?.overlaps || texts.some((text) => text.trimEnd().includes("\n"))) return by_lines;
@@ -64,8 +84,10 @@ function mergeAsText(texts: readonly string[]): Merged | null {
   return by_members?.overlaps === 0 && isJson(by_members.text) ? by_members : null;
 }
 
-/** The texts end their lines with \n. Returns null if they are too large, or if the result would be wrong JSON or only both texts. */
+/** The texts end their lines with \n. Returns null if they are too large, or if the result could be wrong or is only both texts. */
 export function mergeTexts(base: string, mine: string, theirs: string): Merged | null {
+  // Among blocks that look alike, an edit would stay at its place while its block moves.
+  if (!mine.includes(reorderedPart(base, theirs)) || !theirs.includes(reorderedPart(base, mine))) return null;
   const merged = mergeAsText([base, mine, theirs]);
   return merged && isWrongJson([base, mine, theirs, merged.text]) ? null : merged;
 }

@@ -3,9 +3,9 @@ import type { Client } from "cairn-client/client";
 import { hasStatus } from "cairn-client/error";
 import { withQuery } from "cairn-client/requests";
 import { deletePrefix } from "../connection/connection";
+import { operations_max } from "./transactions";
 
 export const deleted_together_max = 10_000;
-const page_names = 128;
 
 /** In whole characters. */
 function commonStart(one: string, other: string): string[] {
@@ -35,8 +35,8 @@ export class Deletion {
   async run(expected: number): Promise<void> {
     if (await this.deletePrefix(this.folder)) return;
     let after: string | undefined;
-    for (let pages = 2 * Math.ceil(expected / page_names) + 100; pages > 0; pages -= 1) {
-      const path = withQuery("/v1/values", { prefix: this.folder, keys_only: "true", limit: page_names, after });
+    for (let pages = 2 * Math.ceil(expected / operations_max) + 100; pages > 0; pages -= 1) {
+      const path = withQuery("/v1/values", { prefix: this.folder, keys_only: "true", limit: operations_max, after });
       const page = (await this.client.request({ method: "GET", path })) as { values: { name: string }[]; next?: string };
       await this.deletePage(page.values.map(({ name }) => name));
       after = page.next;
