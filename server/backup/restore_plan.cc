@@ -57,6 +57,19 @@ class StorePlanner {
         }
     }
 
+    // Only a file without changes may show that the store was still the same at the moment.
+    void request_idle_proof(std::uint64_t number, const MomentFiles& files) {
+        const BackupFile& last = files.changes.empty() ? files.base : files.changes.back();
+        if (!files.moment.utc_ns || last.time_ns >= *files.moment.utc_ns) {
+            return;
+        }
+        for (const BackupFile& file : listing_.find(name_, number)->changes()) {
+            if (file.last == last.last && file.time_ns >= *files.moment.utc_ns) {
+                return request(number, {file});
+            }
+        }
+    }
+
     Expected<MomentFiles> plan_generation(std::uint64_t number, const std::optional<Moment>& to) {
         const BackupDirectory& directory = *listing_.find(name_, number);
         // Any file can show that a clock was wrong, but a remote may have years of them.
@@ -67,6 +80,7 @@ class StorePlanner {
         if (files) {
             request(number, {files->base});
             request(number, files->changes);
+            request_idle_proof(number, *files);
         } else if (to && to->utc_ns && listing_.has_unread_checkpoints() &&
                    !directory.bases().empty() && directory.bases().front().time_ns <= *to->utc_ns) {
             whole_.needs_older_checkpoints = true;  // the store may have been idle at that time

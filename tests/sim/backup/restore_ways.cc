@@ -47,13 +47,15 @@ void check_state(const ModelCluster& cluster, const server::LoadedSnapshot& back
             store.name, " has wrong values");
 }
 
-// Compares the commands with each other. Returns their results, without paths.
+// Compares the commands with each other. Returns their results without paths, and adds the whole
+// messages to `messages`.
 std::string run_commands(const OpenListing& open, const ModelCluster& cluster,
-                         const std::optional<server::Moment>& to) {
+                         const std::optional<server::Moment>& to, std::string& messages) {
     server::BackupReader reader(open({}));
     const auto restored = reader.read_cluster(to);
     const std::map<std::string, server::StorePlan> plans = reader.plans();
     const server::BackupReport quick = server::verify_one_moment(open({}), to);
+    messages += quick.text + "\n" + restored.error().text + "\n";
     require(quick.result.has_value() == restored.has_value(), "verify --quick says ", quick.text);
     const server::BackupReport full = server::verify_all_files(open({}));
     require(to || restored || !full.result, "verify misses this: ", restored.error().text);
@@ -114,17 +116,18 @@ void compare_ways_to_restore(const SimBucket::Content& content, const ModelClust
         to = server::Moment{.utc_ns = clock.now_ns - random.between(0, 2 * day_ns)};
     }
     std::optional<server::BackupListing> listing;
+    std::string messages = to ? fmt::format("at {}\n", *to->utc_ns) : "";
     const std::string of_directory = run_commands(
         [&](const std::set<std::string>& skipped) -> server::BackupListing& {
             listing.emplace(files).open("/copy", skipped).value();
             return *listing;
         },
-        cluster, to);
+        cluster, to, messages);
     RemoteView view(damaged, clock);
     const std::string of_remote =
-        run_commands(std::bind_front(&RemoteView::open, &view), cluster, to);
+        run_commands(std::bind_front(&RemoteView::open, &view), cluster, to, messages);
     require(!view.has_failed() && of_directory == of_remote, "the directory gives\n", of_directory,
-            "but the remote\n", of_remote);
+            "but the remote\n", of_remote, messages);
 }
 
 }  // namespace cairn::sim
