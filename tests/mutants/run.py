@@ -50,6 +50,7 @@ PROGRAMS = {  # check: the program
     "node_tests": "tests/node_tests",
     "checker_tests": "tests/checker/checker_tests",
     "sim_tests": "tests/sim/sim_tests",
+    "backup_sim_tests": "tests/sim/backup_sim_tests",
     "sim": "tests/sim/cairn_sim",
     "cluster": "server/cairn",
 }

@@ -198,13 +198,12 @@ def test_folders_are_read_at_one_moment_and_again_after_a_failure(cluster, name)
     def write(text):
         transact(ports, name, **{"own/host": text, "all/port": text})
 
-    with StandIn(respond) as proxy, started([proxy.port], "run", f"{name}/own", "--defaults", f"{name}/all", "--restart",
-                                            "--timeout", "300s", "--", "sh", "-c", SERVICE) as process:
-        assert process.stdout.readline() == "a:a\n"
-        steps.append(lambda: write("c"))  # between the reads of the two folders
-        write("b")
-        while (line := process.stdout.readline()) != "c:c\n":
-            assert line == "b:b\n"
+    run = ("run", f"{name}/own", "--defaults", f"{name}/all", "--timeout", "300s")
+    steps.append(lambda: write("b"))  # between the reads of the two folders
+    with StandIn(respond) as proxy:
+        assert done(cairn([proxy.port], *run, "--", "printenv", "HOST", "PORT")) == b"a\na\n" and not steps
+    with StandIn(respond) as proxy, started([proxy.port], *run, "--restart", "--", "sh", "-c", SERVICE) as process:
+        assert process.stdout.readline() == "b:b\n"
         steps.extend([lambda: True] * 3)  # more often than the feeds report the change
         write("d")
         assert process.stdout.readline() == "d:d\n"

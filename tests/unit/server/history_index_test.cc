@@ -10,6 +10,7 @@
 
 #include "cairn/server/v1/command.pb.h"
 #include "fsm/command.h"
+#include "fsm/work_limit.h"
 #include "server/history/archive_reads.h"
 #include "tests/support/memory_file_system.h"
 
@@ -193,6 +194,21 @@ TEST_CASE("history index: searches find what a plain scan finds") {
                 REQUIRE(past.options.cache->memory_bytes() <= past.options.cache_bytes_max);
             }
         }
+    }
+}
+
+TEST_CASE("history index: a search that stops at its limit of work goes on at the same place") {
+    IndexedPast past(1, SIZE_MAX);
+    past.write(3'000, true);
+    struct SmallLimits {
+        SmallLimits() { fsm::WorkLimit::shrink_all(1); }
+        ~SmallLimits() { fsm::WorkLimit::shrink_all(0); }
+    } const small_limits;
+    past.write(500, false);
+    for (int search = 0; search < 30; ++search) {
+        past.check_replay();
+        const fsm::NameBounds names = past.any_names();
+        past.check_values(names, past.any_event().at_index);
     }
 }
 
