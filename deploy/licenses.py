@@ -38,6 +38,11 @@ def node_modules(program: str) -> str:
     return os.path.join(os.path.dirname(os.path.realpath(program)), "dashboard", "work", "node_modules")
 
 
+def license_in(package: str) -> str:
+    markdown = os.path.join(package, "LICENSE.md")
+    return markdown if os.path.exists(markdown) else os.path.join(package, "LICENSE")
+
+
 def dashboard_licenses(program: str) -> dict[str, str]:
     """The license file of each package that the dashboard needs at run time, directly or not."""
     work = os.path.dirname(node_modules(program))
@@ -46,7 +51,7 @@ def dashboard_licenses(program: str) -> dict[str, str]:
             packages = json.load(file)["packages"]
     except FileNotFoundError as error:
         raise SystemExit(f"can't pack {program} without the dashboard's licenses: {error.filename} is missing") from error
-    return {path.removeprefix("node_modules/"): os.path.join(work, path, "LICENSE")
+    return {path.removeprefix("node_modules/"): license_in(os.path.join(work, path))
             for path, package in packages.items() if path and not package.get("dev")}
 
 

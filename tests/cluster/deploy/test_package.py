@@ -164,7 +164,8 @@ def test_package(directory):
     assert "libcrypt1" in depends.strip().split(", "), "passwords need it, but it isn't among the linked libraries"
     pages = glob.glob(os.path.join(directory, "old/usr/share/man/man1/*"))
     manual = subprocess.run(["zcat", *pages], capture_output=True, text=True, check=True).stdout
-    for wanted in (r"cairn\-serve \- Run a node", r"\fB\-\-max\-connections\-per\-address N\fR", r"\fB\-\-learner\fR"):
+    for wanted in (r"cairn\-serve \- Run a node", r"\fB\-\-max\-connections\-per\-address N\fR", r"\fB\-\-learner\fR",
+                   "CAIRN_ENDPOINT"):
         assert wanted in manual, wanted
     os.mkdir(os.path.join(directory, "system"))
     with System(os.path.join(directory, "system")) as system:
