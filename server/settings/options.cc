@@ -133,7 +133,7 @@ struct OptionTable {
     void begin_group(const char* name) { app.option_defaults()->group(name); }
 
     CLI::App& app;
-    nlohmann::ordered_json client_settings = {};
+    nlohmann::ordered_json client_settings = nlohmann::ordered_json::object();
 };
 
 template <class Value, class Parse>

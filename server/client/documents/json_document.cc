@@ -122,8 +122,10 @@ void blank_final_commas(std::string& json) {
             follows_item =
                 letter == ',' && std::string_view("{[,").find(json[last]) == std::string_view::npos;
             last = at;
-            while (letter == '"' && ++at < json.size() && json[at] != '"') {
-                at += json[at] == '\\' ? 1 : 0;
+            if (letter == '"') {
+                for (++at; at < json.size() && json[at] != '"';) {
+                    at += json[at] == '\\' ? 2 : 1;
+                }
             }
         }
     }

@@ -82,7 +82,7 @@ TEST_CASE("backup: a running follower deletes no substitute for a file that was 
             });
             // The changes after an older full backup stand in for a damaged one.
             if (paths.size() > 1 && random.chance(1500)) {
-                const std::string path = paths.back();
+                const std::string& path = paths.back();
                 run.disk.files().damage(path, run.disk.files().content(path).size() / 2);
                 ++damaged_count;
             }

@@ -18,6 +18,7 @@ using OpenListing = std::function<server::BackupListing&(const std::set<std::str
 // Most faults hit the newest files, which a restore is most likely to need.
 void damage_objects(SimBucket::Content& content, Random& random) {
     std::vector<std::string> names;
+    names.reserve(content.objects.size());
     for (const auto& [name, object] : content.objects) {
         names.push_back(name);
     }
