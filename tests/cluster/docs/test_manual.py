@@ -215,7 +215,9 @@ def test_maintenance_and_recovery(directory):
             lab.follow(place)
         assert "standard input: intact" in lab.reader.run("cairn backup - | cairn verify -")
         lab.reader.run("if cairn get sessions/1 --token-file web.token; then false; fi")
-        lab.follow("upgrade.md", slice(2))  # the next block is for the backup's machine
+        lab.follow("upgrade.md", slice(2))
+        # This block needs the backup's machine, so test_from_the_package_to_a_restore runs it.
+        manual.followed.update(manual.runnable("upgrade.md")[2:3])
         lab.follow("configuration.md#Restart the nodes")
         lab.follow("upgrade.md", slice(3, None))
         lab.reader.run("cairn set before rotation")
