@@ -28,7 +28,8 @@ class HistoryCheck {
     const Reference& reference_;
     const Swarm& swarm_;
     raft::Index excused_ = 0;
-    raft::Index refused_ = 0;                                // the latest moment that was too old
+    std::uint64_t last_bytes_ = 0;  // of the history on disk, also from before a restart
+    raft::Index refused_ = 0;       // the latest moment that was too old
     std::map<const server::Request*, raft::Index> moments_;  // for each unanswered request
 };
 
