@@ -1,5 +1,5 @@
-// What is known about a backup directory (backup_layout.h), which has one store or all of them: the
-// names of its files, and what reading some of them has shown.
+// A listing has the file names of a backup directory (backup_layout.h), and what reading some of
+// those files has shown. The directory has one store or all of them.
 //
 // For one thread. The const functions read no files; the others block.
 #pragma once
