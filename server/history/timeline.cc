@@ -31,14 +31,16 @@ struct ClockPeriod {
     WideNs error_ns = 0;  // how far its stamps are ahead of the true time
     WideNs guess_ns = 0;  // the part of that error that the steps don't prove
     server::v1::ClockStep::Cause cause = {};
+    bool is_surely_wrong = false;  // its clock has jumped and returned, or has booted behind
 
     bool shows(WideNs stamp_ns) const { return begin_ns <= stamp_ns && stamp_ns <= end_ns; }
     // Whether no time has passed since the previous period.
     bool is_continuous() const { return cause == server::v1::ClockStep::CHANGE; }
     // The sum of the steps since `earlier` that remains after the corrections.
     WideNs gap_ns(const ClockPeriod& earlier) const {
-        return shift_ns - error_ns - (earlier.shift_ns - earlier.error_ns);
+        return true_shift_ns() - earlier.true_shift_ns();
     }
+    WideNs true_shift_ns() const { return shift_ns - error_ns; }
     bool overlaps(const ClockPeriod& earlier) const { return gap_ns(earlier) < -server::ns_per_s; }
 };
 
@@ -68,6 +70,7 @@ std::size_t correct_return(std::span<ClockPeriod> periods, bool crosses_outages)
             for (ClockPeriod& wrong : periods.subspan(1, next - 1)) {
                 wrong.guess_ns = crosses_outages ? wrong.gap_ns(periods[0]) : 0;
                 wrong.error_ns += wrong.gap_ns(periods[0]);
+                wrong.is_surely_wrong = wrong.is_surely_wrong || !crosses_outages;
             }
             return next;
         }
@@ -90,14 +93,14 @@ void correct_boot_clock(std::span<ClockPeriod> periods, Trust trust) {
         const WideNs behind_ns = -periods[1].gap_ns(periods[0]);
         const bool was_behind = behind_ns > 60 * server::ns_per_s;  // less may be drift
         const bool is_early = lasted_ns < std::max<WideNs>(hour_ns, behind_ns);
-        if (!periods[next].is_continuous() &&
-            !(was_behind && (is_early || trust == Trust::most_behind))) {
+        if (!periods[next].is_continuous() && !(was_behind && is_early)) {
             return;
         }
-        const bool is_trusted = trust == Trust::most_behind ? periods[next].gap_ns(periods[1]) < 0
-                                                            : trust != Trust::first && is_early;
+        const bool is_trusted = trust != Trust::first && is_early;
         if ((was_behind || is_trusted) && !periods[next].overlaps(periods[0])) {
             for (ClockPeriod& wrong : periods.subspan(1, next - 1)) {
+                wrong.is_surely_wrong =
+                    wrong.is_surely_wrong || (was_behind && wrong.overlaps(periods[0]));
                 wrong.error_ns -= periods[next].gap_ns(wrong);
             }
         }
@@ -114,19 +117,52 @@ void correct_jump_before_boot(std::span<ClockPeriod, 3> periods) {
 }
 
 // Moves the periods so that no time passes at a continuous step. The previous outage takes the
-// difference, unless it is too short or `keeps_outages` is set. Then all earlier periods move too.
-void close_gaps(std::span<ClockPeriod> periods, bool keeps_outages) {
+// difference, unless it is too short. Then all earlier periods move too.
+void close_gaps(std::span<ClockPeriod> periods) {
     WideNs moved_ns = 0;
     WideNs all_moved_ns = 0;
     for (std::size_t next = periods.size() - 1; next > 0; --next) {
         const WideNs gap_ns = periods[next].gap_ns(periods[next - 1]);
-        if (!periods[next].is_continuous() &&
-            (keeps_outages || gap_ns - all_moved_ns < -server::ns_per_s)) {
+        if (!periods[next].is_continuous() && gap_ns - all_moved_ns < -server::ns_per_s) {
             all_moved_ns = moved_ns;
         }
         moved_ns = periods[next].is_continuous() ? gap_ns : all_moved_ns;
         periods[next - 1].error_ns -= moved_ns;
         periods[next - 1].guess_ns -= moved_ns;
+    }
+}
+
+// Corrects the periods between two outages to the clock that is most ahead, or most behind. For a
+// time of day, only a period's own clock and later ones count, because a change is mostly a repair.
+void trust_extreme_clock(std::span<ClockPeriod> periods, bool is_ahead, bool is_relative) {
+    WideNs right_ns = periods.back().true_shift_ns();
+    for (auto each = periods.rbegin(); each != periods.rend(); ++each) {
+        const auto [behind_ns, ahead_ns] = std::minmax(
+            {right_ns, each->true_shift_ns(), each->is_surely_wrong ? right_ns : each->shift_ns});
+        right_ns = is_ahead ? ahead_ns : behind_ns;
+        each->error_ns = each->shift_ns - right_ns;
+    }
+    if (is_relative) {
+        for (ClockPeriod& each : periods) {
+            each.error_ns = each.shift_ns - right_ns;
+        }
+    }
+}
+
+// A time means a later entry if the clocks of the past were further behind. A duration also does
+// if the present clock is further ahead.
+void trust_extreme_clocks(std::span<ClockPeriod> periods, bool is_latest, bool is_relative) {
+    for (std::size_t begin = 0, end = 1; end <= periods.size(); ++end) {
+        const bool is_present = end == periods.size();
+        if (is_present || !periods[end].is_continuous()) {
+            const bool is_ahead = is_present && is_relative ? is_latest : !is_latest;
+            trust_extreme_clock(periods.subspan(begin, end - begin), is_ahead, is_relative);
+            begin = end;
+        }
+    }
+    const WideNs present_error_ns = is_relative ? periods.back().error_ns : 0;
+    for (ClockPeriod& each : periods) {
+        each.error_ns -= present_error_ns;
     }
 }
 
@@ -207,8 +243,10 @@ std::optional<StampedTime> Timeline::find(std::int64_t utc_ns, const fsm::TimedC
     if (all.front().first == 0 && oldest.place.index <= all.front().last) {
         all.front().begin_ns = oldest.time_ns;
     }
-    if (is_relative ? trust != Trust::all : trust == Trust::last) {
-        close_gaps(all, trust == Trust::first || trust == Trust::most_behind);
+    if (trust == Trust::earliest || trust == Trust::latest) {
+        trust_extreme_clocks(all, trust == Trust::latest, is_relative);
+    } else if (is_relative && trust != Trust::all) {
+        close_gaps(all);
     }
     if (is_relative) {
         remove_overlaps(all);

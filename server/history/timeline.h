@@ -45,8 +45,14 @@ class Timeline {
     static constexpr std::size_t steps_max = 1024;  // beyond it, the oldest are dropped
 
     // Which clock is right, if several have been in use between two outages. A time is in doubt
-    // if the choice matters. All are right if a virtual machine was paused without knowing it.
-    enum class Trust : std::uint8_t { likely, first, last, most_behind, all };
+    // if the choice matters.
+    enum class Trust : std::uint8_t {
+        likely,
+        first,     // a boot clock is right unless it is behind
+        earliest,  // the choice with which a time means the oldest entry
+        latest,    // the choice with which it means the newest entry
+        all,       // a virtual machine was paused without knowing it
+    };
 
     // Steps may come in any order, and more than once.
     void add(const server::v1::ClockStep& step);

@@ -84,12 +84,12 @@ Procedure<FoundMoment> find_time(HistoryReader& reader, history::StampedTime tim
     co_return found;
 }
 
-// Searches again with each clock that may be the right one. `time` has led to `found`.
+// Searches again with the extreme choices of the right clock. `time` has led to `found`.
 Procedure<FoundMoment> check_doubt(HistoryReader& reader, Moment moment, history::StampedTime time,
                                    FoundMoment found, fsm::Index present_index) {
     constexpr std::int64_t tolerance_ns = 10 * ns_per_s;  // for clocks that only drift
     found.is_in_doubt = time.is_in_doubt;
-    for (const Trust trust : {Trust::first, Trust::last, Trust::most_behind, Trust::all}) {
+    for (const Trust trust : {Trust::earliest, Trust::latest, Trust::all}) {
         const auto other = locate_time(reader.reads(), moment, trust);
         found.is_in_doubt = found.is_in_doubt || !other;
         if (other && found.failure == Failure::none &&

@@ -1,3 +1,7 @@
+#include <array>
+#include <utility>
+#include <vector>
+
 #include <doctest/doctest.h>
 
 #include "server/history/timeline.h"
@@ -30,14 +34,17 @@ class Clocks {
         return timeline_.find(now_ns_ - minutes * minute_ns, {}, true, trust)
             .value_or(StampedTime());
     }
-    StampedTime at(std::int64_t minute) const {
-        return timeline_.find(created_ns + minute * minute_ns, {}).value_or(StampedTime());
+    StampedTime at(std::int64_t minute, Timeline::Trust trust = {}) const {
+        return timeline_.find(created_ns + minute * minute_ns, {}, false, trust)
+            .value_or(StampedTime());
     }
+    std::int64_t stamp_of_step_ns(std::uint64_t step) const { return stamps_ns_.at(step - 1); }
 
  private:
     void add(std::int64_t before_ns, Step::Cause cause) {
         Step step;
-        step.set_index(++steps_);
+        stamps_ns_.push_back(now_ns_);
+        step.set_index(stamps_ns_.size());
         step.set_before_ns(before_ns);
         step.set_after_ns(now_ns_);
         step.set_cause(cause);
@@ -46,7 +53,7 @@ class Clocks {
 
     Timeline timeline_;
     std::int64_t now_ns_ = created_ns;
-    std::uint64_t steps_ = 0;
+    std::vector<std::int64_t> stamps_ns_;  // after each step
 };
 
 bool is_at(const StampedTime& time, std::uint64_t step, std::int64_t minute) {
@@ -84,7 +91,8 @@ TEST_CASE("timeline: a jump of a running clock adds nothing to a duration") {
         CHECK(is_at(clocks.ago(30), 2, 240));
         CHECK(!clocks.ago(30).is_in_doubt);
         CHECK(is_at(clocks.at(240), 2, 240));
-        CHECK(is_at(clocks.ago(200, Timeline::Trust::first), 1, 70));
+        const auto before_jump = jump < 0 ? Timeline::Trust::latest : Timeline::Trust::earliest;
+        CHECK(is_at(clocks.ago(200, before_jump), 1, 70));
         // A jump forward may also be the late correction of a boot clock.
         CHECK(is_at(clocks.ago(jump < 0 ? 200 : 5200), 1, 70));
     }
@@ -103,6 +111,65 @@ TEST_CASE("timeline: an outage after a clock was set back has a doubtful length"
     Clocks clocks;
     clocks.run(600).step(Step::CHANGE, -300).run(10).step(Step::OUTAGE, 360).run(10);
     CHECK(clocks.ago(270).is_in_doubt);
+}
+
+// The cluster runs for 100 minutes after each step. It is rebooted twice with a wrong clock, which
+// is then set right, and at last its clock jumps.
+void check_bounds(std::int64_t down, const std::array<std::int64_t, 2>& boot_errors,
+                  std::int64_t jump) {
+    Clocks clocks;
+    std::vector<std::int64_t> true_begins{0};  // of each step
+    for (const std::int64_t error : boot_errors) {
+        clocks.run(100).step(Step::OUTAGE, down + error).run(100).step(Step::CHANGE, -error);
+        true_begins.push_back(true_begins.back() + 100 + down);
+        true_begins.push_back(true_begins.back() + 100);
+    }
+    clocks.run(100).step(Step::CHANGE, jump).run(100);
+    true_begins.push_back(true_begins.back() + 100);
+    const std::int64_t now = true_begins.back() + 100;
+    for (std::uint64_t step = 1; step <= true_begins.size(); ++step) {
+        const std::int64_t minute = true_begins[step - 1] + 50;
+        const std::pair truth(step, clocks.stamp_of_step_ns(step) + 50 * minute_ns);
+        const auto place = [](const StampedTime& time) {
+            return std::pair(time.first, time.stamp_ns);
+        };
+        INFO("down ", down, ", errors ", boot_errors[0], " and ", boot_errors[1], ", jump ", jump,
+             ", step ", step);
+        CHECK(place(clocks.ago(now - minute, Timeline::Trust::earliest)) <= truth);
+        CHECK(place(clocks.ago(now - minute, Timeline::Trust::latest)) >= truth);
+        // A later time of day is in the future, or the present clock has shown it as well.
+        if (step < true_begins.size() && minute < true_begins.back() + jump) {
+            CHECK(place(clocks.at(minute, Timeline::Trust::earliest)) <= truth);
+            CHECK(place(clocks.at(minute, Timeline::Trust::latest)) >= truth);
+        }
+    }
+}
+
+TEST_CASE("timeline: the true moment is between the earliest and the latest one") {
+    for (const std::int64_t down : {1, 60, 4320}) {
+        const std::array<std::int64_t, 5> errors{0, -300, -down, -down / 2, 300};
+        for (const std::int64_t first : errors) {
+            for (const std::int64_t second : errors) {
+                for (const std::int64_t jump : {-6000, -1200, -120, 120, 1200, 6000}) {
+                    check_bounds(down, {first, second}, jump);
+                }
+            }
+        }
+    }
+}
+
+TEST_CASE("timeline: a clock that was surely wrong leaves no doubt") {
+    Clocks booted_behind;
+    booted_behind.run(600).step(Step::OUTAGE, -240).run(2).step(Step::CHANGE, 300).run(100);
+    Clocks returned;
+    returned.run(300).step(Step::CHANGE, 900).run(2).step(Step::CHANGE, -900).run(298);
+    returned.step(Step::OUTAGE, 60).run(102);
+    for (const auto trust : {Timeline::Trust::earliest, Timeline::Trust::latest}) {
+        for (const Clocks* clocks : {&booted_behind, &returned}) {
+            CHECK(is_at(clocks->ago(562, trust), 1, 200));
+            CHECK(is_at(clocks->at(200, trust), 1, 200));
+        }
+    }
 }
 
 }  // namespace
