@@ -317,7 +317,7 @@ net::awaitable<PeerLink::DialOutcome> PeerLink::shake_hands() {
                       .expected_disk_id = transport_.expected_disk_id(peer_.id),
                       .etcd_url = options_.etcd_url,
                       .rejoins = options_.rejoins,
-                      .disk = transport_.receiver_.disk_record()});
+                      .disk = transport_.receiver_->disk_record()});
     error_code error;  // if the write fails, the read below reports the error
     co_await write_peer(socket_, tls_.get(), bytes, error);
     reply_ = HandshakeBuffer(HandshakeKind::hello_reply);

@@ -20,19 +20,15 @@ constexpr int guests_max = 16;
 
 }  // namespace
 
-TcpTransport::TcpTransport(boost::asio::io_context& context, TcpTransportOptions options,
-                           TransportReceiver& receiver)
-    : context_(context), options_(std::move(options)), receiver_(receiver) {}
+TcpTransport::TcpTransport(boost::asio::io_context& context, TcpTransportOptions options)
+    : context_(context), options_(std::move(options)) {}
 
 TcpTransport::~TcpTransport() {
     stop();
 }
 
-void TcpTransport::set_http_address(const std::string& address) {
-    options_.http_address = address;
-}
-
-std::string TcpTransport::start() {
+std::string TcpTransport::start(TransportReceiver& receiver) {
+    receiver_ = &receiver;
     if (!is_handshake_address(options_.http_address) || !is_handshake_address(options_.etcd_url) ||
         !is_handshake_address(options_.raft_address)) {
         return "invalid advertised address: use at most 512 printable ASCII characters without "
@@ -44,7 +40,7 @@ std::string TcpTransport::start() {
             return error;
         }
     }
-    acceptor_ = std::make_shared<PeerAcceptor>(context_, options_, *this, receiver_);
+    acceptor_ = std::make_shared<PeerAcceptor>(context_, options_, *this, receiver);
     acceptor_->set_cluster_version(cluster_version_);
     std::string error = acceptor_->listen();
     if (!error.empty()) {
@@ -210,17 +206,21 @@ void TcpTransport::on_link_up(NodeId node, const std::string& http_address,
         peer->http_address = http_address;
         peer->etcd_url = etcd_url;
     }
-    receiver_.on_peer_connected(node);
+    receiver_->on_peer_connected(node);
 }
 
 void TcpTransport::on_link_down(NodeId node) {
-    receiver_.on_peer_disconnected(node);
+    receiver_->on_peer_disconnected(node);
 }
 
 void TcpTransport::on_link_refused_as_removed(NodeId node, bool is_replaced) {
     const Peer* peer = find(node);
     if (peer != nullptr && !peer->is_guest) {  // only members know who was removed
-        is_replaced ? receiver_.on_replaced(node) : receiver_.on_removed(node);
+        if (is_replaced) {
+            receiver_->on_replaced(node);
+        } else {
+            receiver_->on_removed(node);
+        }
     }
 }
 
@@ -246,7 +246,7 @@ void TcpTransport::on_peer_heard(const Hello& hello, const boost::asio::ip::addr
         peer->link->set_source(source);
         peer->link->retry_now();
     }
-    receiver_.on_peer_connected(hello.from);
+    receiver_->on_peer_connected(hello.from);
 }
 
 void TcpTransport::on_peer_with_other_data(NodeId node) {
@@ -262,7 +262,7 @@ void TcpTransport::on_peer_lost(NodeId node) {
     } else if (peer != nullptr) {
         peer->link->set_source({});
     }
-    receiver_.on_peer_disconnected(node);
+    receiver_->on_peer_disconnected(node);
 }
 
 void TcpTransport::on_bytes_received(NodeId node, std::size_t bytes) {

@@ -90,15 +90,14 @@ struct TcpTransportOptions {
 
 class TcpTransport final : public Transport {
  public:
-    TcpTransport(boost::asio::io_context& context, TcpTransportOptions options,
-                 TransportReceiver& receiver);
+    TcpTransport(boost::asio::io_context& context, TcpTransportOptions options);
     ~TcpTransport() override;
 
     // These replace the ones in the options; before start().
-    void set_http_address(const std::string& address);
+    void set_http_address(const std::string& address) { options_.http_address = address; }
     void set_etcd_url(const std::string& url) { options_.etcd_url = url; }
     // Listens and connects; at most once. Returns an empty string, or why it can't.
-    std::string start();
+    std::string start(TransportReceiver& receiver);
     // Closes every socket; the receiver isn't called afterwards. The io_context must still run, or
     // be drained, after this.
     void stop();
@@ -145,7 +144,7 @@ class TcpTransport final : public Transport {
     void on_peer_heard(const Hello& hello, const boost::asio::ip::address& source);
     void on_peer_with_other_data(NodeId node);
     void on_peer_lost(NodeId node);
-    void on_room() { receiver_.on_delivered(); }
+    void on_room() { receiver_->on_delivered(); }
     void on_bytes_received(NodeId node, std::size_t bytes);
     Peer* find(NodeId node);
     void add(const PeerAddress& address, bool is_guest);
@@ -153,7 +152,7 @@ class TcpTransport final : public Transport {
 
     boost::asio::io_context& context_;
     TcpTransportOptions options_;
-    TransportReceiver& receiver_;
+    TransportReceiver* receiver_ = nullptr;  // from start() on
     std::shared_ptr<PeerAcceptor> acceptor_;
     std::vector<Peer> peers_;
     ClusterVersion cluster_version_ = 1;

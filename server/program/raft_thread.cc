@@ -35,33 +35,6 @@ void log_peers_write(AccessLog& log, raft::NodeId node, const WriteQueue::Answer
 
 }  // namespace
 
-// The replica needs the transport, and the transport needs a receiver before there is a replica.
-class RaftThread::Relay final : public raft::TransportReceiver {
- public:
-    NodeHost* node = nullptr;
-
-    void on_message(raft::Message message) override { node->on_message(std::move(message)); }
-    void on_application(raft::NodeId from, std::string_view bytes) override {
-        node->on_application(from, bytes);
-    }
-    void on_receiving(raft::NodeId peer, bool entries) override {
-        node->on_receiving(peer, entries);
-    }
-    void on_peer_connected(raft::NodeId peer) override { node->on_peer_connected(peer); }
-    void on_peer_disconnected(raft::NodeId peer) override { node->on_peer_disconnected(peer); }
-    void on_removed(raft::NodeId by) override { node->on_removed(by); }
-    void on_replaced(raft::NodeId by) override { node->on_replaced(by); }
-    raft::DiskRecord disk_record() const override { return node->disk_record(); }
-    bool continues(const raft::LogPosition& committed) const override {
-        return node->continues(committed);
-    }
-    void on_disk_replaced(raft::NodeId peer, std::uint64_t disk_id) override {
-        node->on_disk_replaced(peer, disk_id);
-    }
-    void on_claimed(raft::NodeId by) override { node->on_claimed(by); }
-    void on_delivered() override { node->on_delivered(); }
-};
-
 // `submit` passes a job to the other thread, and returns whether that has taken it.
 JobRunner RaftThread::runner_of(std::function<bool(JobRunner::Job)> submit) {
     return {[this, submit = std::move(submit)](JobRunner::Job work, JobRunner::Job done) {
@@ -74,9 +47,9 @@ JobRunner RaftThread::runner_of(std::function<bool(JobRunner::Job)> submit) {
 
 RaftThread::RaftThread(const RaftThreadOptions& options, StoredData data,
                        raft::DataDirectory& directory, NodeView& view)
-    : options_(options), directory_(directory), relay_(std::make_unique<Relay>()) {
+    : options_(options), directory_(directory) {
     options_.transport.is_empty = [this] { return node_->metadata().core().is_blank(); };
-    transport_ = std::make_unique<raft::TcpTransport>(context_, options_.transport, *relay_);
+    transport_ = std::make_unique<raft::TcpTransport>(context_, options_.transport);
     disk_ = std::make_unique<raft::DiskThread>(
         std::move(data.wal), [this](const std::vector<raft::Persisted>& persisted) {
             boost::asio::post(context_, [this, persisted] {
@@ -121,7 +94,6 @@ RaftThread::RaftThread(const RaftThreadOptions& options, StoredData data,
         std::make_unique<NodeHost>(options_.core, std::move(data), options_.replica,
                                    NodeSurroundings{*disk_, *transport_, runner_, view,
                                                     system_clock(), [this] { request_turn(); }});
-    relay_->node = node_.get();
 }
 
 RaftThread::~RaftThread() {
@@ -161,7 +133,7 @@ std::string RaftThread::start(const std::string& http_address, const std::string
     transport_->set_etcd_url(etcd_url);
     node_->set_http_address(http_address);
     node_->set_etcd_url(etcd_url);
-    std::string error = transport_->start();
+    std::string error = transport_->start(*node_);
     if (error.empty()) {
         schedule_tick();
         request_turn();

@@ -57,8 +57,6 @@ class RaftThread {
     MetricsThread& metrics() { return metrics_; }
 
  private:
-    class Relay;
-
     static constexpr std::size_t snapshot_jobs_max = 1024;
 
     void start_history(DiskHistoryOptions& history);
@@ -78,7 +76,6 @@ class RaftThread {
     boost::asio::steady_timer tick_timer_{context_};
     boost::asio::steady_timer turn_timer_{context_};
     bool is_turn_timed_ = false;
-    std::unique_ptr<Relay> relay_;
     std::unique_ptr<raft::TcpTransport> transport_;
     std::unique_ptr<raft::DiskThread> disk_;
     raft::SnapshotThread snapshot_thread_{snapshot_jobs_max};

@@ -162,8 +162,8 @@ inline TcpTransportOptions make_options(NodeId node, std::uint16_t port,
 
 struct TestNode {
     TestNode(net::io_context& context, const TcpTransportOptions& options)
-        : transport(std::make_unique<TcpTransport>(context, options, recorder)) {
-        error = transport->start();
+        : transport(std::make_unique<TcpTransport>(context, options)) {
+        error = transport->start(recorder);
     }
     bool connected() const { return transport->peers().at(0).connected; }
     bool heard() const { return transport->peers().at(0).heard; }
