@@ -11,6 +11,7 @@
 #include <sys/socket.h>
 
 #include "raft/core/invariant.h"
+#include "raft/peers/peer_acceptor.h"
 #include "raft/peers/peer_socket.h"
 
 namespace cairn::raft {
@@ -158,7 +159,7 @@ void PeerLink::tell_room() {
         refused_ = false;
         net::post(socket_.get_executor(), [self = shared_from_this()] {
             if (!self->stopped_) {
-                self->transport_.on_room();
+                self->transport_.receiver_->on_delivered();
             }
         });
     }
@@ -204,7 +205,7 @@ net::awaitable<void> PeerLink::run() {
             state_ = State::down;
             spdlog::info("lost connection to node {} at {}: {}; reconnecting", peer_.id, address_,
                          failure_);
-            transport_.on_link_down(peer_.id);
+            transport_.receiver_->on_peer_disconnected(peer_.id);
         } else {
             log_failure(outcome);
         }
@@ -314,7 +315,7 @@ net::awaitable<PeerLink::DialOutcome> PeerLink::shake_hands() {
                       .replaced_disk_id = options_.replaced_disk_id,
                       .supported_version = options_.supported_version,
                       .founding_id = transport_.founding_id(),
-                      .expected_disk_id = transport_.expected_disk_id(peer_.id),
+                      .expected_disk_id = transport_.acceptor_->expected_disk_id(peer_.id),
                       .etcd_url = options_.etcd_url,
                       .rejoins = options_.rejoins,
                       .disk = transport_.receiver_->disk_record()});

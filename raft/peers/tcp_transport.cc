@@ -65,10 +65,6 @@ std::string TcpTransport::start(TransportReceiver& receiver) {
     return {};
 }
 
-std::uint64_t TcpTransport::expected_disk_id(NodeId peer) const {
-    return acceptor_->expected_disk_id(peer);
-}
-
 std::string TcpTransport::own_certificate_fault() const {
     const auto own = parse_peer_address(options_.node_id, options_.raft_address);
     if (options_.tls == nullptr || !own || options_.tls->get()->covers(own->host)) {
@@ -180,22 +176,16 @@ std::vector<PeerStatus> TcpTransport::peers() const {
     std::vector<PeerStatus> statuses;
     for (const Peer& peer : peers_) {
         const PeerLink& link = *peer.link;
-        statuses.push_back({.id = link.peer(),
-                            .raft_address = link.peer_address(),
-                            .http_address = peer.http_address,
-                            .etcd_url = peer.etcd_url,
-                            .disk_id = peer.disk_id,
-                            .supported_version = peer.supported_version,
-                            .connected = link.is_up(),
-                            .heard = acceptor_->hello_of(link.peer()) != nullptr,
-                            .dropped_frames = link.dropped_frames(),
-                            .sent_bytes = link.sent_bytes(),
-                            .received_bytes = peer.received_bytes,
-                            .queued_bytes = link.outbox().bytes(),
-                            .queued_frames = link.outbox().frames(),
-                            .founding_id = peer.founding_id,
-                            .has_other_data = peer.has_other_data,
-                            .rejection = link.rejection()});
+        PeerStatus& status = statuses.emplace_back(peer.status);
+        status.id = link.peer();
+        status.raft_address = link.peer_address();
+        status.connected = link.is_up();
+        status.heard = acceptor_->hello_of(link.peer()) != nullptr;
+        status.dropped_frames = link.dropped_frames();
+        status.sent_bytes = link.sent_bytes();
+        status.queued_bytes = link.outbox().bytes();
+        status.queued_frames = link.outbox().frames();
+        status.rejection = link.rejection();
     }
     return statuses;
 }
@@ -203,14 +193,10 @@ std::vector<PeerStatus> TcpTransport::peers() const {
 void TcpTransport::on_link_up(NodeId node, const std::string& http_address,
                               const std::string& etcd_url) {
     if (Peer* peer = find(node); peer != nullptr && !http_address.empty()) {
-        peer->http_address = http_address;
-        peer->etcd_url = etcd_url;
+        peer->status.http_address = http_address;
+        peer->status.etcd_url = etcd_url;
     }
     receiver_->on_peer_connected(node);
-}
-
-void TcpTransport::on_link_down(NodeId node) {
-    receiver_->on_peer_disconnected(node);
 }
 
 void TcpTransport::on_link_refused_as_removed(NodeId node, bool is_replaced) {
@@ -224,6 +210,17 @@ void TcpTransport::on_link_refused_as_removed(NodeId node, bool is_replaced) {
     }
 }
 
+void TcpTransport::Peer::take_hello(const Hello& hello) {
+    if (!hello.http_address.empty()) {
+        status.http_address = hello.http_address;
+    }
+    status.etcd_url = hello.etcd_url;
+    status.disk_id = hello.disk_id;
+    status.supported_version = hello.supported_version;
+    status.founding_id = hello.founding_id;
+    status.has_other_data = false;
+}
+
 void TcpTransport::on_peer_heard(const Hello& hello, const boost::asio::ip::address& source) {
     const std::optional<PeerAddress> address = parse_peer_address(hello.from, hello.raft_address);
     Peer* known = find(hello.from);
@@ -235,14 +232,7 @@ void TcpTransport::on_peer_heard(const Hello& hello, const boost::asio::ip::addr
         add(*address, true);
     }
     if (Peer* peer = find(hello.from)) {
-        if (!hello.http_address.empty()) {
-            peer->http_address = hello.http_address;
-        }
-        peer->etcd_url = hello.etcd_url;
-        peer->disk_id = hello.disk_id;
-        peer->supported_version = hello.supported_version;
-        peer->founding_id = hello.founding_id;
-        peer->has_other_data = false;
+        peer->take_hello(hello);
         peer->link->set_source(source);
         peer->link->retry_now();
     }
@@ -251,7 +241,7 @@ void TcpTransport::on_peer_heard(const Hello& hello, const boost::asio::ip::addr
 
 void TcpTransport::on_peer_with_other_data(NodeId node) {
     if (Peer* peer = find(node)) {
-        peer->has_other_data = true;
+        peer->status.has_other_data = true;
     }
 }
 
@@ -267,7 +257,7 @@ void TcpTransport::on_peer_lost(NodeId node) {
 
 void TcpTransport::on_bytes_received(NodeId node, std::size_t bytes) {
     if (Peer* peer = find(node)) {
-        peer->received_bytes += bytes;
+        peer->status.received_bytes += bytes;
     }
 }
 
@@ -282,11 +272,7 @@ void TcpTransport::add(const PeerAddress& address, bool is_guest) {
     peer.link = make_link(address);
     peer.is_guest = is_guest;
     if (const Hello* hello = acceptor_->hello_of(address.id)) {  // connected to this node earlier
-        peer.http_address = hello->http_address;
-        peer.etcd_url = hello->etcd_url;
-        peer.disk_id = hello->disk_id;
-        peer.founding_id = hello->founding_id;
-        peer.supported_version = hello->supported_version;
+        peer.take_hello(*hello);
     }
     peers_.push_back(std::move(peer));
 }

@@ -119,19 +119,14 @@ class TcpTransport final : public Transport {
 
     struct Peer {
         std::shared_ptr<PeerLink> link;
-        std::string http_address;
-        std::string etcd_url;
-        std::uint64_t disk_id = 0;
-        ClusterVersion supported_version = 0;
-        std::uint64_t received_bytes = 0;
-        std::uint64_t founding_id = 0;
-        bool has_other_data = false;
+        PeerStatus status;      // without what peers() reads from the link and the acceptor
         bool is_guest = false;  // not a member that this node knows
+
+        void take_hello(const Hello& hello);
     };
 
     ClusterVersion cluster_version() const { return cluster_version_; }
     std::uint64_t founding_id() const { return founding_id_; }
-    std::uint64_t expected_disk_id(NodeId peer) const;  // see Hello
     std::string own_certificate_fault() const;
     // Why `peer` at `address` can't have this certificate; empty if it can.
     std::string certificate_fault(const TlsSession& tls, NodeId peer,
@@ -139,12 +134,10 @@ class TcpTransport final : public Transport {
     // Whether a connection from there may be a peer's; it may be one in any case.
     bool has_peer_at(const boost::asio::ip::address& address) const;
     void on_link_up(NodeId node, const std::string& http_address, const std::string& etcd_url);
-    void on_link_down(NodeId node);
     void on_link_refused_as_removed(NodeId node, bool is_replaced);
     void on_peer_heard(const Hello& hello, const boost::asio::ip::address& source);
     void on_peer_with_other_data(NodeId node);
     void on_peer_lost(NodeId node);
-    void on_room() { receiver_->on_delivered(); }
     void on_bytes_received(NodeId node, std::size_t bytes);
     Peer* find(NodeId node);
     void add(const PeerAddress& address, bool is_guest);
