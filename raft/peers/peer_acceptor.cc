@@ -125,13 +125,16 @@ void PeerAcceptor::stop() {
     connections_.clear();
 }
 
+PeerAcceptor::ConnectionPointer PeerAcceptor::connection_of(NodeId peer) const {
+    const auto found = std::ranges::find_if(connections_, [peer](const ConnectionPointer& each) {
+        return each->is_accepted && each->hello.from == peer;
+    });
+    return found == connections_.end() ? nullptr : *found;
+}
+
 const Hello* PeerAcceptor::hello_of(NodeId peer) const {
-    for (const ConnectionPointer& connection : connections_) {
-        if (connection->is_accepted && connection->hello.from == peer) {
-            return &connection->hello;
-        }
-    }
-    return nullptr;
+    const ConnectionPointer connection = connection_of(peer);
+    return connection ? &connection->hello : nullptr;
 }
 
 std::string PeerAcceptor::recorded_address(NodeId peer) const {
@@ -151,19 +154,16 @@ std::uint64_t PeerAcceptor::expected_disk_id(NodeId peer) const {
 }
 
 std::string PeerAcceptor::address_of(const Member& member) const {
-    const auto found = std::ranges::find_if(connections_, [&member](const auto& connection) {
-        return connection->is_accepted && connection->hello.from == member.id;
-    });
-    if (found == connections_.end() ||
-        !parse_peer_address(member.id, (*found)->hello.raft_address)) {
+    const ConnectionPointer found = connection_of(member.id);
+    if (!found || !parse_peer_address(member.id, found->hello.raft_address)) {
         return member.address;
     }
     // If the peer connected before it was a member, its certificate wasn't checked
     // against this address.
     const std::optional<PeerAddress> recorded = parse_peer_address(member.id, member.address);
     const bool is_trusted =
-        (*found)->tls == nullptr || (recorded && (*found)->tls->peer_covers(recorded->host));
-    return is_trusted ? (*found)->hello.raft_address : member.address;
+        found->tls == nullptr || (recorded && found->tls->peer_covers(recorded->host));
+    return is_trusted ? found->hello.raft_address : member.address;
 }
 
 net::awaitable<void> PeerAcceptor::accept_all() {
@@ -348,10 +348,8 @@ void PeerAcceptor::note_other_data(const Hello& hello, HandshakeReason reason) {
 std::string PeerAcceptor::copy_fault(const Hello& hello) {
     const bool remembers =
         options_.may_rejoin && hello.raft_address != recorded_address(hello.from);
-    for (const ConnectionPointer& other : connections_) {
-        if (other->is_accepted && other->hello.from == hello.from) {
-            return copies_.check(hello, &other->hello, other->heard_at, remembers);
-        }
+    if (const ConnectionPointer other = connection_of(hello.from)) {
+        return copies_.check(hello, &other->hello, other->heard_at, remembers);
     }
     return copies_.check(hello, nullptr, {}, remembers);
 }
@@ -457,11 +455,8 @@ void PeerAcceptor::adopt(const ConnectionPointer& connection) {
 }
 
 void PeerAcceptor::remove_connection_of(NodeId peer) {
-    const auto older =
-        std::find_if(connections_.begin(), connections_.end(),
-                     [peer](const auto& c) { return c->is_accepted && c->hello.from == peer; });
-    if (older != connections_.end()) {
-        remove(ConnectionPointer(*older));  // copied, because remove() erases the original
+    if (const ConnectionPointer older = connection_of(peer)) {
+        remove(older);
     }
 }
 

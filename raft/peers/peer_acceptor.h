@@ -74,6 +74,7 @@ class PeerAcceptor : public std::enable_shared_from_this<PeerAcceptor> {
     void adopt(const ConnectionPointer& connection);
     void remove(const ConnectionPointer& connection);
     void remove_connection_of(NodeId peer);
+    ConnectionPointer connection_of(NodeId peer) const;  // the accepted one, or null
     HandshakeExpectation expectation() const;
     bool take_bytes(Connection& connection, std::size_t bytes_read);
     bool deliver(Connection& connection);
