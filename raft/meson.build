@@ -37,7 +37,6 @@ raft_io_library = static_library(
     'disk/snapshot_format.cc',
     'disk/snapshot_reader.cc',
     'disk/snapshot_store.cc',
-    'disk/snapshot_thread.cc',
     'disk/wal.cc',
     'disk/wal_batch.cc',
     'disk/wal_entry_reader.cc',

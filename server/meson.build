@@ -135,7 +135,6 @@ observe_sources = files(
   'observe/log_writer.cc',
   'observe/logging.cc',
   'observe/metrics_builder.cc',
-  'observe/metrics_thread.cc',
   'observe/node_metrics.cc',
   'observe/process_metrics.cc',
   'observe/store_metrics.cc',

@@ -86,7 +86,7 @@ test_files = {
     'unit/raft/snapshot_fault_test.cc',
     'unit/raft/snapshot_format_test.cc',
     'unit/raft/snapshot_store_test.cc',
-    'unit/raft/snapshot_thread_test.cc',
+    'unit/raft/job_thread_test.cc',
     'unit/raft/tcp_transport_test.cc',
     'unit/raft/tls_test.cc',
     'unit/raft/transport_members_test.cc',

@@ -1,5 +1,6 @@
 // Metrics of the process, from /proc. A figure that can't be read is left out.
 
+#include <algorithm>
 #include <filesystem>
 #include <fstream>
 #include <sstream>
@@ -88,6 +89,21 @@ void add_process_metrics(MetricsBuilder& out) {
     if (::getrlimit(RLIMIT_NOFILE, &limit) == 0) {
         out.gauge("cairn_process_max_fds", "Limit of open file descriptors.", limit.rlim_cur);
     }
+}
+
+void add_certificate_metrics(const std::vector<const raft::TlsIdentity*>& identities,
+                             MetricsBuilder& out) {
+    std::int64_t first_s = 0;
+    for (const raft::TlsIdentity* identity : identities) {
+        if (identity != nullptr) {
+            const std::int64_t expires_s = identity->get()->expires_s();
+            first_s = first_s == 0 ? expires_s : std::min(first_s, expires_s);
+        }
+    }
+    out.gauge("cairn_certificate_expiry_timestamp_seconds",
+              "Unix time at which the first certificate that this node "
+              "depends on expires, including CAs; 0 without TLS.",
+              first_s);
 }
 
 }  // namespace cairn::server

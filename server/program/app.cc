@@ -207,6 +207,7 @@ RaftThreadOptions App::raft_options() {
     raft.transport.tls = security_.members();
     raft.transport.accepts_plaintext = options_.insecure;
     raft.access_log = access_log_;
+    raft.client_tls = security_.clients();
     raft.replica.cluster_id = identity.cluster_id;
     raft.replica.raft_address = address.text();
     raft.replica.operator_token = security_.operator_token();
@@ -262,8 +263,6 @@ GatewayOptions App::gateway_options() const {
 }
 
 void App::build_gateways() {
-    raft_->metrics().add(security_.clients());
-    raft_->metrics().add(security_.members());
     const GatewayOptions options = gateway_options();
     const ServiceOptions service = service_options();
     threads_.resize(limits_.gateway_threads);
@@ -281,7 +280,7 @@ void App::build_gateways() {
         raft_->node().add_channel(*ports_.back());
         gateways_.push_back(std::make_unique<Gateway>(
             Service::start(context->get_executor(), *ports_.back(), service), options));
-        raft_->metrics().add(gateways_.back()->statistics());
+        raft_->add_to_metrics(gateways_.back()->statistics());
     }
 }
 

@@ -8,6 +8,7 @@
 #include <boost/asio/post.hpp>
 #include <pthread.h>
 #include <spdlog/spdlog.h>
+#include <sys/resource.h>
 
 #include "server/connections/http/request_trace.h"
 #include "server/program/allocator.h"
@@ -31,6 +32,13 @@ void log_peers_write(AccessLog& log, raft::NodeId node, const WriteQueue::Answer
     line.trace_id = is_request_id(write.trace_id) ? write.trace_id : std::string_view();
     line.route = "forward";
     log.write(line);
+}
+
+void prepare_snapshot_thread() {
+    constexpr int niceness = 5;
+    // Only this thread, on Linux. Requests go first; a failure costs nothing else.
+    ::setpriority(PRIO_PROCESS, 0, niceness);
+    share_main_arena();  // the Raft thread later replaces the values that this one loads
 }
 
 }  // namespace
@@ -58,8 +66,7 @@ RaftThread::RaftThread(const RaftThreadOptions& options, StoredData data,
                 }
             });
         });
-    // The snapshot thread loads the values that the Raft thread later replaces.
-    snapshot_thread_.submit([] { share_main_arena(); });
+    snapshot_thread_.submit(prepare_snapshot_thread);
     options_.replica.release_free_memory = purge_heap;
     // The saved list is only a hint for a start without a log, so saving it can fail or be late.
     options_.replica.records.on_members = [this, &directory](
@@ -98,7 +105,7 @@ RaftThread::RaftThread(const RaftThreadOptions& options, StoredData data,
 
 RaftThread::~RaftThread() {
     stop();
-    metrics_.stop();
+    metrics_thread_.stop();
     history_thread_.stop();
     history_thread_.join();
     long_job_threads_.stop();
@@ -164,8 +171,11 @@ void RaftThread::make_metrics(AskedPointer<GetMetrics> asked) {
     metrics.counter("cairn_access_log_dropped_total",
                     "Access log lines that were lost because the file or pipe was slow or failed.",
                     log == nullptr ? 0 : log->dropped_lines());
-    const bool taken = metrics_.submit(std::move(metrics), [this, asked](std::string text) {
-        boost::asio::post(context_, [this, asked, text = std::move(text)]() mutable {
+    const bool taken = metrics_thread_.submit([this, asked, all = std::move(metrics)]() mutable {
+        add_gateway_metrics(gateways_, all);
+        add_process_metrics(all);
+        add_certificate_metrics({options_.client_tls.get(), options_.transport.tls.get()}, all);
+        boost::asio::post(context_, [this, asked, text = all.text()]() mutable {
             asked->answer = std::move(text);
             answer(asked);
             request_turn();

@@ -4,24 +4,25 @@
 // Everything belongs to the thread that constructs and runs it. Decisions are in NodeHost.
 #pragma once
 
-#include <atomic>
 #include <cstdint>
-#include <map>
+#include <functional>
 #include <memory>
 #include <string>
+#include <utility>
 
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/thread_pool.hpp>
 
+#include "raft/base/job_thread.h"
 #include "raft/disk/data_directory.h"
 #include "raft/disk/disk_thread.h"
-#include "raft/disk/snapshot_thread.h"
 #include "raft/peers/tcp_transport.h"
+#include "raft/peers/tls.h"
 #include "server/node/node_host.h"
 #include "server/node/stored_data.h"
 #include "server/observe/access_log.h"
-#include "server/observe/metrics_thread.h"
+#include "server/observe/metrics.h"
 #include "server/store/backend.h"
 
 namespace cairn::server {
@@ -31,7 +32,8 @@ struct RaftThreadOptions {
     raft::TcpTransportOptions transport;
     NodeOptions replica;
     int tick_ms = 10;
-    std::shared_ptr<AccessLog> access_log;  // null: none
+    std::shared_ptr<AccessLog> access_log;          // null: none
+    std::shared_ptr<raft::TlsIdentity> client_tls;  // for the metrics; null: no TLS
 };
 
 class RaftThread {
@@ -54,11 +56,12 @@ class RaftThread {
 
     boost::asio::io_context& context() { return context_; }
     NodeHost& node() { return *node_; }
-    MetricsThread& metrics() { return metrics_; }
+    // Before start().
+    void add_to_metrics(std::shared_ptr<const GatewayStatistics> gateway) {
+        gateways_.push_back(std::move(gateway));
+    }
 
  private:
-    static constexpr std::size_t snapshot_jobs_max = 1024;
-
     void start_history(DiskHistoryOptions& history);
     JobRunner runner_of(std::function<bool(JobRunner::Job)> submit);
     bool submit_long_job(JobRunner::Job job);
@@ -78,13 +81,15 @@ class RaftThread {
     bool is_turn_timed_ = false;
     std::unique_ptr<raft::TcpTransport> transport_;
     std::unique_ptr<raft::DiskThread> disk_;
-    raft::SnapshotThread snapshot_thread_{snapshot_jobs_max};
+    raft::JobThread snapshot_thread_{"cairn-snap", 1 + 1024};
     const JobRunner runner_ =
-        runner_of(std::bind_front(&raft::SnapshotThread::submit, &snapshot_thread_));
+        runner_of(std::bind_front(&raft::JobThread::submit, &snapshot_thread_));
     boost::asio::thread_pool history_thread_{1};
     // With several, a store's long job rarely waits for that of another.
     boost::asio::thread_pool long_job_threads_{4};
-    MetricsThread metrics_;
+    GatewayStatisticsList gateways_;
+    // Adds the metrics of the gateways and the process, and renders the text.
+    raft::JobThread metrics_thread_{"cairn-metrics", 16};
     std::unique_ptr<NodeHost> node_;
     // How late the ticks were because the thread was busy.
     raft::DurationHistogram delays_;

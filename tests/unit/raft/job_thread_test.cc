@@ -1,4 +1,4 @@
-#include "raft/disk/snapshot_thread.h"
+#include "raft/base/job_thread.h"
 
 #include <array>
 #include <future>
@@ -18,7 +18,7 @@ namespace {
 // Holds the thread up in a job until told.
 class Obstacle {
  public:
-    explicit Obstacle(SnapshotThread& thread) {
+    explicit Obstacle(JobThread& thread) {
         REQUIRE(thread.submit([this] {
             reached_.set_value();
             gone_.get_future().wait();
@@ -34,7 +34,7 @@ class Obstacle {
 
 }  // namespace
 
-TEST_CASE("snapshot thread: does jobs in order, on a thread of its own") {
+TEST_CASE("job thread: does jobs in order, on a thread of its own") {
     MemoryFileSystem files;
     const std::string bytes = snapshot_bytes(100);
     std::vector<int> order;
@@ -43,7 +43,7 @@ TEST_CASE("snapshot thread: does jobs in order, on a thread of its own") {
     std::promise<std::string> finished;
     const auto opened = open_snapshots(files);
     SnapshotStore& store = *opened;
-    SnapshotThread thread(200);
+    JobThread thread("cairn-snap", 200);
     REQUIRE(thread.submit([&] {
         std::array<char, 16> text{};
         pthread_getname_np(pthread_self(), text.data(), text.size());
@@ -72,9 +72,9 @@ TEST_CASE("snapshot thread: does jobs in order, on a thread of its own") {
     }
 }
 
-TEST_CASE("snapshot thread: a full queue refuses at once, and takes jobs again") {
+TEST_CASE("job thread: a full queue refuses at once, and takes jobs again") {
     int done = 0;
-    SnapshotThread thread(2);
+    JobThread thread("test", 3);
     Obstacle obstacle(thread);
     const auto count = [&done] { ++done; };
     CHECK(thread.submit(count));
@@ -82,16 +82,16 @@ TEST_CASE("snapshot thread: a full queue refuses at once, and takes jobs again")
     CHECK_FALSE(thread.submit(count));
     obstacle.remove();
     std::promise<int> told;
-    // Room comes when the thread takes a job.
+    // Room comes when the thread ends a job.
     while (!thread.submit([&] { told.set_value(done); })) {
         std::this_thread::yield();
     }
     CHECK(told.get_future().get() == 2);
 }
 
-TEST_CASE("snapshot thread: stop lets the job that runs end, drops the others") {
+TEST_CASE("job thread: stop lets the job that runs end, drops the others") {
     const auto held = std::make_shared<int>(0);
-    auto thread = std::make_unique<SnapshotThread>(~std::size_t{0});
+    auto thread = std::make_unique<JobThread>("test", ~std::size_t{0});
     Obstacle obstacle(*thread);
     REQUIRE(thread->submit([held] { ++*held; }));
     std::thread stopper([&] { thread->stop(); });
