@@ -1,7 +1,6 @@
 #include "raft/disk/data_directory.h"
 
 #include <algorithm>
-#include <array>
 #include <charconv>
 #include <ranges>
 
@@ -29,15 +28,7 @@ constexpr std::size_t identity_bytes_max = 1U << 20;
 constexpr int damaged_max = 3;
 
 std::string crc_line(std::string_view text) {
-    std::array<char, crc_digits> digits;
-    const std::to_chars_result end =
-        std::to_chars(digits.data(), digits.data() + digits.size(), crc32c(text), 16);
-    const auto count = static_cast<std::size_t>(end.ptr - digits.data());
-    std::string line(crc_word);
-    line.append(crc_digits - count, '0');
-    line.append(digits.data(), count);
-    line += '\n';
-    return line;
+    return fmt::format("{}{:08x}\n", crc_word, crc32c(text));
 }
 
 // Removes and returns what precedes `end`, or everything.
@@ -48,31 +39,25 @@ std::string_view take_until(std::string_view& text, char end) {
     return taken;
 }
 
-bool parse_number(std::string_view text, std::uint64_t& number) {
-    const std::from_chars_result parsed =
-        std::from_chars(text.data(), text.data() + text.size(), number);
-    return parsed.ec == std::errc() && parsed.ptr == text.data() + text.size();
+// Removes a word, and returns its number, or 0 if it has none.
+std::uint64_t take_number(std::string_view& line) {
+    const std::string_view word = take_until(line, ' ');
+    std::uint64_t number = 0;
+    std::from_chars(word.data(), word.data() + word.size(), number);
+    return number;
 }
 
 using Addresses = std::vector<std::pair<NodeId, std::string>>;
 
-bool parse_address(std::string_view line, Addresses& addresses) {
-    NodeId id = 0;
-    if (!parse_number(take_until(line, ' '), id)) {
-        return false;
-    }
-    addresses.emplace_back(id, line);
-    return true;
-}
-
 // "INDEX TERM GROUP", where the first group is left out.
 template <class Position>
-bool parse_position(std::string_view line, std::map<GroupId, Position>& positions) {
+void parse_position(std::string_view line, std::map<GroupId, Position>& positions) {
     Position position;
-    GroupId group = first_group;
-    return parse_number(take_until(line, ' '), position.index) && position.index != 0 &&
-           parse_number(take_until(line, ' '), position.term) &&
-           (line.empty() || parse_number(line, group)) && positions.emplace(group, position).second;
+    position.index = take_number(line);
+    position.term = take_number(line);
+    if (position.index != 0) {
+        positions.emplace(line.empty() ? first_group : take_number(line), position);
+    }
 }
 
 template <class Position>
@@ -99,53 +84,40 @@ std::string_view format_of(const Identity& identity) {
     return identity.committed.empty() ? format_version : format_version_with_commit;
 }
 
-bool parse_line(std::string_view line, Identity& identity) {
+// It reports no errors, because decode_identity() encodes the result again and compares the bytes.
+void parse_line(std::string_view line, Identity& identity) {
     const std::string_view word = take_until(line, ' ');
     if (word == "cluster_id") {
-        return parse_number(line, identity.cluster_id);
-    }
-    if (word == "node_id") {
-        return parse_number(line, identity.node_id);
-    }
-    if (word == "disk_id") {
-        return parse_number(line, identity.disk_id);
-    }
-    if (word == "replaced_disk_id") {
-        return parse_number(line, identity.replaced_disk_id);
-    }
-    if (word == "rejoins") {
-        return parse_number(line, identity.rejoins);
-    }
-    if (word == "joined") {
+        identity.cluster_id = take_number(line);
+    } else if (word == "node_id") {
+        identity.node_id = take_number(line);
+    } else if (word == "disk_id") {
+        identity.disk_id = take_number(line);
+    } else if (word == "replaced_disk_id") {
+        identity.replaced_disk_id = take_number(line);
+    } else if (word == "rejoins") {
+        identity.rejoins = take_number(line);
+    } else if (word == "joined") {
         identity.joined = line == "yes";
-        return true;
-    }
-    if (word == "has_log") {
+    } else if (word == "has_log") {
         identity.has_log = line == "yes";
-        return true;
+    } else if (word == "committed") {
+        parse_position(line, identity.committed);
+    } else if (word == "lost") {
+        parse_position(line, identity.lost);
+    } else if (word == "tombstone") {
+        const GroupId group = take_number(line);
+        identity.tombstones[group] = take_number(line);
+    } else if (word == "founder" || word == "member") {
+        const NodeId id = take_number(line);
+        (word == "founder" ? identity.founders : identity.members).emplace_back(id, line);
     }
-    if (word == "committed" || word == "lost") {
-        return word == "lost" ? parse_position(line, identity.lost)
-                              : parse_position(line, identity.committed);
-    }
-    if (GroupId group = 0; word == "tombstone") {
-        return parse_number(take_until(line, ' '), group) &&
-               parse_number(line, identity.tombstones[group]);
-    }
-    if (word == "founder") {
-        return parse_address(line, identity.founders);
-    }
-    return word == "member" && parse_address(line, identity.members);
 }
 
 // An address goes into a line of text.
 bool is_plain(std::string_view address) {
-    for (const char character : address) {
-        if (character <= ' ' || character == '\x7f') {
-            return false;
-        }
-    }
-    return !address.empty();
+    return !address.empty() &&
+           std::ranges::none_of(address, [](char c) { return c <= ' ' || c == '\x7f'; });
 }
 
 // Returns the directories that create_directories() will create, outermost first.
@@ -210,12 +182,11 @@ std::optional<Identity> decode_identity(std::string_view bytes, std::string& err
         return std::nullopt;
     }
     Identity identity;
-    bool understood = true;
-    while (!text.empty() && understood) {
-        understood = parse_line(take_until(text, '\n'), identity);
+    while (!text.empty()) {
+        parse_line(take_until(text, '\n'), identity);
     }
     // An identity has only one valid encoding.
-    if (!understood || encode_identity(identity) != bytes) {
+    if (encode_identity(identity) != bytes) {
         error = "not an identity file; replace this node or restore a backup";
         return std::nullopt;
     }
