@@ -347,13 +347,6 @@ DirectoryCheck DataDirectory::check_and_repair() {
     return check;
 }
 
-std::string DataDirectory::initialise(const Identity& identity) {
-    if (identity_) {
-        return path_ + ": already belongs to node " + std::to_string(identity_->node_id);
-    }
-    return write(identity);
-}
-
 std::string DataDirectory::note_members(std::vector<std::pair<NodeId, std::string>> members) {
     Identity identity = *identity_;
     identity.members = std::move(members);

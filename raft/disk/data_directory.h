@@ -89,8 +89,6 @@ class DataDirectory {
 
     // Nothing when the directory is fresh.
     const std::optional<Identity>& identity() const { return identity_; }
-    // Makes a fresh directory that node's. Returns an empty string, or one line saying why not.
-    std::string initialise(const Identity& identity);
     // Writes down who the members are now. Returns an empty string, or one line saying why not.
     std::string note_members(std::vector<std::pair<NodeId, std::string>> members);
     // Replaces these fields of the identity; a committed entry with index 0 keeps the old one.

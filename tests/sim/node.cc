@@ -321,7 +321,7 @@ std::string SimNode::open_data(server::StoredData& data) {
     std::string error;
     directory_ = raft::DataDirectory::open(*files_, data_directory, error);
     if (directory_ != nullptr && !directory_->identity()) {
-        error = directory_->initialise(identity_);
+        error = directory_->rejoin(identity_);
     }
     if (!error.empty()) {
         return error;

@@ -104,10 +104,8 @@ TEST_CASE("data directory: fresh, initialised, opened again") {
         struct stat status{};
         REQUIRE(::stat(scratch.data().c_str(), &status) == 0);
         CHECK((status.st_mode & 0777) == 0700);
-        CHECK(directory->initialise(sample_identity()) == "");
+        CHECK(directory->rejoin(sample_identity()) == "");
         CHECK(directory->identity() == sample_identity());
-        CHECK(directory->initialise(sample_identity()).find("already belongs") !=
-              std::string::npos);
         CHECK(directory->wal_directory() == scratch.data() + "/wal");
     }
     const auto directory = open_at(scratch.data(), error);
@@ -159,7 +157,7 @@ TEST_CASE("data directory: nothing is left of one that became nobody's") {
         CHECK(fs::exists(data / "lock"));
     }
     SUBCASE("somebody's stays") {
-        CHECK(open_at(data, error)->initialise(sample_identity()) == "");
+        CHECK(open_at(data, error)->rejoin(sample_identity()) == "");
         CHECK(fs::exists(data / "identity"));
         CHECK(fs::exists(data / "lock"));
     }
@@ -168,7 +166,7 @@ TEST_CASE("data directory: nothing is left of one that became nobody's") {
 TEST_CASE("data directory: a damaged or missing identity is never a reason to start afresh") {
     const Scratch scratch;
     std::string error;
-    REQUIRE(open_at(scratch.data(), error)->initialise(sample_identity()) == "");
+    REQUIRE(open_at(scratch.data(), error)->rejoin(sample_identity()) == "");
     std::filesystem::create_directory(scratch.data() + "/wal");
     const std::string path = scratch.data() + "/identity";
     SUBCASE("empty") {
@@ -190,7 +188,7 @@ TEST_CASE("data directory: a damaged or missing identity is never a reason to st
 TEST_CASE("data directory: members that change are written down") {
     const Scratch scratch;
     std::string error;
-    REQUIRE(open_at(scratch.data(), error)->initialise(sample_identity()) == "");
+    REQUIRE(open_at(scratch.data(), error)->rejoin(sample_identity()) == "");
     REQUIRE(open_at(scratch.data(), error)->note_members({{4, "d:1"}, {5, "e:1"}}) == "");
     const auto directory = open_at(scratch.data(), error);
     REQUIRE(directory != nullptr);
@@ -208,7 +206,7 @@ TEST_CASE("data directory: damaged data is put aside, and the node is another on
     Identity founder = sample_identity();
     founder.joined = false;
     founder.replaced_disk_id = 0;
-    REQUIRE(directory->initialise(founder) == "");
+    REQUIRE(directory->rejoin(founder) == "");
     for (std::uint64_t time = 1; time <= 3; ++time) {
         std::filesystem::create_directory(scratch.data() + "/wal");
         std::ofstream(scratch.data() + "/wal/segment") << time;
@@ -243,7 +241,7 @@ TEST_CASE("data directory: what can't be an identity is refused") {
     SUBCASE("an empty address") {
         identity.founders[0].second = "";
     }
-    CHECK(directory->initialise(identity) != "");
+    CHECK(directory->rejoin(identity) != "");
     CHECK_FALSE(directory->identity().has_value());
     CHECK(identity_bytes(scratch.data()).empty());
 }

@@ -253,7 +253,7 @@ TEST_CASE("node data: a node that joined knows its members, and no configuration
         const auto directory =
             raft::DataDirectory::open(raft::posix_file_system(), rig.options.data_dir, error);
         REQUIRE(directory != nullptr);
-        REQUIRE(directory->initialise(joined) == "");
+        REQUIRE(directory->rejoin(joined) == "");
     }
     rig.options.initial_cluster.reset();
     rig.must_open();
