@@ -2,6 +2,7 @@
 
 #include <chrono>
 #include <csignal>
+#include <utility>
 
 #include <fcntl.h>
 #include <pthread.h>
@@ -22,68 +23,51 @@ bool is_only_user(int file) {
 
 }  // namespace
 
-FileDisposer::~FileDisposer() {
-    {
-        const std::lock_guard lock(mutex_);
-        stopping_ = true;
-    }
-    wake_.notify_one();
-    if (thread_.joinable()) {
-        thread_.join();
-    }
-}
-
-void FileDisposer::dispose(int file, int directory) {
-    std::unique_lock lock(mutex_);
+void FileDisposer::dispose(Descriptor file, Descriptor directory) {
+    const std::lock_guard lock(mutex_);
     if (waiting_.size() == waiting_files_max) {
-        lock.unlock();
-        ::close(file);
-        ::close(directory);
         return;
     }
-    waiting_.push_back({file, directory});
+    waiting_.push_back({std::move(file), std::move(directory)});
     if (!thread_.joinable()) {
-        thread_ = std::thread([this] { run(); });
+        thread_ = std::jthread([this](const std::stop_token& stop) { run(stop); });
     }
     wake_.notify_one();
 }
 
-void FileDisposer::run() {
+void FileDisposer::run(const std::stop_token& stop) {
     pthread_setname_np(pthread_self(), "cairn-delete");
     while (true) {
         std::unique_lock lock(mutex_);
-        wake_.wait(lock, [this] { return stopping_ || !waiting_.empty(); });
-        if (waiting_.empty()) {
+        if (!wake_.wait(lock, stop, [this] { return !waiting_.empty(); })) {
             return;
         }
-        const Deleted deleted = waiting_.front();
+        const Deleted deleted = std::move(waiting_.front());
         waiting_.pop_front();
         lock.unlock();
-        shrink(deleted);
-        ::close(deleted.file);
-        ::close(deleted.directory);
+        shrink(deleted, stop);
     }
 }
 
 // Stops at any error: closing the file frees the rest.
-void FileDisposer::shrink(const Deleted& deleted) {
+void FileDisposer::shrink(const Deleted& deleted, const std::stop_token& stop) {
     struct stat status{};
     // The name must be durably gone, or a crash could bring back a part of the file.
-    if (::fstat(deleted.file, &status) != 0 || status.st_nlink != 0 ||
-        !is_only_user(deleted.file) || ::fsync(deleted.directory) != 0) {
+    if (::fstat(deleted.file.get(), &status) != 0 || status.st_nlink != 0 ||
+        !is_only_user(deleted.file.get()) || ::fsync(deleted.directory.get()) != 0) {
         return;
     }
     for (off_t size = status.st_size - step_bytes; size > 0; size -= step_bytes) {
         const auto began = std::chrono::steady_clock::now();
         // Without the sync, a journal would collect all steps and free them together.
-        if (::ftruncate(deleted.file, size) != 0 || ::fdatasync(deleted.file) != 0) {
+        if (::ftruncate(deleted.file.get(), size) != 0 || ::fdatasync(deleted.file.get()) != 0) {
             return;
         }
         // Leaves the disk to others half of the time, unless files pile up.
         const auto took = std::chrono::steady_clock::now() - began;
         std::unique_lock lock(mutex_);
-        wake_.wait_for(lock, took, [this] { return stopping_ || !waiting_.empty(); });
-        if (stopping_) {
+        wake_.wait_for(lock, stop, took, [this] { return !waiting_.empty(); });
+        if (stop.stop_requested()) {
             return;
         }
     }

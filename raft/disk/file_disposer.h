@@ -10,34 +10,32 @@
 #include <mutex>
 #include <thread>
 
+#include "raft/base/descriptor.h"
+
 namespace cairn::raft {
 
 class FileDisposer {
  public:
     static constexpr std::int64_t step_bytes = 1 << 20;
 
-    // Frees the remaining files at once.
-    ~FileDisposer();
-
     // Takes over two descriptors: of a deleted file, open for writing, and of its directory. A file
     // that has another name, or is open elsewhere, keeps its content. If too many files wait, this
-    // one is freed at once.
-    void dispose(int file, int directory);
+    // one is freed at once. The destructor frees the remaining files at once.
+    void dispose(Descriptor file, Descriptor directory);
 
  private:
     struct Deleted {
-        int file = -1;
-        int directory = -1;
+        Descriptor file;
+        Descriptor directory;
     };
 
-    void run();
-    void shrink(const Deleted& deleted);
+    void run(const std::stop_token& stop);
+    void shrink(const Deleted& deleted, const std::stop_token& stop);
 
     std::mutex mutex_;
-    std::condition_variable wake_;
+    std::condition_variable_any wake_;
     std::deque<Deleted> waiting_;  // guarded by mutex_
-    bool stopping_ = false;        // guarded by mutex_
-    std::thread thread_;           // started for the first file
+    std::jthread thread_;          // started for the first file
 };
 
 }  // namespace cairn::raft

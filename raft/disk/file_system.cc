@@ -316,7 +316,7 @@ class PosixFileSystem final : public FileSystem {
         RAFT_RETURN_IF_FAILED(result_of(::unlink(path.c_str())));
         Descriptor directory(file.is_open() ? open_directory(parent_of(path)) : -1);
         if (directory.is_open()) {
-            disposer_.dispose(file.release(), directory.release());
+            disposer_.dispose(std::move(file), std::move(directory));
         }
         return {};
     }
