@@ -6,6 +6,8 @@
 #include <memory>
 #include <string>
 
+#include "raft/base/descriptor.h"
+
 namespace cairn::raft {
 
 class SharedLock {
@@ -13,13 +15,9 @@ class SharedLock {
     // Returns null and fills `error` (one line) if a node uses the directory, or it can't be
     // checked.
     static std::unique_ptr<SharedLock> acquire(const std::string& directory, std::string& error);
-    ~SharedLock();
-    SharedLock(const SharedLock&) = delete;
-    SharedLock& operator=(const SharedLock&) = delete;
 
  private:
-    explicit SharedLock(int descriptor) : descriptor_(descriptor) {}
-    const int descriptor_;  // -1: there is no lock file
+    Descriptor file_;  // not open: there is no lock file
 };
 
 }  // namespace cairn::raft

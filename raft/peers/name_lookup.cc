@@ -17,6 +17,8 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "raft/base/descriptor.h"
+
 namespace cairn::raft {
 
 namespace net = boost::asio;
@@ -83,16 +85,7 @@ error_code run_detached(Work work) {
 }  // namespace
 
 struct NameLookup::Run {
-    Run() = default;
-    Run(const Run&) = delete;
-    Run& operator=(const Run&) = delete;
-    ~Run() {
-        if (end_event >= 0) {
-            ::close(end_event);
-        }
-    }
-
-    const int end_event = ::eventfd(0, EFD_CLOEXEC);
+    const Descriptor end_event{::eventfd(0, EFD_CLOEXEC)};
     std::atomic<bool> has_ended = false;
     LookupResult found;  // belongs to the thread until has_ended
 };
@@ -114,14 +107,14 @@ int NameLookup::refresh() {
     collect();
     if (!run_) {
         auto run = std::make_shared<Run>();
-        if (run->end_event < 0) {
+        if (!run->end_event.is_open()) {
             found_.error.assign(errno, boost::system::system_category());
             return -1;
         }
         found_.error = run_detached([run, host = host_, port = port_] {
             run->found = ask_resolver(host, port);
             run->has_ended = true;
-            ::eventfd_write(run->end_event, 1);  // fails only when the counter is full
+            ::eventfd_write(run->end_event.get(), 1);  // fails only when the counter is full
         });
         if (found_.error) {
             return -1;
@@ -129,7 +122,7 @@ int NameLookup::refresh() {
         found_.error = net::error::timed_out;
         run_ = std::move(run);
     }
-    return ::fcntl(run_->end_event, F_DUPFD_CLOEXEC, 0);
+    return ::fcntl(run_->end_event.get(), F_DUPFD_CLOEXEC, 0);
 }
 
 NameLookup::LookupResult NameLookup::refresh_within(std::chrono::milliseconds patience) {
