@@ -306,7 +306,6 @@ class WalImpl final : public Wal {
                                  .segment_bytes = header.segment_bytes,
                                  .seed = wal_record_seed(header)});
         log_.file = std::move(*file);
-        log_.seed = wal_record_seed(header);
         log_.epoch = header.epoch;
         log_.position = wal_segment_header_bytes;
         log_.remains_end = 0;

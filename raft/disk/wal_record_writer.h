@@ -1,10 +1,10 @@
-// Writes the records of one append to a segment, through a buffer of a fixed size. Used by the log,
+// Writes the records of one append to a segment, without copying their payloads. Used by the log,
 // on its thread.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <span>
-#include <string>
 #include <string_view>
 #include <vector>
 
@@ -32,16 +32,9 @@ class WalRecordWriter {
                          std::span<const WalPendingRecord> records);
 
  private:
-    void add(const WalState& log, const WalPendingRecord& record, bool is_last);
-    void end_run();
-    IoResult<void> flush(File& file);
-
-    // Headers, padding and small payloads. It never moves, because parts_ points into it.
-    std::string block_;
-    std::size_t run_start_ = 0;            // block_ from here on isn't in parts_ yet
-    std::vector<std::string_view> parts_;  // runs of block_, and large payloads
-    std::uint64_t parts_offset_ = 0;       // in the file
-    std::uint64_t record_offset_ = 0;      // of the next record
+    // These keep their memory from one append to the next.
+    std::vector<std::array<char, wal_record_header_bytes>> headers_;
+    std::vector<std::string_view> parts_;  // header, payload and padding of each record
 };
 
 }  // namespace cairn::raft

@@ -130,7 +130,6 @@ class Recovery {
         if (options_.on_segment) {
             options_.on_segment(reader_);
         }
-        state_.seed = wal_record_seed(header);
         state_.position = scan.end_offset;
         state_.ended = scan.ended;
         state_.next_sequence = scan.next_sequence;

@@ -33,7 +33,6 @@ struct WalSegmentContent {
 struct WalState {
     std::deque<WalSegmentContent> segments;  // oldest first; the last one is written to
     std::unique_ptr<File> file;              // of the last one; null: there is no segment
-    std::uint32_t seed = 0;                  // its wal_record_seed
     std::uint64_t position = 0;              // where its next append goes
     std::uint64_t remains_end = 0;    // from position to here, it must be zeroed before that append
     bool ended = false;               // it takes no more appends
