@@ -49,12 +49,8 @@ class Recovery {
     }
 
     bool run(std::map<GroupId, WalGroupState>& groups, WalOpenFailure& failure) {
-        if (const IoResult<void> made = files_.create_directories(directory_); !made) {
-            fault_ = {.what = made.error().message()};
-        } else if (read()) {
-            if (const IoResult<void> repaired = repair(); !repaired) {
-                fault_ = {.name = name_, .what = repaired.error().message()};
-            }
+        if (const IoResult<void> done = read_and_repair(); !done) {
+            fault_ = {.name = name_, .what = done.error().message()};
         }
         if (!fault_.what.empty()) {
             failure = {.error = fault_.error, .detail = path_of(fault_.name) + ": " + fault_.what};
@@ -67,26 +63,25 @@ class Recovery {
  private:
     std::string path_of(const std::string& name) const { return directory_ + "/" + name; }
 
-    // On failure it sets fault_.
-    bool read() {
+    // An error concerns the file name_, or the directory if that is empty. If the log can't be
+    // read or is corrupt, this sets fault_ instead, and repairs nothing.
+    IoResult<void> read_and_repair() {
+        RAFT_RETURN_IF_FAILED(files_.create_directories(directory_));
         if (!reader_.open()) {
             fault_ = reader_.fault();
-            return false;
+            return {};
         }
-        if (const IoResult<void> opened = open_newest(); !opened) {
-            fault_ = {.name = name_, .what = opened.error().message()};
-            return false;
-        }
-        WalReader::Step step = reader_.next();
-        for (; step == WalReader::Step::segment; step = reader_.next()) {
+        RAFT_RETURN_IF_FAILED(open_newest());
+        for (auto step = reader_.next(); step != WalReader::Step::end; step = reader_.next()) {
+            if (step == WalReader::Step::fault) {
+                fault_ = reader_.fault();
+                return {};
+            }
             if (!take_segment()) {
-                return false;
+                return {};
             }
         }
-        if (step == WalReader::Step::fault) {
-            fault_ = reader_.fault();
-        }
-        return step == WalReader::Step::end;
+        return repair();
     }
 
     // Makes reads of the newest segment show what is on the disk. The page cache can have more:
@@ -138,7 +133,6 @@ class Recovery {
         return true;
     }
 
-    // On failure name_ is the file concerned, or empty: the directory.
     IoResult<void> repair() {
         if (!state_.segments.empty()) {
             state_.remains_end = state_.ended ? 0 : end_of_content(reader_.bytes());
