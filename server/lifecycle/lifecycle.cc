@@ -148,8 +148,7 @@ std::string Lifecycle::objection_to_disk() const {
             disk_->node_id, settings_.id);
     }
     const auto is_other = [this](const InitialCluster& stored) {
-        return !settings_.listed.empty() &&
-               match_initial_cluster(stored, settings_.listed) == ClusterMatch::another_cluster;
+        return !settings_.listed.empty() && !have_common_member(stored, settings_.listed);
     };
     const InitialCluster founders = members_of(disk_->founders);
     const InitialCluster members = members_of(disk_->members);
@@ -208,7 +207,7 @@ LifeStep Lifecycle::on_open(const raft::Identity& identity, const raft::Configur
                              "directory, or restore a backup on each with this list");
     }
     const InitialCluster founders = members_of(identity.founders);
-    if (match_initial_cluster(founders, settings_.listed) != ClusterMatch::stored_wins) {
+    if (founders == settings_.listed || !have_common_member(founders, settings_.listed)) {
         return {LifeStep::Action::run};
     }
     return {

@@ -104,6 +104,10 @@ bool has_member(const InitialCluster& members, std::uint64_t id) {
     return std::ranges::find(members, id, &InitialMember::id) != members.end();
 }
 
+bool have_common_member(const InitialCluster& a, const InitialCluster& b) {
+    return std::ranges::find_first_of(a, b) != a.end();
+}
+
 std::uint64_t cluster_id_of(const InitialCluster& members) {
     return cluster_id_of(initial_cluster_text(members));
 }
@@ -122,17 +126,6 @@ std::uint64_t cluster_id_of(std::string_view text) {
     hash *= 0xc4ceb9fe1a85ec53U;
     hash ^= hash >> 33U;
     return hash == 0 ? 1 : hash;
-}
-
-ClusterMatch match_initial_cluster(const InitialCluster& stored,
-                                   const std::optional<InitialCluster>& given) {
-    if (!given || *given == stored) {
-        return ClusterMatch::same;
-    }
-    const bool in_common = std::ranges::any_of(*given, [&](const InitialMember& member) {
-        return std::ranges::find(stored, member) != stored.end();
-    });
-    return in_common ? ClusterMatch::stored_wins : ClusterMatch::another_cluster;
 }
 
 }  // namespace cairn::server

@@ -4,7 +4,6 @@
 #pragma once
 
 #include <cstdint>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -36,20 +35,12 @@ ParseResult<InitialCluster> parse_initial_cluster(std::string_view text);
 std::string initial_cluster_text(const InitialCluster& members);
 
 bool has_member(const InitialCluster& members, std::uint64_t id);
+// Whether both lists have a node with the same id and address.
+bool have_common_member(const InitialCluster& a, const InitialCluster& b);
 
 // The same number for the same list on every node and in every version. Data directories and
 // handshakes between nodes contain it. Never 0.
 std::uint64_t cluster_id_of(const InitialCluster& members);
 std::uint64_t cluster_id_of(std::string_view text);
-
-enum class ClusterMatch {
-    same,             // or nothing was given
-    stored_wins,      // the lists have a member in common: warn and use the stored one
-    another_cluster,  // nothing in common
-};
-
-// Compares the list given at a later start with the one in the data directory.
-ClusterMatch match_initial_cluster(const InitialCluster& stored,
-                                   const std::optional<InitialCluster>& given);
 
 }  // namespace cairn::server

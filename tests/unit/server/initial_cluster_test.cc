@@ -104,19 +104,15 @@ TEST_CASE("the cluster id is that of the members, not of how they were written")
 
 TEST_CASE("the data directory's list against the one given") {
     const InitialCluster stored = cluster("1=a:1,2=b:2,3=c:3");
-    CHECK(match_initial_cluster(stored, std::nullopt) == ClusterMatch::same);
-    CHECK(match_initial_cluster(stored, stored) == ClusterMatch::same);
-    CHECK(match_initial_cluster(stored, cluster("3=C:3,2=b:2,1=a:1")) == ClusterMatch::same);
+    CHECK(have_common_member(stored, stored));
+    CHECK(stored == cluster("3=C:3,2=b:2,1=a:1"));
 
-    CHECK(match_initial_cluster(stored, cluster("1=a:1")) == ClusterMatch::stored_wins);
-    CHECK(match_initial_cluster(stored, cluster("1=x:1,2=b:2,4=d:4")) == ClusterMatch::stored_wins);
-    CHECK(match_initial_cluster(stored, cluster("1=a:1,2=b:2,3=c:3,4=d:4")) ==
-          ClusterMatch::stored_wins);
+    CHECK(have_common_member(stored, cluster("1=a:1")));
+    CHECK(have_common_member(stored, cluster("1=x:1,2=b:2,4=d:4")));
+    CHECK(have_common_member(stored, cluster("1=a:1,2=b:2,3=c:3,4=d:4")));
 
-    CHECK(match_initial_cluster(stored, cluster("4=d:4")) == ClusterMatch::another_cluster);
+    CHECK_FALSE(have_common_member(stored, cluster("4=d:4")));
     // Neither the ids nor the addresses alone make it the same cluster.
-    CHECK(match_initial_cluster(stored, cluster("1=x:1,2=y:2,3=z:3")) ==
-          ClusterMatch::another_cluster);
-    CHECK(match_initial_cluster(stored, cluster("1=b:2,2=c:3,3=a:1")) ==
-          ClusterMatch::another_cluster);
+    CHECK_FALSE(have_common_member(stored, cluster("1=x:1,2=y:2,3=z:3")));
+    CHECK_FALSE(have_common_member(stored, cluster("1=b:2,2=c:3,3=a:1")));
 }
