@@ -57,11 +57,7 @@ void MetricsBuilder::add_number(double value, const Labels& labels) {
 }
 
 void MetricsBuilder::add(const raft::DurationFigures& durations, const Labels& labels) {
-    std::uint64_t total = 0;
-    for (const std::uint64_t count : durations.counts) {
-        total += count;
-    }
-    add_sample("_count", labels, std::to_string(total));
+    add_sample("_count", labels, std::to_string(durations.count()));
     add_sample("_sum", labels, sample_text(static_cast<double>(durations.sum_ns) / 1e9));
     Labels with_bound = labels;
     std::string& bound = with_bound.emplace_back("le", "").second;

@@ -177,9 +177,6 @@ void add_request_metrics(const StoreCounts& counts, MetricsBuilder& out) {
 }
 
 void add_history_metrics(const Replica& replica, const StoreGauges& gauges, MetricsBuilder& out) {
-    const auto seconds = [](std::optional<std::int64_t> ns) {
-        return ns ? std::optional(static_cast<std::uint64_t>(*ns / 1'000'000'000)) : std::nullopt;
-    };
     out.gauge("cairn_history_events", "Past changes in memory.", gauges.history_events.sum);
     out.gauge("cairn_history_bytes", "Size of the past changes in memory.",
               gauges.history_bytes.sum);
@@ -188,7 +185,7 @@ void add_history_metrics(const Replica& replica, const StoreGauges& gauges, Metr
     const std::int64_t oldest_ns = replica.history_reads().oldest().time_ns;
     out.gauge("cairn_history_oldest_timestamp_seconds",
               "Time of the oldest moment that this node can read; missing if it isn't known.");
-    out.add(seconds(oldest_ns > 0 ? std::optional(oldest_ns) : std::nullopt), {});
+    out.add(oldest_ns > 0 ? std::optional(oldest_ns / 1'000'000'000) : std::nullopt);
 }
 
 void add_state_metrics(const Replica& replica, const StoreGauges& gauges, const StoreCounts& counts,

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <filesystem>
 #include <fstream>
+#include <iterator>
 #include <sstream>
 #include <string>
 #include <vector>
@@ -16,30 +17,17 @@
 namespace cairn::server {
 namespace {
 
-std::string contents_of(const char* path) {
-    std::ifstream file(path);
-    std::ostringstream text;
-    text << file.rdbuf();
-    return text.str();
-}
-
 // The fields of /proc/self/stat after the process name, which may contain spaces. The first is
 // field 3 in proc(5).
 std::vector<std::string> stat_fields() {
-    const std::string text = contents_of("/proc/self/stat");
-    const std::size_t name_end = text.rfind(')');
-    std::vector<std::string> fields;
-    if (name_end != std::string::npos) {
-        std::istringstream rest(text.substr(name_end + 1));
-        for (std::string field; rest >> field;) {
-            fields.push_back(field);
-        }
-    }
-    return fields;
+    std::string text;
+    std::getline(std::ifstream("/proc/self/stat"), text, '\0');
+    std::istringstream rest(text.substr(text.rfind(')') + 1));
+    return {std::istream_iterator<std::string>(rest), std::istream_iterator<std::string>()};
 }
 
 double boot_time_s() {
-    std::istringstream stat(contents_of("/proc/stat"));
+    std::ifstream stat("/proc/stat");
     for (std::string line; std::getline(stat, line);) {
         if (line.starts_with("btime ")) {
             return std::strtod(line.c_str() + 6, nullptr);
