@@ -52,7 +52,7 @@ void LogWriter::write(std::string_view line) {
     {
         const std::lock_guard lock(mutex_);
         if (waiting_.size() + line.size() > buffered_bytes_max) {
-            ++dropped_;
+            dropped_.add();
             return;
         }
         wake = waiting_.empty();
@@ -76,16 +76,6 @@ void LogWriter::flush() {
     written_.wait_for(lock, flush_time, [this] { return waiting_.empty() && writing_.empty(); });
 }
 
-std::uint64_t LogWriter::lines() const {
-    const std::lock_guard lock(mutex_);
-    return lines_;
-}
-
-std::uint64_t LogWriter::dropped_lines() const {
-    const std::lock_guard lock(mutex_);
-    return dropped_;
-}
-
 void LogWriter::run() {
     pthread_setname_np(pthread_self(), "cairn-log");
     std::unique_lock lock(mutex_);
@@ -103,8 +93,8 @@ void LogWriter::run() {
             open_again();
         }
         lock.lock();
-        lines_ += count_lines(writing_) - lost;
-        dropped_ += lost;
+        lines_.add(count_lines(writing_) - lost);
+        dropped_.add(lost);
         writing_.clear();
         written_.notify_all();
     }

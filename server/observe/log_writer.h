@@ -14,6 +14,8 @@
 #include <string_view>
 #include <thread>
 
+#include "raft/base/statistics.h"
+
 namespace cairn::server {
 
 class LogWriter {
@@ -34,8 +36,8 @@ class LogWriter {
     // Waits until all lines are written, at most a second.
     void flush();
 
-    std::uint64_t lines() const;
-    std::uint64_t dropped_lines() const;
+    std::uint64_t lines() const { return lines_.value(); }
+    std::uint64_t dropped_lines() const { return dropped_.value(); }
 
  private:
     void run();
@@ -47,13 +49,13 @@ class LogWriter {
     int file_;             // belongs to the thread, as does failed_
     bool failed_ = false;  // so that the log reports a failure once
 
-    mutable std::mutex mutex_;  // guards the rest
+    std::mutex mutex_;  // guards the rest
     std::condition_variable wake_;
     std::condition_variable written_;
     std::string waiting_;
     std::string writing_;  // the thread reads it without the lock
-    std::uint64_t lines_ = 0;
-    std::uint64_t dropped_ = 0;
+    raft::Counter lines_;  // read without the lock, like dropped_
+    raft::Counter dropped_;
     bool reopen_ = false;
     std::atomic<bool> stopping_ = false;
     std::thread thread_;

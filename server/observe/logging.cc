@@ -49,26 +49,13 @@ class StderrSink final : public spdlog::sinks::base_sink<spdlog::details::null_m
 
 std::string format_log_line(LogFormat format, std::string_view level,
                             std::chrono::system_clock::time_point time, std::string_view message) {
-    const std::int64_t utc_ns =
-        std::chrono::duration_cast<std::chrono::nanoseconds>(time.time_since_epoch()).count();
-    std::string line;
-    line.reserve(message.size() + 80);
-    if (format == LogFormat::json) {
-        line += "{\"time\":\"";
-        append_rfc3339(utc_ns, line);
-        line += "\",\"level\":";
-        append_printable_json(level, line);
-        line += ",\"message\":";
-        append_printable_json(message, line);
-        line += '}';
-        return line;
+    const std::string utc = rfc3339_text(std::chrono::nanoseconds(time.time_since_epoch()).count());
+    if (format == LogFormat::text) {
+        return fmt::format("{} {:5} {}", utc, level, printable(message));
     }
-    append_rfc3339(utc_ns, line);
-    line += ' ';
-    line += level;
-    line.append(level.size() < 6 ? 6 - level.size() : 1, ' ');
-    line += printable(message);
-    return line;
+    std::string line = fmt::format(R"({{"time":"{}","level":"{}","message":)", utc, level);
+    append_printable_json(message, line);
+    return line + '}';
 }
 
 void setup_logging(const std::string& level, LogFormat format) {
