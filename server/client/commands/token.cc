@@ -112,7 +112,7 @@ void add_last_used(Session& session, Json& tokens) {
         complain("the times of last use are missing: " + members.asked.verdict.reason);
         return;
     }
-    const Survey survey = survey_clients(session, members);
+    const MemberReports survey = survey_clients(session, members);
     for (const auto& [node, failure] : survey.failures) {
         complain(fmt::format("the times of last use leave out node {}: {}", node, failure.reason));
     }

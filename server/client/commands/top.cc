@@ -138,7 +138,7 @@ Json heaviest_first(const std::map<Key, Json>& entries, Weight weight_of) {
 }
 
 // Returns what --json prints. With a `store`, it leaves out the others.
-Json combined_report(const Survey& survey, const std::string& store) {
+Json combined_report(const MemberReports& survey, const std::string& store) {
     Json all = {{"nodes", Json::array()}, {"missing", Json::array()}};
     std::map<std::pair<std::string, std::string>, Json> clients;
     std::map<std::tuple<std::string, std::string, bool>, Json> names;
@@ -202,7 +202,7 @@ class TopCommand final : public ClusterCommand {
         }
         Endpoints impatient = session.endpoints.copy(top_interval, {});
         for (bool is_first = true;; is_first = false) {
-            const Survey survey = survey_clients(session, cluster);
+            const MemberReports survey = survey_clients(session, cluster);
             if (survey.reports.empty()) {
                 const auto& [node, failure] = *std::ranges::min_element(
                     survey.failures, {}, [](const auto& each) { return each.second.exit_status; });

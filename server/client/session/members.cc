@@ -45,8 +45,9 @@ NodeFailure node_failure(const server::HttpReply& reply) {
 // Sends GET `target` to all members of `cluster` at once. It also tries the user's endpoints,
 // because the addresses that members advertise may be of another network. A valid response has
 // "node" and the array `list`.
-Survey survey_members(Session& session, const Json& cluster, const server::Endpoint& first,
-                      const char* target, const char* list, std::chrono::milliseconds timeout) {
+MemberReports survey_members(Session& session, const Json& cluster, const server::Endpoint& first,
+                             const char* target, const char* list,
+                             std::chrono::milliseconds timeout) {
     const server::HttpPatience patience{.timeout = timeout,
                                         .answer_bytes_max = std::size_t{16} << 20U};
     std::map<std::string, std::shared_future<server::HttpReply>> replies;  // by address
@@ -70,7 +71,7 @@ Survey survey_members(Session& session, const Json& cluster, const server::Endpo
     by_member[number_of(cluster, "node")] = ask(first);
     std::ranges::for_each(session.connection.endpoints, ask);
 
-    Survey survey;
+    MemberReports survey;
     for (const auto& [address, reply] : replies) {
         Json report = parse_json(reply.get().body);
         const std::uint64_t node = number_of(report, "node");
@@ -98,7 +99,7 @@ bool shows_as_learner(const Json& report, std::uint64_t id) {
 
 // A learner may lack a store, even while it leads the cluster, and then presumes that the cluster's
 // voters vote there. The voters know better, and so does each member about itself.
-void correct_roles(const Survey& survey, Json& view) {
+void correct_roles(const MemberReports& survey, Json& view) {
     if (!shows_as_learner(view, number_of(view, "node"))) {
         return;
     }
@@ -114,7 +115,7 @@ void correct_roles(const Survey& survey, Json& view) {
 
 }  // namespace
 
-Survey survey_clients(Session& session, const Response<ClusterView>& cluster) {
+MemberReports survey_clients(Session& session, const Response<ClusterView>& cluster) {
     const Connection& connection = session.connection;
     return survey_members(session, cluster->all, cluster.asked.endpoint, "/v1/clients", "clients",
                           connection.has_timeout ? connection.timeout : survey_timeout);
@@ -127,7 +128,7 @@ Json complete_view(Session& session, const Response<ClusterView>& cluster) {
             member.erase("http");
         }
     }
-    Survey survey =
+    MemberReports survey =
         survey_members(session, reachable, cluster.asked.endpoint, "/v1/cluster", "members",
                        std::min(session.endpoints.attempt(), survey_timeout));
     // An endpoint of another cluster can have the same node id.

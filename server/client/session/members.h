@@ -16,13 +16,13 @@ struct NodeFailure {
 };
 
 // Both maps are by the id of a member.
-struct Survey {
+struct MemberReports {
     std::map<std::uint64_t, Json> reports;
     std::map<std::uint64_t, NodeFailure> failures;
 };
 
 // Sends GET /v1/clients to all members at once.
-Survey survey_clients(Session& session, const Response<ClusterView>& cluster);
+MemberReports survey_clients(Session& session, const Response<ClusterView>& cluster);
 
 // Returns the leader's view of the cluster, because only the leader knows how far each member is.
 // If it can't be reached, the view is that of `cluster`. Each member also gets its own "version"
