@@ -4,13 +4,16 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "server/base/clock.h"
+#include "server/base/printable.h"
 #include "server/base/token_text.h"
 #include "server/client/api/cluster_requests.h"
 #include "server/client/commands/command.h"
-#include "server/client/commands/kubernetes_bootstrap.h"
-#include "server/client/session/bootstrap.h"
+#include "server/client/kubernetes/bootstrap.h"
+#include "server/client/kubernetes/pod_restore.h"
+#include "server/client/kubernetes/rollout.h"
+#include "server/client/session/cluster_creation.h"
 #include "server/client/session/members.h"
-#include "server/client/session/rollout.h"
 #include "server/client/terminal/cluster_text.h"
 #include "server/client/terminal/output.h"
 #include "server/settings/initial_cluster.h"
@@ -18,6 +21,84 @@
 
 namespace cairn::client {
 namespace {
+
+class BootstrapStep : public ClusterCommand {
+    Traits traits() const override {
+        return {.chooses_store = false,
+                .timeout = std::chrono::minutes(5),
+                .timeout_help = "Time to wait for all pods [default 5m]"};
+    }
+};
+
+class ChartCreateStep final : public BootstrapStep {
+    void add_flags(CLI::App& app) override {
+        add_option(app, "--remote", "REMOTE", remote_, server::parse_path,
+                   "Create nothing unless this remote is known to have no backup");
+    }
+
+    int run(Session& session) override {
+        if (remote_.empty()) {
+            return create_cluster(session);
+        }
+        return create_cluster(session, [this] {
+            const server::RemoteBackup bucket(remote_, std::chrono::minutes(2));
+            return objection_to_creation(bucket.state(), bucket.status().error().text);
+        });
+    }
+
+    std::string remote_;
+};
+
+// This step runs before each node starts, but only the last pod restores. An upgrade replaces that
+// pod first, and no other until it is ready, so a corrected value always reaches it.
+class ChartRestoreStep final : public BootstrapStep {
+    void add_flags(CLI::App& app) override {
+        add_details(app, "--endpoint must list all pods, in the order of their numbers.\n\n");
+        add_option(app, "REMOTE", "", options_.restore.file, server::parse_path, "The backup")
+            .required();
+        add_option(app, "--to", "TIME", options_.moment, any_text,
+                   "Time to restore [default the newest]");
+        server::add_list(app, "--skip-store", "NAME", options_.restore.skipped_stores, any_text,
+                         "Leave out this store");
+        add_option(app, "--data-dir", "DIR", options_.restore.data_dir, server::parse_path,
+                   "Data directory of this node")
+            .required();
+        add_option(app, "--id", "ID", options_.restore.id, server::parse_node_id,
+                   "Number of this pod")
+            .required();
+        add_option(app, "--raft", "HOST:PORT", options_.raft, server::parse_peer_address,
+                   "Address of this node for the others")
+            .required();
+        add_option(app, "--initial-cluster", "LIST", options_.initial,
+                   server::parse_initial_cluster,
+                   "That option of the nodes. It begins with the first pod")
+            .required();
+        add_option(app, "--installation", "TEXT", options_.installation, any_text,
+                   "Refuse data from before the installation that this text identifies");
+    }
+
+    void check(const CLI::App& /*app*/) override {
+        options_.restore.to =
+            server::parse_moment(options_.moment, server::system_clock().utc_ns());
+        if (!options_.moment.empty() && !options_.restore.to) {
+            throw CLI::ValidationError("--to", server::in_quotes(options_.moment) +
+                                                   " is not a valid time; correct restore.to");
+        }
+    }
+
+    std::optional<int> run_locally() const override {
+        const std::uint64_t last_id =
+            options_.initial.front().id + connection().endpoints.size() - 1;
+        if (options_.restore.id == last_id) {
+            return std::nullopt;
+        }
+        return printed(fmt::format("Pod {} restores the backup; see its log.\n", last_id));
+    }
+
+    int run(Session& session) override { return restore_on_pod(options_, session); }
+
+    PodRestoreOptions options_;
+};
 
 class UpgradeHook : public ClusterCommand {
  protected:
@@ -244,7 +325,10 @@ class BackupProbe final : public Command {
 void add_kubernetes_commands(CommandSet& commands) {
     CLI::App& parent =
         commands.add_parent("Cluster", "kubernetes", "Steps that the Helm chart runs");
-    add_bootstrap_commands(commands, parent);
+    commands.add<ChartCreateStep>(parent, "create",
+                                  "Create the cluster if all pods and the bucket are empty");
+    commands.add<ChartRestoreStep>(parent, "restore",
+                                   "Restore the backup on the last pod if all pods are empty");
     commands.add<PreUpgradeHook>(parent, "pre-upgrade",
                                  "Refuse to stop a needed node, and remove members that leave");
     commands.add<PostUpgradeHook>(parent, "post-upgrade", "Remove the members whose pods are gone");

@@ -33,7 +33,7 @@ command_files = [
   'offline',
 ]
 
-client_sources += files('command.cc', 'commands.cc', 'connection_flags.cc', 'flags.cc', 'kubernetes_bootstrap.cc')
+client_sources += files('command.cc', 'commands.cc', 'connection_flags.cc', 'flags.cc')
 command_macro = ''
 foreach name : command_files
   client_sources += files(name + '.cc')

@@ -1,4 +1,4 @@
-#include "server/client/session/bootstrap.h"
+#include "server/client/kubernetes/bootstrap.h"
 
 #include <spdlog/fmt/fmt.h>
 

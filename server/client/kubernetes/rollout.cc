@@ -1,4 +1,4 @@
-#include "server/client/session/rollout.h"
+#include "server/client/kubernetes/rollout.h"
 
 #include <algorithm>
 #include <functional>
