@@ -4,6 +4,7 @@
 // - `Result`, whose read() takes the JSON of a success, and returns false if that is malformed;
 // - `repeat`, which says whether it may be sent twice;
 // - http(), its form on the wire;
+// - optionally `ability`, for mark_too_old() if a node lacks the route;
 // - optionally explain(), which corrects the verdict on a failure that only this request can have.
 #pragma once
 
@@ -62,6 +63,11 @@ Response<typename Request::Result> call(Endpoints& endpoints, const Request& req
     if constexpr (!std::is_same_v<typename Request::Result, NoResult>) {
         if (response && !response->read(parse_json(response.asked.reply.body))) {
             mark_malformed(response.asked);
+        }
+    }
+    if constexpr (requires { Request::ability; }) {
+        if (response.status() == exit_not_found) {
+            mark_too_old(response.asked, Request::ability);
         }
     }
     if constexpr (requires { request.explain(response.asked); }) {

@@ -14,14 +14,6 @@ namespace {
 
 using server::HttpQuestion;
 
-void explain_store_failure(Asked& asked) {
-    if (asked.verdict.exit_status == exit_not_found) {
-        mark_too_old(asked, "have stores");
-    } else if (problem_reason(asked.reply) == Reason::no_such_store && !asked.verdict.unknown) {
-        asked.verdict.exit_status = exit_not_found;
-    }
-}
-
 Json move_json(const fsm::StoreMove& move) {
     Json json{{"stage", move.stage_name()},
               {"id", server::hexadecimal(move.id)},
@@ -47,23 +39,9 @@ bool ClusterView::read(const Json& json) {
     return node != 0 && member_of(json, "members").is_array();
 }
 
-HttpQuestion GetCluster::http() const {
-    return {.target = "/v1/cluster"};
-}
-
 bool Identity::read(const Json& json) {
     all = json;
     return json.contains("store");
-}
-
-HttpQuestion GetIdentity::http() const {
-    return {.target = "/v1/whoami"};
-}
-
-void GetIdentity::explain(Asked& asked) const {
-    if (asked.verdict.exit_status == exit_not_found) {
-        mark_too_old(asked, "identify its clients");
-    }
 }
 
 bool ChangedMember::read(const Json& json) {
@@ -88,16 +66,6 @@ bool RaisedVersion::read(const Json& json) {
     version = number_of(json, "cluster_version");
     is_changed = member_of(json, "changed") == true;
     return version != 0;
-}
-
-HttpQuestion RaiseClusterVersion::http() const {
-    return {.method = "POST", .target = "/v1/cluster/upgrade"};
-}
-
-void RaiseClusterVersion::explain(Asked& asked) const {
-    if (asked.verdict.exit_status == exit_not_found) {
-        mark_too_old(asked, "finish an upgrade");
-    }
 }
 
 HttpQuestion MoveLeader::http() const {
@@ -146,10 +114,6 @@ bool TokenList::read(const Json& json) {
     return tokens.is_array();
 }
 
-HttpQuestion ListTokens::http() const {
-    return {.target = "/v1/tokens"};
-}
-
 bool PasswordToken::read(const Json& json) {
     token = string_of(json, "token");
     return server::is_token_text(token);
@@ -177,6 +141,14 @@ void add_backup_format(fsm::Version version, HttpQuestion& question) {
     question.headers.emplace_back("Cairn-Reads", "users");
 }
 
+void explain_store_failure(Asked& asked) {
+    if (asked.verdict.exit_status == exit_not_found) {
+        mark_too_old(asked, "have stores");
+    } else if (problem_reason(asked.reply) == Reason::no_such_store && !asked.verdict.unknown) {
+        asked.verdict.exit_status = exit_not_found;
+    }
+}
+
 bool StoreList::read(const Json& json) {
     stores = member_of(json, "stores");
     return stores.is_array();
@@ -186,10 +158,6 @@ HttpQuestion ListStores::http() const {
     std::string target = "/v1/stores";
     consistency.add_to(target);
     return {.target = target};
-}
-
-void ListStores::explain(Asked& asked) const {
-    explain_store_failure(asked);
 }
 
 bool StoreInfo::read(const Json& json) {
@@ -215,8 +183,11 @@ HttpQuestion GetStore::http() const {
 }
 
 void GetStore::explain(Asked& asked) const {
-    asked.reply.status == 405 ? mark_too_old(asked, "suspend or move stores")
-                              : explain_store_failure(asked);
+    if (asked.reply.status == 405) {
+        mark_too_old(asked, "suspend or move stores");
+    } else {
+        explain_store_failure(asked);
+    }
 }
 
 HttpQuestion CreateStore::http() const {
@@ -241,10 +212,6 @@ HttpQuestion CreateStore::http() const {
     return question;
 }
 
-void CreateStore::explain(Asked& asked) const {
-    explain_store_failure(asked);
-}
-
 HttpQuestion UpdateStore::http() const {
     Json body;
     if (move) {
@@ -258,21 +225,15 @@ HttpQuestion UpdateStore::http() const {
 }
 
 void UpdateStore::explain(Asked& asked) const {
-    problem_reason(asked.reply) == Reason::unknown_member
-        ? mark_too_old(asked, "suspend or move stores")
-        : explain_store_failure(asked);
+    if (problem_reason(asked.reply) == Reason::unknown_member) {
+        mark_too_old(asked, "suspend or move stores");
+    } else {
+        explain_store_failure(asked);
+    }
 }
 
 HttpQuestion DeleteStore::http() const {
     return {.method = "DELETE", .target = "/v1/stores/" + name + (force ? "?force=true" : "")};
-}
-
-void DeleteStore::explain(Asked& asked) const {
-    explain_store_failure(asked);
-}
-
-HttpQuestion ListPositions::http() const {
-    return {.target = "/v1/cluster/backup/stores"};
 }
 
 void ListPositions::explain(Asked& asked) const {

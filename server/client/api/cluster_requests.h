@@ -27,7 +27,7 @@ struct GetCluster {
     using Result = ClusterView;
     static constexpr Repeat repeat = Repeat::harmless;
 
-    server::HttpQuestion http() const;
+    static server::HttpQuestion http() { return {.target = "/v1/cluster"}; }
 };
 
 struct Identity {
@@ -39,9 +39,9 @@ struct Identity {
 struct GetIdentity {
     using Result = Identity;
     static constexpr Repeat repeat = Repeat::harmless;
+    static constexpr const char* ability = "identify its clients";
 
-    server::HttpQuestion http() const;
-    void explain(Asked& asked) const;
+    static server::HttpQuestion http() { return {.target = "/v1/whoami"}; }
 };
 
 struct ChangedMember {
@@ -79,9 +79,11 @@ struct RaisedVersion {
 struct RaiseClusterVersion {
     using Result = RaisedVersion;
     static constexpr Repeat repeat = Repeat::harmless;
+    static constexpr const char* ability = "finish an upgrade";
 
-    server::HttpQuestion http() const;
-    void explain(Asked& asked) const;
+    static server::HttpQuestion http() {
+        return {.method = "POST", .target = "/v1/cluster/upgrade"};
+    }
 };
 
 struct MoveLeader {
@@ -133,7 +135,7 @@ struct ListTokens {
     using Result = TokenList;
     static constexpr Repeat repeat = Repeat::harmless;
 
-    server::HttpQuestion http() const;
+    static server::HttpQuestion http() { return {.target = "/v1/tokens"}; }
 };
 
 struct PasswordToken {
@@ -168,6 +170,9 @@ struct ListUsers {
     static server::HttpQuestion http() { return {.target = "/v1/users"}; }
 };
 
+// Distinguishes a missing store from a node that is too old to have stores.
+void explain_store_failure(Asked& asked);
+
 struct StoreList {
     Json stores;
 
@@ -180,7 +185,7 @@ struct ListStores {
     Consistency consistency = {};
 
     server::HttpQuestion http() const;
-    void explain(Asked& asked) const;
+    static constexpr auto explain = explain_store_failure;
 };
 
 struct StoreInfo {
@@ -220,7 +225,7 @@ struct CreateStore {
     std::optional<std::uint64_t> dry_run_bytes = {};
 
     server::HttpQuestion http() const;
-    void explain(Asked& asked) const;
+    static constexpr auto explain = explain_store_failure;
 };
 
 // This request needs no idempotency key, because repeating it changes nothing.
@@ -245,14 +250,14 @@ struct DeleteStore {
     bool force = false;
 
     server::HttpQuestion http() const;
-    void explain(Asked& asked) const;
+    static constexpr auto explain = explain_store_failure;
 };
 
 struct ListPositions {
     using Result = StoreList;
     static constexpr Repeat repeat = Repeat::harmless;
 
-    server::HttpQuestion http() const;
+    static server::HttpQuestion http() { return {.target = "/v1/cluster/backup/stores"}; }
     void explain(Asked& asked) const;
 };
 

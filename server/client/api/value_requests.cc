@@ -56,12 +56,6 @@ void explain_past_read(const std::string& at, Asked& asked) {
     }
 }
 
-void explain_missing_route(Asked& asked, std::string_view ability) {
-    if (asked.verdict.exit_status == exit_not_found) {
-        mark_too_old(asked, ability);
-    }
-}
-
 // Nodes count a duration back from each request, so it must grow to mean the same moment.
 std::string held_moment(const std::string& moment, const std::optional<Stopwatch>& age) {
     const auto ago_ns = server::parse_moment(moment, 0).value_or(server::Moment()).ago_ns;
@@ -226,10 +220,6 @@ HttpQuestion GetUsage::http() const {
     return {.target = target};
 }
 
-void GetUsage::explain(Asked& asked) const {
-    explain_missing_route(asked, "count values");
-}
-
 bool VersionList::read(const Json& json) {
     versions = member_of(json, "versions");
     has_more = json.contains("truncated") || json.contains("next");
@@ -261,10 +251,6 @@ HttpQuestion ListChanges::http() const {
     return {.target = target};
 }
 
-void ListChanges::explain(Asked& asked) const {
-    explain_missing_route(asked, "have a history");
-}
-
 bool ForgetResult::read(const Json& json) {
     index = number_of(json, "index");
     return json.contains("index");
@@ -272,10 +258,6 @@ bool ForgetResult::read(const Json& json) {
 
 HttpQuestion Forget::http() const {
     return json_request("POST", "/v1/cluster/forget", {{"before", held_moment(before, age)}});
-}
-
-void Forget::explain(Asked& asked) const {
-    explain_missing_route(asked, "have a history");
 }
 
 HttpQuestion Subscribe::http() const {

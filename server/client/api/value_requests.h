@@ -169,11 +169,11 @@ struct Usage {
 struct GetUsage {
     using Result = Usage;
     static constexpr Repeat repeat = Repeat::harmless;
+    static constexpr const char* ability = "count values";
     std::string prefix;
     Consistency consistency = {};
 
     server::HttpQuestion http() const;
-    void explain(Asked& asked) const;
 };
 
 struct VersionList {
@@ -203,6 +203,7 @@ struct ChangePage {
 struct ListChanges {
     using Result = ChangePage;
     static constexpr Repeat repeat = Repeat::harmless;
+    static constexpr const char* ability = "have a history";
     std::string prefix;
     std::string since = {};
     std::string until = {};
@@ -214,7 +215,6 @@ struct ListChanges {
     std::optional<Stopwatch> age = {};  // durations count back from its start
 
     server::HttpQuestion http() const;
-    void explain(Asked& asked) const;
 };
 
 struct ForgetResult {
@@ -227,11 +227,11 @@ struct ForgetResult {
 struct Forget {
     using Result = ForgetResult;
     static constexpr Repeat repeat = Repeat::keyed;
+    static constexpr const char* ability = "have a history";
     std::string before;
     std::optional<Stopwatch> age = {};  // a duration counts back from its start
 
     server::HttpQuestion http() const;
-    void explain(Asked& asked) const;
 };
 
 // For read_stream() instead of call().
