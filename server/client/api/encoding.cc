@@ -20,6 +20,10 @@ void add_if_given(std::string_view name, std::string_view value, std::string& ta
     }
 }
 
+void add_duration(std::string_view name, std::chrono::milliseconds duration, std::string& target) {
+    add_parameter(name, server::format_duration(duration.count() * server::ns_per_ms), target);
+}
+
 void Consistency::add_to(std::string& target) const {
     add_if_given("consistency", level, target);
     add_if_given("min_index", min_index, target);
@@ -33,15 +37,7 @@ server::HttpQuestion json_request(std::string method, std::string target, const 
 }
 
 void add_deadline(std::chrono::milliseconds deadline, server::HttpQuestion& question) {
-    add_parameter("timeout", server::format_duration(deadline.count() * server::ns_per_ms),
-                  question.target);
-}
-
-void add_heartbeat(std::chrono::milliseconds interval, std::string_view cluster,
-                   server::HttpQuestion& question) {
-    add_parameter("heartbeat", server::format_duration(interval.count() * server::ns_per_ms),
-                  question.target);
-    add_parameter("cluster", cluster, question.target);
+    add_duration("timeout", deadline, question.target);
 }
 
 }  // namespace cairn::client

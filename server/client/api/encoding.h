@@ -12,6 +12,7 @@ namespace cairn::client {
 void add_parameter(std::string_view name, std::string_view value, std::string& target);
 // Adds nothing for an empty value.
 void add_if_given(std::string_view name, std::string_view value, std::string& target);
+void add_duration(std::string_view name, std::chrono::milliseconds duration, std::string& target);
 
 // How current a read must be. Empty members leave the node's default.
 struct Consistency {
@@ -25,9 +26,5 @@ server::HttpQuestion json_request(std::string method, std::string target, const 
 
 // Adds the time limit for the server. Not for streams, which have none.
 void add_deadline(std::chrono::milliseconds deadline, server::HttpQuestion& question);
-
-// For streams: sets how often a quiet one sends `progress`, and names the cluster of the cursor.
-void add_heartbeat(std::chrono::milliseconds interval, std::string_view cluster,
-                   server::HttpQuestion& question);
 
 }  // namespace cairn::client

@@ -89,7 +89,8 @@ Asked StreamReader::run() {
 server::HttpReply StreamReader::connect(bool with_heartbeat) {
     server::HttpQuestion question = request_.http();
     if (with_heartbeat) {
-        add_heartbeat(heartbeat, cluster_, question);
+        add_duration("heartbeat", heartbeat, question.target);
+        add_parameter("cluster", cluster_, question.target);
     }
     names_cluster_ = with_heartbeat;
     has_message_ = false;

@@ -99,7 +99,7 @@ HttpQuestion GetValue::http() const {
     add_if_given("details", with_details ? "true" : "", target);
     if (!after_index.empty()) {
         add_parameter("after", after_index, target);
-        add_parameter("wait", server::format_duration(wait.count() * server::ns_per_ms), target);
+        add_duration("wait", wait, target);
     }
     return {.target = target};
 }
