@@ -334,13 +334,13 @@ std::string HttpClient::load_trust() {
             return fault;
         }
     }
-    trust_->context = std::move(trust);
+    shared_->trust = std::move(trust);
     return {};
 }
 
 std::shared_ptr<raft::NameLookup> HttpClient::host_of(const Address& address) {
-    const std::lock_guard lock(hosts_->mutex);
-    std::shared_ptr<raft::NameLookup>& host = hosts_->by_address[address.text()];
+    const std::lock_guard lock(shared_->mutex);
+    std::shared_ptr<raft::NameLookup>& host = shared_->hosts[address.text()];
     if (!host) {
         host = std::make_shared<raft::NameLookup>(address.host, address.port);
     }
@@ -348,8 +348,8 @@ std::shared_ptr<raft::NameLookup> HttpClient::host_of(const Address& address) {
 }
 
 std::string HttpClient::token() const {
-    const std::lock_guard lock(renewal_->mutex);
-    return renewal_->token.empty() ? access_.token : renewal_->token;
+    const std::lock_guard lock(shared_->mutex);
+    return shared_->token.empty() ? access_.token : shared_->token;
 }
 
 HttpReply HttpClient::ask(const Endpoint& endpoint, const HttpQuestion& question,
@@ -361,8 +361,8 @@ HttpReply HttpClient::ask(const Endpoint& endpoint, const HttpQuestion& question
         reply.status == 401 || (reply.status == 403 && !has_token && !access_.certificate.empty());
     if (std::string fresh = is_refused && sign_in_ ? sign_in_(endpoint, patience, reply) : "";
         !fresh.empty()) {
-        std::unique_lock lock(renewal_->mutex);
-        renewal_->token = std::move(fresh);
+        std::unique_lock lock(shared_->mutex);
+        shared_->token = std::move(fresh);
         lock.unlock();
         return ask_once(endpoint, question, patience, sink);
     }
@@ -375,9 +375,9 @@ HttpReply HttpClient::ask_once(const Endpoint& endpoint, const HttpQuestion& que
     access.token = token();
     HttpTransfer transfer{endpoint, access, question, patience, sink, {}, false};
     if (endpoint.tls) {
-        std::call_once(trust_->loaded, [this] { trust_->fault = load_trust(); });
-        if (!trust_->context) {
-            return {.failure = trust_->fault, .is_final = true};
+        std::call_once(shared_->trust_loaded, [this] { shared_->trust_fault = load_trust(); });
+        if (!shared_->trust) {
+            return {.failure = shared_->trust_fault, .is_final = true};
         }
     }
     net::io_context context(1);
@@ -393,7 +393,7 @@ HttpReply HttpClient::ask_once(const Endpoint& endpoint, const HttpQuestion& que
     const std::stop_callback on_stop(
         patience.stop, [&context, &socket] { net::post(context, [&socket] { socket.close(); }); });
     spawn(context.get_executor(),
-          endpoint.tls ? exchange_with_tls(socket, *trust_->context, transfer)
+          endpoint.tls ? exchange_with_tls(socket, *shared_->trust, transfer)
                        : exchange(socket, transfer),
           "an HTTP request");
     context.run();

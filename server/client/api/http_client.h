@@ -101,21 +101,17 @@ class HttpClient {
                   const HttpPatience& patience, const BodySink& sink = nullptr);
 
  private:
-    // Loaded by the first request with TLS. Copies share it, because the file may be a pipe.
-    struct Trust {
-        std::once_flag loaded;
-        std::optional<boost::asio::ssl::context> context;
-        std::string fault;  // if there is no context
-    };
+    // What the copies of a client share.
+    struct Shared {
+        // The first request with TLS loads the CAs. That happens once, because the file may be a
+        // pipe.
+        std::once_flag trust_loaded;
+        std::optional<boost::asio::ssl::context> trust;
+        std::string trust_fault;  // if there is no `trust`
 
-    // Copies share these too, so that they know the addresses while DNS is down.
-    struct Hosts {
-        std::mutex mutex;
-        std::map<std::string, std::shared_ptr<raft::NameLookup>> by_address;
-    };
-
-    struct Renewal {
-        std::mutex mutex;
+        std::mutex mutex;  // for the next two
+        // By address. All copies thus know the IP addresses while DNS is down.
+        std::map<std::string, std::shared_ptr<raft::NameLookup>> hosts;
         std::string token;  // if not empty, it replaces that of `access_`
     };
 
@@ -127,9 +123,7 @@ class HttpClient {
 
     HttpAccess access_;
     SignIn sign_in_;
-    std::shared_ptr<Renewal> renewal_ = std::make_shared<Renewal>();
-    std::shared_ptr<Trust> trust_ = std::make_shared<Trust>();
-    std::shared_ptr<Hosts> hosts_ = std::make_shared<Hosts>();
+    std::shared_ptr<Shared> shared_ = std::make_shared<Shared>();
 };
 
 }  // namespace cairn::server
