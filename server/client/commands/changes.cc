@@ -100,7 +100,7 @@ class ChangeLog {
     bool has_failed_ = false;
 };
 
-class ChangesCommand final : public ClusterCommand {
+class ChangesCommand final : public RequestCommand<ListChanges> {
     void add_flags(CLI::App& app) override {
         add_details(app, moment_help);
         add_prefix(app, request_.prefix, "Show only names that start with this");
@@ -140,10 +140,6 @@ class ChangesCommand final : public ClusterCommand {
         request_.limit = shown_.limit;
     }
 
-    std::optional<CurlRequest> curl_request() const override {
-        return CurlRequest{request_.http()};
-    }
-
     int run(Session& session) override {
         if (is_reversed()) {
             complain("--since: is later than --until; swap them");
@@ -173,7 +169,6 @@ class ChangesCommand final : public ClusterCommand {
         return exit_done;
     }
 
-    ListChanges request_;
     ChangeLogOptions shown_;
 };
 

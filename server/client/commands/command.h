@@ -85,14 +85,14 @@ class ClusterCommand : public Command {
     std::map<std::string, std::string*> dateless_times_;  // by option
 };
 
-// A command that changes something with a single request.
+// A command that --curl shows as its `request_`.
 template <class Request, class Base = ClusterCommand>
-class WriteCommand : public Base {
+class RequestCommand : public Base {
  protected:
     std::optional<CurlRequest> curl_request() const override {
         return CurlRequest{request_.http()};
     }
-    bool writes() const override { return true; }
+    bool writes() const override { return request_.http().method != "GET"; }
 
     Request request_;
 };

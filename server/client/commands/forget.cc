@@ -7,7 +7,7 @@
 namespace cairn::client {
 namespace {
 
-class ForgetCommand final : public WriteCommand<Forget> {
+class ForgetCommand final : public RequestCommand<Forget> {
     void add_flags(CLI::App& app) override {
         add_details(
             app, std::string(

@@ -22,7 +22,7 @@ std::string names_text(const Json& values) {
     return text;
 }
 
-class ListCommand final : public ClusterCommand {
+class ListCommand final : public RequestCommand<ListValues> {
     void add_flags(CLI::App& app) override {
         add_prefix(app, request_.prefix, "List only names that start with this");
         add_consistency(app, request_.consistency);
@@ -32,10 +32,6 @@ class ListCommand final : public ClusterCommand {
         add_moment(app, "--at", request_.at, at_help);
     }
 
-    std::optional<CurlRequest> curl_request() const override {
-        return CurlRequest{request_.http()};
-    }
-
     int run(Session& session) override {
         return for_each_page(request_, session, [&](const Json& values, bool is_first) {
             return print(session.json         ? json_lines(values)
@@ -43,8 +39,6 @@ class ListCommand final : public ClusterCommand {
                                               : list_text(values, is_first));
         });
     }
-
-    ListValues request_;
 };
 
 }  // namespace

@@ -27,13 +27,9 @@ void add_member_id(CLI::App& app, std::uint64_t& id) {
     add_option(app, "ID", "", id, server::parse_node_id, "Id of the member").required();
 }
 
-class ListMembersCommand final : public ClusterCommand {
-    std::optional<CurlRequest> curl_request() const override {
-        return CurlRequest{GetCluster().http()};
-    }
-
+class ListMembersCommand final : public RequestCommand<GetCluster> {
     int run(Session& session) override {
-        const auto cluster = call(session.endpoints, GetCluster());
+        const auto cluster = call(session.endpoints, request_);
         if (!cluster) {
             return fail(session, cluster.asked);
         }
@@ -43,7 +39,7 @@ class ListMembersCommand final : public ClusterCommand {
     }
 };
 
-class AddMemberCommand final : public WriteCommand<AddMember> {
+class AddMemberCommand final : public RequestCommand<AddMember> {
     void add_flags(CLI::App& app) override {
         add_member_id(app, request_.id);
         add_option(app, "ADDRESS", "", request_.raft, parse_member_address,
@@ -62,7 +58,7 @@ class AddMemberCommand final : public WriteCommand<AddMember> {
     }
 };
 
-class RemoveMemberCommand final : public WriteCommand<RemoveMember> {
+class RemoveMemberCommand final : public RequestCommand<RemoveMember> {
     void add_flags(CLI::App& app) override { add_member_id(app, request_.id); }
 
     int run(Session& session) override {
@@ -71,7 +67,7 @@ class RemoveMemberCommand final : public WriteCommand<RemoveMember> {
     }
 };
 
-class LeadCommand final : public WriteCommand<MoveLeader> {
+class LeadCommand final : public RequestCommand<MoveLeader> {
     void add_flags(CLI::App& app) override { add_member_id(app, request_.id); }
 
     int run(Session& session) override {

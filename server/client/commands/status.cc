@@ -11,13 +11,9 @@
 namespace cairn::client {
 namespace {
 
-class StatusCommand final : public ClusterCommand {
-    std::optional<CurlRequest> curl_request() const override {
-        return CurlRequest{GetCluster().http()};
-    }
-
+class StatusCommand final : public RequestCommand<GetCluster> {
     int run(Session& session) override {
-        const auto cluster = call(session.endpoints, GetCluster());
+        const auto cluster = call(session.endpoints, request_);
         if (!cluster) {
             return fail(session, cluster.asked);
         }

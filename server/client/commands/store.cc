@@ -45,7 +45,7 @@ class StoreCommand : public ClusterCommand {
     const std::string* store_ = nullptr;
 };
 
-class CreateStoreCommand final : public WriteCommand<CreateStore, StoreCommand> {
+class CreateStoreCommand final : public RequestCommand<CreateStore, StoreCommand> {
     void add_flags(CLI::App& app) override {
         add_store_name(app, request_.name);
         add_store_quota(app, request_);
@@ -57,15 +57,11 @@ class CreateStoreCommand final : public WriteCommand<CreateStore, StoreCommand> 
     }
 };
 
-class ListStoresCommand final : public ClusterCommand {
+class ListStoresCommand final : public RequestCommand<ListStores> {
     Traits traits() const override { return {.chooses_store = false}; }
 
-    std::optional<CurlRequest> curl_request() const override {
-        return CurlRequest{ListStores().http()};
-    }
-
     int run(Session& session) override {
-        const auto list = call(session.endpoints, ListStores());
+        const auto list = call(session.endpoints, request_);
         if (!list) {
             return fail(session, list.asked);
         }
@@ -73,7 +69,7 @@ class ListStoresCommand final : public ClusterCommand {
     }
 };
 
-class UpdateStoreCommand final : public WriteCommand<UpdateStore, StoreCommand> {
+class UpdateStoreCommand final : public RequestCommand<UpdateStore, StoreCommand> {
     void add_flags(CLI::App& app) override {
         add_store_name(app, request_.name);
         add_option(app, "--max-bytes", "SIZE", request_.max_bytes, parse_store_quota,
@@ -87,30 +83,24 @@ class UpdateStoreCommand final : public WriteCommand<UpdateStore, StoreCommand> 
     }
 };
 
-class SuspendStoreCommand final : public StoreCommand {
-    void add_flags(CLI::App& app) override { add_store_name(app, request_.name); }
-
-    std::optional<CurlRequest> curl_request() const override {
-        return CurlRequest{request_.http()};
+class SuspendStoreCommand final : public RequestCommand<UpdateStore, StoreCommand> {
+    void add_flags(CLI::App& app) override {
+        request_.suspends = true;
+        add_store_name(app, request_.name);
     }
 
     int run(Session& session) override {
         const auto store = call(session.endpoints, request_);
         return report_response(session, store.asked, "suspended store " + request_.name + "\n");
     }
-
-    UpdateStore request_{.name = {}, .suspends = true};
 };
 
-class ResumeStoreCommand final : public StoreCommand {
+class ResumeStoreCommand final : public RequestCommand<UpdateStore, StoreCommand> {
     void add_flags(CLI::App& app) override {
+        request_.suspends = false;
         add_store_name(app, request_.name);
         app.add_flag("--force", request_.force,
                      "Resume it even if it may serve in another cluster");
-    }
-
-    std::optional<CurlRequest> curl_request() const override {
-        return CurlRequest{request_.http()};
     }
 
     int run(Session& session) override {
@@ -134,10 +124,12 @@ class ResumeStoreCommand final : public StoreCommand {
             store = call(session.endpoints, request_);
         }
         if (store && suspension.move.stage == fsm::StoreMove::Stage::leaving) {
-            store->may_serve_elsewhere
-                ? warn_of_move(suspension.move)
-                : complain("its move is cancelled; if " + other_cluster_text(suspension.move) +
-                           " has a copy, that stays suspended");
+            if (store->may_serve_elsewhere) {
+                warn_of_move(suspension.move);
+            } else {
+                complain("its move is cancelled; if " + other_cluster_text(suspension.move) +
+                         " has a copy, that stays suspended");
+            }
         }
         return report_response(session, store.asked, "resumed store " + request_.name + "\n");
     }
@@ -152,8 +144,6 @@ class ResumeStoreCommand final : public StoreCommand {
                  ". If it serves there too, the two get different writes, and a lock can be held "
                  "on both");
     }
-
-    UpdateStore request_{.name = {}, .suspends = false};
 };
 
 class MoveStoreCommand final : public StoreCommand {

@@ -39,7 +39,7 @@ server::ParseResult<std::string> parse_common_name(const std::string& text) {
     return server::ParseResult<std::string>(text);
 }
 
-class CreateTokenCommand final : public WriteCommand<CreateToken> {
+class CreateTokenCommand final : public RequestCommand<CreateToken> {
     void add_flags(CLI::App& app) override {
         add_details(
             app,
@@ -132,13 +132,9 @@ void add_last_used(Session& session, Json& tokens) {
     }
 }
 
-class ListTokensCommand final : public ClusterCommand {
-    std::optional<CurlRequest> curl_request() const override {
-        return CurlRequest{ListTokens().http()};
-    }
-
+class ListTokensCommand final : public RequestCommand<ListTokens> {
     int run(Session& session) override {
-        auto list = call(session.endpoints, ListTokens());
+        auto list = call(session.endpoints, request_);
         if (!list) {
             return fail(session, list.asked);
         }

@@ -3,20 +3,13 @@
 
 #include "server/client/api/cluster_requests.h"
 #include "server/client/commands/command.h"
-#include "server/client/terminal/output.h"
 
 namespace cairn::client {
 namespace {
 
-class FinishUpgradeCommand final : public ClusterCommand {
-    std::optional<CurlRequest> curl_request() const override {
-        return CurlRequest{RaiseClusterVersion().http()};
-    }
-
-    bool writes() const override { return true; }
-
+class FinishUpgradeCommand final : public RequestCommand<RaiseClusterVersion> {
     int run(Session& session) override {
-        const auto raised = call(session.endpoints, RaiseClusterVersion());
+        const auto raised = call(session.endpoints, request_);
         return report_response(
             session, raised.asked,
             fmt::format("the cluster version is {} {}\n", raised->is_changed ? "now" : "already",

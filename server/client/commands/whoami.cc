@@ -25,14 +25,10 @@ std::string identity_text(const Json& identity) {
                                                                   : access_text(token)}});
 }
 
-class WhoamiCommand final : public ClusterCommand {
-    std::optional<CurlRequest> curl_request() const override {
-        return CurlRequest{GetIdentity().http()};
-    }
-
+class WhoamiCommand final : public RequestCommand<GetIdentity> {
     int run(Session& session) override {
         const std::string& context = session.connection.context;
-        const auto found = call(session.endpoints, GetIdentity());
+        const auto found = call(session.endpoints, request_);
         if (!found) {
             complain((context.empty() ? "no context" : "context " + server::printable(context)) +
                      ", endpoint " + found.asked.endpoint.url());
