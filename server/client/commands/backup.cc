@@ -35,11 +35,8 @@ server::ParseResult<std::string> parse_after_command(const std::string& text) {
 }
 
 server::ParseResult<std::string> parse_remote(const std::string& text) {
-    if (text.empty() || text.starts_with('-')) {
-        return server::parse_error(server::in_quotes(text) +
-                                   " is not a path of rclone, such as offsite:cairn");
-    }
-    return server::ParseResult<std::string>(text);
+    return checked_text(text, !text.empty() && !text.starts_with('-'),
+                        "a path of rclone, such as offsite:cairn");
 }
 
 // Whether the remote is a local path in the directory, or the directory itself.

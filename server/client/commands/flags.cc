@@ -49,33 +49,28 @@ FlagParser<std::string> index_from(std::uint64_t lowest) {
 }
 
 server::ParseResult<std::string> parse_ttl(const std::string& text) {
-    if (!server::parse_duration(text)) {
-        return server::parse_error(server::in_quotes(text) + " is not a duration such as 30s");
-    }
-    return server::ParseResult<std::string>(text);
+    return checked_text(text, server::parse_duration(text).has_value(), "a duration such as 30s");
 }
 
 server::ParseResult<std::string> parse_store_name(const std::string& text) {
-    if (!fsm::is_store_name(text)) {
-        return server::parse_error(
-            server::in_quotes(text) +
-            " is not the name of a store; use 1 to 63 lower-case letters, digits "
-            "and hyphens, with no hyphen at either end");
-    }
-    return server::ParseResult<std::string>(text);
+    return checked_text(text, fsm::is_store_name(text),
+                        "the name of a store; use 1 to 63 lower-case letters, digits and "
+                        "hyphens, with no hyphen at either end");
 }
 
 server::ParseResult<std::string> parse_context_name(const std::string& text) {
-    if (text.empty() || text.size() > 100 || !is_plain_text(text, "")) {
-        return server::parse_error(
-            server::in_quotes(text) +
-            " is not a valid name; use 1 to 100 bytes of UTF-8 without control characters");
-    }
-    return any_text(text);
+    return checked_text(text, !text.empty() && text.size() <= 100 && is_plain_text(text, ""),
+                        "a valid name; use 1 to 100 bytes of UTF-8 without control characters");
 }
 
 server::ParseResult<std::string> any_text(const std::string& text) {
     return server::ParseResult<std::string>(text);
+}
+
+server::ParseResult<std::string> checked_text(const std::string& text, bool is_valid,
+                                              const char* expected) {
+    return is_valid ? any_text(text)
+                    : server::parse_error(server::in_quotes(text) + " is not " + expected);
 }
 
 // Standard input belongs to values and commands.

@@ -45,6 +45,9 @@ server::ParseResult<std::string> parse_ttl(const std::string& text);
 server::ParseResult<std::string> parse_store_name(const std::string& text);
 server::ParseResult<std::string> parse_context_name(const std::string& text);
 server::ParseResult<std::string> any_text(const std::string& text);
+// Returns `text` if it is valid, or else the error that it is not `expected`.
+server::ParseResult<std::string> checked_text(const std::string& text, bool is_valid,
+                                              const char* expected);
 
 server::ParseResult<std::uint64_t> parse_count(const std::string& text);
 server::ParseResult<std::string> parse_credentials_path(const std::string& text);

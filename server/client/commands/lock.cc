@@ -1,11 +1,8 @@
 // `cairn lock` and `cairn elect`.
 #include "server/client/processes/lock.h"
 
-#include <cstdint>
-
 #include "server/base/duration.h"
 #include "server/base/parse_result.h"
-#include "server/base/printable.h"
 #include "server/client/commands/command.h"
 #include "server/client/terminal/output.h"
 
@@ -14,12 +11,8 @@ namespace {
 
 // Shorter locks would be lost with each change of the leader.
 server::ParseResult<std::string> parse_lock_ttl(const std::string& text) {
-    constexpr std::int64_t shortest_ns = 1000 * server::ns_per_ms;
-    const std::optional<std::int64_t> ttl_ns = server::parse_duration(text);
-    if (!ttl_ns || *ttl_ns < shortest_ns) {
-        return server::parse_error(server::in_quotes(text) + " is not a duration of at least 1s");
-    }
-    return server::ParseResult<std::string>(text);
+    return checked_text(text, server::parse_duration(text) >= server::ns_per_s,
+                        "a duration of at least 1s");
 }
 
 class LockCommand final : public ClusterCommand {

@@ -41,18 +41,12 @@ server::ParseResult<server::Moment> parse_restored_moment(const std::string& tex
 }
 
 server::ParseResult<std::string> parse_skipped_store(const std::string& text) {
-    if (!fsm::is_store_name(text) || text == fsm::default_store_name) {
-        return server::parse_error(server::in_quotes(text) +
-                                   " is not the name of a store other than default");
-    }
-    return text;
+    return checked_text(text, fsm::is_store_name(text) && text != fsm::default_store_name,
+                        "the name of a store other than default");
 }
 
 server::ParseResult<std::string> parse_converted_store(const std::string& text) {
-    if (!fsm::is_store_name(text)) {
-        return server::parse_error(server::in_quotes(text) + " is not the name of a store");
-    }
-    return text;
+    return checked_text(text, fsm::is_store_name(text), "the name of a store");
 }
 
 // "node-1,10.0.0.1": all names of one server.

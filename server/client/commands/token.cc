@@ -21,22 +21,15 @@ namespace cairn::client {
 namespace {
 
 server::ParseResult<std::string> parse_token_name(const std::string& text) {
-    if (text.size() > fsm::token_name_bytes_max || !fsm::valid_name(text)) {
-        return server::parse_error(
-            server::in_quotes(text) +
-            " is not a valid name; use 1 to 100 bytes of UTF-8 without control "
-            "characters");
-    }
-    return server::ParseResult<std::string>(text);
+    return checked_text(text, text.size() <= fsm::token_name_bytes_max && fsm::valid_name(text),
+                        "a valid name; use 1 to 100 bytes of UTF-8 without control characters");
 }
 
 server::ParseResult<std::string> parse_common_name(const std::string& text) {
-    if (text.empty() || text.size() > fsm::token_certificate_bytes_max ||
-        !fsm::is_valid_utf8(text)) {
-        return server::parse_error(server::in_quotes(text) +
-                                   " is not a common name; use 1 to 256 bytes of UTF-8");
-    }
-    return server::ParseResult<std::string>(text);
+    return checked_text(text,
+                        !text.empty() && text.size() <= fsm::token_certificate_bytes_max &&
+                            fsm::is_valid_utf8(text),
+                        "a common name; use 1 to 256 bytes of UTF-8");
 }
 
 class CreateTokenCommand final : public RequestCommand<CreateToken> {
