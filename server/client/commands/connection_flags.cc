@@ -64,30 +64,6 @@ std::optional<Context> choose_context(const CLI::App& command,
     return std::nullopt;
 }
 
-void apply_context(const Context& context, const CLI::App& command, Connection& connection) {
-    if (command.count("--endpoint") == 0) {
-        connection.endpoints.clear();
-        for (const std::string& text : context.endpoints) {
-            connection.endpoints.push_back(*connection.parse_endpoint(text));
-        }
-    }
-    if (connection.ca.empty()) {
-        connection.ca = context.ca;
-    }
-    // A node prefers a token to a certificate, so the context's token would overrule that flag.
-    if (connection.token_file.empty() && connection.certificate.empty() &&
-        connection.user.empty()) {
-        connection.token_file = context.token_file;
-    }
-    if (connection.certificate.empty() && connection.key.empty()) {
-        connection.certificate = context.certificate;
-        connection.key = context.key;
-    }
-    if (connection.store.empty() && command.get_option_no_throw("--store") != nullptr) {
-        connection.store = context.store;
-    }
-}
-
 // Variables count too, because they may have been set for this one command.
 std::string connection_words(const CLI::App& command, const std::string& context) {
     std::string words = context.empty() ? "" : " --context " + server::shell_word(context);
@@ -115,9 +91,9 @@ void apply_variables(CLI::App& command, const server::Environment& environment,
     }
 }
 
-// Sets the options that are still missing, so that a printed command has them too.
-void borrow_settings(const std::string& name, const Context& settings, CLI::App& command,
-                     Connection& connection) {
+// Sets the options that are still missing. A node prefers a token to a certificate, so a token from
+// `settings` would overrule the flags for other credentials.
+void fill_options(const Context& settings, CLI::App& command, const Connection& connection) {
     const auto fill = [&command](const char* option, const std::string& text) {
         if (CLI::Option* const found = command.get_option_no_throw(option);
             found != nullptr && !text.empty()) {
@@ -133,6 +109,12 @@ void borrow_settings(const std::string& name, const Context& settings, CLI::App&
         fill("--client-cert", settings.certificate);
         fill("--client-key", settings.key);
     }
+}
+
+// A printed command has these settings as options.
+void borrow_settings(const std::string& name, const Context& settings, CLI::App& command,
+                     Connection& connection) {
+    fill_options(settings, command, connection);
     connection.words = connection_words(command, "");
     connection.context = name;
 }
@@ -266,15 +248,15 @@ std::string resolve_connection(CLI::App& command, const server::Environment& env
         server::read_variables(
             command, {{"CAIRN_STORE", server::variable_text(environment, "CAIRN_STORE")}});
     }
-    apply_context(*context, command, connection);
     connection.words = connection_words(command, connection.context);
+    const bool flags_choose_credentials =
+        command.count("--context") > 0 || connection.has_credentials();
+    fill_options(*context, command, connection);
     if (!server::variable_text(environment, "CAIRN_STORE").empty() && connection.store.empty() &&
         command.get_option_no_throw("--store") != nullptr) {
         return "ignoring CAIRN_STORE, because a context is named; use --store";
     }
-    if (command.count("--context") + command.count("--token-file") + command.count("--user") +
-            command.count("--client-cert") ==
-        0) {
+    if (!flags_choose_credentials) {
         connection.ignored_variable = ignored_credentials(environment, connection);
     }
     return check_ignored_variable(connection, writes);
