@@ -76,15 +76,6 @@ std::optional<Variables> checked_variables(const RunOptions& options, const Valu
     return variables;
 }
 
-std::vector<std::string> assignments_of(const Variables& variables) {
-    std::vector<std::string> assignments;
-    assignments.reserve(variables.size());
-    for (const auto& [name, value] : variables) {
-        assignments.push_back(name + "=" + value);
-    }
-    return assignments;
-}
-
 // Only names: values can be secrets, and this goes to logs.
 std::string changed_names(const Variables& before, const Variables& after) {
     constexpr std::size_t named_max = 5;
@@ -108,7 +99,7 @@ int become_command(const RunOptions& options, Session& session) {
     if (!variables) {
         return exit_not_started;
     }
-    std::string joined = join_variables(assignments_of(*variables));
+    std::string joined = join_variables(*variables);
     execute(options.command, joined);
 }
 
@@ -229,7 +220,7 @@ int Supervisor::run() {
     const std::string keeps = "the command keeps its last valid environment";
     while (wanted_) {
         const Variables running = *wanted_;
-        child_.start(assignments_of(running));
+        child_.start(running);
         // A command that was told to end isn't started again.
         while (*wanted_ == running || child_.stop_signal() != 0) {
             const std::optional<ChildProcess::Ended> ended = wait();

@@ -117,7 +117,8 @@ void ChildProcess::send(const GuardOrder& order, std::string_view variables,
            send_whole(socket_.get(), input.data(), input.size()));
 }
 
-void ChildProcess::start(const std::vector<std::string>& variables, std::string_view input) {
+void ChildProcess::start(const std::map<std::string, std::string>& variables,
+                         std::string_view input) {
     const std::string joined = join_variables(variables);
     is_running_ = true;
     ended_ = {.status = 128 + SIGKILL};

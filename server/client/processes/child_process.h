@@ -9,6 +9,7 @@
 #include <chrono>
 #include <csignal>
 #include <cstdint>
+#include <map>
 #include <mutex>
 #include <optional>
 #include <set>
@@ -48,8 +49,8 @@ class ChildProcess {
     ChildProcess(const ChildProcess&) = delete;
     ChildProcess& operator=(const ChildProcess&) = delete;
 
-    // Only while the command isn't running. `variables` are "NAME=value".
-    void start(const std::vector<std::string>& variables, std::string_view input = {});
+    // Only while the command isn't running. `variables` are by name.
+    void start(const std::map<std::string, std::string>& variables, std::string_view input = {});
 
     // Any thread. Replaces when all processes get SIGTERM and SIGKILL, unless it is too late.
     void set_deadline(std::int64_t terminate_at_ns, std::int64_t kill_at_ns);

@@ -227,10 +227,10 @@ std::optional<int> WatchExecutor::run_command(const Json& message) {
     for (const char letter : name_of(message)) {
         name += letter == '\0' ? std::string("\\x00") : std::string(1, letter);
     }
-    child_.start(
-        {"CAIRN_NAME=" + name, "CAIRN_INDEX=" + std::to_string(number_of(message, "index")),
-         bytes ? "CAIRN_DELETED=" : "CAIRN_DELETED=1"},
-        bytes ? *bytes : std::string_view());
+    child_.start({{"CAIRN_NAME", name},
+                  {"CAIRN_INDEX", std::to_string(number_of(message, "index"))},
+                  {"CAIRN_DELETED", bytes ? "" : "1"}},
+                 bytes ? *bytes : std::string_view());
     while (goes_on()) {
         if (const std::optional<ChildProcess::Ended> ended = child_.wait(); ended && goes_on()) {
             return ended->status;

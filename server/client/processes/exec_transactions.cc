@@ -79,7 +79,7 @@ int TransactionExecutor::run() {
 }
 
 void TransactionExecutor::run_command() {
-    child_.start({"CAIRN_INDEX=" + std::to_string(due_->index)}, lines_of_batch(*due_));
+    child_.start({{"CAIRN_INDEX", std::to_string(due_->index)}}, lines_of_batch(*due_));
     std::optional<ChildProcess::Ended> ended;
     while (!ended && goes_on()) {
         ended = child_.wait();

@@ -426,10 +426,10 @@ bool receive_whole(int socket, void* data, std::size_t bytes) {
     return true;
 }
 
-std::string join_variables(const std::vector<std::string>& variables) {
+std::string join_variables(const std::map<std::string, std::string>& variables) {
     std::string joined;
-    for (const std::string& variable : variables) {
-        joined += variable + '\0';
+    for (const auto& [name, value] : variables) {
+        joined += name + '=' + value + '\0';
     }
     return joined;
 }

@@ -10,6 +10,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <limits>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -64,7 +65,7 @@ bool send_whole(int socket, const void* data, std::size_t bytes);
 bool receive_whole(int socket, void* data, std::size_t bytes);
 
 // Each "NAME=value" with a NUL after it.
-std::string join_variables(const std::vector<std::string>& variables);
+std::string join_variables(const std::map<std::string, std::string>& variables);
 
 // Replaces this process by the command, or exits as a shell would if it can't be run.
 [[noreturn]] void execute(const std::vector<std::string>& words, std::string& joined_variables);

@@ -224,7 +224,7 @@ LockedRun run_command(const LockOptions& options, const Held& held, const Endpoi
     const LockTimes times = lock_times(ttl_ns_of(options));
     ChildProcess child(options.command, ChildProcess::Role::job);
     set_deadline(times, held, child);
-    child.start({"CAIRN_LOCK_INDEX=" + std::to_string(held.index)});
+    child.start({{"CAIRN_LOCK_INDEX", std::to_string(held.index)}});
     const std::jthread renewing([&](const std::stop_token& stop) {
         const milliseconds timeout(times.renew_ns / ns_per_ms);
         keep_renewing(options, held, endpoints.copy(timeout, stop), child);
