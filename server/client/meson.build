@@ -88,7 +88,6 @@ client_sources = files(
   'processes/child_process.cc',
   'processes/descendants.cc',
   'processes/exec.cc',
-  'processes/exec_transactions.cc',
   'processes/guard.cc',
   'processes/lock.cc',
   'processes/signal_round.cc',

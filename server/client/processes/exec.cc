@@ -19,7 +19,7 @@
 #include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/client/processes/child_process.h"
-#include "server/client/processes/exec_transactions.h"
+#include "server/client/processes/transaction_feed.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 #include "server/client/terminal/value_text.h"
@@ -29,6 +29,20 @@ namespace cairn::client {
 namespace {
 
 using std::chrono::milliseconds;
+
+// --retry holds at most this much of messages.
+constexpr std::size_t retried_bytes_max = std::size_t{64} << 20U;
+
+// `last` is 0 before the first retry.
+milliseconds next_retry_pause(milliseconds last) {
+    return std::clamp(last * 2, milliseconds(500), milliseconds(30'000));
+}
+
+// Ends the message about a failed command.
+std::string retry_text(std::optional<milliseconds> pause) {
+    return pause ? "; retrying in " + server::format_duration(pause->count() * server::ns_per_ms)
+                 : "; not retrying, because too many values wait for that";
+}
 
 // A message of the watch.
 struct WatchUpdate {
@@ -146,31 +160,48 @@ class RetrySchedule {
     std::size_t bytes_ = 0;
 };
 
-class WatchExecutor {
+// Runs the command of `child` until a signal, --count or a failure ends that.
+class ScriptExecutor {
  public:
-    WatchExecutor(const ExecOptions& options, const Session& session, ChildProcess& child)
-        : options_(options),
-          session_(session),
-          child_(child),
-          inbox_(options.stream, session.endpoints, child) {}
+    ScriptExecutor(const ExecOptions& options, const Session& session, ChildProcess& child)
+        : options_(options), session_(session), child_(child) {}
 
-    int run();
-
- private:
+ protected:
     bool goes_on() const {
         return child_.stop_signal() == 0 && child_.has_guard() &&
                (options_.limit == 0 || counted_ < options_.limit);
     }
-    void handle(WatchUpdate update);
+
     // Returns the exit status of the command; none if the watch ends first.
-    std::optional<int> run_command(const Json& message);
+    std::optional<int> wait_for_command() {
+        while (goes_on()) {
+            if (const std::optional<ChildProcess::Ended> ended = child_.wait();
+                ended && goes_on()) {
+                return ended->status;
+            }
+        }
+        return std::nullopt;
+    }
 
     const ExecOptions& options_;
     const Session& session_;
     ChildProcess& child_;
-    RetrySchedule retries_;
     std::uint64_t counted_ = 0;
-    WatchInbox inbox_;
+};
+
+// Runs the command once for each value.
+class WatchExecutor : ScriptExecutor {
+ public:
+    using ScriptExecutor::ScriptExecutor;
+
+    int run();
+
+ private:
+    void handle(WatchUpdate update);
+    std::optional<int> run_command(const Json& message);
+
+    RetrySchedule retries_;
+    WatchInbox inbox_{options_.stream, session_.endpoints, child_};
 };
 
 int WatchExecutor::run() {
@@ -208,10 +239,7 @@ void WatchExecutor::handle(WatchUpdate update) {
             fmt::format("--exec: the command failed for index {} of {} with status {}",
                         number_of(message, "index"), server::in_quotes(update.name), *status);
         if (options_.retry) {
-            const std::optional<milliseconds> pause = retries_.add(std::move(update));
-            reason += pause ? "; retrying in " +
-                                  server::format_duration(pause->count() * server::ns_per_ms)
-                            : "; not retrying, because too many values wait for that";
+            reason += retry_text(retries_.add(std::move(update)));
         }
         complain(reason);
     }
@@ -231,19 +259,89 @@ std::optional<int> WatchExecutor::run_command(const Json& message) {
                   {"CAIRN_INDEX", std::to_string(number_of(message, "index"))},
                   {"CAIRN_DELETED", bytes ? "" : "1"}},
                  bytes ? *bytes : std::string_view());
+    return wait_for_command();
+}
+
+std::string lines_of_batch(const ValueBatch& batch) {
+    std::string lines;
+    for (const auto& [name, message] : batch.messages) {
+        lines += json_line(message);
+    }
+    return lines;
+}
+
+// Runs the command once for each transaction.
+class TransactionExecutor : ScriptExecutor {
+ public:
+    using ScriptExecutor::ScriptExecutor;
+
+    int run();
+
+ private:
+    void run_command();
+    // Returns the pause before the next attempt. None: too many values are waiting.
+    std::optional<milliseconds> schedule_retry();
+
+    std::optional<ValueBatch> due_;  // between commands: those for which it has failed
+    milliseconds pause_{0};
+    Endpoints::Clock::time_point retry_at_;
+    TransactionFeed feed_{options_.stream.name, session_.endpoints,
+                          TransactionFeed::Patience::timeout, [this] { child_.wake(); }};
+};
+
+int TransactionExecutor::run() {
     while (goes_on()) {
-        if (const std::optional<ChildProcess::Ended> ended = child_.wait(); ended && goes_on()) {
-            return ended->status;
+        const auto left = std::chrono::ceil<milliseconds>(retry_at_ - Endpoints::Clock::now());
+        if (std::optional<ValueBatch> batch = feed_.take()) {
+            if (session_.json && !print(lines_of_batch(*batch))) {
+                return exit_refused;
+            }
+            (due_ ? *due_ : due_.emplace()).add(*std::move(batch));
+            pause_ = milliseconds(0);
+            run_command();
+        } else if (const std::optional<Asked> failure = feed_.failure()) {
+            return fail(session_, *failure, failure->verdict.reason);
+        } else if (due_ && left.count() <= 0) {
+            run_command();
+        } else {
+            (void)child_.wait(due_ ? static_cast<int>(left.count()) : -1);
         }
     }
-    return std::nullopt;
+    return child_.has_guard() ? exit_done : exit_refused;
+}
+
+void TransactionExecutor::run_command() {
+    child_.start({{"CAIRN_INDEX", std::to_string(due_->index)}}, lines_of_batch(*due_));
+    const std::optional<int> status = wait_for_command();
+    if (!status) {
+        return;
+    }
+    if (*status != 0) {
+        const std::string reason = fmt::format(
+            "--exec: the command failed for index {} with status {}", due_->index, *status);
+        complain(options_.retry ? reason + retry_text(schedule_retry()) : reason);
+    }
+    if (*status == 0 || !options_.retry) {
+        due_.reset();
+        ++counted_;
+    }
+}
+
+std::optional<milliseconds> TransactionExecutor::schedule_retry() {
+    if (due_->bytes >= retried_bytes_max) {
+        due_.reset();
+        return std::nullopt;
+    }
+    pause_ = next_retry_pause(pause_);
+    retry_at_ = Endpoints::Clock::now() + pause_;
+    return pause_;
 }
 
 }  // namespace
 
 int watch_and_exec(const ExecOptions& options, const Session& session) {
     ChildProcess child({"/bin/sh", "-c", "--", options.script}, ChildProcess::Role::handler);
-    const int status = options.per_transaction ? exec_transactions(options, session, child)
+    const int status = options.per_transaction ? TransactionExecutor(options, session, child).run()
                                                : WatchExecutor(options, session, child).run();
     if (child.stop_signal() != 0) {
         (void)child.stop(options.stop_timeout);

@@ -3,9 +3,7 @@
 // What a run leaves in the background goes on until the watch ends.
 #pragma once
 
-#include <algorithm>
 #include <chrono>
-#include <cstddef>
 #include <cstdint>
 #include <string>
 
@@ -13,14 +11,6 @@
 #include "server/client/session/session.h"
 
 namespace cairn::client {
-
-// --retry holds at most this much of messages.
-constexpr std::size_t retried_bytes_max = std::size_t{64} << 20U;
-
-// `last` is 0 before the first retry.
-constexpr std::chrono::milliseconds next_retry_pause(std::chrono::milliseconds last) {
-    return std::clamp(last * 2, std::chrono::milliseconds(500), std::chrono::milliseconds(30'000));
-}
 
 struct ExecOptions {
     Subscribe stream;
