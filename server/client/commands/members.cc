@@ -29,10 +29,7 @@ void add_member_id(CLI::App& app, std::uint64_t& id) {
 
 class ListMembersCommand final : public RequestCommand<GetCluster> {
     int run(Session& session) override {
-        const auto cluster = call(session.endpoints, request_);
-        if (!cluster) {
-            return fail(session, cluster.asked);
-        }
+        const auto cluster = call_or_throw(session, request_);
         return printed(session.json ? json_line(cluster.asked.reply.body)
                                     : members_text(complete_view(session, cluster)),
                        number_of(cluster->all, "leader") != 0 ? exit_done : exit_unavailable);

@@ -8,7 +8,6 @@
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
 #include "server/client/history/reversal.h"
-#include "server/client/import/spool.h"
 #include "server/client/terminal/output.h"
 #include "server/client/values/listing.h"
 #include "server/client/values/plan_writer.h"
@@ -87,21 +86,13 @@ class RevertCommand final : public ClusterCommand {
     int run(Session& session) override {
         // A duration would mean a later moment with each request.
         if (server::is_duration_moment(moment_)) {
-            const auto page =
-                call(session.endpoints,
-                     ListValues{
-                         .prefix = as_folder(name_), .limit = 1, .keys_only = true, .at = moment_});
-            if (!page) {
-                return fail(session, page.asked);
-            }
+            const auto page = call_or_throw(
+                session,
+                ListValues{
+                    .prefix = as_folder(name_), .limit = 1, .keys_only = true, .at = moment_});
             moment_ = page->index ? std::to_string(*page->index) : moment_;
         }
-        try {
-            return revert(session);
-        } catch (const importing::Failure& failure) {
-            complain(failure.what());
-            return exit_refused;
-        }
+        return revert(session);
     }
 
     int revert(Session& session) const {

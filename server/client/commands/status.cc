@@ -13,10 +13,7 @@ namespace {
 
 class StatusCommand final : public RequestCommand<GetCluster> {
     int run(Session& session) override {
-        const auto cluster = call(session.endpoints, request_);
-        if (!cluster) {
-            return fail(session, cluster.asked);
-        }
+        const auto cluster = call_or_throw(session, request_);
         const Json stores = stores_for_status(cluster.asked, session.endpoints);
         const auto has_leader = [](const Json& store) { return number_of(store, "leader") != 0; };
         const bool is_available =

@@ -61,10 +61,7 @@ class ListStoresCommand final : public RequestCommand<ListStores> {
     Traits traits() const override { return {.chooses_store = false}; }
 
     int run(Session& session) override {
-        const auto list = call(session.endpoints, request_);
-        if (!list) {
-            return fail(session, list.asked);
-        }
+        const auto list = call_or_throw(session, request_);
         return printed(session.json ? json_lines(list->stores) : stores_text(list->stores));
     }
 };
@@ -104,10 +101,7 @@ class ResumeStoreCommand final : public RequestCommand<UpdateStore, StoreCommand
     }
 
     int run(Session& session) override {
-        const auto before = call(session.endpoints, GetStore{request_.name});
-        if (!before) {
-            return fail(session, before.asked);
-        }
+        const auto before = call_or_throw(session, GetStore{request_.name});
         const fsm::Suspension& suspension = before->suspension;
         if (suspension.may_serve_elsewhere()) {
             warn_of_move(suspension.move);
@@ -202,10 +196,7 @@ class DeleteStoreCommand final : public StoreCommand {
 
     int run(Session& session) override {
         if (is_only_if_moved_) {
-            const auto store = call(session.endpoints, GetStore{request_.name});
-            if (!store) {
-                return fail(session, store.asked);
-            }
+            const auto store = call_or_throw(session, GetStore{request_.name});
             if (!has_left(store.result)) {
                 complain("the store " + request_.name +
                          " hasn't moved away from this cluster; nothing was deleted");

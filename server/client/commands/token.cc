@@ -127,10 +127,7 @@ void add_last_used(Session& session, Json& tokens) {
 
 class ListTokensCommand final : public RequestCommand<ListTokens> {
     int run(Session& session) override {
-        auto list = call(session.endpoints, request_);
-        if (!list) {
-            return fail(session, list.asked);
-        }
+        auto list = call_or_throw(session, request_);
         add_last_used(session, list->tokens);
         return printed(session.json ? json_lines(list->tokens) : tokens_text(list->tokens));
     }
@@ -168,10 +165,7 @@ class RevokeTokenCommand final : public ClusterCommand {
 
     // Replaces the name in the request by the id. Returns the exit status.
     int look_up_name(Session& session) {
-        const auto list = call(session.endpoints, ListTokens());
-        if (!list) {
-            return fail(session, list.asked);
-        }
+        const auto list = call_or_throw(session, ListTokens());
         Json ids = Json::array();
         for (const Json& token : list->tokens) {
             if (string_of(token, "name") == request_.id) {

@@ -196,10 +196,7 @@ class TopCommand final : public ClusterCommand {
     }
 
     int run(Session& session) override {
-        auto cluster = call(session.endpoints, GetCluster());
-        if (!cluster) {
-            return fail(session, cluster.asked);
-        }
+        auto cluster = call_or_throw(session, GetCluster());
         Endpoints impatient = session.endpoints.copy(top_interval, {});
         for (bool is_first = true;; is_first = false) {
             const MemberReports survey = survey_clients(session, cluster);

@@ -12,7 +12,6 @@
 #include "server/base/rfc3339.h"
 #include "server/client/commands/command.h"
 #include "server/client/history/changes.h"
-#include "server/client/import/spool.h"
 #include "server/client/terminal/output.h"
 #include "server/client/values/plan_writer.h"
 #include "server/settings/cli_option.h"
@@ -119,12 +118,7 @@ class UndoCommand final : public ClusterCommand {
             warn_if_last_of_several(change, session);
             ranges_ = {{number_of(change, "index"), number_of(change, "index")}};
         }
-        try {
-            return undo_writes(ranges_, options_, session);
-        } catch (const importing::Failure& failure) {
-            complain(failure.what());
-            return exit_refused;
-        }
+        return undo_writes(ranges_, options_, session);
     }
 
     std::vector<std::string> operands_;

@@ -21,25 +21,22 @@ struct Folders {
     bool is_truncated = false;
 };
 
-// Finds the folders directly under the prefix. Returns the exit status.
-int list_folders(const GetUsage& usage, Session& session, Folders& found) {
+// Finds the folders directly under the prefix.
+Folders list_folders(const GetUsage& usage, Session& session) {
     ListValues list{.prefix = usage.prefix,
                     .keys_only = true,
                     .by_folder = true,
                     .consistency = usage.consistency};
-    found.is_truncated = true;
+    Folders found{.is_truncated = true};
     for (std::size_t pages = 0;
          pages < pages_max && found.is_truncated && found.prefixes.size() <= folders_max; ++pages) {
-        const auto page = call(session.endpoints, list);
-        if (!page) {
-            return fail(session, page.asked);
-        }
+        const auto page = call_or_throw(session, list);
         found.prefixes.insert(found.prefixes.end(), page->folders.begin(), page->folders.end());
         list.after = page->next.value_or("");
         found.is_truncated = !list.after.empty() || found.prefixes.size() > folders_max;
     }
     found.prefixes.resize(std::min(found.prefixes.size(), folders_max));
-    return exit_done;
+    return found;
 }
 
 std::string usage_text(const Json& report) {
@@ -67,20 +64,11 @@ class UsageCommand final : public ClusterCommand {
     }
 
     int run(Session& session) override {
-        const auto total = call(session.endpoints, request_);
-        if (!total) {
-            return fail(session, total.asked);
-        }
-        Folders folders;
-        if (const int status = list_folders(request_, session, folders); status != exit_done) {
-            return status;
-        }
+        const auto total = call_or_throw(session, request_);
+        const Folders folders = list_folders(request_, session);
         std::vector<Json> counted;
         for (const std::string& prefix : folders.prefixes) {
-            const auto usage = call(session.endpoints, GetUsage{prefix, request_.consistency});
-            if (!usage) {
-                return fail(session, usage.asked);
-            }
+            const auto usage = call_or_throw(session, GetUsage{prefix, request_.consistency});
             counted.emplace_back(with_bytes("prefix", prefix)).update(usage->all);
         }
         std::ranges::sort(counted, [](const Json& a, const Json& b) {
