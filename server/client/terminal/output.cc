@@ -56,7 +56,11 @@ std::optional<std::string> read_whole(int descriptor, std::size_t bytes_max) {
     return bytes;
 }
 
-std::string too_large_text(const std::string& what, std::size_t bytes_max) {
+// Describes errno after read_whole().
+std::string read_failure_text(const std::string& what, std::size_t bytes_max) {
+    if (errno != EFBIG) {
+        return system_error(what);
+    }
     return server::printable(what) + ": too large; the limit is " +
            server::byte_size_text(bytes_max) +
            (bytes_max == request_memory_bytes() ? " with the memory of this machine" : "");
@@ -158,8 +162,7 @@ server::ParseResult<std::string> read_file(const std::string& path, std::size_t 
     std::optional<std::string> bytes =
         file.is_open() ? read_whole(file.get(), bytes_max) : std::nullopt;
     if (!bytes) {
-        return server::parse_error(errno == EFBIG ? too_large_text(path, bytes_max)
-                                                  : system_error(path));
+        return server::parse_error(read_failure_text(path, bytes_max));
     }
     return *std::move(bytes);
 }
@@ -173,18 +176,13 @@ Exit read_value(const std::string& path, std::size_t bytes_max, std::string& val
     const bool is_file = path != "-";
     const std::string what = is_file ? path : "standard input";
     const Descriptor file(is_file ? ::open(what.c_str(), O_RDONLY | O_NOCTTY | O_CLOEXEC) : -1);
-    if (is_file && !file.is_open()) {
-        complain(system_error(what));
-        return exit_usage;
-    }
-    std::optional<std::string> bytes = read_whole(is_file ? file.get() : STDIN_FILENO, bytes_max);
-    if (!bytes && errno == EFBIG) {
-        complain(too_large_text(what, bytes_max));
-        return exit_refused;
-    }
+    std::optional<std::string> bytes =
+        is_file && !file.is_open() ? std::nullopt
+                                   : read_whole(is_file ? file.get() : STDIN_FILENO, bytes_max);
     if (!bytes) {
-        complain(system_error(what));
-        return exit_usage;
+        const Exit status = errno == EFBIG ? exit_refused : exit_usage;
+        complain(read_failure_text(what, bytes_max));
+        return status;
     }
     value = *std::move(bytes);
     return exit_done;
