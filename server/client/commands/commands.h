@@ -14,7 +14,7 @@ class Command {
     virtual void declare(CLI::App& app) = 0;
 
     // Adds the environment, and checks what needs several options. Throws CLI::ValidationError.
-    virtual void prepare(CLI::App& app, const server::Environment& environment) = 0;
+    virtual void prepare(CLI::App& /*app*/, const server::Environment& /*environment*/) {}
 
     // Blocks, and returns the exit status. The CLI::App may be gone by then.
     virtual int execute() = 0;

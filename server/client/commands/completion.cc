@@ -285,8 +285,6 @@ class CompletionCommand final : public Command {
             .required();
     }
 
-    void prepare(CLI::App& /*app*/, const server::Environment& /*environment*/) override {}
-
     int execute() override {
         return printed(shell_ == "bash" ? bash_script : shell_ == "zsh" ? zsh_script : fish_script);
     }

@@ -302,8 +302,6 @@ class BackupProbe final : public Command {
                    "The backup's --after-interval. It may be five minutes late [default 1m]");
     }
 
-    void prepare(CLI::App& /*app*/, const server::Environment& /*environment*/) override {}
-
     int execute() override {
         std::error_code error;
         const auto saved_at = std::filesystem::last_write_time(path_, error);

@@ -133,7 +133,7 @@ class ListTokensCommand final : public RequestCommand<ListTokens> {
     }
 };
 
-class RevokeTokenCommand final : public ClusterCommand {
+class RevokeTokenCommand final : public RequestCommand<RevokeToken> {
     void add_flags(CLI::App& app) override {
         add_option(app, "ID", "", request_.id, parse_token_name,
                    "Id of the token, from the list, or its name if that is unique")
@@ -141,13 +141,8 @@ class RevokeTokenCommand final : public ClusterCommand {
     }
 
     std::optional<CurlRequest> curl_request() const override {
-        if (!is_id()) {
-            return std::nullopt;
-        }
-        return CurlRequest{request_.http()};
+        return is_id() ? RequestCommand::curl_request() : std::nullopt;
     }
-
-    bool writes() const override { return true; }
 
     int run(Session& session) override {
         if (const int status = is_id() ? exit_done : look_up_name(session); status != exit_done) {
@@ -185,8 +180,6 @@ class RevokeTokenCommand final : public ClusterCommand {
         request_.id = ids.front();
         return is_id() ? exit_done : foreign_answer(list.asked);
     }
-
-    RevokeToken request_;
 };
 
 }  // namespace
