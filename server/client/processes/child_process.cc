@@ -54,7 +54,9 @@ ChildProcess::ChildProcess(std::vector<std::string> command, Role role)
     command_.shared_group = !is_job && has_controlling_terminal() ? ::getpgrp() : 0;
     const sigset_t signals = block_signals();
     if (has_children()) {
-        inherited_ = find_descendants();
+        for (const ProcessEntry& process : list_descendants()) {
+            inherited_.insert(process.id);
+        }
     }
     witness_.emplace(signals, command_.shared_group != 0);
     std::array<int, 2> ends{-1, -1};

@@ -89,12 +89,6 @@ std::vector<ProcessEntry> list_descendants() {
     return processes;
 }
 
-std::set<pid_t> find_descendants() {
-    std::set<pid_t> ids;
-    visit_descendants({}, [&ids](const ProcessEntry& process) { ids.insert(process.id); });
-    return ids;
-}
-
 Killed kill_descendants(pid_t shared_session, const std::set<pid_t>& spared) {
     Killed killed;
     visit_descendants(spared, [&killed, shared_session](const ProcessEntry& process) {

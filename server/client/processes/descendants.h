@@ -28,9 +28,8 @@ struct ProcessEntry {
 // None if there is no such process.
 std::optional<ProcessEntry> read_process(pid_t id);
 
-// Parents come before their children. Both include those that have ended and aren't reaped yet.
+// Parents come before their children. It includes those that have ended and aren't reaped yet.
 std::vector<ProcessEntry> list_descendants();
-std::set<pid_t> find_descendants();
 
 struct Killed {
     bool found_any = false;
