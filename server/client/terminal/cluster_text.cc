@@ -176,8 +176,10 @@ std::string backup_age_text(const Json& cluster) {
             oldest =
                 std::max(oldest, std::optional(std::pair(number_of(store, "backup_age_seconds"),
                                                          shown(store, "name"))));
+        } else if (store.contains("backup_age_seconds") && never.size() < names_max) {
+            never.push_back(shown(store, "name"));
         } else if (store.contains("backup_age_seconds")) {
-            never.size() < names_max ? never.push_back(shown(store, "name")) : void(++more);
+            ++more;
         }
     }
     if (!oldest) {
