@@ -5,8 +5,6 @@
 #include <mutex>
 #include <utility>
 
-#include <nlohmann/json.hpp>
-
 #include "server/base/printable.h"
 #include "server/client/api/encoding.h"
 #include "server/client/api/reason.h"

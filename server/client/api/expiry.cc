@@ -3,7 +3,6 @@
 #include <ctime>
 #include <utility>
 
-#include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 
 #include "fsm/text.h"

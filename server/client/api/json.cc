@@ -2,8 +2,6 @@
 
 #include <utility>
 
-#include <nlohmann/json.hpp>
-
 #include "fsm/text.h"
 #include "server/base/base64.h"
 

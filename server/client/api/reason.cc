@@ -5,8 +5,6 @@
 #include <charconv>
 #include <string>
 
-#include <nlohmann/json.hpp>
-
 #include "server/client/api/json.h"
 
 namespace cairn::client {

@@ -4,8 +4,6 @@
 #include <chrono>
 #include <utility>
 
-#include <nlohmann/json.hpp>
-
 #include "server/client/api/encoding.h"
 
 namespace cairn::client {

@@ -1,7 +1,6 @@
 #include "server/client/commands/command.h"
 
 #include <algorithm>
-#include <cstdint>
 #include <utility>
 
 #include "server/base/base64.h"

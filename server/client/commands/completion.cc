@@ -1,6 +1,5 @@
 #include "server/client/commands/completion.h"
 
-#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <string_view>

@@ -7,7 +7,6 @@
 #include <string>
 #include <utility>
 
-#include <nlohmann/json.hpp>
 #include <sys/wait.h>
 #include <unistd.h>
 

@@ -6,8 +6,6 @@
 #include <utility>
 #include <vector>
 
-#include <nlohmann/json.hpp>
-
 #include "server/client/api/reason.h"
 #include "server/client/api/stream.h"
 #include "server/client/api/value_requests.h"

@@ -5,13 +5,9 @@
 // another type are shown as nothing.
 #pragma once
 
-#include <cstdint>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
-
-#include <nlohmann/json_fwd.hpp>
 
 #include "server/client/api/json.h"
 
