@@ -5,6 +5,7 @@
 #include <utility>
 
 #include <arpa/inet.h>
+#include <boost/algorithm/string/case_conv.hpp>
 
 #include "server/base/printable.h"
 
@@ -33,10 +34,7 @@ bool is_label(std::string_view label) {
 // The name in lower case, or nothing. The last label is no number: 10.0.0.256 or 127.1 is a
 // mistyped IPv4 address, not a name.
 std::optional<std::string> canonical_name(std::string_view text) {
-    std::string name(text);
-    for (char& c : name) {
-        c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-    }
+    std::string name = boost::to_lower_copy(std::string(text));
     std::string_view rest = name;
     rest.remove_suffix(rest.ends_with('.') ? 1 : 0);
     if (rest.size() > 253) {

@@ -1,11 +1,10 @@
 #include "server/base/byte_size.h"
 
-#include <algorithm>
 #include <array>
-#include <cctype>
 #include <charconv>
 #include <cmath>
-#include <iterator>
+
+#include <boost/algorithm/string/case_conv.hpp>
 
 #include "server/base/optional_whitespace.h"
 #include "server/base/printable.h"
@@ -15,9 +14,7 @@ namespace {
 
 // 0 if it is none.
 double bytes_of_unit(std::string_view text) {
-    std::string unit;
-    std::ranges::transform(text, std::back_inserter(unit),
-                           [](unsigned char c) { return static_cast<char>(std::tolower(c)); });
+    std::string unit = boost::to_lower_copy(std::string(text));
     if (unit.ends_with('b')) {
         unit.pop_back();
     }

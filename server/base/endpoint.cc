@@ -1,18 +1,8 @@
 #include "server/base/endpoint.h"
 
-#include <algorithm>
+#include <boost/algorithm/string/predicate.hpp>
 
 namespace cairn::server {
-namespace {
-
-bool has_scheme(std::string_view text, std::string_view scheme) {
-    return text.size() >= scheme.size() &&
-           std::ranges::equal(text.substr(0, scheme.size()), scheme, {}, [](char c) {
-               return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-           });
-}
-
-}  // namespace
 
 std::string Endpoint::text() const {
     return tls ? url() : address.text();
@@ -23,9 +13,9 @@ std::string Endpoint::url() const {
 }
 
 ParseResult<Endpoint> parse_endpoint(std::string_view text) {
-    const bool tls = has_scheme(text, "https://");
+    const bool tls = boost::istarts_with(text, "https://");
     std::string host_and_port(text);
-    if (tls || has_scheme(text, "http://")) {
+    if (tls || boost::istarts_with(text, "http://")) {
         host_and_port = text.substr(text.find("//") + 2);
         if (host_and_port.ends_with('/')) {
             host_and_port.pop_back();

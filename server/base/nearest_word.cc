@@ -1,20 +1,17 @@
 #include "server/base/nearest_word.h"
 
 #include <algorithm>
-#include <cctype>
 #include <numeric>
 #include <utility>
+
+#include <boost/algorithm/string/case_conv.hpp>
 
 namespace cairn::server {
 namespace {
 
 std::string letters_of(std::string_view word) {
-    std::string letters;
-    for (const char letter : word) {
-        if (letter != '-' && letter != '_') {
-            letters += static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
-        }
-    }
+    std::string letters = boost::to_lower_copy(std::string(word));
+    std::erase_if(letters, [](char letter) { return letter == '-' || letter == '_'; });
     return letters;
 }
 

@@ -1,8 +1,9 @@
 #include "server/client/documents/document.h"
 
 #include <algorithm>
-#include <cctype>
 #include <utility>
+
+#include <boost/algorithm/string/case_conv.hpp>
 
 #include "fsm/text.h"
 #include "server/base/machine.h"
@@ -11,11 +12,7 @@ namespace cairn::client {
 
 std::string extension_of(std::string_view path) {
     const std::string_view file = path.substr(path.rfind('/') + 1);
-    std::string extension(file.substr(std::min(file.rfind('.'), file.size())));
-    for (char& letter : extension) {
-        letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
-    }
-    return extension;
+    return boost::to_lower_copy(std::string(file.substr(std::min(file.rfind('.'), file.size()))));
 }
 
 std::optional<Syntax> syntax_of_extension(std::string_view extension) {

@@ -1,5 +1,6 @@
-#include <cctype>
 #include <utility>
+
+#include <boost/algorithm/string/case_conv.hpp>
 
 #include "fsm/text.h"
 #include "server/base/base64.h"
@@ -67,9 +68,7 @@ std::string ConsulReader::fill(const JsonObject& object, Entry& entry) {
 
 void ConsulReader::take(JsonObject& object) {
     for (JsonMember& member : object.members) {  // Consul ignores their case
-        for (char& letter : member.key) {
-            letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
-        }
+        boost::to_lower(member.key);
     }
     Entry entry{.place = object.place};
     if (const std::string fault = fill(object, entry); !fault.empty()) {

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <array>
-#include <cctype>
 #include <initializer_list>
 #include <utility>
 
+#include <boost/algorithm/string/case_conv.hpp>
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/nearest_word.h"
@@ -25,13 +25,6 @@ constexpr std::string_view whole_file_advice =
 
 bool is_one_of(std::string_view word, std::initializer_list<std::string_view> words) {
     return std::ranges::find(words, word) != words.end();
-}
-
-std::string in_lower_case(std::string text) {
-    for (char& letter : text) {
-        letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
-    }
-    return text;
 }
 
 [[noreturn]] void refuse_application_file(const InputReport& report, std::string_view kind) {
@@ -77,7 +70,7 @@ Format json_format(const Spool& text, bool is_suspect, const InputReport& report
     bool has_code = false;
     int count = 0;
     do {
-        const std::string key = in_lower_case(json.take_text());
+        const std::string key = boost::to_lower_copy(json.take_text());
         if (!json.take(':')) {
             break;
         }
@@ -140,7 +133,7 @@ void refuse_other_output(const Spool& text, bool may_be_properties, const InputR
     }
     constexpr std::size_t shown_bytes_max = 200;
     const std::string_view start = without_indent(line).substr(0, shown_bytes_max);
-    const std::string lower = in_lower_case(std::string(start));
+    const std::string lower = boost::to_lower_copy(std::string(start));
     const auto starts_with_any = [&lower](std::initializer_list<std::string_view> texts) {
         return std::ranges::any_of(texts, [&](auto text) { return lower.starts_with(text); });
     };
@@ -319,7 +312,8 @@ Detected detect_format(std::string_view named, const Spool& text, const InputRep
     if (!named.empty() && found == names.end()) {
         throw Failure("--format: unknown format " + server::in_quotes(named));
     }
-    const std::string file = in_lower_case(report.path().substr(report.path().rfind('/') + 1));
+    const std::string file =
+        boost::to_lower_copy(report.path().substr(report.path().rfind('/') + 1));
     const std::string extension = extension_of(file);
     const std::optional<Syntax> syntax = syntax_of_extension(extension);
     InputReport ignored;
