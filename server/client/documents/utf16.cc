@@ -1,7 +1,9 @@
 #include "server/client/documents/utf16.h"
 
-#include <array>
+#include <iterator>
 #include <utility>
+
+#include <boost/locale/utf.hpp>
 
 namespace cairn::client {
 
@@ -30,15 +32,7 @@ bool append_from_utf16(std::string_view chunk, Encoding encoding, Utf16Decoder& 
 }
 
 void append_utf8(char32_t code_point, std::string& out) {
-    constexpr std::array<unsigned, 4> first_bits{0, 0xc0, 0xe0, 0xf0};
-    unsigned following = code_point < 0x80      ? 0
-                         : code_point < 0x800   ? 1
-                         : code_point < 0x10000 ? 2
-                                                : 3;
-    out += static_cast<char>(first_bits.at(following) | (code_point >> (6 * following)));
-    while (following-- > 0) {
-        out += static_cast<char>(0x80U | ((code_point >> (6 * following)) & 0x3fU));
-    }
+    boost::locale::utf::utf_traits<char>::encode(code_point, std::back_inserter(out));
 }
 
 bool Utf16Decoder::take(char16_t unit, std::string& out) {
