@@ -18,7 +18,9 @@ void require_digest_step(bool is_done) {
 }  // namespace
 
 Sha256::Sha256() : context_(EVP_MD_CTX_new(), EVP_MD_CTX_free) {
-    require_digest_step(context_ && EVP_DigestInit_ex(context_.get(), EVP_sha256(), nullptr) == 1);
+    // Looked up once: that takes longer than the digest of a token.
+    static EVP_MD* const sha256 = EVP_MD_fetch(nullptr, "SHA256", nullptr);
+    require_digest_step(context_ && EVP_DigestInit_ex(context_.get(), sha256, nullptr) == 1);
 }
 
 void Sha256::add(std::string_view bytes) {

@@ -4,14 +4,13 @@
 #include <cerrno>
 #include <cstring>
 #include <fstream>
-#include <new>
 #include <system_error>
 #include <utility>
 
-#include <openssl/evp.h>
 #include <unistd.h>
 
 #include "raft/base/private_file.h"
+#include "server/base/backup_trailer.h"
 #include "server/base/base64.h"
 
 namespace cairn::server {
@@ -63,16 +62,9 @@ bool is_etcd_token_text(std::string_view text) {
 }
 
 std::string token_hash(std::string_view token) {
-    // Looked up once: that takes longer than the digest.
-    static EVP_MD* const sha256 = EVP_MD_fetch(nullptr, "SHA256", nullptr);
-    std::string hash(EVP_MAX_MD_SIZE, '\0');
-    unsigned size = 0;
-    if (EVP_Digest(token.data(), token.size(), reinterpret_cast<unsigned char*>(hash.data()), &size,
-                   sha256, nullptr) != 1) {
-        throw std::bad_alloc();
-    }
-    hash.resize(size);
-    return hash;
+    Sha256 hash;
+    hash.add(token);
+    return hash.finish();
 }
 
 bool is_token_text(std::string_view text) {
