@@ -29,25 +29,16 @@
 namespace cairn::client {
 namespace {
 
-struct SyncStep {
-    const FileChange* change = nullptr;
-    const StoredValue* stored = nullptr;  // null: the value is created
-    bool keeps_expiry = false;
-};
-
-struct SyncPlan {
-    std::vector<FileChange> changes;  // by name
-    std::vector<SyncStep> steps;      // in the order of writing
-    Untouched untouched;
-};
-
-class SyncPlanner {
+// Refers to the files and values, which must outlive it.
+class SyncPlan {
  public:
-    SyncPlanner(const FolderOptions& options, const FolderFiles& files, const StoredValues& values)
-        : options_(options), files_(files), values_(values) {}
+    SyncPlan(const FolderOptions& options, const FolderFiles& files, const StoredValues& values);
 
-    // The plan refers to the files and values, which must outlive it.
-    SyncPlan plan() const;
+    // `position` counts in the order of writing.
+    BatchOperation operation_at(std::size_t position) const;
+
+    std::vector<FileChange> changes;  // by name
+    Untouched untouched{.extra = 0};
 
  private:
     // Such a value would be deleted with its lease, although it has a file.
@@ -59,41 +50,40 @@ class SyncPlanner {
         return values_.contains(rest) && !files_.contains(rest);
     }
     std::string note_for(const StoredValue& value, bool is_deleted) const;
-    SyncStep step_for(const FileChange& change) const;
 
     const FolderOptions& options_;
     const FolderFiles& files_;
     const StoredValues& values_;
+    std::vector<const FileChange*> order_;  // of writing
 };
 
-SyncPlan SyncPlanner::plan() const {
-    SyncPlan plan{.untouched = {.extra = 0}};
+SyncPlan::SyncPlan(const FolderOptions& options, const FolderFiles& files,
+                   const StoredValues& values)
+    : options_(options), files_(files), values_(values) {
     for (const auto& [rest, bytes] : files_) {
         const auto found = values_.find(rest);
         if (found == values_.end()) {
-            plan.changes.push_back({rest, std::nullopt, bytes});
+            changes.push_back({rest, std::nullopt, bytes});
         } else if (found->second.bytes != bytes || loses_lease(found->second)) {
-            plan.changes.push_back(
-                {rest, found->second.bytes, bytes, note_for(found->second, false)});
+            changes.push_back({rest, found->second.bytes, bytes, note_for(found->second, false)});
         } else {
-            ++plan.untouched.equal;
+            ++untouched.equal;
         }
     }
     for (const auto& [rest, value] : values_) {
         if (!files_.contains(rest) && options_.prune) {
-            plan.changes.push_back({rest, value.bytes, std::nullopt, note_for(value, true)});
+            changes.push_back({rest, value.bytes, std::nullopt, note_for(value, true)});
         } else if (!files_.contains(rest)) {
-            ++*plan.untouched.extra;
+            ++*untouched.extra;
         }
     }
-    std::ranges::sort(plan.changes, {}, &FileChange::rest);
-    plan.steps.reserve(plan.changes.size());
-    for (const FileChange& change : plan.changes) {
-        plan.steps.push_back(step_for(change));
+    std::ranges::sort(changes, {}, &FileChange::rest);
+    for (const FileChange& change : changes) {
+        order_.push_back(&change);
     }
     // The largest value goes first, so that nothing is written if a proxy refuses it. Deletions
     // come last, and leases after their values.
-    const auto largest = std::ranges::max_element(plan.changes, {}, [](const FileChange& change) {
+    const auto largest = std::ranges::max_element(changes, {}, [](const FileChange& change) {
         return change.after ? change.after->size() + 1 : 0;
     });
     const auto rank_of = [&](const FileChange& change) {
@@ -102,13 +92,11 @@ SyncPlan SyncPlanner::plan() const {
         }
         return values_.at(change.rest).lease.empty() ? 3 : 2;
     };
-    std::ranges::sort(plan.steps, {}, [&](const SyncStep& step) {
-        return std::pair(rank_of(*step.change), step.change);
-    });
-    return plan;
+    std::ranges::sort(
+        order_, {}, [&](const FileChange* change) { return std::pair(rank_of(*change), change); });
 }
 
-std::string SyncPlanner::note_for(const StoredValue& value, bool is_deleted) const {
+std::string SyncPlan::note_for(const StoredValue& value, bool is_deleted) const {
     if (!value.lease.empty()) {
         return fmt::format(" ({} the lease {})",
                            is_deleted           ? "has"
@@ -119,15 +107,12 @@ std::string SyncPlanner::note_for(const StoredValue& value, bool is_deleted) con
     return !value.expires ? "" : is_deleted ? " (has an expiry)" : " (keeps its expiry)";
 }
 
-SyncStep SyncPlanner::step_for(const FileChange& change) const {
-    SyncStep step{.change = &change};
-    if (change.before) {
-        const StoredValue& value = values_.at(change.rest);
-        step.stored = &value;
-        step.keeps_expiry =
-            change.after && (value.expires || !value.lease.empty()) && !loses_lease(value);
-    }
-    return step;
+BatchOperation SyncPlan::operation_at(std::size_t position) const {
+    const FileChange& change = *order_[position];
+    const StoredValue* const stored = change.before ? &values_.at(change.rest) : nullptr;
+    const bool keeps_expiry = stored != nullptr && change.after &&
+                              (stored->expires || !stored->lease.empty()) && !loses_lease(*stored);
+    return planned_operation(options_.prefix + change.rest, stored, change.after, keeps_expiry);
 }
 
 // Such files often hold secrets that were never meant to leave the machine.
@@ -224,12 +209,8 @@ bool check_folder_syntax(const FolderOptions& options, const FolderFiles& files,
 
 int apply_sync_plan(const SyncPlan& plan, const FolderFiles& files, const StoredValues& values,
                     const PlanOptions& options, Session& session) {
-    const auto operation_at = [&](std::size_t position) {
-        const auto& [change, stored, keeps_expiry] = plan.steps[position];
-        return planned_operation(options.prefix + change->rest, stored, change->after,
-                                 keeps_expiry);
-    };
-    PlanWriter writer(options, session, {plan.steps.size(), operation_at},
+    const auto operation_at = [&](std::size_t position) { return plan.operation_at(position); };
+    PlanWriter writer(options, session, {plan.changes.size(), operation_at},
                       "run the command again for the rest");
     if (!writer.announce() ||
         !print_changes(session, options.prefix, options.prefix, plan.changes, !options.keys_only) ||
@@ -292,7 +273,7 @@ int sync_folder(const FolderOptions& options, FolderFiles settings, const PlanOp
     if (!check_folder_syntax(options, files, values)) {
         return exit_refused;
     }
-    SyncPlan plan = SyncPlanner(options, files, values).plan();
+    SyncPlan plan(options, files, values);
     if (options.file.empty()) {
         hide_ignored_by_git(options, files, plan);
     } else {
