@@ -8,7 +8,6 @@
 #include <optional>
 #include <set>
 #include <string>
-#include <string_view>
 #include <system_error>
 #include <utility>
 #include <vector>
@@ -92,23 +91,9 @@ class FolderExport {
     Untouched untouched_;
 };
 
-std::string_view path_in(const std::string& entry) {
-    return entry;
-}
-
-std::string_view path_in(const StoredValues::value_type& entry) {
-    return entry.first;
-}
-
-// The entries of a sorted container that are in the folder `rest`.
-template <class Sorted>
-std::vector<std::string> paths_below(const Sorted& sorted, const std::string& rest) {
-    std::vector<std::string> paths;
-    for (auto entry = sorted.lower_bound(rest + "/");
-         entry != sorted.end() && path_in(*entry).starts_with(rest + "/"); ++entry) {
-        paths.emplace_back(path_in(*entry));
-    }
-    return paths;
+// The paths that are in the folder `rest`. '0' is the character after the slash.
+std::vector<std::string> paths_below(const std::set<std::string>& paths, const std::string& rest) {
+    return {paths.lower_bound(rest + "/"), paths.lower_bound(rest + "0")};
 }
 
 bool contains_working_directory(const std::string& directory) {
@@ -150,9 +135,10 @@ std::map<std::string, FolderExport::Found> FolderExport::compare() {
             refuse(rest, reason);
             continue;
         }
-        if (const auto below = paths_below(values_, rest); !below.empty()) {
+        if (const auto below = values_.lower_bound(rest + "/");
+            below != values_.end() && below->first.starts_with(rest + "/")) {
             refuse(rest,
-                   "it is also the folder of " + server::in_quotes(options_.prefix + below[0]));
+                   "it is also the folder of " + server::in_quotes(options_.prefix + below->first));
             continue;
         }
         server::ParseResult<Found> found = folder_.look(rest, value.bytes);
