@@ -1,6 +1,5 @@
 #include "server/client/files/folder_writer.h"
 
-#include <algorithm>
 #include <cerrno>
 #include <climits>
 #include <cstdio>

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <array>
 #include <initializer_list>
-#include <utility>
 
 #include <boost/algorithm/string/case_conv.hpp>
 #include <spdlog/fmt/fmt.h>

@@ -5,14 +5,11 @@
 #include <new>
 #include <optional>
 #include <utility>
-#include <vector>
 
-#include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
-#include "server/client/backup/etcd_source.h"
 #include "server/client/import/detection.h"
 #include "server/client/import/input.h"
 #include "server/client/import/path_warnings.h"

@@ -1,6 +1,5 @@
 #include "server/client/import/input.h"
 
-#include <algorithm>
 #include <utility>
 
 #include <fcntl.h>

@@ -1,8 +1,6 @@
 #include "server/client/import/preview.h"
 
-#include <algorithm>
 #include <map>
-#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -11,10 +9,8 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "fsm/write_engine.h"
-#include "server/base/json_text.h"
 #include "server/base/printable.h"
 #include "server/client/import/formats.h"
-#include "server/client/import/report.h"
 #include "server/client/import/spool.h"
 #include "server/client/import/writer.h"
 #include "server/client/terminal/output.h"

@@ -1,6 +1,6 @@
 #include "server/client/import/target.h"
 
-#include <algorithm>
+#include <cstdlib>
 #include <utility>
 
 #include <nlohmann/json.hpp>
@@ -9,7 +9,6 @@
 #include "server/base/duration.h"
 #include "server/base/json_text.h"
 #include "server/client/api/value_requests.h"
-#include "server/client/import/plan.h"
 #include "server/client/values/write_limits.h"
 
 namespace cairn::client::importing {
