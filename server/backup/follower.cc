@@ -65,7 +65,7 @@ class BackupFollower {
     ClusterCheck cluster_{options_, state_};
     CopyScheduler copies_{options_, state_};
     std::map<std::string, StoreFollower> stores_;
-    Retention retention_{options_, state_, cluster_, stores_};
+    BackupPruner pruner_{options_, state_, cluster_, stores_};
     std::vector<std::string> failures_;  // the last round's errors
     bool is_list_failing_ = false;
     bool is_check_failing_ = false;
@@ -389,7 +389,7 @@ void BackupFollower::write_checkpoint(bool is_last) {
 
 void BackupFollower::remove_expired() {
     if (goes_on() && state_.may_delete && (!options_.all_stores || has_own_checkpoint_)) {
-        retention_.remove_expired(checkpoint_number_);
+        pruner_.remove_expired(checkpoint_number_);
     }
 }
 

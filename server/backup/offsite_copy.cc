@@ -244,7 +244,7 @@ Expected<> OffsiteCopy::give_up_on(const std::string& name) {
     if (local_.contains(name)) {
         return {};
     }
-    if (name.ends_with(".checkpoint")) {  // Retention would delete it, even if it is foreign
+    if (name.ends_with(".checkpoint")) {  // BackupPruner would delete it, even if it is foreign
         return {};
     }
     damaged_local_.insert(name);

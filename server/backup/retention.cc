@@ -8,7 +8,7 @@
 
 namespace cairn::server {
 
-void Retention::remove_expired(std::uint64_t newest_checkpoint) {
+void BackupPruner::remove_expired(std::uint64_t newest_checkpoint) {
     const auto now = state_.now();
     if (now < next_removal_at_) {
         return;
@@ -24,7 +24,7 @@ void Retention::remove_expired(std::uint64_t newest_checkpoint) {
 
 // The last checkpoint of each generation of the default store stays, because it shows how long that
 // cluster ran.
-void Retention::remove_checkpoints(std::uint64_t newest_number) {
+void BackupPruner::remove_checkpoints(std::uint64_t newest_number) {
     const std::string& root = options_.directory;
     const std::string& store = saved_default_store;
     const std::string newest = checkpoint_path(root, newest_number);
@@ -50,7 +50,7 @@ void Retention::remove_checkpoints(std::uint64_t newest_number) {
 }
 
 // A generation that has ended expires when `reference` has covered --keep since then.
-void Retention::remove_generations(const StoreFollower& reference) {
+void BackupPruner::remove_generations(const StoreFollower& reference) {
     const std::string& root = options_.directory;
     for (const std::string& name : options_.all_stores ? list_saved_stores(state_.files(), root)
                                                        : std::vector<std::string>(1)) {

@@ -12,10 +12,10 @@
 
 namespace cairn::server {
 
-class Retention {
+class BackupPruner {
  public:
-    Retention(const FollowOptions& options, FollowerState& state, const ClusterCheck& cluster,
-              const std::map<std::string, StoreFollower>& stores)
+    BackupPruner(const FollowOptions& options, FollowerState& state, const ClusterCheck& cluster,
+                 const std::map<std::string, StoreFollower>& stores)
         : options_(options), state_(state), cluster_(cluster), stores_(stores) {}
 
     // It does its work once a minute, or more often with a shorter --keep.
