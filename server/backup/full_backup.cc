@@ -1,6 +1,7 @@
 #include "server/backup/full_backup.h"
 
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <utility>
 
@@ -13,61 +14,6 @@
 
 namespace cairn::server {
 namespace {
-
-// The first bytes of a file.
-class FileBeginning final : public ReadOnlyFile {
- public:
-    FileBeginning(raft::File& file, std::uint64_t bytes) : file_(file), bytes_(bytes) {}
-
-    raft::IoResult<void> read_at(std::uint64_t offset, std::size_t bytes,
-                                 std::string& out) override {
-        const std::uint64_t left = bytes_ - std::min(offset, bytes_);
-        return file_.read_at(offset, std::min<std::uint64_t>(bytes, left), out);
-    }
-    raft::IoResult<std::uint64_t> size() override { return bytes_; }
-
- private:
-    raft::File& file_;
-    const std::uint64_t bytes_;
-};
-
-// The backup in a file of `etcdctl snapshot save`; see backup_trailer.h.
-class BackupBeforeTrailer final : public OneFileSystem {
- public:
-    BackupBeforeTrailer(std::unique_ptr<raft::File> file, std::uint64_t file_bytes,
-                        std::uint64_t backup_bytes)
-        : file_(std::move(file)), file_bytes_(file_bytes), backup_bytes_(backup_bytes) {}
-
-    // Returns null if the file has no trailer or can't be read. The caller then reads it as a plain
-    // backup, which reports any error.
-    static std::unique_ptr<BackupBeforeTrailer> find(raft::FileSystem& files,
-                                                     const std::string& path) {
-        auto file = files.open(path, OpenMode::read);
-        if (!file) {
-            return nullptr;
-        }
-        const raft::IoResult<std::uint64_t> size = (*file)->size();
-        const std::optional<std::uint64_t> bytes =
-            size ? bytes_before_trailer(**file) : std::nullopt;
-        return bytes ? std::make_unique<BackupBeforeTrailer>(std::move(*file), *size, *bytes)
-                     : nullptr;
-    }
-
-    raft::IoResult<std::unique_ptr<raft::File>> open(const std::string&, OpenMode) override {
-        return std::unique_ptr<raft::File>(std::make_unique<FileBeginning>(*file_, backup_bytes_));
-    }
-    std::uint64_t file_bytes() const { return file_bytes_; }
-
-    // Returns what is wrong, or an empty string.
-    std::string check_sha256() {
-        return check_appended_sha256(*file_, file_bytes_ - Sha256::digest_bytes);
-    }
-
- private:
-    const std::unique_ptr<raft::File> file_;
-    const std::uint64_t file_bytes_;
-    const std::uint64_t backup_bytes_;
-};
 
 // Describes a file that isn't a backup by its magic bytes. Returns an empty string if
 // they are unknown.
@@ -101,6 +47,20 @@ std::string other_kind_of(raft::FileSystem& files, const std::string& path) {
                "backup";
     }
     return head.empty() ? "the file is empty" : "";
+}
+
+// Reads a backup that has no trailer (backup_trailer.h).
+Expected<LoadedSnapshot> read_bare_backup(raft::FileSystem& files, const std::string& path) {
+    const auto objection = [](const raft::SnapshotMeta& meta) {
+        return meta.last_included_index <= raft::index_max ? "" : "not a Cairn backup";
+    };
+    raft::SnapshotFailure failure;
+    std::optional<LoadedSnapshot> backup = load_snapshot(files, path, objection, failure);
+    if (!backup) {
+        const std::string kind = other_kind_of(files, path);
+        return Error::damaged(kind.empty() ? failure.detail : path + ": " + kind);
+    }
+    return *std::move(backup);
 }
 
 }  // namespace
@@ -147,24 +107,22 @@ std::optional<std::uint64_t> bytes_before_trailer(raft::File& file) {
 }
 
 Expected<LoadedSnapshot> read_backup(raft::FileSystem& files, const std::string& path) {
-    const auto objection = [](const raft::SnapshotMeta& meta) {
-        return meta.last_included_index <= raft::index_max ? "" : "not a Cairn backup";
-    };
-    raft::SnapshotFailure failure;
-    const std::unique_ptr<BackupBeforeTrailer> inner = BackupBeforeTrailer::find(files, path);
-    if (const std::string damage = inner ? inner->check_sha256() : ""; !damage.empty()) {
+    const auto file = files.open(path, raft::FileSystem::OpenMode::read);
+    const raft::IoResult<std::uint64_t> size = file ? (*file)->size() : file.error();
+    const std::optional<std::uint64_t> bytes = size ? bytes_before_trailer(**file) : std::nullopt;
+    if (!bytes) {
+        return read_bare_backup(files, path);  // which also reports a file that can't be read
+    }
+    if (const std::string damage = check_appended_sha256(**file, *size - Sha256::digest_bytes);
+        !damage.empty()) {
         return Error::damaged(path + ": " + damage);
     }
-    std::optional<LoadedSnapshot> backup =
-        load_snapshot(inner ? *inner : files, path, objection, failure);
-    if (!backup) {
-        const std::string kind = other_kind_of(files, path);
-        return Error::damaged(kind.empty() ? failure.detail : path + ": " + kind);
+    OneFileSystem beginning(*bytes, std::bind_front(&raft::File::read_at, file->get()));
+    Expected<LoadedSnapshot> backup = read_bare_backup(beginning, path);
+    if (backup) {
+        backup->file_bytes = *size;
     }
-    if (inner) {
-        backup->file_bytes = inner->file_bytes();
-    }
-    return *std::move(backup);
+    return backup;
 }
 
 }  // namespace cairn::server

@@ -1,6 +1,5 @@
 #include "server/tools/piped_file.h"
 
-#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
@@ -24,38 +23,19 @@ constexpr std::size_t piped_piece_bytes = std::size_t{1} << 20;
 // All but the last have piped_piece_bytes. There is at least one.
 using Pieces = std::vector<std::string>;
 
-class PipedFile final : public ReadOnlyFile {
- public:
-    explicit PipedFile(const Pieces& pieces) : pieces_(pieces) {}
-
-    raft::IoResult<void> read_at(std::uint64_t offset, std::size_t bytes,
-                                 std::string& out) override {
+std::unique_ptr<raft::FileSystem> file_of_pieces(Pieces all) {
+    const std::uint64_t file_bytes = (all.size() - 1) * piped_piece_bytes + all.back().size();
+    auto read = [pieces = std::move(all)](std::uint64_t offset, std::size_t bytes,
+                                          std::string& out) {
         out.clear();
-        while (out.size() < bytes && offset + out.size() < *size()) {
+        while (out.size() < bytes) {
             const std::uint64_t at = offset + out.size();
-            out.append(pieces_[at / piped_piece_bytes], at % piped_piece_bytes, bytes - out.size());
+            out.append(pieces[at / piped_piece_bytes], at % piped_piece_bytes, bytes - out.size());
         }
-        return {};
-    }
-    raft::IoResult<std::uint64_t> size() override {
-        return (pieces_.size() - 1) * piped_piece_bytes + pieces_.back().size();
-    }
-
- private:
-    const Pieces& pieces_;
-};
-
-class PipedFileSystem final : public OneFileSystem {
- public:
-    explicit PipedFileSystem(Pieces pieces) : pieces_(std::move(pieces)) {}
-
-    raft::IoResult<std::unique_ptr<raft::File>> open(const std::string&, OpenMode) override {
-        return std::unique_ptr<raft::File>(std::make_unique<PipedFile>(pieces_));
-    }
-
- private:
-    const Pieces pieces_;
-};
+        return raft::IoResult<void>();
+    };
+    return std::make_unique<OneFileSystem>(file_bytes, std::move(read));
+}
 
 Expected<std::unique_ptr<raft::FileSystem>> read_pieces(std::FILE* file) {
     if (::isatty(::fileno(file)) != 0) {
@@ -75,7 +55,7 @@ Expected<std::unique_ptr<raft::FileSystem>> read_pieces(std::FILE* file) {
         if (piece.size() < piped_piece_bytes ||
             (!has_bolt_magic(head) &&
              !raft::snapshot_header_bytes(head.substr(0, raft::snapshot_prefix_bytes)))) {
-            return std::make_unique<PipedFileSystem>(std::move(pieces));
+            return file_of_pieces(std::move(pieces));
         }
     }
     return Error::refused("the backup takes more than half of the memory; save it to a file first");

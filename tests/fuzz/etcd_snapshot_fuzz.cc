@@ -43,13 +43,17 @@ class StringFile final : public raft::File {
     std::string& bytes_;
 };
 
-class StringFileSystem final : public server::OneFileSystem {
+class StringFileSystem final : public server::ReadOnlyFileSystem {
  public:
     explicit StringFileSystem(std::string bytes) : bytes_(std::move(bytes)) {}
 
     raft::IoResult<std::unique_ptr<raft::File>> open(const std::string& /*path*/,
                                                      OpenMode /*mode*/) override {
         return std::unique_ptr<raft::File>(std::make_unique<StringFile>(bytes_));
+    }
+    raft::IoResult<bool> exists(const std::string& /*path*/) override { return true; }
+    raft::IoResult<std::vector<std::string>> list(const std::string& /*directory*/) override {
+        return std::vector<std::string>();
     }
 
  private:
