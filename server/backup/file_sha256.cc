@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <string>
 
 #include "server/base/backup_trailer.h"
 
@@ -27,14 +28,15 @@ raft::IoResult<void> append_sha256(raft::File& file, std::uint64_t bytes) {
     return file.write_at(bytes, std::array{std::string_view(*hash)});
 }
 
-std::string check_appended_sha256(raft::File& file, std::uint64_t bytes) {
+Expected<> check_appended_sha256(raft::File& file, std::uint64_t bytes) {
     const raft::IoResult<std::string> hash = hash_file_beginning(file, bytes);
     std::string appended;
     const raft::IoResult<void> read = file.read_at(bytes, Sha256::digest_bytes, appended);
     if (!hash || !read) {
-        return "can't be read: " + (hash ? read.error() : hash.error()).message();
+        return Error::damaged("can't be read: " + (hash ? read.error() : hash.error()).message());
     }
-    return appended == *hash ? "" : "corrupt: the SHA-256 at its end doesn't match";
+    return appended == *hash ? Expected<>()
+                             : Error::damaged("corrupt: the SHA-256 at its end doesn't match");
 }
 
 }  // namespace cairn::server

@@ -2,16 +2,16 @@
 #pragma once
 
 #include <cstdint>
-#include <string>
 
 #include "raft/disk/file_system.h"
+#include "server/base/expected.h"
 
 namespace cairn::server {
 
 // Hashes the first `bytes` of the file, and writes the result after them.
 raft::IoResult<void> append_sha256(raft::File& file, std::uint64_t bytes);
 
-// Checks that the first `bytes` are followed by their hash. Returns an error, or an empty string.
-std::string check_appended_sha256(raft::File& file, std::uint64_t bytes);
+// Checks that the first `bytes` are followed by their hash.
+Expected<> check_appended_sha256(raft::File& file, std::uint64_t bytes);
 
 }  // namespace cairn::server

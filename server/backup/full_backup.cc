@@ -113,9 +113,8 @@ Expected<LoadedSnapshot> read_backup(raft::FileSystem& files, const std::string&
     if (!bytes) {
         return read_bare_backup(files, path);  // which also reports a file that can't be read
     }
-    if (const std::string damage = check_appended_sha256(**file, *size - Sha256::digest_bytes);
-        !damage.empty()) {
-        return Error::damaged(path + ": " + damage);
+    if (const auto hash = check_appended_sha256(**file, *size - Sha256::digest_bytes); !hash) {
+        return Error::damaged(path + ": " + hash.error().text);
     }
     OneFileSystem beginning(*bytes, std::bind_front(&raft::File::read_at, file->get()));
     Expected<LoadedSnapshot> backup = read_bare_backup(beginning, path);

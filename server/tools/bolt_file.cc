@@ -81,8 +81,8 @@ std::optional<Meta> decode_meta(std::string_view page) {
                 load<8>(body, 48)};
 }
 
-std::string page_error(std::uint64_t id, std::string_view what) {
-    return fmt::format("corrupt: page {} {}", id, what);
+Error page_error(std::uint64_t id, std::string_view what) {
+    return Error::damaged(fmt::format("corrupt: page {} {}", id, what));
 }
 
 }  // namespace bolt
@@ -92,23 +92,20 @@ bool has_bolt_magic(std::string_view head) {
     return head.size() >= bolt_magic_end && bolt::load<4>(head, bolt::header_bytes) == bolt::magic;
 }
 
-std::string BoltReader::read(std::uint64_t offset, std::uint64_t bytes, std::string& out) {
+Expected<> BoltReader::read(std::uint64_t offset, std::uint64_t bytes, std::string& out) {
     if (const raft::IoResult<void> result = file_.read_at(offset, bytes, out); !result) {
-        return "can't be read: " + result.error().message();
+        return Error::damaged("can't be read: " + result.error().message());
     }
-    return out.size() == bytes
-               ? ""
-               : fmt::format("truncated: the file ends before byte {}", offset + bytes);
+    return out.size() == bytes ? Expected<>()
+                               : Error::damaged(fmt::format(
+                                     "truncated: the file ends before byte {}", offset + bytes));
 }
 
-std::string BoltReader::open(std::uint64_t bytes) {
+Expected<> BoltReader::open(std::uint64_t bytes) {
     bolt::Meta newest;
     for (std::uint64_t id = 0; id < 2; ++id) {
         std::string page;
-        if (std::string error = read(id * page_bytes_, bolt::meta_page_bytes, page);
-            !error.empty()) {
-            return error;
-        }
+        RAFT_RETURN_IF_FAILED(read(id * page_bytes_, bolt::meta_page_bytes, page));
         // bbolt would use the other meta page, but that may silently lose the last transaction.
         const std::optional<bolt::Meta> meta = bolt::decode_meta(page);
         if (!meta || (id > 0 && meta->page_bytes != page_bytes_)) {
@@ -120,23 +117,25 @@ std::string BoltReader::open(std::uint64_t bytes) {
         }
     }
     if (newest.pages > bytes / page_bytes_) {
-        return fmt::format("truncated: the file has {} of its {} pages", bytes / page_bytes_,
-                           newest.pages);
+        return Error::damaged(fmt::format("truncated: the file has {} of its {} pages",
+                                          bytes / page_bytes_, newest.pages));
     }
     if (bytes % page_bytes_ != 0) {
-        return "truncated or extended: the file ends with neither a whole page nor a SHA-256";
+        return Error::damaged(
+            "truncated or extended: the file ends with neither a whole page nor a SHA-256");
     }
     is_claimed_.assign(newest.pages, false);
     return read_tree(newest.root, [this](std::string_view name, std::string_view bucket) {
         buckets_.emplace(name, bucket);
-        return std::string();
+        return Expected<>();
     });
 }
 
-std::string BoltReader::read_backward(const std::string& bucket, const Visitor& visit) {
+Expected<> BoltReader::read_backward(const std::string& bucket, const Visitor& visit) {
     const auto found = buckets_.find(bucket);
     return found == buckets_.end()
-               ? fmt::format("corrupt, or another program's database: no bucket \"{}\"", bucket)
+               ? Error::damaged(fmt::format(
+                     "corrupt, or another program's database: no bucket \"{}\"", bucket))
                : read_tree(found->second, visit);
 }
 
@@ -148,10 +147,8 @@ bool BoltReader::claim(std::uint64_t id) {
     return true;
 }
 
-std::string BoltReader::read_page(std::uint64_t id, std::string& page) {
-    if (std::string error = read(id * page_bytes_, page_bytes_, page); !error.empty()) {
-        return error;
-    }
+Expected<> BoltReader::read_page(std::uint64_t id, std::string& page) {
+    RAFT_RETURN_IF_FAILED(read(id * page_bytes_, page_bytes_, page));
     if (bolt::load<8>(page, 0) != id) {
         return bolt::page_error(id, "has the wrong id");
     }
@@ -161,31 +158,28 @@ std::string BoltReader::read_page(std::uint64_t id, std::string& page) {
             return bolt::page_error(id, "has the wrong size");
         }
     }
-    return further == 0 ? "" : read(id * page_bytes_, (further + 1) * page_bytes_, page);
+    return further == 0 ? Expected<>() : read(id * page_bytes_, (further + 1) * page_bytes_, page);
 }
 
-std::string BoltReader::read_tree(std::string_view bucket, const Visitor& visit) {
+Expected<> BoltReader::read_tree(std::string_view bucket, const Visitor& visit) {
     TreeTraversal walk{visit};
-    std::string error;
     const std::uint64_t root = bucket.size() < bolt::bucket_bytes ? 0 : bolt::load<8>(bucket, 0);
     if (root == 0 && bucket.size() >= bolt::bucket_bytes + bolt::header_bytes) {
-        error = visit_page(bucket.substr(bolt::bucket_bytes), walk);
+        RAFT_RETURN_IF_FAILED(visit_page(bucket.substr(bolt::bucket_bytes), walk));
     } else if (claim(root)) {
         walk.pending_pages.push_back(root);
     } else {
         return bolt::page_error(root, "can't be the root of a bucket");
     }
-    for (std::string page; error.empty() && !walk.pending_pages.empty();) {
-        error = read_page(walk.pending_pages.back(), page);
+    for (std::string page; !walk.pending_pages.empty();) {
+        RAFT_RETURN_IF_FAILED(read_page(walk.pending_pages.back(), page));
         walk.pending_pages.pop_back();
-        if (error.empty()) {
-            error = visit_page(page, walk);
-        }
+        RAFT_RETURN_IF_FAILED(visit_page(page, walk));
     }
-    return error;
+    return {};
 }
 
-std::string BoltReader::visit_page(std::string_view page, TreeTraversal& walk) {
+Expected<> BoltReader::visit_page(std::string_view page, TreeTraversal& walk) {
     const std::uint64_t id = bolt::load<8>(page, 0);
     const std::uint64_t kind = bolt::load<2>(page, 8);
     const std::uint64_t elements_end =
@@ -218,10 +212,8 @@ std::string BoltReader::visit_page(std::string_view page, TreeTraversal& walk) {
             return bolt::page_error(id, "has keys that are out of order");
         }
         walk.previous_key = key;
-        std::string error = walk.visit(key, data.substr(key.size(), bolt::load<4>(page, at + 12)));
-        if (!error.empty()) {
-            return error;
-        }
+        RAFT_RETURN_IF_FAILED(
+            walk.visit(key, data.substr(key.size(), bolt::load<4>(page, at + 12))));
     }
     return {};
 }

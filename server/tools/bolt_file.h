@@ -1,7 +1,7 @@
 // Reads and writes files of bbolt, the B+tree in which etcd keeps its data. Only little-endian
 // files are supported, and buckets can't be nested.
 //
-// For one thread; blocks. Functions that return a string return an error, or an empty one.
+// For one thread; blocks. The reader's own errors are of the kind `damaged`.
 #pragma once
 
 #include <cstddef>
@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "raft/disk/file_system.h"
+#include "server/base/expected.h"
 
 namespace cairn::server {
 
@@ -25,15 +26,15 @@ bool has_bolt_magic(std::string_view head);
 // Accepts any bytes. It reads each page at most once, and keeps one in memory.
 class BoltReader {
  public:
-    using Visitor = std::function<std::string(std::string_view key, std::string_view value)>;
+    using Visitor = std::function<Expected<>(std::string_view key, std::string_view value)>;
 
     explicit BoltReader(raft::File& file) : file_(file) {}
 
     // The database is the first `bytes` of the file.
-    std::string open(std::uint64_t bytes);
+    Expected<> open(std::uint64_t bytes);
     // Visits the bucket from its last key to its first, until `visit` returns an error. Call it
     // only once for each bucket.
-    std::string read_backward(const std::string& bucket, const Visitor& visit);
+    Expected<> read_backward(const std::string& bucket, const Visitor& visit);
     bool has_bucket(const std::string& bucket) const { return buckets_.contains(bucket); }
 
  private:
@@ -43,12 +44,12 @@ class BoltReader {
         std::string previous_key = {};
     };
 
-    std::string read(std::uint64_t offset, std::uint64_t bytes, std::string& out);
+    Expected<> read(std::uint64_t offset, std::uint64_t bytes, std::string& out);
     // Returns false if the page doesn't exist or is already in use.
     bool claim(std::uint64_t id);
-    std::string read_page(std::uint64_t id, std::string& page);
-    std::string read_tree(std::string_view bucket, const Visitor& visit);
-    std::string visit_page(std::string_view page, TreeTraversal& walk);
+    Expected<> read_page(std::uint64_t id, std::string& page);
+    Expected<> read_tree(std::string_view bucket, const Visitor& visit);
+    Expected<> visit_page(std::string_view page, TreeTraversal& walk);
 
     raft::File& file_;
     std::uint64_t page_bytes_ = 0;

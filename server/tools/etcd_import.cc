@@ -13,7 +13,6 @@
 #include "fsm/text.h"
 #include "fsm/write_engine.h"
 #include "mvccpb/kv.pb.h"
-#include "server/base/printable.h"
 
 namespace cairn::server {
 
@@ -31,11 +30,11 @@ bool EtcdKey::has_possible_revisions(fsm::Index revision) const {
            std::cmp_less_equal(mod_revision, revision) && version >= 1;
 }
 
-std::string EtcdImport::begin(std::int64_t revision) {
+Expected<> EtcdImport::begin(std::int64_t revision) {
     constexpr std::int64_t log_time_ns = 1;
     // Indexes have to fit into a number in JSON.
     if (revision <= 0 || revision >= std::int64_t{1} << 52U) {
-        return fmt::format("Cairn can't continue from revision {}", revision);
+        return Error::damaged(fmt::format("Cairn can't continue from revision {}", revision));
     }
     std::string command;
     fsm::encode_version(fsm::etcd_version, command);
@@ -59,10 +58,11 @@ void EtcdImport::add_lease(fsm::LeaseId id, std::int64_t granted_ttl_s) {
     }
 }
 
-std::string EtcdImport::add_key(const EtcdKey& found) {
+Expected<> EtcdImport::add_key(const EtcdKey& found) {
     constexpr std::size_t shown_bytes_max = 100;
     const auto refuse = [&](std::string_view why) {
-        return fmt::format("the key \"{}\" {}", found.name.substr(0, shown_bytes_max), why);
+        return Error::refused(
+            fmt::format("the key \"{}\" {}", found.name.substr(0, shown_bytes_max), why));
     };
     if (!fsm::is_storable_name(found.name) || fsm::is_reserved(found.name)) {
         return refuse("has more than 4096 bytes, or starts with .etcd-leases/; delete it first");

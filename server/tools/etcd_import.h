@@ -1,15 +1,14 @@
 // Builds a state from etcd's keys and leases, whether they come from a snapshot or a running etcd.
 //
-// For one thread. Functions that return a string return an error, or an empty one.
+// For one thread.
 #pragma once
 
 #include <cstdint>
-#include <string>
 #include <string_view>
-#include <vector>
 
 #include "fsm/etcd/leases.h"
 #include "fsm/state_machine.h"
+#include "server/base/expected.h"
 
 namespace mvccpb {
 class KeyValue;
@@ -33,13 +32,13 @@ struct EtcdKey {
 
 struct EtcdImport {
     // Call this first. The revision becomes the applied index.
-    std::string begin(std::int64_t revision);
+    Expected<> begin(std::int64_t revision);
     bool has_lease(fsm::LeaseId id) const;
     // The lease gets its whole TTL, which is positive. Does nothing if it exists.
     void add_lease(fsm::LeaseId id, std::int64_t granted_ttl_s);
     // The key is new, and its lease has been added. It keeps its revisions and version. The error
     // can contain any bytes.
-    std::string add_key(const EtcdKey& found);
+    Expected<> add_key(const EtcdKey& found);
 
     fsm::StateMachine machine;
     std::uint64_t keys = 0;

@@ -80,11 +80,11 @@ void EtcdKeyBatch::add(EtcdKey key) {
     keys_.push_back(key);
 }
 
-std::string EtcdKeyBatch::drain(const fsm::StoredValues& destination, const Visitor& visit) {
+Expected<> EtcdKeyBatch::drain(const fsm::StoredValues& destination, const Visitor& visit) {
     constexpr std::size_t distance = 3;
     const std::vector<RankedKey> sorted = sort_etcd_keys(keys_);
-    std::string error;
-    for (std::size_t i = 0; i < sorted.size() && error.empty(); ++i) {
+    Expected<> result;
+    for (std::size_t i = 0; i < sorted.size() && result; ++i) {
         // Each step follows the pointers that the step before has loaded.
         if (i + 3 * distance < sorted.size()) {
             __builtin_prefetch(sorted[i + 3 * distance].key);
@@ -95,11 +95,11 @@ std::string EtcdKeyBatch::drain(const fsm::StoredValues& destination, const Visi
             }
             destination.prefetch(sorted[i + distance].key->name);
         }
-        error = visit(*sorted[i].key);
+        result = visit(*sorted[i].key);
     }
     keys_.clear();
     bytes_.clear();
-    return error;
+    return result;
 }
 
 }  // namespace cairn::server

@@ -6,7 +6,6 @@
 
 #include <cstddef>
 #include <functional>
-#include <string>
 #include <string_view>
 #include <vector>
 
@@ -17,8 +16,7 @@ namespace cairn::server {
 
 class EtcdKeyBatch {
  public:
-    // Returns an error, or an empty string.
-    using Visitor = std::function<std::string(const EtcdKey&)>;
+    using Visitor = std::function<Expected<>(const EtcdKey&)>;
 
     explicit EtcdKeyBatch(std::size_t bytes_max) : bytes_max_(bytes_max) {}
 
@@ -27,7 +25,7 @@ class EtcdKeyBatch {
     void add(EtcdKey key);
     // Visits the keys by name, and equal names in the order of add(), until `visit` returns an
     // error. Prefetches each name in `destination`. The batch is empty afterwards.
-    std::string drain(const fsm::StoredValues& destination, const Visitor& visit);
+    Expected<> drain(const fsm::StoredValues& destination, const Visitor& visit);
 
  private:
     std::string_view copy(std::string_view text);

@@ -39,8 +39,6 @@ struct ReadEtcdSnapshot {
     fsm::StateMachine state;  // without the users
     EtcdUsers users;
     EtcdSnapshotSummary summary;
-    std::string error;       // if not empty, the above are incomplete; can contain any bytes
-    bool is_damaged = true;  // the error is the file's fault, and not one of Cairn's limits
 };
 
 // Looks only at the first bytes. Returns false if they can't be read.
@@ -48,9 +46,10 @@ bool is_etcd_snapshot(raft::FileSystem& files, const std::string& path);
 
 // With a prefix, reads only the keys that start with it, and their leases. Opens the file twice, to
 // hash it on a second thread. Needs memory for the state, the names of deleted keys, and
-// about 50 MiB for sorting.
-ReadEtcdSnapshot read_etcd_snapshot(raft::FileSystem& files, const std::string& path,
-                                    std::string_view prefix);
+// about 50 MiB for sorting. An error's text can contain any bytes. Its kind is `damaged` if it is
+// the file's fault, and not one of Cairn's limits.
+Expected<ReadEtcdSnapshot> read_etcd_snapshot(raft::FileSystem& files, const std::string& path,
+                                              std::string_view prefix);
 
 // Writes to an empty file, and doesn't sync it. The bytes depend only on the state.
 raft::IoResult<EtcdSnapshotSummary> write_etcd_snapshot(const fsm::StateMachine& state,

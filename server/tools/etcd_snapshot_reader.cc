@@ -36,7 +36,6 @@ std::optional<std::int64_t> decode_etcd_revision(std::string_view bytes) {
 }
 
 // Reads the changes from the newest to the oldest, so that the state never gets a replaced value.
-// Functions return an error, or an empty string.
 class EtcdSnapshotReader {
  public:
     EtcdSnapshotReader(std::string_view prefix, ReadEtcdSnapshot& result)
@@ -44,15 +43,15 @@ class EtcdSnapshotReader {
           result_(result),
           batch_(std::min(etcd_batch_bytes_max, result.summary.file_bytes)) {}
 
-    std::string read(BoltReader& database);
+    Expected<> read(BoltReader& database);
 
  private:
-    std::string read_meta(std::string_view name, std::string_view value);
-    std::string read_lease(std::string_view id, std::string_view message);
-    std::string read_change(std::string_view revision_bytes, std::string_view message);
-    std::string begin_once(std::int64_t last_revision);
-    std::string import_batch();
-    std::string import_if_newest(EtcdKey key);
+    Expected<> read_meta(std::string_view name, std::string_view value);
+    Expected<> read_lease(std::string_view id, std::string_view message);
+    Expected<> read_change(std::string_view revision_bytes, std::string_view message);
+    Expected<> begin_once(std::int64_t last_revision);
+    Expected<> import_batch();
+    Expected<> import_if_newest(EtcdKey key);
 
     std::string_view prefix_;
     ReadEtcdSnapshot& result_;
@@ -65,21 +64,14 @@ class EtcdSnapshotReader {
     mvccpb::KeyValue change_;  // a member, to reuse its buffers
 };
 
-std::string EtcdSnapshotReader::read(BoltReader& database) {
+Expected<> EtcdSnapshotReader::read(BoltReader& database) {
     for (const auto& [bucket, visit] : {std::pair{"meta", &EtcdSnapshotReader::read_meta},
                                         std::pair{"lease", &EtcdSnapshotReader::read_lease},
                                         std::pair{"key", &EtcdSnapshotReader::read_change}}) {
-        std::string error = database.read_backward(bucket, std::bind_front(visit, this));
-        if (!error.empty()) {
-            return error;
-        }
+        RAFT_RETURN_IF_FAILED(database.read_backward(bucket, std::bind_front(visit, this)));
     }
-    if (std::string error = begin_once(1); !error.empty()) {
-        return error;
-    }
-    if (std::string error = import_batch(); !error.empty()) {
-        return error;
-    }
+    RAFT_RETURN_IF_FAILED(begin_once(1));
+    RAFT_RETURN_IF_FAILED(import_batch());
     if (prefix_.empty()) {
         for (const auto& [id, ttl_s] : lease_ttls_s_) {
             import_.add_lease(id, ttl_s);
@@ -102,19 +94,19 @@ std::string EtcdSnapshotReader::read(BoltReader& database) {
     return read_etcd_users(database, result_.users);
 }
 
-std::string EtcdSnapshotReader::read_meta(std::string_view name, std::string_view value) {
+Expected<> EtcdSnapshotReader::read_meta(std::string_view name, std::string_view value) {
     if (name != "finishedCompactRev" && name != "scheduledCompactRev") {
         return {};
     }
     const std::optional<std::int64_t> revision = decode_etcd_revision(value);
     if (!revision) {
-        return fmt::format("corrupt: {} is not a revision", name);
+        return Error::damaged(fmt::format("corrupt: {} is not a revision", name));
     }
     compacted_revision_ = std::max(compacted_revision_, *revision);
     return {};
 }
 
-std::string EtcdSnapshotReader::read_lease(std::string_view id, std::string_view message) {
+Expected<> EtcdSnapshotReader::read_lease(std::string_view id, std::string_view message) {
     using google::protobuf::UnknownField;
     google::protobuf::UnknownFieldSet fields;
     const auto number = [&fields](int field_number) -> std::int64_t {
@@ -129,27 +121,27 @@ std::string EtcdSnapshotReader::read_lease(std::string_view id, std::string_view
     if (id.size() != sizeof(fsm::LeaseId) || !std::in_range<int>(message.size()) ||
         !fields.ParseFromArray(message.data(), static_cast<int>(message.size())) ||
         number(1) == 0 || number(1) != decode_etcd_number(id)) {
-        return "corrupt: a lease can't be decoded";
+        return Error::damaged("corrupt: a lease can't be decoded");
     }
     lease_ttls_s_[number(1)] = std::max<std::int64_t>(number(2), 1);
     return {};
 }
 
 // A compaction can remove the last change, if that was a deletion.
-std::string EtcdSnapshotReader::begin_once(std::int64_t last_revision) {
+Expected<> EtcdSnapshotReader::begin_once(std::int64_t last_revision) {
     return import_.machine.applied_index() == 0
                ? import_.begin(std::max(last_revision, compacted_revision_))
-               : "";
+               : Expected<>();
 }
 
-std::string EtcdSnapshotReader::read_change(std::string_view revision_bytes,
-                                            std::string_view message) {
+Expected<> EtcdSnapshotReader::read_change(std::string_view revision_bytes,
+                                           std::string_view message) {
     const bool is_deletion =
         revision_bytes.size() > etcd_revision_bytes && revision_bytes.ends_with('t');
     revision_bytes.remove_suffix(is_deletion ? 1 : 0);
     const std::optional<std::int64_t> revision = decode_etcd_revision(revision_bytes);
     if (!revision || *revision <= 0) {
-        return "corrupt: a change has an invalid revision";
+        return Error::damaged("corrupt: a change has an invalid revision");
     }
     // `etcdutl snapshot restore --bump-revision` leaves an empty change, marked as compacted.
     if (message.empty() && !is_deletion && *revision <= compacted_revision_) {
@@ -161,26 +153,27 @@ std::string EtcdSnapshotReader::read_change(std::string_view revision_bytes,
         (!is_deletion &&
          (change_.mod_revision() != *revision ||
           !EtcdKey::of(change_).has_possible_revisions(static_cast<fsm::Index>(*revision))))) {
-        return fmt::format("corrupt: the change at revision {} is invalid", *revision);
+        return Error::damaged(
+            fmt::format("corrupt: the change at revision {} is invalid", *revision));
     }
-    if (std::string error = begin_once(*revision); !error.empty()) {
-        return error;
-    }
+    RAFT_RETURN_IF_FAILED(begin_once(*revision));
     const EtcdKey key = is_deletion ? EtcdKey{.name = change_.key()} : EtcdKey::of(change_);
     if (!key.name.starts_with(prefix_)) {
         return {};
     }
-    std::string error = batch_.has_capacity_for(key) ? std::string() : import_batch();
+    if (!batch_.has_capacity_for(key)) {
+        RAFT_RETURN_IF_FAILED(import_batch());
+    }
     batch_.add(key);
-    return error;
+    return {};
 }
 
-std::string EtcdSnapshotReader::import_batch() {
+Expected<> EtcdSnapshotReader::import_batch() {
     return batch_.drain(import_.machine.values(),
                         [this](const EtcdKey& key) { return import_if_newest(key); });
 }
 
-std::string EtcdSnapshotReader::import_if_newest(EtcdKey key) {
+Expected<> EtcdSnapshotReader::import_if_newest(EtcdKey key) {
     // The state also has the leases, whose names must not hide a key.
     if ((import_.machine.values().find(key.name) != nullptr && fsm::lease_id_of(key.name) == 0) ||
         deleted_keys_.contains(key.name)) {
@@ -196,11 +189,7 @@ std::string EtcdSnapshotReader::import_if_newest(EtcdKey key) {
         key.lease = 0;
         ++keys_with_missing_lease_;
     }
-    std::string error = import_.add_key(key);
-    if (!error.empty()) {
-        result_.is_damaged = false;
-    }
-    return error;
+    return import_.add_key(key);
 }
 
 }  // namespace
@@ -216,36 +205,31 @@ bool is_etcd_snapshot(raft::FileSystem& files, const std::string& path) {
     return file && (*file)->read_at(0, bolt_magic_end, head) && has_bolt_magic(head);
 }
 
-ReadEtcdSnapshot read_etcd_snapshot(raft::FileSystem& files, const std::string& path,
-                                    std::string_view prefix) {
-    ReadEtcdSnapshot result;
+Expected<ReadEtcdSnapshot> read_etcd_snapshot(raft::FileSystem& files, const std::string& path,
+                                              std::string_view prefix) {
     const auto file = files.open(path, raft::FileSystem::OpenMode::read);
     const auto hashed = files.open(path, raft::FileSystem::OpenMode::read);
     const raft::IoResult<std::uint64_t> size = file ? (*file)->size() : file.error();
     if (!size || !hashed) {
-        result.error = "can't be read: " + (size ? hashed.error() : size.error()).message();
-        result.is_damaged = false;
-        return result;
+        return Error::refused("can't be read: " + (size ? hashed.error() : size.error()).message());
     }
     constexpr std::uint64_t sector_bytes = 512;  // etcdutl recognizes the hash in the same way
     const bool has_checksum = *size % sector_bytes == Sha256::digest_bytes;
     const std::uint64_t database_bytes = *size - (has_checksum ? Sha256::digest_bytes : 0);
+    ReadEtcdSnapshot result;
     result.summary.file_bytes = *size;
     result.summary.has_checksum = has_checksum;
     BoltReader database(**file);
-    result.error = database.open(database_bytes);
-    if (!result.error.empty()) {
-        return result;
-    }
-    std::future<std::string> hash_error;
+    RAFT_RETURN_IF_FAILED(database.open(database_bytes));
+    std::future<Expected<>> hash;
     if (has_checksum) {
-        hash_error = std::async([&] { return check_appended_sha256(**hashed, database_bytes); });
+        hash = std::async([&] { return check_appended_sha256(**hashed, database_bytes); });
     }
-    result.error = EtcdSnapshotReader(prefix, result).read(database);
-    if (std::string error = has_checksum ? hash_error.get() : ""; !error.empty()) {
-        result.error = std::move(error);
-        result.is_damaged = true;
+    const Expected<> read = EtcdSnapshotReader(prefix, result).read(database);
+    if (has_checksum) {
+        RAFT_RETURN_IF_FAILED(hash.get());  // a wrong hash explains any other error
     }
+    RAFT_RETURN_IF_FAILED(read);
     return result;
 }
 

@@ -92,19 +92,17 @@ class EtcdUserReader {
 
 }  // namespace
 
-std::string read_etcd_users(BoltReader& database, EtcdUsers& users) {
+Expected<> read_etcd_users(BoltReader& database, EtcdUsers& users) {
     EtcdUserReader reader(users);
     for (const auto& [bucket, take] : {std::pair{"auth", &EtcdUserReader::take_flag},
                                        std::pair{"authRoles", &EtcdUserReader::take_role},
                                        std::pair{"authUsers", &EtcdUserReader::take_user}}) {
         const auto visit = [&reader, member = take](std::string_view key, std::string_view value) {
             (reader.*member)(key, value);
-            return std::string();
+            return Expected<>();
         };
-        if (std::string error =
-                database.has_bucket(bucket) ? database.read_backward(bucket, visit) : "";
-            !error.empty()) {
-            return error;
+        if (database.has_bucket(bucket)) {
+            RAFT_RETURN_IF_FAILED(database.read_backward(bucket, visit));
         }
     }
     reader.finish();

@@ -24,8 +24,8 @@ struct EtcdUsers {
     std::string fault;
 };
 
-// Returns why the file is damaged, or an empty string. The result depends only on the file.
-std::string read_etcd_users(BoltReader& database, EtcdUsers& users);
+// Fails only if the file is damaged. The result depends only on the file.
+Expected<> read_etcd_users(BoltReader& database, EtcdUsers& users);
 // Writes the three buckets.
 void write_etcd_users(const fsm::UserTable& users, BoltWriter& database);
 

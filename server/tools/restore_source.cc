@@ -35,11 +35,12 @@ std::string backup_line(const std::string& file, const LoadedSnapshot& backup) {
 
 Expected<> read_etcd_file(raft::FileSystem& files, const std::string& name,
                           const std::string& prefix, RestoreSource& source) {
-    ReadEtcdSnapshot read = read_etcd_snapshot(files, name, prefix);
-    if (!read.error.empty()) {
-        return Error(read.is_damaged ? Error::Kind::damaged : Error::Kind::refused,
-                     printable(name + ": etcd snapshot: " + read.error));
+    Expected<ReadEtcdSnapshot> result = read_etcd_snapshot(files, name, prefix);
+    if (!result) {
+        const Error error = result.error();
+        return Error(error.kind, printable(name + ": etcd snapshot: " + error.text));
     }
+    ReadEtcdSnapshot& read = *result;
     if (!prefix.empty() && read.summary.keys == 0) {
         return Error::invalid("--prefix: no key in " + name + " starts with " + in_quotes(prefix));
     }

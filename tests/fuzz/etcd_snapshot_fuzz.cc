@@ -60,7 +60,7 @@ class StringFileSystem final : public server::ReadOnlyFileSystem {
     std::string bytes_;
 };
 
-server::ReadEtcdSnapshot read_database(std::string bytes) {
+server::Expected<server::ReadEtcdSnapshot> read_database(std::string bytes) {
     StringFileSystem files(std::move(bytes));
     return server::read_etcd_snapshot(files, "db", "");
 }
@@ -110,7 +110,7 @@ std::string sample_database() {
     database.end_bucket("meta");
     require(database.finish().has_value(), "the sample can be written");
     inline_meta_bucket(bytes);
-    require(read_database(bytes).summary.keys == 5, "the sample is valid");
+    require(read_database(bytes).value().summary.keys == 5, "the sample is valid");
     return bytes;
 }
 
@@ -130,15 +130,15 @@ std::string changed_sample(Fields fields) {
 }  // namespace
 
 void run_input(std::string_view input) {
-    const server::ReadEtcdSnapshot first = read_database(
-        server::has_bolt_magic(input) ? std::string(input) : changed_sample(Fields(input)));
+    const auto first = read_database(server::has_bolt_magic(input) ? std::string(input)
+                                                                   : changed_sample(Fields(input)));
     // Writing raises the revision, which could then exceed the reader's limit.
-    if (!first.error.empty() || first.summary.revision > fsm::Index{1} << 51U) {
+    if (!first || first->summary.revision > fsm::Index{1} << 51U) {
         return;
     }
-    const server::ReadEtcdSnapshot second = read_database(database_of(first.state));
-    require(second.error.empty() && second.summary.keys == first.summary.keys &&
-                second.summary.leases == first.summary.leases,
+    const auto second = read_database(database_of(first->state));
+    require(second && second->summary.keys == first->summary.keys &&
+                second->summary.leases == first->summary.leases,
             "an accepted file keeps its keys and leases when it is written and read again");
 }
 

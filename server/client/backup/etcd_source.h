@@ -5,7 +5,6 @@
 #pragma once
 
 #include <cstdint>
-#include <string>
 
 #include "server/base/endpoint.h"
 #include "server/base/parse_result.h"
@@ -16,7 +15,6 @@ namespace cairn::client {
 
 struct EtcdState : server::EtcdImport {
     std::uint64_t cluster_id = 0;
-    fsm::Index later_revision = 0;  // etcd's, after everything was read
 };
 
 // Uses the TLS files and the timeout of `connection`, and the user in ETCDCTL_USER. The error is
