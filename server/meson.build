@@ -356,7 +356,7 @@ library_options = {
 # Only these files of it are busy: they run a node, or work on every change of a backup or every key of etcd.
 busy_names = ['allocator.cc', 'app.cc', 'heap_compactor.cc', 'node_data.cc', 'raft_thread.cc']
 busy_names += ['backup_directory.cc', 'point_in_time.cc', 'store_follower.cc', 'bolt_file.cc']
-busy_names += ['etcd_import.cc', 'etcd_key_batch.cc', 'etcd_snapshot_reader.cc', 'etcd_snapshot_writer.cc']
+busy_names += ['etcd_import.cc', 'etcd_snapshot_reader.cc', 'etcd_snapshot_writer.cc']
 busy_sources = []
 command_sources = []
 foreach source : settings_sources + backup_sources + tools_sources + client_sources + program_sources

@@ -16,18 +16,9 @@
 
 namespace cairn::server {
 
-EtcdKey EtcdKey::of(const mvccpb::KeyValue& message) {
-    return {.name = message.key(),
-            .value = message.value(),
-            .create_revision = message.create_revision(),
-            .mod_revision = message.mod_revision(),
-            .version = message.version(),
-            .lease = message.lease()};
-}
-
-bool EtcdKey::has_possible_revisions(fsm::Index revision) const {
-    return create_revision > 0 && create_revision <= mod_revision &&
-           std::cmp_less_equal(mod_revision, revision) && version >= 1;
+bool has_possible_revisions(const mvccpb::KeyValue& key, fsm::Index revision) {
+    return key.create_revision() > 0 && key.create_revision() <= key.mod_revision() &&
+           std::cmp_less_equal(key.mod_revision(), revision) && key.version() >= 1;
 }
 
 Expected<> EtcdImport::begin(std::int64_t revision) {
@@ -58,35 +49,36 @@ void EtcdImport::add_lease(fsm::LeaseId id, std::int64_t granted_ttl_s) {
     }
 }
 
-Expected<> EtcdImport::add_key(const EtcdKey& found) {
+Expected<> EtcdImport::add_key(const mvccpb::KeyValue& found) {
     constexpr std::size_t shown_bytes_max = 100;
     const auto refuse = [&](std::string_view why) {
         return Error::refused(
-            fmt::format("the key \"{}\" {}", found.name.substr(0, shown_bytes_max), why));
+            fmt::format("the key \"{}\" {}", found.key().substr(0, shown_bytes_max), why));
     };
-    if (!fsm::is_storable_name(found.name) || fsm::is_reserved(found.name)) {
+    if (!fsm::is_storable_name(found.key()) || fsm::is_reserved(found.key())) {
         return refuse("has more than 4096 bytes, or starts with .etcd-leases/; delete it first");
     }
-    if (found.value.size() > fsm::value_bytes_max) {
+    if (found.value().size() > fsm::value_bytes_max) {
         return refuse("has a value of more than 64 MiB; delete it first");
     }
-    if (!found.has_possible_revisions(machine.applied_index())) {
+    if (!has_possible_revisions(found, machine.applied_index())) {
         return refuse("has impossible revisions");
     }
-    fsm::Value value{fsm::Bytes(found.value), static_cast<fsm::Index>(found.mod_revision)};
-    if (found.create_revision < found.mod_revision) {
-        value.first_index = static_cast<fsm::Index>(found.create_revision);
+    fsm::Value value{fsm::Bytes(found.value()), static_cast<fsm::Index>(found.mod_revision())};
+    if (found.create_revision() < found.mod_revision()) {
+        value.first_index = static_cast<fsm::Index>(found.create_revision());
         // `etcdctl migrate` gives every key version 1, which in Cairn means that it is unchanged.
-        value.overwrites = static_cast<std::uint64_t>(std::max<std::int64_t>(found.version - 1, 1));
-        keys_with_raised_version += found.version == 1 ? 1 : 0;
+        value.overwrites =
+            static_cast<std::uint64_t>(std::max<std::int64_t>(found.version() - 1, 1));
+        keys_with_raised_version += found.version() == 1 ? 1 : 0;
     }
-    if (found.lease != 0) {
-        value.lease = fsm::Bytes(fsm::lease_name(found.lease));
+    if (found.lease() != 0) {
+        value.lease = fsm::Bytes(fsm::lease_name(found.lease()));
         if (machine.leases().tied_count(*value.lease) == fsm::tied_values_max_of(*value.lease)) {
             return refuse("has a lease with more than 1000000 keys, which is the limit in Cairn");
         }
     }
-    fsm::StateEditor(machine).inherit(found.name, std::move(value));
+    fsm::StateEditor(machine).inherit(found.key(), std::move(value));
     ++keys;
     return {};
 }

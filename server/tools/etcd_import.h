@@ -4,7 +4,6 @@
 #pragma once
 
 #include <cstdint>
-#include <string_view>
 
 #include "fsm/etcd/leases.h"
 #include "fsm/state_machine.h"
@@ -16,19 +15,8 @@ class KeyValue;
 
 namespace cairn::server {
 
-struct EtcdKey {
-    // The result refers to the message's strings.
-    static EtcdKey of(const mvccpb::KeyValue& message);
-    // Whether etcd can have this key at `revision`.
-    bool has_possible_revisions(fsm::Index revision) const;
-
-    std::string_view name;
-    std::string_view value = {};
-    std::int64_t create_revision = 0;
-    std::int64_t mod_revision = 0;
-    std::int64_t version = 0;  // 0: the key was deleted
-    fsm::LeaseId lease = 0;
-};
+// Whether etcd can have this key at `revision`.
+bool has_possible_revisions(const mvccpb::KeyValue& key, fsm::Index revision);
 
 struct EtcdImport {
     // Call this first. The revision becomes the applied index.
@@ -38,7 +26,7 @@ struct EtcdImport {
     void add_lease(fsm::LeaseId id, std::int64_t granted_ttl_s);
     // The key is new, and its lease has been added. It keeps its revisions and version. The error
     // can contain any bytes.
-    Expected<> add_key(const EtcdKey& found);
+    Expected<> add_key(const mvccpb::KeyValue& found);
 
     fsm::StateMachine machine;
     std::uint64_t keys = 0;

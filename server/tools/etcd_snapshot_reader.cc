@@ -1,10 +1,12 @@
 #include <algorithm>
+#include <deque>
 #include <functional>
 #include <future>
 #include <map>
 #include <optional>
 #include <unordered_set>
 #include <utility>
+#include <vector>
 
 #include <boost/endian/conversion.hpp>
 #include <google/protobuf/unknown_field_set.h>
@@ -15,14 +17,14 @@
 #include "server/backup/file_sha256.h"
 #include "server/base/backup_trailer.h"
 #include "server/tools/bolt_file.h"
-#include "server/tools/etcd_key_batch.h"
 #include "server/tools/etcd_snapshot.h"
 
 namespace cairn::server {
 namespace {
 
 constexpr std::size_t etcd_revision_bytes = 17;
-constexpr std::uint64_t etcd_batch_bytes_max = std::uint64_t{48} << 20;
+constexpr std::size_t etcd_batch_bytes_max = std::size_t{48} << 20;
+constexpr std::size_t etcd_change_overhead_bytes = 200;  // in memory, beyond its encoded size
 
 std::int64_t decode_etcd_number(std::string_view bytes) {
     return boost::endian::load_big_s64(reinterpret_cast<const unsigned char*>(bytes.data()));
@@ -39,9 +41,7 @@ std::optional<std::int64_t> decode_etcd_revision(std::string_view bytes) {
 class EtcdSnapshotReader {
  public:
     EtcdSnapshotReader(std::string_view prefix, ReadEtcdSnapshot& result)
-        : prefix_(prefix),
-          result_(result),
-          batch_(std::min(etcd_batch_bytes_max, result.summary.file_bytes)) {}
+        : prefix_(prefix), result_(result) {}
 
     Expected<> read(BoltReader& database);
 
@@ -51,17 +51,17 @@ class EtcdSnapshotReader {
     Expected<> read_change(std::string_view revision_bytes, std::string_view message);
     Expected<> begin_once(std::int64_t last_revision);
     Expected<> import_batch();
-    Expected<> import_if_newest(EtcdKey key);
+    Expected<> import_if_newest(mvccpb::KeyValue& change);
 
     std::string_view prefix_;
     ReadEtcdSnapshot& result_;
-    EtcdKeyBatch batch_;
+    std::deque<mvccpb::KeyValue> batch_;  // the newest first; a deletion has version 0
+    std::size_t batch_bytes_ = 0;
     EtcdImport import_;
     std::int64_t compacted_revision_ = 0;
     std::map<fsm::LeaseId, std::int64_t> lease_ttls_s_;
     std::unordered_set<std::string, fsm::NameHash, std::equal_to<>> deleted_keys_;
     std::uint64_t keys_with_missing_lease_ = 0;
-    mvccpb::KeyValue change_;  // a member, to reuse its buffers
 };
 
 Expected<> EtcdSnapshotReader::read(BoltReader& database) {
@@ -147,49 +147,62 @@ Expected<> EtcdSnapshotReader::read_change(std::string_view revision_bytes,
     if (message.empty() && !is_deletion && *revision <= compacted_revision_) {
         return begin_once(*revision);
     }
+    mvccpb::KeyValue change;
     if (!std::in_range<int>(message.size()) ||
-        !change_.ParseFromArray(message.data(), static_cast<int>(message.size())) ||
-        change_.key().empty() ||
-        (!is_deletion &&
-         (change_.mod_revision() != *revision ||
-          !EtcdKey::of(change_).has_possible_revisions(static_cast<fsm::Index>(*revision))))) {
+        !change.ParseFromArray(message.data(), static_cast<int>(message.size())) ||
+        change.key().empty() ||
+        (!is_deletion && (change.mod_revision() != *revision ||
+                          !has_possible_revisions(change, static_cast<fsm::Index>(*revision))))) {
         return Error::damaged(
             fmt::format("corrupt: the change at revision {} is invalid", *revision));
     }
     RAFT_RETURN_IF_FAILED(begin_once(*revision));
-    const EtcdKey key = is_deletion ? EtcdKey{.name = change_.key()} : EtcdKey::of(change_);
-    if (!key.name.starts_with(prefix_)) {
+    if (!change.key().starts_with(prefix_)) {
         return {};
     }
-    if (!batch_.has_capacity_for(key)) {
-        RAFT_RETURN_IF_FAILED(import_batch());
+    if (is_deletion) {
+        change.set_version(0);
     }
-    batch_.add(key);
+    batch_.push_back(std::move(change));
+    batch_bytes_ += message.size() + etcd_change_overhead_bytes;
+    return batch_bytes_ < etcd_batch_bytes_max ? Expected<>() : import_batch();
+}
+
+// A state takes keys much faster by name than in the order of their writes, and then has neighbors
+// close together in memory. The position keeps the newest change of each key first.
+Expected<> EtcdSnapshotReader::import_batch() {
+    std::vector<std::pair<std::string_view, std::size_t>> sorted;
+    sorted.reserve(batch_.size());
+    for (const mvccpb::KeyValue& change : batch_) {
+        sorted.emplace_back(change.key(), sorted.size());
+    }
+    std::ranges::sort(sorted);
+    for (const auto& [name, position] : sorted) {
+        RAFT_RETURN_IF_FAILED(import_if_newest(batch_[position]));
+    }
+    batch_.clear();
+    batch_bytes_ = 0;
     return {};
 }
 
-Expected<> EtcdSnapshotReader::import_batch() {
-    return batch_.drain(import_.machine.values(),
-                        [this](const EtcdKey& key) { return import_if_newest(key); });
-}
-
-Expected<> EtcdSnapshotReader::import_if_newest(EtcdKey key) {
+Expected<> EtcdSnapshotReader::import_if_newest(mvccpb::KeyValue& change) {
     // The state also has the leases, whose names must not hide a key.
-    if ((import_.machine.values().find(key.name) != nullptr && fsm::lease_id_of(key.name) == 0) ||
-        deleted_keys_.contains(key.name)) {
+    if ((import_.machine.values().find(change.key()) != nullptr &&
+         fsm::lease_id_of(change.key()) == 0) ||
+        deleted_keys_.contains(change.key())) {
         return {};
     }
-    if (key.version == 0) {
-        deleted_keys_.emplace(key.name);
+    if (change.version() == 0) {
+        deleted_keys_.emplace(change.key());
         return {};
     }
-    if (const auto lease = lease_ttls_s_.find(key.lease); lease != lease_ttls_s_.end()) {
+    if (const auto lease = lease_ttls_s_.find(change.lease()); lease != lease_ttls_s_.end()) {
         import_.add_lease(lease->first, lease->second);
-    } else if (key.lease != 0) {
-        key.lease = 0;
+    } else if (change.lease() != 0) {
+        change.set_lease(0);
         ++keys_with_missing_lease_;
     }
-    return import_.add_key(key);
+    return import_.add_key(change);
 }
 
 }  // namespace

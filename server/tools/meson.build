@@ -4,7 +4,6 @@ tools_sources = files(
   'dump.cc',
   'dump_reader.cc',
   'etcd_import.cc',
-  'etcd_key_batch.cc',
   'etcd_snapshot_reader.cc',
   'etcd_snapshot_writer.cc',
   'etcd_users.cc',

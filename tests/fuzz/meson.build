@@ -111,7 +111,6 @@ if compiler.get_id() == 'clang' and get_option('b_sanitize') == 'none'
     '../../server/base/token_text.cc',
     '../../server/tools/bolt_file.cc',
     '../../server/tools/etcd_import.cc',
-    '../../server/tools/etcd_key_batch.cc',
     '../../server/tools/etcd_snapshot_reader.cc',
     '../../server/tools/etcd_snapshot_writer.cc',
     '../../server/tools/etcd_users.cc',

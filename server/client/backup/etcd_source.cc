@@ -179,7 +179,7 @@ server::Expected<> EtcdSource::read_keys(EtcdState& state) {
             }
             // A key without its lease was just deleted with it.
             if (found.lease() == 0 || state.has_lease(found.lease())) {
-                RAFT_RETURN_IF_FAILED(state.add_key(server::EtcdKey::of(found)));
+                RAFT_RETURN_IF_FAILED(state.add_key(found));
             }
             request.set_key(found.key() + '\0');
         }
