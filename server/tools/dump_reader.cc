@@ -32,6 +32,9 @@ raft::IoResult<std::string> newest_snapshot_path(raft::FileSystem& files,
     return names->empty() ? std::string() : directory + "/" + names->back();
 }
 
+// Thrown to end the dump.
+struct DumpLimitReached {};
+
 class Dump {
  public:
     Dump(raft::FileSystem& files, const DumpOptions& options,
@@ -39,10 +42,14 @@ class Dump {
         : files_(files), options_(options), print_(print) {}
 
     DumpOutcome run() {
-        if (options_.snapshot) {
-            show_snapshots();
-        } else {
-            show_log();
+        try {
+            if (options_.snapshot) {
+                show_snapshots();
+            } else {
+                show_log();
+            }
+        } catch (const DumpLimitReached&) {
+            show({{"record", "limit reached, there is more"}});
         }
         return damaged_ ? DumpOutcome::damaged : DumpOutcome::whole;
     }
@@ -53,22 +60,21 @@ class Dump {
     }
     void show_damage(const std::string& file, std::optional<std::uint64_t> offset,
                      const std::string& what);
-    // Returns false, and shows a note instead, when the limit is reached.
-    bool show_counted(const Json& json);
+    // Throws DumpLimitReached instead if --limit allows no more.
+    void show_counted(const Json& json);
 
     void show_log();
-    bool show_segment(const std::string& path, const raft::WalReader& reader);
+    void show_segment(const std::string& path, const raft::WalReader& reader);
     void show_end(const std::string& path, const raft::WalReader& reader);
     bool is_wanted(const raft::WalRecordHeader& record) const;
     void name_stores();
     void name_created_store(const raft::WalRecord& record);
     void add_store_name(fsm::StoreId id, Json& json) const;
     void show_snapshots();
-    // These return false when the limit is reached.
-    bool show_snapshot(fsm::StoreId id, const std::string& store_directory);
-    bool show_catalog(const fsm::Catalog& catalog);
-    bool show_tokens(const fsm::TokenTable& tokens);
-    bool show_values(const fsm::StateMachine& state);
+    void show_snapshot(fsm::StoreId id, const std::string& store_directory);
+    void show_catalog(const fsm::Catalog& catalog);
+    void show_tokens(const fsm::TokenTable& tokens);
+    void show_values(const fsm::StateMachine& state);
 
     raft::FileSystem& files_;
     const DumpOptions& options_;
@@ -89,10 +95,11 @@ void Dump::show_damage(const std::string& file, std::optional<std::uint64_t> off
     show(json);
 }
 
-bool Dump::show_counted(const Json& json) {
-    const bool is_within_limit = shown_++ < options_.limit;
-    show(is_within_limit ? json : Json{{"record", "limit reached, there is more"}});
-    return is_within_limit;
+void Dump::show_counted(const Json& json) {
+    if (shown_++ >= options_.limit) {
+        throw DumpLimitReached();
+    }
+    show(json);
 }
 
 bool Dump::is_wanted(const raft::WalRecordHeader& record) const {
@@ -130,8 +137,8 @@ void Dump::show_log() {
     for (raft::WalReader::Step step = reader.next(); step != raft::WalReader::Step::end;
          step = reader.next()) {
         const std::string path = directory + "/" + reader.name();
-        if (reader.has_segment() && !show_segment(path, reader)) {
-            return;
+        if (reader.has_segment()) {
+            show_segment(path, reader);
         }
         if (step == raft::WalReader::Step::fault) {
             show_fault();
@@ -141,8 +148,7 @@ void Dump::show_log() {
     }
 }
 
-// False when the limit is reached.
-bool Dump::show_segment(const std::string& path, const raft::WalReader& reader) {
+void Dump::show_segment(const std::string& path, const raft::WalReader& reader) {
     const raft::WalSegmentHeader& header = reader.header();
     show({{"record", "segment"},
           {"file", path},
@@ -156,11 +162,8 @@ bool Dump::show_segment(const std::string& path, const raft::WalReader& reader) 
         }
         Json json = describe_record(record, options_.values);
         add_store_name(record.header.group, json);
-        if (!show_counted(json)) {
-            return false;
-        }
+        show_counted(json);
     }
-    return true;
 }
 
 void Dump::show_end(const std::string& path, const raft::WalReader& reader) {
@@ -211,9 +214,7 @@ void Dump::add_store_name(fsm::StoreId id, Json& json) const {
 }
 
 void Dump::show_snapshots() {
-    if (!show_snapshot(fsm::default_store_id, options_.data_dir)) {
-        return;
-    }
+    show_snapshot(fsm::default_store_id, options_.data_dir);
     const std::string directory = raft::stores_directory_of(options_.data_dir);
     const raft::IoResult<std::vector<std::string>> names = list_if_there(files_, directory);
     if (!names) {
@@ -230,31 +231,31 @@ void Dump::show_snapshots() {
     }
     for (const std::string& name : *names) {
         const fsm::StoreId id = store_id_of(name);
-        if (id != 0 && !show_snapshot(id, store_directory_of(options_.data_dir, id))) {
-            return;
+        if (id != 0) {
+            show_snapshot(id, store_directory_of(options_.data_dir, id));
         }
     }
 }
 
-bool Dump::show_snapshot(fsm::StoreId id, const std::string& store_directory) {
+void Dump::show_snapshot(fsm::StoreId id, const std::string& store_directory) {
     const raft::IoResult<std::string> newest = newest_snapshot_path(files_, store_directory);
     if (!newest) {
         show_damage(raft::snapshot_directory_of(store_directory), std::nullopt,
                     newest.error().message());
-        return true;
+        return;
     }
     const std::string& path = *newest;
     if (path.empty()) {
         show(id == fsm::default_store_id ? Json{{"record", "no snapshot"}}
                                          : Json{{"record", "no snapshot"}, {"group", id}});
-        return true;
+        return;
     }
     raft::SnapshotFailure failure;
     const std::unique_ptr<raft::SnapshotReader> reader =
         raft::SnapshotReader::open(files_, path, failure);
     if (!reader) {
         show_damage(path, failure.offset, failure.detail);
-        return true;
+        return;
     }
     const raft::SnapshotMeta& meta = reader->meta();
     Json json{{"record", "snapshot"},
@@ -274,26 +275,25 @@ bool Dump::show_snapshot(fsm::StoreId id, const std::string& store_directory) {
     show(json);
     if (!state) {
         show_damage(path, reader->damage_offset(), load_failure.text);
-        return true;
+        return;
     }
-    return show_catalog(*state->catalog()) && show_tokens(*state->tokens()) && show_values(*state);
+    show_catalog(*state->catalog());
+    show_tokens(*state->tokens());
+    show_values(*state);
 }
 
-bool Dump::show_catalog(const fsm::Catalog& catalog) {
+void Dump::show_catalog(const fsm::Catalog& catalog) {
     for (const auto& [id, store] : catalog.stores()) {
         store_names_[id] = store.name;
-        if (!show_counted({{"record", "store"},
-                           {"id", id},
-                           {"name", store.name},
-                           {"max_bytes", store.max_bytes},
-                           {"published", store.is_published()}})) {
-            return false;
-        }
+        show_counted({{"record", "store"},
+                      {"id", id},
+                      {"name", store.name},
+                      {"max_bytes", store.max_bytes},
+                      {"published", store.is_published()}});
     }
-    return true;
 }
 
-bool Dump::show_tokens(const fsm::TokenTable& tokens) {
+void Dump::show_tokens(const fsm::TokenTable& tokens) {
     for (const fsm::Token* each : tokens.tokens()) {
         const fsm::Token& token = *each;
         if (token.kind == fsm::Token::Kind::user) {
@@ -305,37 +305,27 @@ bool Dump::show_tokens(const fsm::TokenTable& tokens) {
         if (token.deadline_ns != 0) {
             json["deadline_ns"] = token.deadline_ns;
         }
-        if (!show_counted(json)) {
-            return false;
-        }
+        show_counted(json);
     }
-    bool goes_on = true;
     tokens.users().for_each_user([&](const auto& user) {
-        goes_on = goes_on && show_counted({{"record", "user"},
-                                           {"id", hexadecimal(user->id)},
-                                           {"name", user->name},
-                                           {"roles", user->roles},
-                                           {"enabled", tokens.users().is_enabled()}});
+        show_counted({{"record", "user"},
+                      {"id", hexadecimal(user->id)},
+                      {"name", user->name},
+                      {"roles", user->roles},
+                      {"enabled", tokens.users().is_enabled()}});
     });
     tokens.users().for_each_role([&](const auto& role) {
-        goes_on = goes_on && show_counted({{"record", "role"},
-                                           {"name", role->name},
-                                           {"permissions", role->grants.size()}});
+        show_counted(
+            {{"record", "role"}, {"name", role->name}, {"permissions", role->grants.size()}});
     });
-    if (!goes_on) {
-        return false;
-    }
     for (const auto* const revoked : {&tokens.revoked_from_files(), &tokens.revoked_others()}) {
         for (const fsm::TokenId id : revoked->ids()) {
-            if (!show_counted({{"record", "revoked token"}, {"id", hexadecimal(id)}})) {
-                return false;
-            }
+            show_counted({{"record", "revoked token"}, {"id", hexadecimal(id)}});
         }
     }
-    return true;
 }
 
-bool Dump::show_values(const fsm::StateMachine& state) {
+void Dump::show_values(const fsm::StateMachine& state) {
     for (const fsm::Stored& stored : state.values()) {
         Json json{{"record", "value"}};
         describe_text("name", stored.name(), json);
@@ -347,11 +337,10 @@ bool Dump::show_values(const fsm::StateMachine& state) {
         if (stored.lease()) {
             describe_text("lease", *stored.lease(), json);
         }
-        if (!state.is_overdue(stored) && !show_counted(json)) {
-            return false;
+        if (!state.is_overdue(stored)) {
+            show_counted(json);
         }
     }
-    return true;
 }
 
 }  // namespace
