@@ -18,6 +18,7 @@
 #include "raft/core/types.h"
 #include "raft/disk/file_system.h"
 #include "raft/disk/wal_reader.h"
+#include "server/base/expected.h"
 
 namespace cairn::server {
 
@@ -32,17 +33,10 @@ struct DumpOptions {
     bool json = false;                                                // one object per line
 };
 
-enum class DumpOutcome {
-    whole,
-    damaged,  // something couldn't be read; the lines say what
-    refused,  // no data directory
-};
-
-// Calls `print` with one line, with its end, for each thing shown. `refusal` says why not, in one
-// line.
-DumpOutcome dump_data_directory(raft::FileSystem& files, const DumpOptions& options,
-                                const std::function<void(const std::string&)>& print,
-                                std::string& refusal);
+// Calls `print` with one line, with its end, for each thing shown. Returns whether everything could
+// be read; if not, the lines say what is damaged. Fails if this isn't a data directory.
+Expected<bool> dump_data_directory(raft::FileSystem& files, const DumpOptions& options,
+                                   const std::function<void(const std::string&)>& print);
 
 // A record of the log. The hashes of access tokens are never there. Names and idempotency keys are
 // always there, the first bytes of a value, which may be secret, only with `with_values`.

@@ -41,7 +41,7 @@ class Dump {
          const std::function<void(const std::string&)>& print)
         : files_(files), options_(options), print_(print) {}
 
-    DumpOutcome run() {
+    bool run() {
         try {
             if (options_.snapshot) {
                 show_snapshots();
@@ -51,7 +51,7 @@ class Dump {
         } catch (const DumpLimitReached&) {
             show({{"record", "limit reached, there is more"}});
         }
-        return damaged_ ? DumpOutcome::damaged : DumpOutcome::whole;
+        return !damaged_;
     }
 
  private:
@@ -345,11 +345,10 @@ void Dump::show_values(const fsm::StateMachine& state) {
 
 }  // namespace
 
-DumpOutcome dump_data_directory(raft::FileSystem& files, const DumpOptions& options,
-                                const std::function<void(const std::string&)>& print,
-                                std::string& refusal) {
-    refusal = refuse_directory(files, options.data_dir);
-    return refusal.empty() ? Dump(files, options, print).run() : DumpOutcome::refused;
+Expected<bool> dump_data_directory(raft::FileSystem& files, const DumpOptions& options,
+                                   const std::function<void(const std::string&)>& print) {
+    RAFT_RETURN_IF_FAILED(require_data_directory(files, options.data_dir));
+    return Dump(files, options, print).run();
 }
 
 }  // namespace cairn::server

@@ -147,9 +147,10 @@ bool Recovery::is_interrupted() {
 }
 
 void Recovery::read_data(std::string& text) {
-    std::string refusal;
-    std::optional<VerifyResult> result = verify_data_directory(files_, path_, refusal);
-    check(refusal);
+    Expected<VerifyResult> result = verify_data_directory(files_, path_);
+    if (!result) {
+        throw RecoverRefusal(result.error().text);
+    }
     old_ = *std::move(result);
     const nlohmann::ordered_json& damages = old_.report["damage"];
     for (std::size_t i = 0; i < std::min(damages.size(), damages_shown_max); ++i) {
@@ -372,7 +373,9 @@ void Recovery::replace(const std::string& name, const std::string& next_name) {
 }
 
 RecoverOutcome Recovery::run(std::string& text) {
-    check(refuse_directory(files_, path_));
+    if (const Expected<> found = require_data_directory(files_, path_); !found) {
+        throw RecoverRefusal(found.error().text);
+    }
     read_identity();
     if (find_interrupted()) {
         text = std::string("An earlier recovery of this directory was interrupted; ") +

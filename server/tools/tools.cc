@@ -258,7 +258,7 @@ int run_verify(VerifyOptions options) {
     const std::shared_ptr<RemoteBackup>& remote = *opened;
     const std::string& directory = options.file.empty() ? options.data_dir : options.file;
     if (remote ? !remote->is_single_file()
-               : !refuse_directory(raft::posix_file_system(), directory).empty() &&
+               : !require_data_directory(raft::posix_file_system(), directory) &&
                      (is_cluster_backup(raft::posix_file_system(), directory) ||
                       !list_generations(raft::posix_file_system(), directory).empty())) {
         return verify_continuous_backup(directory, options, remote.get());
@@ -276,10 +276,9 @@ int run_verify(VerifyOptions options) {
     if (!lock) {
         return print_refusal(refusal);
     }
-    std::optional<VerifyResult> result =
-        verify_data_directory(raft::posix_file_system(), directory, refusal);
+    Expected<VerifyResult> result = verify_data_directory(raft::posix_file_system(), directory);
     if (!result) {
-        return print_refusal(refusal);
+        return print_error(result.error());
     }
     verify_history(raft::posix_file_system(), directory, result->report);
     print_output(options.json ? json_text(result->report) + "\n" : verify_text(result->report));
@@ -293,19 +292,17 @@ int run_dump(const DumpOptions& options) {
     if (!lock) {
         return print_refusal(refusal);
     }
-    const DumpOutcome outcome =
-        dump_data_directory(raft::posix_file_system(), options, print_output, refusal);
-    return outcome == DumpOutcome::refused ? print_refusal(refusal)
-                                           : finish_output(outcome == DumpOutcome::whole ? 0 : 1);
+    const auto is_intact = dump_data_directory(raft::posix_file_system(), options, print_output);
+    return is_intact ? finish_output(*is_intact ? 0 : 1) : print_error(is_intact.error());
 }
 
 int run_recover(const RecoverOptions& options) {
     raft::FileSystem& files = raft::posix_file_system();
     // This check comes first, because locking the directory creates a file in it.
-    std::string error = refuse_directory(files, options.data_dir);
-    if (!error.empty()) {
-        return print_refusal(error);
+    if (const Expected<> found = require_data_directory(files, options.data_dir); !found) {
+        return print_error(found.error());
     }
+    std::string error;
     const std::unique_ptr<raft::DataDirectory> directory =
         raft::DataDirectory::open(files, options.data_dir, error);
     if (!directory) {

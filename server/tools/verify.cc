@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <optional>
 #include <set>
 #include <utility>
 #include <vector>
@@ -544,32 +545,28 @@ std::ptrdiff_t count_access_tokens(const fsm::StateMachine& state) {
     return std::ranges::count(state.tokens()->tokens(), fsm::Token::Kind::token, &fsm::Token::kind);
 }
 
-std::string refuse_directory(raft::FileSystem& files, const std::string& directory) {
+Expected<> require_data_directory(raft::FileSystem& files, const std::string& directory) {
     const raft::IoResult<std::vector<std::string>> names = files.list(directory);
     if (!names) {
-        return in_quotes(directory, 1000) + ": " + names.error().message();
+        return Error::at(in_quotes(directory, 1000), names.error());
     }
     for (const char* const name : {"identity", "wal", "snapshot"}) {
         if (std::ranges::find(*names, name) != names->end()) {
             return {};
         }
     }
-    return in_quotes(directory, 1000) + ": not a data directory; the identity file is missing";
+    return Error::invalid(in_quotes(directory, 1000) +
+                          ": not a data directory; the identity file is missing");
 }
 
-std::optional<VerifyResult> verify_data_directory(raft::FileSystem& files,
-                                                  const std::string& directory,
-                                                  std::string& refusal) {
-    refusal = refuse_directory(files, directory);
-    if (!refusal.empty()) {
-        return std::nullopt;
-    }
+Expected<VerifyResult> verify_data_directory(raft::FileSystem& files,
+                                             const std::string& directory) {
+    RAFT_RETURN_IF_FAILED(require_data_directory(files, directory));
     VerifyResult result = Verifier(files, directory).run();
     // The files of a later release can't be judged, and must not be called corrupt.
     for (const auto& damage : result.report["damage"]) {
         if (std::string what = damage.value("what", ""); what.ends_with(fsm::upgrade_advice)) {
-            refusal = std::move(what);
-            return std::nullopt;
+            return Error::refused(std::move(what));
         }
     }
     return result;

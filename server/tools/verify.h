@@ -12,9 +12,7 @@
 #pragma once
 
 #include <cstddef>
-#include <functional>
 #include <map>
-#include <optional>
 #include <string>
 
 #include <nlohmann/json.hpp>
@@ -23,8 +21,8 @@
 #include "raft/core/configuration.h"
 #include "raft/core/types.h"
 #include "raft/disk/file_system.h"
-#include "raft/disk/snapshot_reader.h"
 #include "server/backup/full_backup.h"
+#include "server/base/expected.h"
 
 namespace cairn::server {
 
@@ -57,10 +55,8 @@ struct VerifyResult : VerifiedStore {
     }
 };
 
-// None, and `refusal` in one line, when this isn't a data directory.
-std::optional<VerifyResult> verify_data_directory(raft::FileSystem& files,
-                                                  const std::string& directory,
-                                                  std::string& refusal);
+// Fails if this isn't a data directory, or if it is from a later release.
+Expected<VerifyResult> verify_data_directory(raft::FileSystem& files, const std::string& directory);
 
 // Reads the history of each store in the report, and adds "history_files" and "warnings". A damaged
 // file is only a warning, because the values don't depend on it.
@@ -78,7 +74,7 @@ void describe_usage(const fsm::StateMachine& state, nlohmann::ordered_json& json
 // As `cairn token list` shows them: without their sessions and sign-ins.
 std::ptrdiff_t count_access_tokens(const fsm::StateMachine& state);
 
-// Empty, or why this isn't a data directory, in one line.
-std::string refuse_directory(raft::FileSystem& files, const std::string& directory);
+// Looks only at the names in it.
+Expected<> require_data_directory(raft::FileSystem& files, const std::string& directory);
 
 }  // namespace cairn::server

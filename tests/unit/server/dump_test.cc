@@ -22,9 +22,8 @@ using raft::test::sample_snapshot;
 using raft::test::SampleData;
 
 struct Dumped {
-    DumpOutcome outcome = DumpOutcome::refused;
+    Expected<bool> is_intact = false;
     std::vector<std::string> lines;
-    std::string refusal;
 
     std::vector<json> objects() const {
         std::vector<json> parsed;
@@ -56,7 +55,7 @@ Dumped dump(MemoryFileSystem& files, DumpOptions options = {}) {
         REQUIRE(text.find('\n') == text.size() - 1);
         dumped.lines.push_back(text);
     };
-    dumped.outcome = dump_data_directory(files, options, line, dumped.refusal);
+    dumped.is_intact = dump_data_directory(files, options, line);
     CHECK(files.operations() == operations);
     return dumped;
 }
@@ -81,7 +80,7 @@ json described(const std::string& command, bool with_values = false) {
 TEST_CASE("dump: all records in order, and where the log ends") {
     const SampleData data = sample_data();
     const Dumped dumped = dump(*data.files, {.json = true});
-    CHECK(dumped.outcome == DumpOutcome::whole);
+    CHECK(dumped.is_intact.value());
     CHECK(dumped.numbers("entry", "index") ==
           std::vector<std::uint64_t>{1, 2, 3, 4, 5, 6, 7, 8, 9});
     CHECK(dumped.numbers("entry", "term") == std::vector<std::uint64_t>{1, 1, 1, 4, 4, 4, 4, 4, 4});
@@ -137,7 +136,7 @@ TEST_CASE("dump: a damaged log as far as it can be read") {
         file = sample_directory + "/identity";
     }
     const Dumped dumped = dump(files, {.json = true});
-    CHECK(dumped.outcome == DumpOutcome::damaged);
+    CHECK_FALSE(dumped.is_intact.value());
     CHECK(dumped.numbers("entry", "index") == expected);
     std::size_t told = 0;
     for (const json& object : dumped.objects()) {
@@ -152,7 +151,7 @@ TEST_CASE("dump: a torn tail is said") {
     const std::string content = data.files->content(path);
     data.files->flip_bit(path, 8 * (content.find_last_not_of('\0') - 20));
     const Dumped dumped = dump(*data.files, {.json = true});
-    CHECK(dumped.outcome == DumpOutcome::whole);
+    CHECK(dumped.is_intact.value());
     CHECK(dumped.numbers("entry", "index").back() == 8);
     CHECK(dumped.objects().back()["behind_it"] ==
           "an incomplete record, which the next start removes");
@@ -161,7 +160,7 @@ TEST_CASE("dump: a torn tail is said") {
 TEST_CASE("dump: the newest snapshot's meta and values") {
     const SampleData data = sample_data();
     const Dumped dumped = dump(*data.files, {.snapshot = true, .json = true});
-    CHECK(dumped.outcome == DumpOutcome::whole);
+    CHECK(dumped.is_intact.value());
     const std::vector<json> objects = dumped.objects();
     REQUIRE(objects.size() == 5);
     CHECK(objects[0]["file"] == sample_snapshot(5, 4));
@@ -173,15 +172,15 @@ TEST_CASE("dump: the newest snapshot's meta and values") {
     CHECK_FALSE(objects[2].contains("value"));
     data.files->flip_bit(sample_snapshot(5, 4), 8 * 500);
     const Dumped damaged = dump(*data.files, {.snapshot = true, .json = true});
-    CHECK(damaged.outcome == DumpOutcome::damaged);
+    CHECK_FALSE(damaged.is_intact.value());
     CHECK(damaged.objects().back()["record"] == "damaged");
     const SampleData fresh;
     CHECK(dump(*fresh.files, {.snapshot = true}).lines ==
           std::vector<std::string>{"no snapshot\n"});
     CHECK(dump(*fresh.files).lines == std::vector<std::string>{"no log\n"});
     const Dumped refused = dump(*fresh.files, {.data_dir = "/nowhere"});
-    CHECK(refused.outcome == DumpOutcome::refused);
-    CHECK(refused.refusal.find("/nowhere") != std::string::npos);
+    CHECK(refused.is_intact.has_error());
+    CHECK(refused.is_intact.error().text.find("/nowhere") != std::string::npos);
 }
 
 TEST_CASE("dump: a snapshot of more values than are taken at a time") {

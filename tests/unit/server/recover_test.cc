@@ -93,8 +93,7 @@ void check_recovered(MemoryFileSystem& files, const SampleData& data, std::uint6
     using Addresses = std::vector<std::pair<raft::NodeId, std::string>>;
     CHECK(identity.founders == Addresses{{2, "127.0.0.1:7080"}});
     CHECK(identity.members == identity.founders);
-    std::string refusal;
-    const auto result = verify_data_directory(files, sample_directory, refusal);
+    const auto result = verify_data_directory(files, sample_directory);
     REQUIRE(result.has_value());
     const VerifyResult& verified = *result;
     REQUIRE_MESSAGE(verified.is_sound(), verified.report["damage"].dump());
@@ -244,8 +243,7 @@ SampleData sample_with_stores() {
 }
 
 void check_recovered_stores(MemoryFileSystem& files) {
-    std::string refusal;
-    const auto result = verify_data_directory(files, sample_directory, refusal);
+    const auto result = verify_data_directory(files, sample_directory);
     REQUIRE(result.has_value());
     REQUIRE_MESSAGE(result->is_sound(), result->report["damage"].dump());
     CHECK(result->report["cluster_id"] == hexadecimal(900));
@@ -316,8 +314,7 @@ TEST_CASE("recover: what an attempt left doesn't outlive writes that came after 
         goes_on.wal.reset();
         REQUIRE(recover(*goes_on.files, true, {1900, 1901, 1902, 1903}).outcome ==
                 RecoverOutcome::done);
-        std::string refusal;
-        const auto result = verify_data_directory(*goes_on.files, sample_directory, refusal);
+        const auto result = verify_data_directory(*goes_on.files, sample_directory);
         REQUIRE(result.has_value());
         const VerifyResult& verified = *result;
         CHECK(verified.last.index == 10);
@@ -352,8 +349,7 @@ TEST_CASE("recover: all who were members are barred, and the address may be anot
         const RecoverResult result =
             recover_data_directory(*files, options, numbers, small_wal_options());
         REQUIRE_MESSAGE(result.outcome == RecoverOutcome::done, result.reason);
-        std::string refusal;
-        const auto verified_files = verify_data_directory(*files, sample_directory, refusal);
+        const auto verified_files = verify_data_directory(*files, sample_directory);
         REQUIRE(verified_files.has_value());
         const VerifyResult& verified = *verified_files;
         CHECK(verified.configuration.removed == std::vector<raft::NodeId>{1, 3, 5, 9});

@@ -66,8 +66,7 @@ TEST_CASE("restore: every founder begins with the same state, later by the leap"
         const auto files = data.files->clone();
         REQUIRE(restore(*files, id) == "");
         files->crash(MemoryFileSystem::Crash::drop, 1);  // all of it is durable
-        std::string refusal;
-        const auto result = verify_data_directory(*files, target, refusal);
+        const auto result = verify_data_directory(*files, target);
         REQUIRE(result.has_value());
         const VerifyResult& verified = *result;
         REQUIRE_MESSAGE(verified.is_sound(), verified.report["damage"].dump());
@@ -142,9 +141,7 @@ TEST_CASE("restore: access tokens stay behind without --keep-tokens") {
         options.keep_tokens = keep;
         options.data_dir = directory + (keep ? "/with" : "/without");
         REQUIRE(run_restore(options) == 0);
-        std::string refusal;
-        const auto verified =
-            verify_data_directory(raft::posix_file_system(), options.data_dir, refusal);
+        const auto verified = verify_data_directory(raft::posix_file_system(), options.data_dir);
         REQUIRE(verified.has_value());
         CHECK(verified->is_sound());
         CHECK((verified->state.tokens()->find(token.id) != nullptr) == keep);
@@ -169,8 +166,7 @@ TEST_CASE("restore: with the power lost at any operation no start takes what the
             const std::string error = raft::read_identity(*files, target, identity);
             if (identity) {
                 // The last step had come so far: all of it is there.
-                std::string refusal;
-                const auto result = verify_data_directory(*files, target, refusal);
+                const auto result = verify_data_directory(*files, target);
                 REQUIRE(result->is_sound());
                 REQUIRE(result->last.index == 5);
             } else {

@@ -35,9 +35,8 @@ std::map<std::string, std::string> contents_of(const MemoryFileSystem& files) {
 Json verify(MemoryFileSystem& files) {
     const std::map<std::string, std::string> before = contents_of(files);
     const std::uint64_t operations = files.operations();
-    std::string refusal;
-    const auto result = verify_data_directory(files, sample_directory, refusal);
-    REQUIRE_MESSAGE(result.has_value(), refusal);
+    const auto result = verify_data_directory(files, sample_directory);
+    REQUIRE_MESSAGE(result.has_value(), result.error().text);
     REQUIRE(result->is_sound() == result->report["damage"].empty());
     REQUIRE(files.operations() == operations);
     REQUIRE(contents_of(files) == before);
@@ -322,9 +321,9 @@ TEST_CASE("verify: a snapshot of a later version needs an upgrade, and is no dam
     std::string state;
     fsm::snapshot::append_header({.version = fsm::latest_version + 1}, state);
     data.snapshot(raft::test::make_entry(8, 4, "x"), 77, 1, state);
-    std::string refusal;
-    CHECK(!verify_data_directory(*data.files, sample_directory, refusal));
-    CHECK(refusal.find("upgrade") != std::string::npos);
+    const auto refused = verify_data_directory(*data.files, sample_directory);
+    CHECK(!refused.has_value());
+    CHECK(refused.error().text.find("upgrade") != std::string::npos);
 }
 
 TEST_CASE("verify: terms, votes and stamps that go back, and gaps") {
@@ -408,11 +407,9 @@ TEST_CASE("verify: what a crash leaves is sound") {
 TEST_CASE("verify: what is no data directory is refused") {
     MemoryFileSystem files;
     files.set_content("/some/file", "x");
-    std::string refusal;
-    CHECK_FALSE(verify_data_directory(files, "/none", refusal).has_value());
-    CHECK(refusal.find("/none") != std::string::npos);
-    CHECK_FALSE(verify_data_directory(files, "/some", refusal).has_value());
-    CHECK(refusal == "\"/some\": not a data directory; the identity file is missing");
+    CHECK(verify_data_directory(files, "/none").error().text.find("/none") != std::string::npos);
+    CHECK(verify_data_directory(files, "/some").error().text ==
+          "\"/some\": not a data directory; the identity file is missing");
 }
 
 TEST_CASE("verify: the report as text") {
