@@ -248,28 +248,18 @@ void describe_command(std::string_view bytes, bool with_values, Json& json) {
     }
     if (command.has_store()) {
         describe_store_command(command.store(), json);
-        return;
-    }
-    if (command.has_evict()) {
+    } else if (command.has_evict()) {
         json["does"] = "evict";
-        return;
-    }
-    if (command.has_freeze()) {
-        return describe_freeze_command(command.freeze(), json);
-    }
-    if (command.has_forget()) {
+    } else if (command.has_freeze()) {
+        describe_freeze_command(command.freeze(), json);
+    } else if (command.has_forget()) {
         json["does"] = "forget";
         json["up_to_index"] = command.forget();
-        return;
-    }
-    if (command.has_users()) {
-        return describe_user_command(command.users(), json);
-    }
-    if (command.has_tokens()) {
+    } else if (command.has_users()) {
+        describe_user_command(command.users(), json);
+    } else if (command.has_tokens()) {
         describe_token_command(command.tokens(), json);
-        return;
-    }
-    if (command.has_transaction()) {
+    } else if (command.has_transaction()) {
         json["does"] = "transaction";
         json["operations"] = command.transaction().transaction().operations_size();
         for (const auto& operation : command.transaction().transaction().operations()) {
@@ -277,28 +267,22 @@ void describe_command(std::string_view bytes, bool with_values, Json& json) {
                 json["puts"].push_back(describe_put(operation.put(), with_values));
             }
         }
-        return;
-    }
-    if (command.has_etcd()) {
+    } else if (command.has_etcd()) {
         describe_etcd_command(command.etcd(), with_values, json);
-        return;
-    }
-    if (command.has_clock()) {
+    } else if (command.has_clock()) {
         json["does"] = "clock";
         if (command.clock().has_utc_offset_ns()) {
             json["utc_offset_ns"] = command.clock().utc_offset_ns();
         }
-        return;
-    }
-    if (command.has_version()) {
+    } else if (command.has_version()) {
         json["does"] = "cluster_version";
         json["version"] = command.version().version();
         if (command.version().has_limits()) {
             json["limits"] = describe_limits(fsm::decode_limits(command.version().limits()));
         }
-        return;
+    } else {
+        describe_value_command(command.value(), with_values, json);
     }
-    describe_value_command(command.value(), with_values, json);
 }
 
 void describe_entry(const raft::WalRecord& record, bool with_values, Json& json) {
