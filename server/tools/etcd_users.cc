@@ -17,6 +17,8 @@ namespace {
 
 std::string_view text_of_user_refusal(fsm::Refusal refusal) {
     switch (refusal) {
+        case fsm::Refusal::none:
+            return {};
         case fsm::Refusal::too_many_grants:
             return "has more than 1000 permissions; replace some by wider ranges in etcd";
         case fsm::Refusal::too_many_users:
@@ -26,86 +28,64 @@ std::string_view text_of_user_refusal(fsm::Refusal refusal) {
     }
 }
 
-// Adds the records to EtcdUsers until one doesn't fit.
-class EtcdUserReader {
- public:
-    explicit EtcdUserReader(EtcdUsers& users) : users_(users) {}
-
-    void take_flag(std::string_view key, std::string_view value) {
-        is_enabled_ = is_enabled_ || (key == "authEnabled" && value == "\1");
+// These two return why Cairn can't store the record, or an empty string.
+std::string_view add_etcd_role(std::string_view name, std::string_view bytes,
+                               fsm::UserTable& table) {
+    authpb::Role message;
+    std::optional<fsm::Role> role =
+        message.ParseFromString(std::string(bytes)) ? fsm::decode_role(message) : std::nullopt;
+    if (!role || role->name != name) {
+        return "has a permission with an empty range, an unknown type or a key of more than 4096 "
+               "bytes; revoke that in etcd";
     }
+    return text_of_user_refusal(table.put_role(std::move(*role)));
+}
 
-    void take_role(std::string_view name, std::string_view bytes) {
-        authpb::Role message;
-        std::optional<fsm::Role> role =
-            message.ParseFromString(std::string(bytes)) ? fsm::decode_role(message) : std::nullopt;
-        if (!role || role->name != name) {
-            fail("role", name,
-                 "has a permission with an empty range, an unknown type or a key of more than 4096 "
-                 "bytes; revoke that in etcd");
-        } else if (users_.fault.empty()) {
-            check("role", name, users_.table.put_role(std::move(*role)));
-        }
+std::string_view add_etcd_user(std::string_view name, std::string_view bytes,
+                               fsm::UserTable& table) {
+    // Every node that restores the file must choose the same id.
+    const fsm::TokenId id = fsm::token_id_of(token_hash(fmt::format("etcd user {}", bytes)));
+    authpb::User message;
+    std::optional<fsm::User> user =
+        message.ParseFromString(std::string(bytes)) ? fsm::decode_user(message, id) : std::nullopt;
+    if (!user || user->name != name || table.has_id(id)) {
+        return "has no bcrypt hash with a cost of at most 14; set its password again in etcd, "
+               "with a lower --bcrypt-cost";
     }
-
-    void take_user(std::string_view name, std::string_view bytes) {
-        users_.user_names.emplace_back(name);
-        // Every node that restores the file must choose the same id.
-        const fsm::TokenId id = fsm::token_id_of(token_hash(fmt::format("etcd user {}", bytes)));
-        authpb::User message;
-        std::optional<fsm::User> user = message.ParseFromString(std::string(bytes))
-                                            ? fsm::decode_user(message, id)
-                                            : std::nullopt;
-        if (!user || user->name != name || users_.table.has_id(id)) {
-            fail("user", name,
-                 "has no bcrypt hash with a cost of at most 14; set its password again in etcd, "
-                 "with a lower --bcrypt-cost");
-        } else if (users_.fault.empty()) {
-            check("user", name, users_.table.put_user(std::move(*user)));
-        }
-    }
-
-    void finish() {
-        users_.table.set_revision(1);
-        if (users_.table.set_enabled(is_enabled_) != fsm::Refusal::none) {
-            fail("user", fsm::root_name,
-                 "is missing or lacks the role root, although authentication is enabled");
-        }
-    }
-
- private:
-    void fail(std::string_view kind, std::string_view name, std::string_view why) {
-        if (users_.fault.empty()) {
-            users_.fault = fmt::format("the {} {} {}", kind, in_quotes(name), why);
-        }
-    }
-
-    void check(std::string_view kind, std::string_view name, fsm::Refusal refusal) {
-        if (refusal != fsm::Refusal::none) {
-            fail(kind, name, text_of_user_refusal(refusal));
-        }
-    }
-
-    EtcdUsers& users_;
-    bool is_enabled_ = false;
-};
+    return text_of_user_refusal(table.put_user(std::move(*user)));
+}
 
 }  // namespace
 
 Expected<> read_etcd_users(BoltReader& database, EtcdUsers& users) {
-    EtcdUserReader reader(users);
-    for (const auto& [bucket, take] : {std::pair{"auth", &EtcdUserReader::take_flag},
-                                       std::pair{"authRoles", &EtcdUserReader::take_role},
-                                       std::pair{"authUsers", &EtcdUserReader::take_user}}) {
-        const auto visit = [&reader, member = take](std::string_view key, std::string_view value) {
-            (reader.*member)(key, value);
+    const auto record_fault = [&users](const char* kind, std::string_view name,
+                                       std::string_view why) {
+        if (users.fault.empty() && !why.empty()) {
+            users.fault = fmt::format("the {} {} {}", kind, in_quotes(name), why);
+        }
+    };
+    bool is_enabled = false;
+    for (const std::string bucket : {"auth", "authRoles", "authUsers"}) {
+        const auto visit = [&](std::string_view name, std::string_view value) {
+            if (bucket == "auth") {
+                is_enabled = is_enabled || (name == "authEnabled" && value == "\1");
+            } else if (bucket == "authRoles") {
+                record_fault("role", name, add_etcd_role(name, value, users.table));
+            } else {
+                users.user_names.emplace_back(name);
+                record_fault("user", name, add_etcd_user(name, value, users.table));
+            }
             return Expected<>();
         };
         if (database.has_bucket(bucket)) {
             RAFT_RETURN_IF_FAILED(database.read_backward(bucket, visit));
         }
     }
-    reader.finish();
+    users.table.set_revision(1);
+    if (users.table.set_enabled(is_enabled) != fsm::Refusal::none) {
+        record_fault("user", fsm::root_name,
+                     "is missing or lacks the role root, although authentication is enabled");
+    }
     return {};
 }
 
