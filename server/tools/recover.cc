@@ -260,23 +260,16 @@ std::string Recovery::plan() const {
     return text + stores_plan() + "The old data is kept in " + printable(aside_) + ".\n";
 }
 
-// Removes the files of an attempt that stopped early, the marker first. Its empty directories are
-// used again.
+// Removes the files of an attempt that stopped early, the marker first.
 void Recovery::discard_leftovers() {
     remove_if_there(aside_ + "/new-identity");
     remove_if_there(aside_ + "/identity");
     sync(aside_);
-    for (const char* const name : {"/new-snapshot", "/new-log"}) {
-        const std::string directory = aside_ + name;
-        if (exists(directory)) {
-            for (const std::string& file : check(directory, files_.list(directory))) {
-                remove_if_there(directory + "/" + file);
-            }
+    for (const char* const name : {"/new-snapshot", "/new-log", "/new-stores"}) {
+        if (const std::string directory = aside_ + name; exists(directory)) {
+            check(directory, files_.remove_tree(directory));
+            sync(aside_);
         }
-    }
-    if (const std::string stores = aside_ + "/new-stores"; exists(stores)) {
-        check(stores, files_.remove_tree(stores));
-        sync(aside_);
     }
 }
 
