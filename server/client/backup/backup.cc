@@ -10,6 +10,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include <fcntl.h>
 #include <linux/magic.h>
@@ -399,10 +400,7 @@ Downloaded download_backup(const GetBackup& request, int file, Session& session,
     if (shown_mib > 0) {
         std::fputs("\n", stderr);
     }
-    if (const std::optional<fsm::Catalog> catalog = server::catalog_in_head(head)) {
-        got.stores = server::store_names(*catalog);
-        got.catalog = *catalog;
-    }
+    got.catalog = server::catalog_in_head(head);
     if (file >= 0) {
         check_content(crc, got.asked.reply);
     }
@@ -444,17 +442,18 @@ int save_backup(const BackupOptions& options, Session& session) {
     if (status != exit_done || options.from_etcd || !session.connection.store.empty()) {
         return status;
     }
-    if (!got.stores) {
+    if (!got.catalog) {
         complain(
             "this version of Cairn can't tell which stores the backup leaves out; upgrade it, or "
             "choose a store with --store");
         return exit_refused;
     }
-    if (got.stores->empty()) {
+    const std::vector<std::string> others = server::store_names(*got.catalog);
+    if (others.empty()) {
         return exit_done;
     }
-    return replaceable_file(options.output) ? save_other_stores(options, session, *got.stores)
-                                            : report_left_out(*got.stores, exit_refused);
+    return replaceable_file(options.output) ? save_other_stores(options, session, others)
+                                            : report_left_out(others, exit_refused);
 }
 
 }  // namespace cairn::client

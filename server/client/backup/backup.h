@@ -7,7 +7,6 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <vector>
 
 #include "fsm/catalog.h"
 #include "fsm/state_machine.h"
@@ -30,13 +29,12 @@ struct Downloaded {
     Asked asked;
     std::uint64_t bytes = 0;
     int write_error = 0;  // errno
-    // The other stores of the cluster, if this is the default one. None: they can't be read.
-    std::optional<std::vector<std::string>> stores = {};
-    fsm::Catalog catalog = {};
+    // Has the cluster's other stores, if this is the default one. None: it can't be read.
+    std::optional<fsm::Catalog> catalog = {};
 };
 
 // One attempt at the current node, which writes to the descriptor `file`. With -1, it reads only as
-// far as Downloaded::stores. Blocks.
+// far as Downloaded::catalog. Blocks.
 Downloaded download_backup(
     const GetBackup& request, int file, Session& session,
     const std::function<void()>& on_progress = [] {});

@@ -100,7 +100,7 @@ server::Expected<BackupAttempt> HttpSource::download(const std::string& path) {
 
 BackupAttempt HttpSource::read_catalog(std::optional<fsm::Catalog>& catalog) {
     const Downloaded got = download_backup({}, -1, session_);
-    catalog = got.stores ? std::optional(got.catalog) : std::nullopt;
+    catalog = got.catalog;
     return backup_attempt_of(got.asked.reply, got.asked.verdict);
 }
 
