@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <charconv>
-#include <climits>
 #include <ranges>
 #include <tuple>
 
@@ -38,7 +37,7 @@ raft::IoResult<void> read_whole_file(raft::FileSystem& files, const std::string&
     RAFT_RETURN_IF_FAILED(file);
     const raft::IoResult<std::uint64_t> size = (*file)->size();
     RAFT_RETURN_IF_FAILED(size);
-    if (*size > INT_MAX) {  // the limit of protobuf
+    if (*size > whole_file_bytes_max) {
         return make_error_code(boost::system::errc::file_too_large);
     }
     return (*file)->read_at(0, *size, bytes);

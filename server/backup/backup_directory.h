@@ -146,7 +146,9 @@ class BackupDirectory {
     std::set<BackupFile> inspected_;
 };
 
-// Fails for a file of 2 GiB or more.
+inline constexpr std::uint64_t whole_file_bytes_max = INT32_MAX;  // the limit of protobuf
+
+// Fails for a file above that limit.
 raft::IoResult<void> read_whole_file(raft::FileSystem& files, const std::string& path,
                                      std::string& bytes);
 

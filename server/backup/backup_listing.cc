@@ -12,7 +12,8 @@
 namespace cairn::server {
 
 Expected<> BackupListing::open(const std::string& path, std::set<std::string> skipped) {
-    constexpr std::ptrdiff_t checkpoints_max = 10'000;  // more than are written in an hour
+    constexpr std::ptrdiff_t checkpoints_max = 10'000;
+    static_assert(checkpoints_max > copy_time_max_ns / ns_per_s);  // a backup writes one a second
     path_ = path;
     skipped_ = std::move(skipped);
     if (const auto names = files_->list(path); !names) {

@@ -5,6 +5,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "raft/core/invariant.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
 
@@ -115,6 +116,7 @@ Expected<> BackupStore::remove_merged() {
 Expected<> BackupStore::remove(const std::vector<BackupFile>& files,
                                const std::string& replacement) {
     for (const BackupFile& file : files) {
+        RAFT_ASSERT(directory_.path_of(file) != replacement);
         RAFT_RETURN_IF_FAILED(remover_.remove(directory_.path_of(file), replacement));
     }
     return directory_.list();
@@ -125,6 +127,7 @@ Expected<> BackupStore::remove(const std::vector<BackupFile>& files,
 std::vector<BackupFile> BackupStore::files_to_merge() const {
     constexpr std::uint64_t small_bytes = std::uint64_t{16} << 10U;
     constexpr std::uint64_t merged_bytes_max = std::uint64_t{32} << 20U;
+    static_assert(small_bytes < merged_bytes_max && merged_bytes_max <= whole_file_bytes_max);
     const std::vector<BackupFile> changes = outermost_files(directory_.changes());
     std::vector<BackupFile> run;
     std::uint64_t total_bytes = 0;
@@ -157,6 +160,8 @@ Expected<> BackupStore::merge(std::size_t files_min) {
         if (!merged.has_after()) {
             merged = *part;
         } else {
+            // A gap would go unnoticed, because the merged file's name claims the whole range.
+            RAFT_ASSERT(BackupFile::of(merged).last == file.after);
             merged.mutable_records()->append(part->records());
             *merged.mutable_last() = part->last();
         }
@@ -235,6 +240,9 @@ Expected<> BackupStore::prune() {
     if (expired.empty() || !directory_.read_base(needed)) {
         return {};
     }
+    // The newest restore needs the last base, and the changes that reach it or follow it.
+    const BackupFile newest = std::ranges::max(directory_.bases(), {}, &BackupFile::last);
+    RAFT_ASSERT(std::ranges::max(expired, {}, &BackupFile::last).last < newest.last);
     RAFT_RETURN_IF_FAILED(remover_.give_up_before(needed.time_ns));
     return remove(expired, directory_.path_of(needed));
 }

@@ -9,6 +9,7 @@
 #include <spdlog/fmt/fmt.h>
 #include <spdlog/fmt/ranges.h>
 
+#include "raft/core/invariant.h"
 #include "server/backup/cluster_check.h"
 #include "server/backup/copy_scheduler.h"
 #include "server/backup/retention.h"
@@ -359,6 +360,8 @@ void BackupFollower::write_checkpoint(bool is_last) {
     for (const auto& [name, store] : stores_) {
         next[name] = store.mark();
     }
+    // Readers reject a checkpoint without the default store, but it would let older ones expire.
+    RAFT_ASSERT(next.contains(saved_default_store));
     const bool is_idle = std::ranges::equal(next, checkpoint_, [](const auto& a, const auto& b) {
         return a.first == b.first && a.second.generation == b.second.generation &&
                a.second.index == b.second.index;

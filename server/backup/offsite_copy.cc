@@ -7,6 +7,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "raft/core/invariant.h"
 #include "server/backup/expired_files.h"
 
 namespace cairn::server {
@@ -353,6 +354,7 @@ void OffsiteCopy::delete_retired() {
     FileSizes files;
     bool has_base = false;
     for (const auto& [name, replacement] : retired_) {
+        RAFT_ASSERT(!local_.contains(name));  // the remote keeps all that the directory has
         // The remote gets only some of the checkpoints, and has just got a later one.
         const bool is_replaced = is_in_both(replacement) || name.ends_with(".checkpoint");
         if (is_replaced && files.size() < files_max) {

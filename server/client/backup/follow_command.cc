@@ -76,9 +76,11 @@ class PrintedBackupLog final : public server::BackupLog {
 // The command may take as long as --keep retains the files, but at least slow_copy_time() and at
 // most an hour. Each timeout doubles the limit.
 server::CopyRunner::Job after_command_job(const FollowOptions& options) {
+    constexpr std::int64_t limit_s_max = 3600;
+    static_assert(limit_s_max * server::ns_per_s < server::copy_time_max_ns);
     const std::chrono::seconds limit(
         std::clamp<std::int64_t>(options.keep_ns.value_or(INT64_MAX) / server::ns_per_s,
-                                 server::slow_copy_time(options).count(), 3600));
+                                 server::slow_copy_time(options).count(), limit_s_max));
     server::ExternalCommand command{{"/bin/sh", "-c", options.after}, limit};
     return [command](const std::stop_token& stop) mutable {
         const server::ExternalCommand::Result result = command.run(stop);
