@@ -1,7 +1,6 @@
 #include "server/backup/cluster_periods.h"
 
 #include <algorithm>
-#include <map>
 #include <numeric>
 #include <utility>
 

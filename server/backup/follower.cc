@@ -16,7 +16,6 @@
 #include "server/backup/store_follower.h"
 #include "server/backup/stores.h"
 #include "server/base/clock.h"
-#include "server/base/duration.h"
 #include "server/base/printable.h"
 
 namespace cairn::server {

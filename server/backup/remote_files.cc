@@ -1,7 +1,6 @@
 #include "server/backup/remote_files.h"
 
 #include <algorithm>
-#include <optional>
 
 #include "server/base/byte_size.h"
 

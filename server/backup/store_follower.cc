@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <climits>
 #include <utility>
 
 #include <spdlog/fmt/fmt.h>

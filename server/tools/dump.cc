@@ -7,7 +7,6 @@
 #include <utility>
 
 #include <nlohmann/json.hpp>
-#include <spdlog/fmt/fmt.h>
 
 #include "cairn/server/v1/command.pb.h"
 #include "fsm/command.h"

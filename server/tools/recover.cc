@@ -14,7 +14,6 @@
 #include "fsm/state_editor.h"
 #include "raft/disk/data_directory.h"
 #include "server/base/printable.h"
-#include "server/settings/initial_cluster.h"
 #include "server/store/snapshot/new_cluster.h"
 #include "server/tools/verify.h"
 

@@ -1,8 +1,5 @@
 #include "server/tools/restore.h"
 
-#include <algorithm>
-#include <memory>
-#include <string_view>
 #include <utility>
 #include <vector>
 

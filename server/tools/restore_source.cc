@@ -12,12 +12,10 @@
 
 #include "fsm/state_editor.h"
 #include "raft/base/crc32c.h"
-#include "server/backup/stores.h"
 #include "server/base/clock.h"
 #include "server/base/printable.h"
 #include "server/base/progress_line.h"
 #include "server/tools/piped_file.h"
-#include "server/tools/restore.h"
 #include "server/tools/tool_output.h"
 
 namespace cairn::server {

@@ -1,7 +1,6 @@
 #include "server/tools/verify.h"
 
 #include <algorithm>
-#include <memory>
 #include <optional>
 #include <set>
 #include <utility>

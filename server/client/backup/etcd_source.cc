@@ -14,7 +14,6 @@
 #include "server/base/printable.h"
 #include "server/client/api/call.h"
 #include "server/client/api/http_client.h"
-#include "server/client/session/session.h"
 #include "server/client/terminal/output.h"
 #include "server/tools/etcd_users.h"
 

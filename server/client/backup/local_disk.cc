@@ -8,7 +8,6 @@
 #include <sys/stat.h>
 
 #include "raft/base/descriptor.h"
-#include "raft/disk/data_directory.h"
 #include "raft/disk/file_system.h"
 #include "server/base/clock.h"
 #include "server/base/duration.h"

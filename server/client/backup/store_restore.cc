@@ -26,7 +26,6 @@
 #include "server/client/backup/etcd_source.h"
 #include "server/client/session/connection.h"
 #include "server/client/terminal/output.h"
-#include "server/tools/restore.h"
 #include "server/tools/restore_source.h"
 
 namespace cairn::client {
