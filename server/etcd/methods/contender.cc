@@ -27,7 +27,7 @@ mvccpb::KeyValue first_key_read(const EtcdWritten& written, int position) {
 class Contender {
  public:
     Contender(const Call& call, Candidacy candidacy)
-        : service_(call.waiting->service),
+        : service_(call.service.shared_from_this()),
           context_(stream_context(call)),
           call_{*service_, context_, call.needs_leader},
           candidacy_(std::move(candidacy)),

@@ -1,7 +1,6 @@
 // The service grpc.health.v1.Health. As in etcd, a node serves for as long as it runs: a liveness
 // probe must not restart it because the cluster has no leader.
 #include <memory>
-#include <optional>
 #include <string>
 #include <utility>
 
@@ -23,9 +22,9 @@ std::string serving_response(const Service& service,
 }
 
 // Sends one response. The transport ends the stream when the node shuts down.
-class ServingWatch final : public Stream {
+class ServingWatch final : public MethodStream {
  public:
-    explicit ServingWatch(std::shared_ptr<Service> service) : service_(std::move(service)) {}
+    using MethodStream::MethodStream;
 
     bool wants_request() const override { return !has_request_; }
     void take_request(std::string_view bytes) override {
@@ -33,16 +32,15 @@ class ServingWatch final : public Stream {
         has_request_ = true;
         etcdserverpb::HealthCheckRequest request;
         if (Status status = parse(bytes, bytes_max, request); status.code != GrpcCode::ok) {
-            end_ = std::move(status);
+            finish(std::move(status));
         } else {
             response_ = serving_response(*service_, request);
+            announce();
         }
-        on_ready();
     }
     void end_requests() override {
         if (!has_request_) {
-            end_ = {GrpcCode::invalid_argument, "The request is incomplete."};
-            on_ready();
+            finish({GrpcCode::invalid_argument, "The request is incomplete."});
         }
     }
     bool next(std::string& out) override {
@@ -50,14 +48,10 @@ class ServingWatch final : public Stream {
         out += response;
         return !response.empty();
     }
-    std::optional<Status> end() const override { return end_; }
-    void close() override { on_ready = nullptr; }
 
  private:
-    const std::shared_ptr<Service> service_;
     bool has_request_ = false;
     std::string response_;  // until it is sent
-    std::optional<Status> end_;
 };
 
 }  // namespace
@@ -74,8 +68,8 @@ Awaitable<Reply> check_serving(Call& call, std::string_view bytes) {
     co_return Reply{.message = serving_response(call.service, request)};
 }
 
-std::shared_ptr<Stream> open_serving_watch(const Call& /*call*/, std::shared_ptr<Service> service) {
-    return std::make_shared<ServingWatch>(std::move(service));
+std::shared_ptr<Stream> open_serving_watch(const Call& call) {
+    return std::make_shared<ServingWatch>(call);
 }
 
 }  // namespace cairn::server::etcd

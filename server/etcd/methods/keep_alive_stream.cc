@@ -9,18 +9,17 @@
 namespace cairn::server::etcd {
 namespace {
 
-class KeepAliveStream final : public Stream,
+class KeepAliveStream final : public MethodStream,
                               public NeedsLeader,
                               public std::enable_shared_from_this<KeepAliveStream> {
  public:
-    KeepAliveStream(const Call& call, std::shared_ptr<Service> service)
-        : service_(std::move(service)), context_(stream_context(call)) {
+    explicit KeepAliveStream(const Call& call) : MethodStream(call) {
         if (call.needs_leader) {
             service_->require_leader(context_, *this);
         }
     }
 
-    bool wants_request() const override { return !failure_ && renewals_.size() < renewals_max; }
+    bool wants_request() const override { return !end_ && renewals_.size() < renewals_max; }
     void take_request(std::string_view bytes) override;
     void end_requests() override {
         has_all_requests_ = true;
@@ -28,11 +27,8 @@ class KeepAliveStream final : public Stream,
     }
     bool next(std::string& out) override;
     std::optional<Status> end() const override;
-    void close() override { on_ready = nullptr; }
-    void end_without_leader(const Problem& problem) override {
-        failure_ = status_for(problem);
-        announce();
-    }
+    // It doesn't wait for the renewals.
+    void end_without_leader(const Problem& problem) override { finish(status_for(problem)); }
 
  private:
     static constexpr std::size_t renewals_max = 64;
@@ -42,17 +38,9 @@ class KeepAliveStream final : public Stream,
 
     static Task renew(std::shared_ptr<KeepAliveStream> self, fsm::LeaseId id, Renewal& renewal,
                       Charge charge);
-    void announce() const {
-        if (on_ready) {
-            on_ready();
-        }
-    }
 
-    const std::shared_ptr<Service> service_;
-    Context context_;
     std::deque<Renewal> renewals_;  // their addresses stay the same
     bool has_all_requests_ = false;
-    std::optional<Status> failure_;  // ends it without waiting for renewals
 };
 
 void KeepAliveStream::take_request(std::string_view bytes) {
@@ -106,8 +94,8 @@ bool KeepAliveStream::next(std::string& out) {
 }
 
 std::optional<Status> KeepAliveStream::end() const {
-    if (failure_) {
-        return failure_;
+    if (end_) {
+        return end_;
     }
     if (renewals_.empty()) {
         return has_all_requests_ ? std::optional(Status()) : std::nullopt;
@@ -119,8 +107,8 @@ std::optional<Status> KeepAliveStream::end() const {
 
 }  // namespace
 
-std::shared_ptr<Stream> open_keep_alive(const Call& call, std::shared_ptr<Service> service) {
-    return std::make_shared<KeepAliveStream>(call, std::move(service));
+std::shared_ptr<Stream> open_keep_alive(const Call& call) {
+    return std::make_shared<KeepAliveStream>(call);
 }
 
 }  // namespace cairn::server::etcd

@@ -86,6 +86,6 @@ struct QueueReading {
 // Reads the ranges in the `success` of a transaction without comparisons, linearizably.
 Awaitable<Result<QueueReading>> read_queue(Call call, etcdserverpb::TxnRequest ranges);
 
-std::shared_ptr<Stream> open_observe(const Call& call, std::shared_ptr<Service> service);
+std::shared_ptr<Stream> open_observe(const Call& call);
 
 }  // namespace cairn::server::etcd

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstddef>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -64,6 +65,39 @@ Reply success(const Call& call, fsm::Index revision, Response&& response) {
     return {.message = response.SerializeAsString()};
 }
 
+// What a stream keeps of its call, for its own calls to the service.
+Context stream_context(const Call& call);
+
+// The base of the streams that methods open.
+class MethodStream : public Stream {
+ public:
+    explicit MethodStream(const Call& call)
+        : service_(call.service.shared_from_this()),
+          context_(stream_context(call)),
+          call_{*service_, context_, call.needs_leader} {}
+
+    std::optional<Status> end() const override { return end_; }
+    void close() override {
+        on_ready = nullptr;
+        finish({});
+    }
+
+ protected:
+    // Ends the stream. The first status counts.
+    void finish(Status status) {
+        end_ = end_ ? end_ : std::move(status);
+        release();
+        announce();
+    }
+    // Frees the stream's memory and ends its waits. It can be called more than once.
+    virtual void release() {}
+
+    const std::shared_ptr<Service> service_;
+    Context context_;
+    const Call call_;
+    std::optional<Status> end_;
+};
+
 // The methods, by their files.
 
 Awaitable<Reply> range(Call& call, std::string_view bytes);
@@ -82,16 +116,13 @@ Awaitable<Reply> node_status(Call& call, std::string_view bytes);
 Awaitable<Reply> alarm(Call& call, std::string_view bytes);
 Awaitable<Reply> defragment(Call& call, std::string_view bytes);
 
-std::shared_ptr<Stream> open_snapshot(const Call& call, std::shared_ptr<Service> service);
+std::shared_ptr<Stream> open_snapshot(const Call& call);
 
 Awaitable<Reply> check_serving(Call& call, std::string_view bytes);
-std::shared_ptr<Stream> open_serving_watch(const Call& call, std::shared_ptr<Service> service);
+std::shared_ptr<Stream> open_serving_watch(const Call& call);
 
-std::shared_ptr<Stream> open_keep_alive(const Call& call, std::shared_ptr<Service> service);
-std::shared_ptr<Stream> open_range_stream(const Call& call, std::shared_ptr<Service> service);
-std::shared_ptr<Stream> open_watch(const Call& call, std::shared_ptr<Service> service);
-
-// What a stream keeps of its call, for its own calls to the service.
-Context stream_context(const Call& call);
+std::shared_ptr<Stream> open_keep_alive(const Call& call);
+std::shared_ptr<Stream> open_range_stream(const Call& call);
+std::shared_ptr<Stream> open_watch(const Call& call);
 
 }  // namespace cairn::server::etcd

@@ -66,7 +66,6 @@ struct Waiting {
         }
     }
 
-    std::shared_ptr<Service> service;  // for work that goes on after the method has returned
     std::chrono::steady_clock::time_point deadline = std::chrono::steady_clock::time_point::max();
     bool is_client_gone = false;
     // Set by the method. Called when the client is gone or the service drains, and at other times.
@@ -121,6 +120,13 @@ class Stream {
     // May be called at any time on this thread, also from the functions above. It must not call
     // them, but have that done later.
     std::function<void()> on_ready;
+
+ protected:
+    void announce() const {
+        if (on_ready) {
+            on_ready();
+        }
+    }
 };
 
 struct Method {
@@ -130,7 +136,7 @@ struct Method {
     const google::protobuf::Message& response;
     // One of these two is null. A stream copies what it needs of the call, but not its room.
     Awaitable<Reply> (*call)(Call& call, std::string_view request) = nullptr;
-    std::shared_ptr<Stream> (*open)(const Call& call, std::shared_ptr<Service> service) = nullptr;
+    std::shared_ptr<Stream> (*open)(const Call& call) = nullptr;
     // `call` can take any time. It counts as a stream, so that it can't keep out the calls that it
     // waits for.
     bool waits = false;

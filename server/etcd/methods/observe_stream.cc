@@ -10,12 +10,11 @@
 namespace cairn::server::etcd {
 namespace {
 
-class ObserveStream final : public Stream, public std::enable_shared_from_this<ObserveStream> {
+class ObserveStream final : public MethodStream,
+                            public std::enable_shared_from_this<ObserveStream> {
  public:
-    ObserveStream(const Call& call, std::shared_ptr<Service> service)
-        : service_(std::move(service)),
-          context_(stream_context(call)),
-          call_{*service_, context_, call.needs_leader},
+    explicit ObserveStream(const Call& call)
+        : MethodStream(call),
           charge_(service_->charges(), Use::response, service_->open_account(context_)),
           changed_(service_->executor()) {}
 
@@ -24,11 +23,6 @@ class ObserveStream final : public Stream, public std::enable_shared_from_this<O
     void take_request(std::string_view bytes) override;
     void end_requests() override { take_request({}); }
     bool next(std::string& out) override;
-    std::optional<Status> end() const override { return end_; }
-    void close() override {
-        on_ready = nullptr;
-        finish({});
-    }
 
  private:
     static Task run(std::shared_ptr<ObserveStream> self, std::string prefix);
@@ -36,16 +30,11 @@ class ObserveStream final : public Stream, public std::enable_shared_from_this<O
     Awaitable<std::optional<Problem>> follow_leader(std::string prefix);
     // Returns when the transport has taken it, so a slow client holds only one response.
     Task send(std::string key, fsm::Value value, fsm::Index revision);
-    void finish(Status status);
-    void announce() const {
-        if (on_ready) {
-            on_ready();
-        }
+    void release() override {
+        charge_.cancel();
+        changed_.notify();
     }
 
-    const std::shared_ptr<Service> service_;
-    Context context_;
-    const Call call_;
     WaitingCharge charge_;  // of the response
     Event changed_;
     RetryPause pause_;
@@ -54,7 +43,6 @@ class ObserveStream final : public Stream, public std::enable_shared_from_this<O
     std::string response_;  // empty: none
     std::string sent_key_;
     fsm::Index sent_mod_revision_ = 0;
-    std::optional<Status> end_;
 };
 
 void ObserveStream::take_request(std::string_view bytes) {
@@ -160,19 +148,10 @@ bool ObserveStream::next(std::string& out) {
     return true;
 }
 
-void ObserveStream::finish(Status status) {
-    if (!end_) {
-        end_ = std::move(status);
-    }
-    charge_.cancel();
-    changed_.notify();
-    announce();
-}
-
 }  // namespace
 
-std::shared_ptr<Stream> open_observe(const Call& call, std::shared_ptr<Service> service) {
-    return std::make_shared<ObserveStream>(call, std::move(service));
+std::shared_ptr<Stream> open_observe(const Call& call) {
+    return std::make_shared<ObserveStream>(call);
 }
 
 }  // namespace cairn::server::etcd

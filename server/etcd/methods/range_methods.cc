@@ -31,27 +31,20 @@ std::size_t kept_bytes_max(const Service& service) {
 }
 
 // What both methods do between two pages.
-class PagedStream : public Stream, public std::enable_shared_from_this<PagedStream> {
+class PagedStream : public MethodStream, public std::enable_shared_from_this<PagedStream> {
  public:
-    PagedStream(const Call& call, std::shared_ptr<Service> service)
-        : service_(std::move(service)),
-          context_(stream_context(call)),
-          charge_(service_->charges(), Use::response, service_->open_account(context_)),
-          needs_leader_(call.needs_leader) {
+    explicit PagedStream(const Call& call)
+        : MethodStream(call),
+          charge_(service_->charges(), Use::response, service_->open_account(context_)) {
         context_.room = {&charge_, call.context.room.factor};
     }
 
     bool wants_request() const override { return false; }
     void take_request(std::string_view /*bytes*/) override {}
     void end_requests() override {}
-    std::optional<Status> end() const override { return end_; }
-    void close() override {
-        on_ready = nullptr;
-        finish({});
-    }
 
  protected:
-    // Otherwise it reads the next one, and announces it.
+    // If there is no page, this starts to read the next one, which on_ready announces.
     bool has_page() {
         if (!has_page_ && reader_ && !end_ && !std::exchange(is_reading_, true)) {
             spawn(service_->executor(), read_page(shared_from_this()), "etcd range");
@@ -67,31 +60,21 @@ class PagedStream : public Stream, public std::enable_shared_from_this<PagedStre
         held_bytes_ = bytes;
         charge_.set(std::min(bytes, kept_bytes_max(*service_)));
     }
-    void finish(Status status) {
-        end_ = end_ ? end_ : std::move(status);
+    void release() override {
         charge_.cancel();
         if (has_page_) {
             drop_page();
         }
-        announce();
-    }
-    void announce() const {
-        if (on_ready) {
-            on_ready();
-        }
     }
 
-    const std::shared_ptr<Service> service_;
-    Context context_;
     WaitingCharge charge_;
     std::unique_ptr<RangeReader> reader_;
     bool has_page_ = false;  // it can be empty
     std::size_t held_bytes_ = 0;
-    std::optional<Status> end_;
 
  private:
     static Task read_page(std::shared_ptr<PagedStream> self) {
-        const Call call{*self->service_, self->context_, self->needs_leader_};
+        const Call& call = self->call_;
         const std::size_t bytes_max = RangeReader::page_bytes_max(call.service);
         const std::optional<Problem> problem = co_await self->reader_->read(call, bytes_max);
         self->is_reading_ = false;
@@ -107,7 +90,6 @@ class PagedStream : public Stream, public std::enable_shared_from_this<PagedStre
         }
     }
 
-    const bool needs_leader_;
     bool is_reading_ = false;
 };
 
@@ -116,7 +98,7 @@ class RangePieces final : public PagedStream {
     // The reader has all keys in its page, or has been rewound. They take `keys_bytes` when they
     // are sent.
     RangePieces(const Call& call, std::unique_ptr<RangeReader> reader, std::size_t keys_bytes)
-        : PagedStream(call, call.service.shared_from_this()), rest_bytes_(keys_bytes) {
+        : PagedStream(call), rest_bytes_(keys_bytes) {
         reader_ = std::move(reader);
         has_page_ = reader_->is_done();
         hold(reader_->page_memory_bytes);
@@ -280,8 +262,8 @@ Awaitable<Reply> range(Call& call, std::string_view bytes) {
     co_return reply;
 }
 
-std::shared_ptr<Stream> open_range_stream(const Call& call, std::shared_ptr<Service> service) {
-    return std::make_shared<RangeStream>(call, std::move(service));
+std::shared_ptr<Stream> open_range_stream(const Call& call) {
+    return std::make_shared<RangeStream>(call);
 }
 
 }  // namespace cairn::server::etcd

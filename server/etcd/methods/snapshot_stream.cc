@@ -2,7 +2,6 @@
 // the backup in memory, and reads the next when the client has taken that.
 #include <chrono>
 #include <memory>
-#include <optional>
 #include <string>
 #include <tuple>
 #include <utility>
@@ -14,24 +13,17 @@
 namespace cairn::server::etcd {
 namespace {
 
-class SnapshotStream final : public Stream, public std::enable_shared_from_this<SnapshotStream> {
+class SnapshotStream final : public MethodStream,
+                             public std::enable_shared_from_this<SnapshotStream> {
  public:
-    SnapshotStream(const Call& call, std::shared_ptr<Service> service)
-        : service_(std::move(service)),
-          context_(stream_context(call)),
-          reader_timer_(service_->executor()) {}
+    explicit SnapshotStream(const Call& call)
+        : MethodStream(call), reader_timer_(service_->executor()) {}
 
     // The request has no fields, and JSON clients may leave it out.
     bool wants_request() const override { return true; }
     void take_request(std::string_view /*bytes*/) override { begin(); }
     void end_requests() override { begin(); }
     bool next(std::string& out) override;
-    std::optional<Status> end() const override { return end_; }
-    void close() override {
-        on_ready = nullptr;
-        is_closed_ = true;
-        reader_timer_.cancel();
-    }
 
  private:
     static constexpr std::size_t blob_bytes_max = 32 * 1024;  // as in etcd
@@ -43,22 +35,14 @@ class SnapshotStream final : public Stream, public std::enable_shared_from_this<
     Awaitable<Status> send_backup();
     // Waits until next() has taken all of it. False if the client is gone or reads nothing.
     Awaitable<bool> send(std::string piece);
-    void announce() const {
-        if (on_ready) {
-            on_ready();
-        }
-    }
+    void release() override { reader_timer_.cancel(); }
 
-    const std::shared_ptr<Service> service_;
-    Context context_;
     Timer reader_timer_;
     Sha256 hash_;
     std::string piece_;
     std::size_t sent_bytes_ = 0;         // of piece_
     std::uint64_t remaining_bytes_ = 0;  // before the SHA-256
-    std::optional<Status> end_;
     bool has_begun_ = false;
-    bool is_closed_ = false;
 };
 
 void SnapshotStream::begin() {
@@ -68,10 +52,10 @@ void SnapshotStream::begin() {
 }
 
 Task SnapshotStream::run(std::shared_ptr<SnapshotStream> self) {
-    self->end_ = co_await self->send_backup();
+    Status status = co_await self->send_backup();
     std::string().swap(self->piece_);
     self->sent_bytes_ = 0;
-    self->announce();
+    self->finish(std::move(status));
 }
 
 Awaitable<Status> SnapshotStream::send_backup() {
@@ -109,7 +93,7 @@ Awaitable<bool> SnapshotStream::send(std::string piece) {
     charge.set(piece_.size());  // a node serves only a few backups at a time
     sent_bytes_ = 0;
     announce();
-    while (!is_closed_ && sent_bytes_ < piece_.size()) {
+    while (!end_ && sent_bytes_ < piece_.size()) {
         const std::size_t before = sent_bytes_;
         reader_timer_.expires_after(reader_timeout);
         std::ignore = co_await reader_timer_.async_wait(as_value);  // next() cancels it
@@ -117,7 +101,7 @@ Awaitable<bool> SnapshotStream::send(std::string piece) {
             co_return false;
         }
     }
-    co_return !is_closed_;
+    co_return !end_;
 }
 
 bool SnapshotStream::next(std::string& out) {
@@ -142,8 +126,8 @@ bool SnapshotStream::next(std::string& out) {
 
 }  // namespace
 
-std::shared_ptr<Stream> open_snapshot(const Call& call, std::shared_ptr<Service> service) {
-    return std::make_shared<SnapshotStream>(call, std::move(service));
+std::shared_ptr<Stream> open_snapshot(const Call& call) {
+    return std::make_shared<SnapshotStream>(call);
 }
 
 }  // namespace cairn::server::etcd

@@ -18,16 +18,14 @@ using etcdserverpb::WatchResponse;
 using WatchId = std::int64_t;
 constexpr WatchId no_watch = -1;
 
-class WatchStream final : public Stream,
+class WatchStream final : public MethodStream,
                           public NeedsLeader,
                           public std::enable_shared_from_this<WatchStream> {
  public:
-    WatchStream(const Call& call, std::shared_ptr<Service> service)
-        : service_(std::move(service)),
-          context_(stream_context(call)),
-          needs_leader_(call.needs_leader),
+    explicit WatchStream(const Call& call)
+        : MethodStream(call),
           room_(service_->charges(), Use::response, service_->open_account(context_)) {
-        if (needs_leader_) {
+        if (call_.needs_leader) {
             service_->require_leader(context_, *this);
         }
     }
@@ -37,11 +35,6 @@ class WatchStream final : public Stream,
     void end_requests() override {}  // its watches go on
     bool next(std::string& out) override;
     std::size_t rest_bytes() const override { return rest_.message_bytes; }
-    std::optional<Status> end() const override { return end_; }
-    void close() override {
-        on_ready = nullptr;
-        finish({});
-    }
     void end_without_leader(const Problem& problem) override { finish(status_for(problem)); }
 
  private:
@@ -64,7 +57,7 @@ class WatchStream final : public Stream,
     void mark_ready(WatchId id);
     void start_interval();
     void cancel(WatchId id);
-    // Otherwise on_ready announces that the account can have more unread responses.
+    // Whether the account can have more unread responses. If not, on_ready announces when it can.
     bool has_room();
 
     // These return whether they have appended a response.
@@ -72,18 +65,10 @@ class WatchStream final : public Stream,
     bool continue_response(std::string& out);
     bool report_progress(std::string& out);
 
-    // With the node's revision, unless there is one.
+    // A `revision` of 0 means the node's.
     WatchResponse response_for(WatchId id, fsm::Index revision = 0) const;
-    void finish(Status status);
-    void announce() const {
-        if (on_ready) {
-            on_ready();
-        }
-    }
+    void release() override;
 
-    const std::shared_ptr<Service> service_;  // outlives the subscriptions
-    Context context_;
-    const bool needs_leader_;
     std::map<WatchId, Entry> watches_;
     WatchId next_id_ = 0;
     std::deque<WatchId> ready_;  // may have ids of watches that are gone
@@ -97,7 +82,6 @@ class WatchStream final : public Stream,
     bool is_busy_ = false;
     fsm::Index progress_wanted_ = 0;  // the revision that a progress request waits for; 0: none
     std::unique_ptr<Timer> interval_timer_;  // from the first watch with progress_notify on
-    std::optional<Status> end_;
 };
 
 void WatchStream::take_request(std::string_view bytes) {
@@ -140,8 +124,8 @@ Awaitable<Result<fsm::TxnReading>> WatchStream::read_revisions(Consistency consi
 }
 
 Task WatchStream::create(const etcdserverpb::WatchCreateRequest& request) {
-    const Result<fsm::TxnReading> revisions =
-        co_await read_revisions(needs_leader_ ? Consistency::linearizable : Consistency::local);
+    const Result<fsm::TxnReading> revisions = co_await read_revisions(
+        call_.needs_leader ? Consistency::linearizable : Consistency::local);
     if (!revisions) {
         co_return refuse_watch(revisions.error());
     }
@@ -155,7 +139,7 @@ Task WatchStream::create(const etcdserverpb::WatchCreateRequest& request) {
         co_return refuse_watch("mvcc: duplicate watch ID provided on the WatchStream");
     }
     StreamRequest wanted =
-        watch->request(revisions->revision, context_.receipt.served->index, needs_leader_);
+        watch->request(revisions->revision, context_.receipt.served->index, call_.needs_leader);
     Result<std::unique_ptr<Subscription>> subscription =
         co_await service_->subscribe(context_, std::move(wanted));
     if (!subscription) {
@@ -407,10 +391,7 @@ WatchResponse WatchStream::response_for(WatchId id, fsm::Index revision) const {
     return response;
 }
 
-void WatchStream::finish(Status status) {
-    if (!end_) {
-        end_ = std::move(status);
-    }
+void WatchStream::release() {
     sending_ = nullptr;
     canceled_ = nullptr;
     room_.cancel();
@@ -418,13 +399,12 @@ void WatchStream::finish(Status status) {
     watches_.clear();
     ready_.clear();
     interval_timer_ = nullptr;
-    announce();
 }
 
 }  // namespace
 
-std::shared_ptr<Stream> open_watch(const Call& call, std::shared_ptr<Service> service) {
-    return std::make_shared<WatchStream>(call, std::move(service));
+std::shared_ptr<Stream> open_watch(const Call& call) {
+    return std::make_shared<WatchStream>(call);
 }
 
 }  // namespace cairn::server::etcd

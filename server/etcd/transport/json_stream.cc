@@ -86,9 +86,7 @@ Task JsonStream::convert(std::shared_ptr<JsonStream> self, std::string message) 
     self->converted_ =
         co_await convert_response(*self->service_, self->method_, message, self->place_);
     self->is_converting_ = false;
-    if (self->on_ready) {
-        self->on_ready();
-    }
+    self->announce();
 }
 
 }  // namespace

@@ -67,7 +67,7 @@ Awaitable<std::optional<CloseReason>> MethodSource::receive(std::shared_ptr<void
     taken_ = 0;
     if (!stream_) {
         const Call call{*gateway_.service, context_, needs_leader_};
-        stream_ = as_json_stream(method_.open(call, gateway_.service), method_, call);
+        stream_ = as_json_stream(method_.open(call), method_, call);
         stream_->on_ready = [this] { on_ready(); };
     }
     pass_requests();

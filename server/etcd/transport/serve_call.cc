@@ -103,7 +103,6 @@ struct CallSteps : IncomingCall {
         if (!charge->try_set(call_charge_bytes + 3 * request().size())) {
             return overloaded_status();
         }
-        call.waiting->service = gateway.service;
         call.waiting->deadline = deadline;
         if (call.waiting->watch_client) {
             call.waiting->watch_client();
@@ -203,7 +202,7 @@ Task serve_call(IncomingCall incoming) {
     }
 
     if (steps.is_ok() && steps.is_stream()) {
-        steps.reply.stream = steps.method->open(steps.call, steps.gateway.service);
+        steps.reply.stream = steps.method->open(steps.call);
     } else if (steps.is_ok()) {
         steps.reply = co_await steps.method->call(steps.call, steps.request());
     }

@@ -73,7 +73,7 @@ class WatchBench {
         const auto methods = etcd::methods();
         const auto watch = std::ranges::find(methods, "/watch", &etcd::Method::json_path);
         Context context{.caller = anyone(node_.view().tokens)};
-        stream = watch->open({*service_, context}, service_);
+        stream = watch->open({*service_, context});
         stream->on_ready = [this] { is_ready_ = true; };
     }
     ~WatchBench() {
