@@ -1,9 +1,9 @@
-#include "server/etcd/methods/auth_methods.h"
-
+// The service Auth: signing in, users and roles.
 #include <algorithm>
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "server/base/base64.h"
 #include "server/etcd/methods/method_support.h"
@@ -22,12 +22,7 @@ Reply sign_in_failure(Call& call, const Problem& problem) {
     return failure(call, problem);
 }
 
-Awaitable<Reply> authenticate(Call& call, std::string_view bytes) {
-    etcdserverpb::AuthenticateRequest request;
-    Status status = co_await parse(call, bytes, request);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
-    }
+Awaitable<Reply> authenticate(Call& call, const etcdserverpb::AuthenticateRequest& request) {
     call.waiting->on_change = [call] {
         call.context.is_client_gone = call.waiting->is_client_gone;
     };
@@ -251,12 +246,8 @@ Method reading_method(std::string_view grpc_path, std::string_view json_path) {
 std::vector<Method> auth_methods() {
     using namespace etcdserverpb;  // NOLINT(google-build-using-namespace): every type is from there
     return {
-        {.grpc_path = "/etcdserverpb.Auth/Authenticate",
-         .json_path = "/auth/authenticate",
-         .request = AuthenticateRequest::default_instance(),
-         .response = AuthenticateResponse::default_instance(),
-         .call = authenticate,
-         .waits = true},
+        waiting_method(unary_method<AuthenticateRequest, AuthenticateResponse, authenticate>(
+            "/etcdserverpb.Auth/Authenticate", "/auth/authenticate")),
         changing_method<AuthEnableRequest>("/etcdserverpb.Auth/AuthEnable", "/auth/enable"),
         changing_method<AuthDisableRequest>("/etcdserverpb.Auth/AuthDisable", "/auth/disable"),
         changing_method<AuthUserAddRequest>("/etcdserverpb.Auth/UserAdd", "/auth/user/add"),

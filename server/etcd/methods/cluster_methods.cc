@@ -1,7 +1,6 @@
 // The supported methods of etcd's Cluster and Maintenance services.
 #include <algorithm>
 #include <string>
-#include <utility>
 
 #include "server/etcd/methods/method_support.h"
 
@@ -17,12 +16,7 @@ bool is_learner_in(const ClusterStatus& cluster) {
 }  // namespace
 
 // Clients look for the members before they sign in. Only those with a token see the Raft addresses.
-Awaitable<Reply> member_list(Call& call, std::string_view bytes) {
-    etcdserverpb::MemberListRequest request;
-    Status status = co_await parse(call, bytes, request);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
-    }
+Awaitable<Reply> member_list(Call& call, const etcdserverpb::MemberListRequest& request) {
     CheckHealth check;
     check.read.consistency =
         request.linearizable() ? Consistency::linearizable : Consistency::local;
@@ -49,12 +43,7 @@ Awaitable<Reply> member_list(Call& call, std::string_view bytes) {
     co_return success(call, call.context.receipt.served->revision, response);
 }
 
-Awaitable<Reply> node_status(Call& call, std::string_view bytes) {
-    etcdserverpb::StatusRequest request;
-    Status status = co_await parse(call, bytes, request);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
-    }
+Awaitable<Reply> node_status(Call& call, const etcdserverpb::StatusRequest& /*request*/) {
     const Result<ClusterStatus> cluster =
         co_await ask(call.service, call.context, GetStatus{{Consistency::local}});
     if (!cluster) {
@@ -82,12 +71,7 @@ Awaitable<Reply> node_status(Call& call, std::string_view bytes) {
     co_return success(call, call.context.receipt.served->revision, response);
 }
 
-Awaitable<Reply> alarm(Call& call, std::string_view bytes) {
-    etcdserverpb::AlarmRequest request;
-    Status status = co_await parse(call, bytes, request);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
-    }
+Awaitable<Reply> alarm(Call& call, const etcdserverpb::AlarmRequest& request) {
     if (request.action() == etcdserverpb::AlarmRequest::ACTIVATE) {
         co_return Reply{unimplemented("alarm")};
     }
@@ -96,12 +80,7 @@ Awaitable<Reply> alarm(Call& call, std::string_view bytes) {
 }
 
 // Cairn has nothing to defragment. It succeeds so that the maintenance jobs of etcd go on.
-Awaitable<Reply> defragment(Call& call, std::string_view bytes) {
-    etcdserverpb::DefragmentRequest request;
-    Status status = co_await parse(call, bytes, request);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
-    }
+Awaitable<Reply> defragment(Call& call, const etcdserverpb::DefragmentRequest& /*request*/) {
     const Result<ClusterStatus> cluster =
         co_await ask(call.service, call.context, GetStatus{{Consistency::local}});
     if (!cluster) {

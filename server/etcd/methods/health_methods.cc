@@ -56,12 +56,7 @@ class ServingWatch final : public MethodStream {
 
 }  // namespace
 
-Awaitable<Reply> check_serving(Call& call, std::string_view bytes) {
-    etcdserverpb::HealthCheckRequest request;
-    Status status = co_await parse(call, bytes, request);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
-    }
+Awaitable<Reply> check_serving(Call& call, const etcdserverpb::HealthCheckRequest& request) {
     if (!request.service().empty()) {
         co_return Reply{{GrpcCode::not_found, "unknown service"}};
     }

@@ -240,12 +240,7 @@ Awaitable<Reply> txn(Call& call, std::string_view bytes) {
     return run_txn(call, bytes, std::move(command), transaction);
 }
 
-Awaitable<Reply> compact(Call& call, std::string_view bytes) {
-    etcdserverpb::CompactionRequest request;
-    Status status = co_await parse(call, bytes, request);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
-    }
+Awaitable<Reply> compact(Call& call, const etcdserverpb::CompactionRequest& request) {
     WriteEtcd write;
     write.command->mutable_etcd()->set_compact(request.revision());
     const Result<EtcdWritten> written = co_await ask(call.service, call.context, std::move(write));

@@ -9,12 +9,7 @@
 
 namespace cairn::server::etcd {
 
-Awaitable<Reply> grant_lease(Call& call, std::string_view bytes) {
-    etcdserverpb::LeaseGrantRequest request;
-    Status status = co_await parse(call, bytes, request);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
-    }
+Awaitable<Reply> grant_lease(Call& call, const etcdserverpb::LeaseGrantRequest& request) {
     etcdserverpb::LeaseGrantResponse response;
     // Positive, and always with 16 digits, as etcd's are.
     const auto chosen = static_cast<fsm::LeaseId>(random_number() >> 1U | std::uint64_t{1} << 62U);
@@ -30,12 +25,7 @@ Awaitable<Reply> grant_lease(Call& call, std::string_view bytes) {
     co_return success(call, written->revision, response);
 }
 
-Awaitable<Reply> revoke_lease(Call& call, std::string_view bytes) {
-    etcdserverpb::LeaseRevokeRequest request;
-    Status status = co_await parse(call, bytes, request);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
-    }
+Awaitable<Reply> revoke_lease(Call& call, const etcdserverpb::LeaseRevokeRequest& request) {
     WriteEtcd write;
     write.command->mutable_etcd()->set_revoke_lease(request.id());
     const Result<EtcdWritten> written = co_await ask(call.service, call.context, std::move(write));
@@ -43,12 +33,8 @@ Awaitable<Reply> revoke_lease(Call& call, std::string_view bytes) {
                       : failure(call, written.error());
 }
 
-Awaitable<Reply> lease_time_to_live(Call& call, std::string_view bytes) {
-    etcdserverpb::LeaseTimeToLiveRequest request;
-    Status status = co_await parse(call, bytes, request);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
-    }
+Awaitable<Reply> lease_time_to_live(Call& call,
+                                    const etcdserverpb::LeaseTimeToLiveRequest& request) {
     Result<GetLease::Answer> lease =
         co_await ask(call.service, call.context, GetLease{request.id(), request.keys()});
     if (!lease) {
@@ -68,12 +54,7 @@ Awaitable<Reply> lease_time_to_live(Call& call, std::string_view bytes) {
     co_return co_await call.service.worker().run(lease->names.size() > few_names_max, render);
 }
 
-Awaitable<Reply> list_leases(Call& call, std::string_view bytes) {
-    etcdserverpb::LeaseLeasesRequest request;
-    Status status = co_await parse(call, bytes, request);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
-    }
+Awaitable<Reply> list_leases(Call& call, const etcdserverpb::LeaseLeasesRequest& /*request*/) {
     std::vector<ListLeases::Lease> leases;
     std::string after;
     do {

@@ -1,6 +1,7 @@
-#include "server/etcd/methods/lock_methods.h"
-
+// The services Lock and Election. They use the keys of etcd's recipes, so their clients share locks
+// and elections with those that only use KV and Watch.
 #include <utility>
+#include <vector>
 
 #include "fsm/etcd/range_scan.h"
 #include "server/etcd/methods/contender.h"
@@ -15,25 +16,15 @@ Status not_leader_status() {
     return {GrpcCode::unknown, "election: not leader"};
 }
 
+Status missing_leader_status() {
+    return {GrpcCode::unknown, R"("leader" field must be provided)"};
+}
+
 Reply lock_failure(const Call& call, const Problem& problem) {
     return {lock_status_for(problem, call.context.caller)};
 }
 
-// For Proclaim and Resign.
-template <class Request>
-Awaitable<Status> parse_with_leader(Call& call, std::string_view bytes, Request& request) {
-    Status status = co_await parse(call, bytes, request);
-    co_return status.code != GrpcCode::ok || request.has_leader()
-        ? std::move(status)
-        : Status{GrpcCode::unknown, R"("leader" field must be provided)"};
-}
-
-Awaitable<Reply> take_lock(Call& call, std::string_view bytes) {
-    v3lockpb::LockRequest request;
-    Status status = co_await parse(call, bytes, request);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
-    }
+Awaitable<Reply> take_lock(Call& call, v3lockpb::LockRequest& request) {
     Candidacy candidacy{std::move(*request.mutable_name()),
                         request.lease(),
                         std::nullopt,
@@ -47,12 +38,7 @@ Awaitable<Reply> take_lock(Call& call, std::string_view bytes) {
     co_return success(call, acquired.revision, response);
 }
 
-Awaitable<Reply> release_lock(Call& call, std::string_view bytes) {
-    v3lockpb::UnlockRequest request;
-    Status status = co_await parse(call, bytes, request);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
-    }
+Awaitable<Reply> release_lock(Call& call, const v3lockpb::UnlockRequest& request) {
     etcdserverpb::TxnRequest transaction;
     add_delete(request.key(), *transaction.mutable_success());
     const Result<EtcdWritten> written =
@@ -61,12 +47,7 @@ Awaitable<Reply> release_lock(Call& call, std::string_view bytes) {
                       : lock_failure(call, written.error());
 }
 
-Awaitable<Reply> campaign(Call& call, std::string_view bytes) {
-    v3electionpb::CampaignRequest request;
-    Status status = co_await parse(call, bytes, request);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
-    }
+Awaitable<Reply> campaign(Call& call, v3electionpb::CampaignRequest& request) {
     Candidacy candidacy{request.name(), request.lease(), std::move(*request.mutable_value()),
                         not_leader_status()};
     Acquired acquired = co_await acquire(call, std::move(candidacy));
@@ -82,11 +63,9 @@ Awaitable<Reply> campaign(Call& call, std::string_view bytes) {
     co_return success(call, acquired.queued_revision, response);
 }
 
-Awaitable<Reply> proclaim(Call& call, std::string_view bytes) {
-    v3electionpb::ProclaimRequest request;
-    Status status = co_await parse_with_leader(call, bytes, request);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
+Awaitable<Reply> proclaim(Call& call, v3electionpb::ProclaimRequest& request) {
+    if (!request.has_leader()) {
+        co_return Reply{missing_leader_status()};
     }
     const v3electionpb::LeaderKey& leader = request.leader();
     Result<fsm::LeaseId> lease = leader.lease();
@@ -111,11 +90,9 @@ Awaitable<Reply> proclaim(Call& call, std::string_view bytes) {
 }
 
 // As in etcd, it is no error if the key is gone.
-Awaitable<Reply> resign(Call& call, std::string_view bytes) {
-    v3electionpb::ResignRequest request;
-    Status status = co_await parse_with_leader(call, bytes, request);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
+Awaitable<Reply> resign(Call& call, const v3electionpb::ResignRequest& request) {
+    if (!request.has_leader()) {
+        co_return Reply{missing_leader_status()};
     }
     const v3electionpb::LeaderKey& leader = request.leader();
     etcdserverpb::TxnRequest transaction = if_created_at(leader.key(), leader.rev());
@@ -126,12 +103,7 @@ Awaitable<Reply> resign(Call& call, std::string_view bytes) {
                       : lock_failure(call, written.error());
 }
 
-Awaitable<Reply> election_leader(Call& call, std::string_view bytes) {
-    v3electionpb::LeaderRequest request;
-    Status status = co_await parse(call, bytes, request);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
-    }
+Awaitable<Reply> election_leader(Call& call, const v3electionpb::LeaderRequest& request) {
     const auto ranges = std::make_shared<etcdserverpb::TxnRequest>();
     const std::string prefix = queue_prefix(request.name());
     const etcdserverpb::RangeRequest& first =
@@ -158,26 +130,18 @@ std::vector<Method> lock_methods() {
     using namespace v3electionpb;
     // NOLINTEND(google-build-using-namespace)
     return {
-        {.grpc_path = "/v3lockpb.Lock/Lock",
-         .json_path = "/lock/lock",
-         .request = LockRequest::default_instance(),
-         .response = LockResponse::default_instance(),
-         .call = take_lock,
-         .waits = true},
-        {"/v3lockpb.Lock/Unlock", "/lock/unlock", UnlockRequest::default_instance(),
-         UnlockResponse::default_instance(), release_lock},
-        {.grpc_path = "/v3electionpb.Election/Campaign",
-         .json_path = "/election/campaign",
-         .request = CampaignRequest::default_instance(),
-         .response = CampaignResponse::default_instance(),
-         .call = campaign,
-         .waits = true},
-        {"/v3electionpb.Election/Proclaim", "/election/proclaim",
-         ProclaimRequest::default_instance(), ProclaimResponse::default_instance(), proclaim},
-        {"/v3electionpb.Election/Resign", "/election/resign", ResignRequest::default_instance(),
-         ResignResponse::default_instance(), resign},
-        {"/v3electionpb.Election/Leader", "/election/leader", LeaderRequest::default_instance(),
-         LeaderResponse::default_instance(), election_leader},
+        waiting_method(unary_method<LockRequest, LockResponse, take_lock>("/v3lockpb.Lock/Lock",
+                                                                          "/lock/lock")),
+        unary_method<UnlockRequest, UnlockResponse, release_lock>("/v3lockpb.Lock/Unlock",
+                                                                  "/lock/unlock"),
+        waiting_method(unary_method<CampaignRequest, CampaignResponse, campaign>(
+            "/v3electionpb.Election/Campaign", "/election/campaign")),
+        unary_method<ProclaimRequest, ProclaimResponse, proclaim>("/v3electionpb.Election/Proclaim",
+                                                                  "/election/proclaim"),
+        unary_method<ResignRequest, ResignResponse, resign>("/v3electionpb.Election/Resign",
+                                                            "/election/resign"),
+        unary_method<LeaderRequest, LeaderResponse, election_leader>(
+            "/v3electionpb.Election/Leader", "/election/leader"),
         {"/v3electionpb.Election/Observe", "/election/observe", LeaderRequest::default_instance(),
          LeaderResponse::default_instance(), nullptr, open_observe},
     };

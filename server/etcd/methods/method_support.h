@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "etcdserverpb/rpc.pb.h"
 #include "server/etcd/methods/methods.h"
@@ -23,13 +24,34 @@ Status status_for(const Problem& problem, const Caller& caller);
 Status parse(std::string_view bytes, std::size_t bytes_max, google::protobuf::MessageLite& request);
 void set_header(const StoreView& view, fsm::Index revision, etcdserverpb::ResponseHeader& header);
 
-// parse(), on the worker if the request is large.
-inline Awaitable<Status> parse(Call& call, std::string_view bytes,
-                               google::protobuf::MessageLite& request) {
-    const std::size_t bytes_max = request_bytes_max(call.service.options());
-    return call.service.worker().run(
-        bytes.size() > Worker::small_request_bytes_max,
-        [bytes, bytes_max, &request] { return parse(bytes, bytes_max, request); });
+Awaitable<Status> parse_on_worker(Call& call, std::string_view bytes,
+                                  google::protobuf::MessageLite& request);
+
+// Parses a Request, and passes it to `serve`.
+template <class Request, auto serve>
+Awaitable<Reply> parse_and_serve(Call& call, std::string_view bytes) {
+    Request request;
+    Status status;
+    if (bytes.size() > Worker::small_request_bytes_max) {
+        status = co_await parse_on_worker(call, bytes, request);
+    } else {
+        status = parse(bytes, request_bytes_max(call.service.options()), request);
+    }
+    if (status.code != GrpcCode::ok) {
+        co_return Reply{std::move(status)};
+    }
+    co_return co_await serve(call, request);
+}
+
+template <class Request, class Response, auto serve>
+Method unary_method(std::string_view grpc_path, std::string_view json_path) {
+    return {grpc_path, json_path, Request::default_instance(), Response::default_instance(),
+            parse_and_serve<Request, serve>};
+}
+
+inline Method waiting_method(Method method) {
+    method.waits = true;
+    return method;
 }
 
 // Of a transaction that only reads, or of its only range.
@@ -100,29 +122,33 @@ class MethodStream : public Stream {
 
 // The methods, by their files.
 
-Awaitable<Reply> range(Call& call, std::string_view bytes);
+Awaitable<Reply> range(Call& call, etcdserverpb::RangeRequest& request);
 Awaitable<Reply> put(Call& call, std::string_view bytes);
 Awaitable<Reply> delete_range(Call& call, std::string_view bytes);
 Awaitable<Reply> txn(Call& call, std::string_view bytes);
-Awaitable<Reply> compact(Call& call, std::string_view bytes);
+Awaitable<Reply> compact(Call& call, const etcdserverpb::CompactionRequest& request);
 
-Awaitable<Reply> grant_lease(Call& call, std::string_view bytes);
-Awaitable<Reply> revoke_lease(Call& call, std::string_view bytes);
-Awaitable<Reply> lease_time_to_live(Call& call, std::string_view bytes);
-Awaitable<Reply> list_leases(Call& call, std::string_view bytes);
+Awaitable<Reply> grant_lease(Call& call, const etcdserverpb::LeaseGrantRequest& request);
+Awaitable<Reply> revoke_lease(Call& call, const etcdserverpb::LeaseRevokeRequest& request);
+Awaitable<Reply> lease_time_to_live(Call& call,
+                                    const etcdserverpb::LeaseTimeToLiveRequest& request);
+Awaitable<Reply> list_leases(Call& call, const etcdserverpb::LeaseLeasesRequest& request);
 
-Awaitable<Reply> member_list(Call& call, std::string_view bytes);
-Awaitable<Reply> node_status(Call& call, std::string_view bytes);
-Awaitable<Reply> alarm(Call& call, std::string_view bytes);
-Awaitable<Reply> defragment(Call& call, std::string_view bytes);
+Awaitable<Reply> member_list(Call& call, const etcdserverpb::MemberListRequest& request);
+Awaitable<Reply> node_status(Call& call, const etcdserverpb::StatusRequest& request);
+Awaitable<Reply> alarm(Call& call, const etcdserverpb::AlarmRequest& request);
+Awaitable<Reply> defragment(Call& call, const etcdserverpb::DefragmentRequest& request);
 
 std::shared_ptr<Stream> open_snapshot(const Call& call);
 
-Awaitable<Reply> check_serving(Call& call, std::string_view bytes);
+Awaitable<Reply> check_serving(Call& call, const etcdserverpb::HealthCheckRequest& request);
 std::shared_ptr<Stream> open_serving_watch(const Call& call);
 
 std::shared_ptr<Stream> open_keep_alive(const Call& call);
 std::shared_ptr<Stream> open_range_stream(const Call& call);
 std::shared_ptr<Stream> open_watch(const Call& call);
+
+std::vector<Method> lock_methods();
+std::vector<Method> auth_methods();
 
 }  // namespace cairn::server::etcd

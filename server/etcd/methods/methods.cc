@@ -1,12 +1,9 @@
 #include "server/etcd/methods/methods.h"
 
 #include <algorithm>
-#include <array>
 #include <iterator>
 #include <vector>
 
-#include "server/etcd/methods/auth_methods.h"
-#include "server/etcd/methods/lock_methods.h"
 #include "server/etcd/methods/method_support.h"
 
 namespace cairn::server::etcd {
@@ -22,47 +19,48 @@ Method method(std::string_view grpc_path, std::string_view json_path, decltype(M
 std::vector<Method> list_methods() {
     using namespace etcdserverpb;  // NOLINT(google-build-using-namespace): every type is from there
     std::vector<Method> all = {
-        method<RangeRequest, RangeResponse>("/etcdserverpb.KV/Range", "/kv/range", range),
+        unary_method<RangeRequest, RangeResponse, range>("/etcdserverpb.KV/Range", "/kv/range"),
         method<RangeRequest, RangeStreamResponse>("/etcdserverpb.KV/RangeStream", "", nullptr,
                                                   open_range_stream),
         method<PutRequest, PutResponse>("/etcdserverpb.KV/Put", "/kv/put", put),
         method<TxnRequest, TxnResponse>("/etcdserverpb.KV/Txn", "/kv/txn", txn),
         method<DeleteRangeRequest, DeleteRangeResponse>("/etcdserverpb.KV/DeleteRange",
                                                         "/kv/deleterange", delete_range),
-        method<CompactionRequest, CompactionResponse>("/etcdserverpb.KV/Compact", "/kv/compaction",
-                                                      compact),
+        unary_method<CompactionRequest, CompactionResponse, compact>("/etcdserverpb.KV/Compact",
+                                                                     "/kv/compaction"),
         method<WatchRequest, WatchResponse>("/etcdserverpb.Watch/Watch", "/watch", nullptr,
                                             open_watch),
-        method<LeaseGrantRequest, LeaseGrantResponse>("/etcdserverpb.Lease/LeaseGrant",
-                                                      "/lease/grant", grant_lease),
+        unary_method<LeaseGrantRequest, LeaseGrantResponse, grant_lease>(
+            "/etcdserverpb.Lease/LeaseGrant", "/lease/grant"),
         method<LeaseKeepAliveRequest, LeaseKeepAliveResponse>(
             "/etcdserverpb.Lease/LeaseKeepAlive", "/lease/keepalive", nullptr, open_keep_alive),
-        method<MemberListRequest, MemberListResponse>("/etcdserverpb.Cluster/MemberList",
-                                                      "/cluster/member/list", member_list),
-        method<StatusRequest, StatusResponse>("/etcdserverpb.Maintenance/Status",
-                                              "/maintenance/status", node_status),
-        method<AlarmRequest, AlarmResponse>("/etcdserverpb.Maintenance/Alarm", "/maintenance/alarm",
-                                            alarm)};
-    all.push_back(method<DefragmentRequest, DefragmentResponse>(
-        "/etcdserverpb.Maintenance/Defragment", "/maintenance/defragment", defragment));
+        unary_method<MemberListRequest, MemberListResponse, member_list>(
+            "/etcdserverpb.Cluster/MemberList", "/cluster/member/list"),
+        unary_method<StatusRequest, StatusResponse, node_status>("/etcdserverpb.Maintenance/Status",
+                                                                 "/maintenance/status"),
+        unary_method<AlarmRequest, AlarmResponse, alarm>("/etcdserverpb.Maintenance/Alarm",
+                                                         "/maintenance/alarm")};
+    all.push_back(unary_method<DefragmentRequest, DefragmentResponse, defragment>(
+        "/etcdserverpb.Maintenance/Defragment", "/maintenance/defragment"));
     all.push_back(method<SnapshotRequest, SnapshotResponse>(
         "/etcdserverpb.Maintenance/Snapshot", "/maintenance/snapshot", nullptr, open_snapshot));
-    all.push_back(method<HealthCheckRequest, HealthCheckResponse>("/grpc.health.v1.Health/Check",
-                                                                  "", check_serving));
+    all.push_back(unary_method<HealthCheckRequest, HealthCheckResponse, check_serving>(
+        "/grpc.health.v1.Health/Check", ""));
     all.push_back(method<HealthCheckRequest, HealthCheckResponse>("/grpc.health.v1.Health/Watch",
                                                                   "", nullptr, open_serving_watch));
     all.back().is_open_to_all = true;
     for (const std::string_view path : {"/lease/revoke", "/kv/lease/revoke"}) {
-        all.push_back(method<LeaseRevokeRequest, LeaseRevokeResponse>(
-            "/etcdserverpb.Lease/LeaseRevoke", path, revoke_lease));
+        all.push_back(unary_method<LeaseRevokeRequest, LeaseRevokeResponse, revoke_lease>(
+            "/etcdserverpb.Lease/LeaseRevoke", path));
     }
     for (const std::string_view path : {"/lease/timetolive", "/kv/lease/timetolive"}) {
-        all.push_back(method<LeaseTimeToLiveRequest, LeaseTimeToLiveResponse>(
-            "/etcdserverpb.Lease/LeaseTimeToLive", path, lease_time_to_live));
+        all.push_back(
+            unary_method<LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, lease_time_to_live>(
+                "/etcdserverpb.Lease/LeaseTimeToLive", path));
     }
     for (const std::string_view path : {"/lease/leases", "/kv/lease/leases"}) {
-        all.push_back(method<LeaseLeasesRequest, LeaseLeasesResponse>(
-            "/etcdserverpb.Lease/LeaseLeases", path, list_leases));
+        all.push_back(unary_method<LeaseLeasesRequest, LeaseLeasesResponse, list_leases>(
+            "/etcdserverpb.Lease/LeaseLeases", path));
     }
     std::ranges::copy(lock_methods(), std::back_inserter(all));
     std::ranges::copy(auth_methods(), std::back_inserter(all));
@@ -91,6 +89,13 @@ Status parse(std::string_view bytes, std::size_t bytes_max,
                                         std::string(request.GetTypeName())};
     }
     return {};
+}
+
+Awaitable<Status> parse_on_worker(Call& call, std::string_view bytes,
+                                  google::protobuf::MessageLite& request) {
+    const std::size_t bytes_max = request_bytes_max(call.service.options());
+    return call.service.worker().run(
+        true, [bytes, bytes_max, &request] { return parse(bytes, bytes_max, request); });
 }
 
 void set_header(const StoreView& view, fsm::Index revision, etcdserverpb::ResponseHeader& header) {

@@ -240,12 +240,7 @@ Awaitable<Reply> range_in_pieces(Call& call, std::unique_ptr<RangeReader> reader
 
 }  // namespace
 
-Awaitable<Reply> range(Call& call, std::string_view bytes) {
-    etcdserverpb::RangeRequest request;
-    Status status = co_await parse(call, bytes, request);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
-    }
+Awaitable<Reply> range(Call& call, etcdserverpb::RangeRequest& request) {
     auto reader = std::make_unique<RangeReader>(std::move(request));
     if (const std::optional<Problem> problem = co_await reader->read(call, SIZE_MAX)) {
         co_return failure(call, *problem);
