@@ -27,32 +27,31 @@ std::size_t route_number_of(std::string_view route) {
     return route == version_path ? first : route == health_path ? first + 1 : 0;
 }
 
-Code problem_code_of(GrpcCode code) {
-    switch (code) {
-        case GrpcCode::invalid_argument:
-        case GrpcCode::out_of_range:
-        case GrpcCode::cancelled:
-            return Code::invalid;
-        case GrpcCode::deadline_exceeded:
-            return Code::timeout;
-        case GrpcCode::not_found:
-            return Code::not_found;
-        case GrpcCode::permission_denied:
-            return Code::forbidden;
-        case GrpcCode::resource_exhausted:
-            return Code::overloaded;
-        case GrpcCode::failed_precondition:
-        case GrpcCode::unknown:  // the refusals of locks and elections
-            return Code::conflict;
-        case GrpcCode::unimplemented:
-            return Code::method_not_allowed;
-        case GrpcCode::unavailable:
-            return Code::unavailable;
-        case GrpcCode::unauthenticated:
-            return Code::unauthorized;
-        default:
-            return Code::internal;
-    }
+struct CodeMeaning {
+    GrpcCode code;
+    int http_status;
+    Code problem_code;  // for metrics
+};
+
+constexpr auto code_meanings = std::to_array<CodeMeaning>({
+    {GrpcCode::ok, 200, Code::internal},  // it is never counted as a problem
+    {GrpcCode::cancelled, 408, Code::invalid},
+    {GrpcCode::unknown, 500, Code::conflict},  // the refusals of locks and elections
+    {GrpcCode::invalid_argument, 400, Code::invalid},
+    {GrpcCode::deadline_exceeded, 504, Code::timeout},
+    {GrpcCode::not_found, 404, Code::not_found},
+    {GrpcCode::permission_denied, 403, Code::forbidden},
+    {GrpcCode::resource_exhausted, 429, Code::overloaded},
+    {GrpcCode::failed_precondition, 400, Code::conflict},
+    {GrpcCode::out_of_range, 400, Code::invalid},
+    {GrpcCode::unimplemented, 501, Code::method_not_allowed},
+    {GrpcCode::unavailable, 503, Code::unavailable},
+    {GrpcCode::unauthenticated, 401, Code::unauthorized},
+});
+
+CodeMeaning meaning_of(GrpcCode code) {
+    const auto* const found = std::ranges::find(code_meanings, code, &CodeMeaning::code);
+    return found != code_meanings.end() ? *found : CodeMeaning{code, 500, Code::internal};
 }
 
 }  // namespace
@@ -143,32 +142,7 @@ Status review_token(const Service& service, Caller& caller) {
 }
 
 int http_status_of(GrpcCode code) {
-    switch (code) {
-        case GrpcCode::ok:
-            return 200;
-        case GrpcCode::invalid_argument:
-        case GrpcCode::failed_precondition:
-        case GrpcCode::out_of_range:
-            return 400;
-        case GrpcCode::unauthenticated:
-            return 401;
-        case GrpcCode::permission_denied:
-            return 403;
-        case GrpcCode::not_found:
-            return 404;
-        case GrpcCode::cancelled:
-            return 408;
-        case GrpcCode::resource_exhausted:
-            return 429;
-        case GrpcCode::unimplemented:
-            return 501;
-        case GrpcCode::unavailable:
-            return 503;
-        case GrpcCode::deadline_exceeded:
-            return 504;
-        default:
-            return 500;
-    }
+    return meaning_of(code).http_status;
 }
 
 void log_call(Connection& connection, const Context& context, const CallRecord& record) {
@@ -178,7 +152,7 @@ void log_call(Connection& connection, const Context& context, const CallRecord& 
     gateway.statistics->count_request(route_number_of(context.route), context.route,
                                       method_number(context.method), record.status, duration_ns);
     if (record.code != GrpcCode::ok) {
-        gateway.statistics->count_problem(problem_code_of(record.code));
+        gateway.statistics->count_problem(meaning_of(record.code).problem_code);
     }
     if (gateway.options.access_log) {
         const std::string id =
