@@ -54,7 +54,9 @@ struct Input {
     static constexpr std::uint64_t force = 1U << 30;
     static constexpr std::uint64_t offset = 1U << 31;
     static constexpr std::uint64_t flag_config = 1ULL << 32;  // two of OFREP, which are ignored
+    static constexpr std::uint64_t only_json = 1ULL << 33;    // other media types get 415
 
+    static constexpr std::uint64_t json_body = body | only_json;
     static constexpr std::uint64_t read = timeout | consistency | min_index;
     static constexpr std::uint64_t write = timeout | idempotency_key;
 };

@@ -142,9 +142,6 @@ Result<TransferLeadership> parse_transfer(const ApiRequest& request) {
 }
 
 Awaitable<HttpResponse> post_leader(ApiRequest& request) {
-    if (!request.has_json_body()) {
-        co_return unsupported_media_type();
-    }
     const Result<TransferLeadership> transfer = co_await request.parse(parse_transfer);
     if (!transfer) {
         co_return transfer.error();
@@ -217,9 +214,6 @@ Result<ChangeMember> parse_new_member(const ApiRequest& request) {
 }
 
 Awaitable<HttpResponse> post_member(ApiRequest& request) {
-    if (!request.has_json_body()) {
-        co_return unsupported_media_type();
-    }
     const Result<ChangeMember> change = co_await request.parse(parse_new_member);
     if (!change) {
         co_return change.error();
@@ -296,8 +290,8 @@ std::span<const Route> cluster_routes() {
         {"/v1/cluster", "GET, HEAD", Input::timeout, get_cluster},
         {"/v1/cluster/snapshot", "POST", Input::timeout, post_snapshot},
         {"/v1/cluster/backup", "GET", Input::read, get_backup},
-        {"/v1/cluster/leader", "POST", Input::timeout | Input::body, post_leader},
-        {"/v1/cluster/members", "POST", Input::timeout | Input::body, post_member},
+        {"/v1/cluster/leader", "POST", Input::timeout | Input::json_body, post_leader},
+        {"/v1/cluster/members", "POST", Input::timeout | Input::json_body, post_member},
         {"/v1/cluster/members/{id}", "DELETE", Input::timeout, delete_member},
         {"/v1/cluster/upgrade", "POST", Input::timeout, post_upgrade},
         {"/metrics", "GET, HEAD", Input::timeout | Input::metric_names, get_metrics},

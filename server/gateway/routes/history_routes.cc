@@ -71,9 +71,6 @@ Result<Moment> parse_forget(const ApiRequest& request) {
 }
 
 Awaitable<HttpResponse> post_forget(ApiRequest& request) {
-    if (!request.has_json_body()) {
-        co_return unsupported_media_type();
-    }
     const Result<Moment> before = co_await request.parse(parse_forget);
     if (!before) {
         co_return before.error();
@@ -127,7 +124,7 @@ std::span<const Route> history_routes() {
          Input::read | Input::prefix_text | Input::changes | Input::limit | Input::after_cursor |
              Input::keys_only,
          serve_call<parse_changes, changes_response>},
-        {"/v1/cluster/forget", "POST", Input::timeout | Input::body, post_forget},
+        {"/v1/cluster/forget", "POST", Input::timeout | Input::json_body, post_forget},
         {"/v1/cluster/history", "GET", Input::read | Input::after_cursor, get_history_part},
     };
     return routes;

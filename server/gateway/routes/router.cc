@@ -302,6 +302,9 @@ std::optional<HttpResponse> check_request(ApiRequest& request) {
         return unsupported_media_type(
             "Content-Encoding is not supported; send the body uncompressed.");
     }
+    if ((request.route->inputs & Input::only_json) != 0 && !request.has_json_body()) {
+        return unsupported_media_type();
+    }
     return std::nullopt;
 }
 

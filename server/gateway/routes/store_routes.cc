@@ -82,9 +82,6 @@ std::optional<fsm::StoreMove> move_in(const nlohmann::json& body) {
 // An object with no other members than these.
 Result<nlohmann::json> parse_store_body(const ApiRequest& request,
                                         std::initializer_list<std::string_view> members) {
-    if (!request.has_json_body()) {
-        return unsupported_media_type();
-    }
     std::string fault;
     nlohmann::json json = parse_json_body(request.http.body, fault);
     if (!fault.empty() || !json.is_object()) {
@@ -175,9 +172,6 @@ HttpResponse render_positions(const ApiRequest& /*request*/,
 }
 
 Result<ConfirmBackups> parse_confirmation(const ApiRequest& request) {
-    if (!request.has_json_body()) {
-        return unsupported_media_type();
-    }
     const char* const rule =
         "The body must be {\"ages_ms\":{FOUNDING_ID:N}}, with a whole number of milliseconds for "
         "each store.";
@@ -301,16 +295,16 @@ std::span<const Route> store_routes() {
          serve_call<parse_store_list, render_store_list>},
         {.path = "/v1/stores",
          .methods = "POST",
-         .inputs = Input::timeout | Input::body,
+         .inputs = Input::timeout | Input::json_body,
          .handle = serve_call<parse_new_store, render_new_store>,
          .watches_client = true},
         {"/v1/stores/{name}", "GET, HEAD", Input::timeout | Input::details,
          serve_call<parse_store_get, render_store>},
-        {"/v1/stores/{name}", "PATCH", Input::timeout | Input::body | Input::force, change},
+        {"/v1/stores/{name}", "PATCH", Input::timeout | Input::json_body | Input::force, change},
         {"/v1/stores/{name}", "DELETE", Input::timeout | Input::force, change},
         {"/v1/cluster/backup/stores", "GET, HEAD", Input::timeout,
          serve_call<parse_positions, render_positions>},
-        {"/v1/cluster/backup/confirm", "POST", Input::timeout | Input::body,
+        {"/v1/cluster/backup/confirm", "POST", Input::timeout | Input::json_body,
          serve_call<parse_confirmation, render_confirmation>},
         {"/v1/uploads/{id}", "PUT", Input::timeout | Input::body | Input::offset,
          serve_call<parse_upload, render_upload>},

@@ -155,9 +155,6 @@ Result<CreateToken> parse_new_token(const ApiRequest& request) {
 }
 
 Awaitable<HttpResponse> post_token(ApiRequest& request) {
-    if (!request.has_json_body()) {
-        co_return unsupported_media_type();
-    }
     Result<CreateToken> wanted = co_await request.parse(parse_new_token);
     if (!wanted) {
         co_return wanted.error();
@@ -319,7 +316,7 @@ Awaitable<HttpResponse> delete_session(ApiRequest& request) {
 std::span<const Route> token_routes() {
     static constexpr Route routes[] = {
         {"/v1/tokens", "GET", Input::timeout, get_tokens},
-        {"/v1/tokens", "POST", Input::timeout | Input::body, post_token},
+        {"/v1/tokens", "POST", Input::timeout | Input::json_body, post_token},
         {"/v1/tokens/{id}", "DELETE", Input::timeout, delete_token},
         {"/v1/whoami", "GET", Input::timeout, get_whoami},
         {"/v1/session", "POST", Input::timeout, post_session, true},

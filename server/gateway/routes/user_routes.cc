@@ -22,9 +22,6 @@ HttpResponse uncached_response(const nlohmann::ordered_json& json) {
 }
 
 Awaitable<HttpResponse> post_authenticate(ApiRequest& request) {
-    if (!request.has_json_body()) {
-        co_return unsupported_media_type();
-    }
     // The parser's own message could quote the password.
     std::string fault;
     const nlohmann::json json =
@@ -82,7 +79,7 @@ std::span<const Route> user_routes() {
     static constexpr Route routes[] = {
         {.path = sign_in_path,
          .methods = "POST",
-         .inputs = Input::timeout | Input::body,
+         .inputs = Input::timeout | Input::json_body,
          .handle = post_authenticate,
          .is_public = true,
          .watches_client = true,

@@ -193,9 +193,6 @@ HttpResponse written_response(const ApiRequest& request, const Written& written)
 }
 
 Result<Touch> parse_touch(const ApiRequest& request) {
-    if (!request.has_json_body()) {
-        return unsupported_media_type();
-    }
     std::int64_t ttl_ns = 0;
     if (const auto error = parse_touch_body(request.http.body, ttl_ns)) {
         return invalid(*error);
@@ -398,7 +395,7 @@ std::span<const Route> value_routes() {
         {"/v1/values/{name}", "PUT", put, serve_call<parse_put, written_response>},
         {"/v1/values/{name}", "DELETE", write | Input::if_match,
          serve_call<parse_delete, deleted_response>},
-        {"/v1/values/{name}", "PATCH", write | Input::if_match | Input::body,
+        {"/v1/values/{name}", "PATCH", write | Input::if_match | Input::json_body,
          serve_call<parse_touch, written_response>},
         {"/v1/values/{name}", "POST", write | Input::body, post_input},
         {"/v1/raw/{name}", "GET, HEAD", get, serve_call<parse_get, found_response>},
