@@ -8,6 +8,7 @@
 #include "server/base/printable.h"
 #include "server/base/rfc3339.h"
 #include "server/base/version.h"
+#include "server/gateway/formats/json_members.h"
 
 namespace cairn::server {
 namespace {
@@ -22,41 +23,25 @@ double as_ms(std::int64_t ns) {
 
 Json member_json(const MemberStatus& member) {
     Json json = {{"id", member.id}, {"raft", member.raft_address}};
-    if (!member.http_address.empty()) {
-        json["http"] = member.http_address;
-    }
+    set_unless_default("http", member.http_address, json);
     json["role"] = member.voter ? "voter" : "learner";
     json["state"] = member.state;
     if (member.disk_id != 0) {
         json["disk_id"] = hexadecimal(member.disk_id);
     }
-    if (!member.disk_problem.empty()) {
-        json["disk_problem"] = member.disk_problem;
-    }
-    if (member.is_catching_up) {
-        json["catching_up"] = true;
-    }
-    if (member.match_index) {
-        json["match_index"] = *member.match_index;
-    }
-    if (member.lag) {
-        json["lag"] = *member.lag;
-    }
+    set_unless_default("disk_problem", member.disk_problem, json);
+    set_unless_default("catching_up", member.is_catching_up, json);
+    set_if_known("match_index", member.match_index, json);
+    set_if_known("lag", member.lag, json);
     if (member.last_contact_ms) {
         json["last_contact_ms"] = std::max<std::int64_t>(*member.last_contact_ms, 0);
     }
     if (member.rtt_ns) {
         json["rtt_ms"] = as_ms(*member.rtt_ns);
     }
-    if (member.hears) {
-        json["hears"] = *member.hears;
-    }
-    if (member.reaches) {
-        json["reaches"] = *member.reaches;
-    }
-    if (member.max_data_bytes) {
-        json["max_data_bytes"] = *member.max_data_bytes;
-    }
+    set_if_known("hears", member.hears, json);
+    set_if_known("reaches", member.reaches, json);
+    set_if_known("max_data_bytes", member.max_data_bytes, json);
     return json;
 }
 
@@ -83,12 +68,8 @@ Json cluster_json(const ClusterStatus& status) {
                  {"last_index", status.last_index},
                  {"snapshot_index", status.snapshot_index},
                  {"ready", status.ready}};
-    if (!status.store.empty()) {
-        json["store"] = status.store;
-    }
-    if (status.is_suspended) {
-        json["suspended"] = true;
-    }
+    set_unless_default("store", status.store, json);
+    set_unless_default("suspended", status.is_suspended, json);
     if (status.founding_id != 0) {
         json["founding_id"] = hexadecimal(status.founding_id);
     }
@@ -96,9 +77,7 @@ Json cluster_json(const ClusterStatus& status) {
         json["not_ready_reason"] = status.not_ready_reason;
     }
     json["version"] = program_version;
-    if (status.cluster_version != 0) {
-        json["cluster_version"] = status.cluster_version;
-    }
+    set_unless_default("cluster_version", status.cluster_version, json);
     if (status.upgrade) {
         json["upgrade"] = upgrade_json(*status.upgrade, status.now_utc_ns);
     }
@@ -110,12 +89,8 @@ Json cluster_json(const ClusterStatus& status) {
         json["disk_ms"] = as_ms(status.disk_ns);
     }
     json["usage"] = {{"values", status.data.usage.values}, {"bytes", status.data.usage.bytes}};
-    if (status.data.max_bytes) {
-        json["usage"]["max_bytes"] = *status.data.max_bytes;
-    }
-    if (status.short_histories != 0) {
-        json["short_histories"] = status.short_histories;
-    }
+    set_if_known("max_bytes", status.data.max_bytes, json["usage"]);
+    set_unless_default("short_histories", status.short_histories, json);
     if (const BackupAge& age = status.backup_age; age.is_known) {
         json["backup_age_seconds"] = age.seconds ? Json(*age.seconds) : Json();
     }
@@ -124,9 +99,7 @@ Json cluster_json(const ClusterStatus& status) {
         json["members"].push_back(member_json(member));
     }
     json["removed"] = status.removed;
-    if (status.rejoins != 0) {
-        json["rejoins"] = status.rejoins;
-    }
+    set_unless_default("rejoins", status.rejoins, json);
     return json;
 }
 

@@ -1,24 +1,9 @@
 #include "server/gateway/formats/grant_json.h"
 
-#include <string>
-#include <utility>
-
-#include "fsm/text.h"
-#include "server/base/base64.h"
+#include "server/gateway/formats/json_members.h"
 
 namespace cairn::server {
 namespace {
-
-void set_grant_member(const std::string& key, const std::string& bytes,
-                      nlohmann::ordered_json& json) {
-    if (fsm::is_valid_utf8(bytes)) {
-        json[key] = bytes;
-        return;
-    }
-    std::string base64;
-    append_base64(bytes, base64);
-    json[key + "_base64"] = std::move(base64);
-}
 
 std::string_view access_name(fsm::Access access) {
     return access_names.at(static_cast<std::size_t>(access) - 1);
@@ -29,12 +14,10 @@ nlohmann::ordered_json token_grants_json(const std::vector<fsm::Grant>& grants) 
     for (const fsm::Grant& grant : grants) {
         nlohmann::ordered_json& json = list.emplace_back();
         if (fsm::takes_prefix(grant.access)) {
-            set_grant_member("prefix", grant.prefix, json);
+            set_bytes_member("prefix", grant.prefix, json);
         }
         json["access"] = access_name(grant.access);
-        if (grant.max_bytes != 0) {
-            json["max_bytes"] = grant.max_bytes;
-        }
+        set_unless_default("max_bytes", grant.max_bytes, json);
     }
     return list;
 }
@@ -47,15 +30,15 @@ nlohmann::ordered_json grants_json(std::span<const fsm::RangeGrant> grants) {
         nlohmann::ordered_json& json = list.emplace_back();
         const fsm::NameRange range{names.first, names.end};
         if (range.is_one() || names.end == names.first + '\0') {
-            set_grant_member(names.first.empty() ? "prefix" : "name", names.first, json);
+            set_bytes_member(names.first.empty() ? "prefix" : "name", names.first, json);
         } else if (range.is_open() && names.first == names.end) {  // etcd's way to say all keys
             json["prefix"] = "";
         } else if (names.end == fsm::end_of_prefix(names.first)) {
-            set_grant_member("prefix", names.first, json);
+            set_bytes_member("prefix", names.first, json);
         } else {
-            set_grant_member("from", names.first, json);
+            set_bytes_member("from", names.first, json);
             if (!range.is_open()) {
-                set_grant_member("to", names.end, json);
+                set_bytes_member("to", names.end, json);
             }
         }
         json["access"] = access_name(access);

@@ -1,14 +1,11 @@
 // The route that says who causes the load of this node.
-#include <string>
-#include <utility>
 
 #include <nlohmann/json.hpp>
 
-#include "fsm/text.h"
-#include "server/base/base64.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/base/rfc3339.h"
+#include "server/gateway/formats/json_members.h"
 #include "server/gateway/routes/route.h"
 
 namespace cairn::server {
@@ -34,16 +31,8 @@ nlohmann::ordered_json client_json(const ClientReport::Client& client, Period no
 
 nlohmann::ordered_json busy_name_json(const NameFigures& figures) {
     nlohmann::ordered_json json;
-    if (fsm::is_valid_utf8(figures.name)) {
-        json["name"] = figures.name;
-    } else {
-        std::string base64;
-        append_base64(figures.name, base64);
-        json["name_base64"] = std::move(base64);
-    }
-    if (figures.is_truncated) {
-        json["truncated"] = true;
-    }
+    set_bytes_member("name", figures.name, json);
+    set_unless_default("truncated", figures.is_truncated, json);
     json["reads"] = figures.reads;
     json["writes"] = figures.writes;
     return json;

@@ -15,6 +15,7 @@
 #include "server/connections/http/gzip.h"
 #include "server/connections/http/json_body.h"
 #include "server/gateway/formats/cluster_json.h"
+#include "server/gateway/formats/json_members.h"
 #include "server/gateway/routes/backup_version.h"
 #include "server/gateway/routes/route.h"
 #include "server/service/cluster_calls.h"
@@ -43,9 +44,7 @@ HttpResponse compressed_if_accepted(const ApiRequest& request, HttpResponse resp
 nlohmann::ordered_json with_launcher(nlohmann::ordered_json cluster) {
     static const Launcher launcher = find_launcher();
     cluster["started_by"] = launcher.kind;
-    if (!launcher.systemd_unit.empty()) {
-        cluster["systemd_unit"] = launcher.systemd_unit;
-    }
+    set_unless_default("systemd_unit", launcher.systemd_unit, cluster);
     return cluster;
 }
 
@@ -65,9 +64,7 @@ Awaitable<HttpResponse> get_cluster(ApiRequest& request) {
                            return member.id != status->node && !member.etcd_url.empty();
                        });
     json["client_settings"] = nlohmann::ordered_json::parse(request.options.client_settings);
-    if (!request.options.cluster_name.empty()) {
-        json["cluster_name"] = request.options.cluster_name;
-    }
+    set_unless_default("cluster_name", request.options.cluster_name, json);
     co_return compressed_if_accepted(request, json_response(json));
 }
 

@@ -10,6 +10,7 @@
 #include "server/base/printable.h"
 #include "server/base/rfc3339.h"
 #include "server/connections/http/json_body.h"
+#include "server/gateway/formats/json_members.h"
 #include "server/gateway/routes/backup_version.h"
 #include "server/gateway/routes/route.h"
 #include "server/service/store_calls.h"
@@ -22,28 +23,18 @@ nlohmann::ordered_json store_json(const StoreStatus& store) {
                                    {"leader", store.leader},
                                    {"values", store.usage.values},
                                    {"bytes", store.usage.bytes}};
-    if (store.max_bytes) {
-        json["max_bytes"] = *store.max_bytes;
-    }
-    if (!store.damaged_on.empty()) {
-        json["damaged_on"] = store.damaged_on;
-    }
-    if (store.suspension.is_suspended) {
-        json["suspended"] = true;
-    }
+    set_if_known("max_bytes", store.max_bytes, json);
+    set_unless_default("damaged_on", store.damaged_on, json);
+    set_unless_default("suspended", store.suspension.is_suspended, json);
     if (const fsm::StoreMove& move = store.suspension.move;
         move.stage != fsm::StoreMove::Stage::none) {
         json["move"] = {{"stage", move.stage_name()},
                         {"id", hexadecimal(move.id)},
                         {"cluster", hexadecimal(move.other_cluster)},
                         {"endpoint", move.other_endpoint}};
-        if (move.stays_suspended) {
-            json["move"]["stays_suspended"] = true;
-        }
+        set_unless_default("stays_suspended", move.stays_suspended, json["move"]);
     }
-    if (store.is_full) {
-        json["full"] = true;
-    }
+    set_unless_default("full", store.is_full, json);
     if (store.short_history_ns) {
         json["short_history_seconds"] = *store.short_history_ns / ns_per_s;
     }
@@ -232,9 +223,7 @@ Result<CreateStore> parse_new_store(const ApiRequest& request) {
 
 HttpResponse render_new_store(const ApiRequest& /*request*/, const StoreOutcome& created) {
     nlohmann::ordered_json json = store_json(created.store);
-    if (created.has_lost_tokens) {
-        json["tokens_lost"] = true;
-    }
+    set_unless_default("tokens_lost", created.has_lost_tokens, json);
     HttpResponse response(json.dump());
     response.status = success_status(created);
     return response;
@@ -266,9 +255,7 @@ HttpResponse render_store_change(const ApiRequest& request, const StoreChanged& 
     nlohmann::ordered_json json = request.http.method == "DELETE"
                                       ? nlohmann::ordered_json{{"name", changed.store.name}}
                                       : store_json(changed.store);
-    if (changed.may_serve_elsewhere) {
-        json["may_serve_elsewhere"] = true;
-    }
+    set_unless_default("may_serve_elsewhere", changed.may_serve_elsewhere, json);
     return HttpResponse(json.dump());
 }
 

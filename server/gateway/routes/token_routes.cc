@@ -17,6 +17,7 @@
 #include "server/connections/http/json_body.h"
 #include "server/connections/http/json_errors.h"
 #include "server/gateway/formats/grant_json.h"
+#include "server/gateway/formats/json_members.h"
 #include "server/gateway/routes/route.h"
 #include "server/service/cluster_calls.h"
 #include "server/service/token_calls.h"
@@ -166,9 +167,7 @@ Awaitable<HttpResponse> post_token(ApiRequest& request) {
     const fsm::Token& token = created->token;
     Json json = {{"id", hexadecimal(token.id)}, {"token", created->secret}};
     add_rights_json(token, json);
-    if (!token.certificate.empty()) {
-        json["certificate"] = token.certificate;
-    }
+    set_unless_default("certificate", token.certificate, json);
     if (token.deadline_ns != 0) {
         json["expire"] = new_token_expiry(request, token.deadline_ns);
     }
@@ -179,9 +178,7 @@ Json token_json(const fsm::Token& token, std::int64_t utc_offset_ns) {
     Json json = {{"id", hexadecimal(token.id)}};
     add_rights_json(token, json);
     json["index"] = token.index;
-    if (!token.certificate.empty()) {
-        json["certificate"] = token.certificate;
-    }
+    set_unless_default("certificate", token.certificate, json);
     if (token.deadline_ns != 0) {
         json["expire"] = rfc3339_text(token.deadline_ns + utc_offset_ns);
     }
@@ -230,9 +227,7 @@ Awaitable<HttpResponse> get_whoami(ApiRequest& request) {
         co_return status.error();
     }
     Json json = {{"cluster_id", hexadecimal(status->cluster_id)}};
-    if (!request.options.cluster_name.empty()) {
-        json["cluster_name"] = request.options.cluster_name;
-    }
+    set_unless_default("cluster_name", request.options.cluster_name, json);
     json["store"] = caller.store().name;
     if (const fsm::Token* const token = caller.owner()) {
         json["token"] = token_json(*token, request.utc_offset_ns());
