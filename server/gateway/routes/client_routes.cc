@@ -60,7 +60,7 @@ HttpResponse clients_response(const ClientReport& report, std::uint64_t node) {
         json["tokens"].push_back(
             {{"id", hexadecimal(id)}, {"last_used", rfc3339_text(time_s * ns_per_s)}});
     }
-    return HttpResponse(json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+    return json_response(json);
 }
 
 Awaitable<HttpResponse> get_clients(ApiRequest& request) {

@@ -1,7 +1,6 @@
 // The routes of the cluster and the node: status, health, metrics, members, leadership, snapshots
 // and backups.
 #include <algorithm>
-#include <charconv>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -27,10 +26,6 @@ namespace cairn::server {
 extern const std::string_view openapi_document;
 
 namespace {
-
-HttpResponse json_response(const nlohmann::ordered_json& json) {
-    return HttpResponse(json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
-}
 
 HttpResponse compressed_if_accepted(const ApiRequest& request, HttpResponse response) {
     if (accepts_gzip(request.http)) {
@@ -150,14 +145,6 @@ Awaitable<HttpResponse> post_leader(ApiRequest& request) {
     co_return json_response({{"leader", transfer->member}});
 }
 
-// Returns 0 if it is invalid.
-std::uint64_t parse_disk_id(const nlohmann::json& json) {
-    const std::string digits = json.is_string() ? json.get<std::string>() : "";
-    const char* const end = digits.data() + digits.size();
-    std::uint64_t id = 0;
-    return digits.size() == 16 && std::from_chars(digits.data(), end, id, 16).ptr == end ? id : 0;
-}
-
 Result<ChangeMember> parse_new_member(const ApiRequest& request) {
     std::string fault;
     nlohmann::json json = parse_json_body(request.http.body, fault);
@@ -200,8 +187,10 @@ Result<ChangeMember> parse_new_member(const ApiRequest& request) {
     if (learner != json.end() && !learner->is_boolean()) {
         return invalid("\"learner\" must be true or false.");
     }
-    const std::uint64_t disk_id = json.contains("disk_id") ? parse_disk_id(json["disk_id"]) : 0;
-    if (json.contains("disk_id") && disk_id == 0) {
+    const auto disk = json.find("disk_id");
+    const std::uint64_t disk_id =
+        disk != json.end() && disk->is_string() ? hexadecimal_id_of(disk->get<std::string>()) : 0;
+    if (disk != json.end() && disk_id == 0) {
         return invalid("\"disk_id\" must be 16 hexadecimal digits, not all 0.");
     }
     return ChangeMember{.member = id->get<std::uint64_t>(),
@@ -219,11 +208,10 @@ Awaitable<HttpResponse> post_member(ApiRequest& request) {
     if (!changed) {
         co_return changed.error();
     }
-    HttpResponse response = json_response({{"id", change->member},
-                                           {"raft", change->address},
-                                           {"cluster", cluster_json(changed->cluster)}});
-    response.status = success_status(*changed);
-    co_return response;
+    co_return json_response({{"id", change->member},
+                             {"raft", change->address},
+                             {"cluster", cluster_json(changed->cluster)}},
+                            success_status(*changed));
 }
 
 Awaitable<HttpResponse> delete_member(ApiRequest& request) {

@@ -14,6 +14,8 @@
 #include <utility>
 #include <vector>
 
+#include <nlohmann/json_fwd.hpp>
+
 #include "server/connections/gateway_options.h"
 #include "server/connections/http/http_response.h"
 #include "server/connections/http/http_types.h"
@@ -143,6 +145,14 @@ Awaitable<HttpResponse> serve_call(ApiRequest& request) {
     }
     co_return render_result();
 }
+
+// Bytes that aren't UTF-8 become U+FFFD.
+HttpResponse json_response(const nlohmann::ordered_json& json, int status = 200);
+// The same for secrets and rights, which no cache may keep.
+HttpResponse uncached_response(const nlohmann::ordered_json& json, int status = 200);
+
+// Returns 0 unless the text is 16 hexadecimal digits.
+std::uint64_t hexadecimal_id_of(std::string_view text);
 
 inline Problem unsupported_media_type(
     std::string_view detail = "Send the body as JSON with Content-Type: application/json.") {

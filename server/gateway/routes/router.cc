@@ -1,9 +1,12 @@
 #include "server/gateway/routes/router.h"
 
 #include <algorithm>
+#include <charconv>
 #include <string>
 #include <tuple>
 #include <vector>
+
+#include <nlohmann/json.hpp>
 
 #include "server/base/name_check.h"
 #include "server/base/percent.h"
@@ -267,6 +270,24 @@ ApiRequest::ApiRequest(const HttpRequest& http_request, const ApiOptions& api_op
     context.trace_id = trace.trace_id;
     context.timeout_ms = 0;
     context.receipt = {};
+}
+
+HttpResponse json_response(const nlohmann::ordered_json& json, int status) {
+    HttpResponse response(json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+    response.status = status;
+    return response;
+}
+
+HttpResponse uncached_response(const nlohmann::ordered_json& json, int status) {
+    HttpResponse response = json_response(json, status);
+    response.add_header("Cache-Control", "no-store");
+    return response;
+}
+
+std::uint64_t hexadecimal_id_of(std::string_view text) {
+    std::uint64_t id = 0;
+    const char* const end = text.data() + text.size();
+    return text.size() == 16 && std::from_chars(text.data(), end, id, 16).ptr == end ? id : 0;
 }
 
 HttpResponse refuse_stranger(ApiRequest& request) {

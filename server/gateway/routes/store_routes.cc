@@ -1,6 +1,5 @@
 // The routes that manage stores, track their backups, and take the uploads for restores.
 #include <algorithm>
-#include <charconv>
 
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
@@ -39,14 +38,6 @@ nlohmann::ordered_json store_json(const StoreStatus& store) {
         json["short_history_seconds"] = *store.short_history_ns / ns_per_s;
     }
     return json;
-}
-
-// 0 unless it is 16 hexadecimal digits.
-std::uint64_t hexadecimal_id_of(std::string_view text) {
-    std::uint64_t id = 0;
-    const bool is_whole = std::from_chars(text.data(), text.data() + text.size(), id, 16).ptr ==
-                          text.data() + text.size();
-    return is_whole && text.size() == 16 ? id : 0;
 }
 
 // Returns an empty string if the object has no such text.
@@ -224,9 +215,7 @@ Result<CreateStore> parse_new_store(const ApiRequest& request) {
 HttpResponse render_new_store(const ApiRequest& /*request*/, const StoreOutcome& created) {
     nlohmann::ordered_json json = store_json(created.store);
     set_unless_default("tokens_lost", created.has_lost_tokens, json);
-    HttpResponse response(json.dump());
-    response.status = success_status(created);
-    return response;
+    return json_response(json, success_status(created));
 }
 
 Result<ChangeStore> parse_store_change(const ApiRequest& request) {

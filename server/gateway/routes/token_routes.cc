@@ -1,6 +1,5 @@
 // The routes for access tokens, and for the dashboard's sessions.
 #include <algorithm>
-#include <charconv>
 #include <string>
 #include <utility>
 #include <vector>
@@ -35,13 +34,6 @@ constexpr std::size_t token_json_values_max = 2 * (5 + 4 * fsm::token_grants_max
 std::string new_token_expiry(const ApiRequest& request, std::int64_t ttl_ns) {
     const std::int64_t now_ns = request.context.receipt.served.value_or(Served()).now_utc_ns;
     return rfc3339_text((now_ns != 0 ? now_ns : system_clock().utc_ns()) + ttl_ns);
-}
-
-HttpResponse token_response(int status, const Json& json) {
-    HttpResponse response(json.dump(-1, ' ', false, Json::error_handler_t::replace));
-    response.status = status;
-    response.add_header("Cache-Control", "no-store");
-    return response;
 }
 
 // ---- tokens
@@ -171,7 +163,7 @@ Awaitable<HttpResponse> post_token(ApiRequest& request) {
     if (token.deadline_ns != 0) {
         json["expire"] = new_token_expiry(request, token.deadline_ns);
     }
-    co_return token_response(success_status(*created), json);
+    co_return uncached_response(json, success_status(*created));
 }
 
 Json token_json(const fsm::Token& token, std::int64_t utc_offset_ns) {
@@ -192,7 +184,7 @@ HttpResponse tokens_response(const fsm::TokenTable& tokens, std::int64_t utc_off
             list.push_back(token_json(*token, utc_offset_ns));
         }
     }
-    return token_response(200, {{"tokens", std::move(list)}});
+    return uncached_response({{"tokens", std::move(list)}});
 }
 
 Awaitable<HttpResponse> get_tokens(ApiRequest& request) {
@@ -206,17 +198,15 @@ Awaitable<HttpResponse> get_tokens(ApiRequest& request) {
 }
 
 Awaitable<HttpResponse> delete_token(ApiRequest& request) {
-    fsm::TokenId id = 0;
-    const std::string& text = request.name;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), id, 16);
-    if (error != std::errc() || hexadecimal(id) != text || end != text.data() + text.size()) {
+    const fsm::TokenId id = hexadecimal_id_of(request.name);
+    if (hexadecimal(id) != request.name) {
         co_return invalid("The path must end with a token's id, 16 hexadecimal digits.");
     }
     const Result<fsm::TokenId> revoked = co_await request.call(RevokeToken{id});
     if (!revoked) {
         co_return revoked.error();
     }
-    co_return token_response(200, {{"id", text}});
+    co_return uncached_response({{"id", request.name}});
 }
 
 Awaitable<HttpResponse> get_whoami(ApiRequest& request) {
@@ -233,7 +223,7 @@ Awaitable<HttpResponse> get_whoami(ApiRequest& request) {
         json["token"] = token_json(*token, request.utc_offset_ns());
         json["token"]["store"] = caller.home_of(*token).name;
     }
-    co_return token_response(200, json);
+    co_return uncached_response(json);
 }
 
 // ---- sessions
@@ -268,7 +258,7 @@ Awaitable<HttpResponse> post_session(ApiRequest& request) {
     if (created->store != fsm::default_store_name) {
         json["store"] = created->store;
     }
-    HttpResponse response = token_response(success_status(*created), json);
+    HttpResponse response = uncached_response(json, success_status(*created));
     if (created->login) {
         set_cookie(request, {cookie_name, created->login->secret}, login_ttl_ns / ns_per_s,
                    response);

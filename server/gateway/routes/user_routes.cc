@@ -15,12 +15,6 @@
 namespace cairn::server {
 namespace {
 
-HttpResponse uncached_response(const nlohmann::ordered_json& json) {
-    HttpResponse response(json.dump());
-    response.add_header("Cache-Control", "no-store");
-    return response;
-}
-
 Awaitable<HttpResponse> post_authenticate(ApiRequest& request) {
     // The parser's own message could quote the password.
     std::string fault;
