@@ -67,19 +67,15 @@ Awaitable<HttpResponse> get_livez(ApiRequest& /*request*/) {
     co_return HttpResponse("{\"status\":\"ok\"}");
 }
 
-Awaitable<HttpResponse> get_readyz(ApiRequest& request) {
-    const Result<ClusterStatus> status = co_await request.call(CheckHealth{});
-    if (!status) {
-        co_return status.error();
-    }
-    if (!status->ready) {
-        const std::string& reason = status->not_ready_reason;
+HttpResponse readyz_response(const ApiRequest& /*request*/, const ClusterStatus& status) {
+    if (!status.ready) {
+        const std::string& reason = status.not_ready_reason;
         Problem problem =
             passing(Cause::unavailable, reason.empty() ? "This node is not ready." : reason);
-        problem.leader = status->leader;
-        co_return problem;
+        problem.leader = status.leader;
+        return problem;
     }
-    co_return HttpResponse("{\"status\":\"ok\"}");
+    return HttpResponse("{\"status\":\"ok\"}");
 }
 
 Awaitable<HttpResponse> get_openapi(ApiRequest& /*request*/) {
@@ -227,23 +223,14 @@ Awaitable<HttpResponse> delete_member(ApiRequest& request) {
     co_return json_response({{"id", *id}, {"cluster", cluster_json(changed->cluster)}});
 }
 
-Awaitable<HttpResponse> post_upgrade(ApiRequest& request) {
-    const Result<FinishUpgrade::Answer> finished = co_await request.call(FinishUpgrade{});
-    if (!finished) {
-        co_return finished.error();
-    }
-    co_return json_response(
-        {{"cluster_version", finished->version}, {"changed", finished->is_changed}});
+HttpResponse upgrade_response(const ApiRequest& /*request*/, const FinishUpgrade::Answer& done) {
+    return json_response({{"cluster_version", done.version}, {"changed", done.is_changed}});
 }
 
 // ---- snapshots and backups
 
-Awaitable<HttpResponse> post_snapshot(ApiRequest& request) {
-    const Result<TakeSnapshot::Answer> taken = co_await request.call(TakeSnapshot{});
-    if (!taken) {
-        co_return taken.error();
-    }
-    co_return json_response({{"index", taken->index}});
+HttpResponse snapshot_response(const ApiRequest& /*request*/, const TakeSnapshot::Answer& taken) {
+    return json_response({{"index", taken.index}});
 }
 
 Awaitable<HttpResponse> get_backup(ApiRequest& request) {
@@ -273,15 +260,18 @@ Awaitable<HttpResponse> get_backup(ApiRequest& request) {
 std::span<const Route> cluster_routes() {
     static constexpr Route routes[] = {
         {"/v1/cluster", "GET, HEAD", Input::timeout, get_cluster},
-        {"/v1/cluster/snapshot", "POST", Input::timeout, post_snapshot},
+        {"/v1/cluster/snapshot", "POST", Input::timeout,
+         serve_call<default_call<TakeSnapshot>, snapshot_response>},
         {"/v1/cluster/backup", "GET", Input::read, get_backup},
         {"/v1/cluster/leader", "POST", Input::timeout | Input::json_body, post_leader},
         {"/v1/cluster/members", "POST", Input::timeout | Input::json_body, post_member},
         {"/v1/cluster/members/{id}", "DELETE", Input::timeout, delete_member},
-        {"/v1/cluster/upgrade", "POST", Input::timeout, post_upgrade},
+        {"/v1/cluster/upgrade", "POST", Input::timeout,
+         serve_call<default_call<FinishUpgrade>, upgrade_response>},
         {"/metrics", "GET, HEAD", Input::timeout | Input::metric_names, get_metrics},
         {"/livez", "GET, HEAD", 0, get_livez, true},
-        {"/readyz", "GET, HEAD", Input::timeout, get_readyz, true},
+        {"/readyz", "GET, HEAD", Input::timeout,
+         serve_call<default_call<CheckHealth>, readyz_response>, true},
         {"/openapi.json", "GET, HEAD", 0, get_openapi, true},
     };
     return routes;

@@ -146,6 +146,12 @@ Awaitable<HttpResponse> serve_call(ApiRequest& request) {
     co_return render_result();
 }
 
+// The `parse` of a call that takes nothing from the request.
+template <class Call>
+Result<Call> default_call(const ApiRequest& /*request*/) {
+    return Call{};
+}
+
 // Bytes that aren't UTF-8 become U+FFFD.
 HttpResponse json_response(const nlohmann::ordered_json& json, int status = 200);
 // The same for secrets and rights, which no cache may keep.

@@ -135,10 +135,6 @@ HttpResponse render_store(const ApiRequest& /*request*/, const StoreStatus& stor
     return HttpResponse(json.dump());
 }
 
-Result<ListPositions> parse_positions(const ApiRequest& /*request*/) {
-    return ListPositions{};
-}
-
 HttpResponse render_positions(const ApiRequest& /*request*/,
                               const std::vector<StoreStatus>& stores) {
     nlohmann::ordered_json json = {{"stores", nlohmann::ordered_json::array()}};
@@ -279,7 +275,7 @@ std::span<const Route> store_routes() {
         {"/v1/stores/{name}", "PATCH", Input::timeout | Input::json_body | Input::force, change},
         {"/v1/stores/{name}", "DELETE", Input::timeout | Input::force, change},
         {"/v1/cluster/backup/stores", "GET, HEAD", Input::timeout,
-         serve_call<parse_positions, render_positions>},
+         serve_call<default_call<ListPositions>, render_positions>},
         {"/v1/cluster/backup/confirm", "POST", Input::timeout | Input::json_body,
          serve_call<parse_confirmation, render_confirmation>},
         {"/v1/uploads/{id}", "PUT", Input::timeout | Input::body | Input::offset,

@@ -88,10 +88,9 @@ std::string take_grant(nlohmann::json& json, fsm::Token& token) {
     return {};
 }
 
-// Returns what is wrong, or none.
-std::optional<Problem> take_body(std::string_view body, fsm::Token& token) {
+Result<CreateToken> parse_new_token(const ApiRequest& request) {
     std::string fault;
-    nlohmann::json json = parse_json_body(body, fault, token_json_values_max);
+    nlohmann::json json = parse_json_body(request.http.body, fault, token_json_values_max);
     if (!fault.empty()) {
         return invalid("The body " + fault + ".");
     }
@@ -111,6 +110,8 @@ std::optional<Problem> take_body(std::string_view body, fsm::Token& token) {
                            Reason::unknown_member);
         }
     }
+    CreateToken call;
+    fsm::Token& token = call.wanted.token;
     token.name = json["name"].get<std::string>();
     for (nlohmann::json& grant : json["grants"]) {
         if (std::string error = take_grant(grant, token); !error.empty()) {
@@ -136,34 +137,18 @@ std::optional<Problem> take_body(std::string_view body, fsm::Token& token) {
         }
         token.deadline_ns = *ttl_ns;
     }
-    return std::nullopt;
-}
-
-Result<CreateToken> parse_new_token(const ApiRequest& request) {
-    CreateToken call;
-    if (auto problem = take_body(request.http.body, call.wanted.token)) {
-        return std::move(*problem);
-    }
     return call;
 }
 
-Awaitable<HttpResponse> post_token(ApiRequest& request) {
-    Result<CreateToken> wanted = co_await request.parse(parse_new_token);
-    if (!wanted) {
-        co_return wanted.error();
-    }
-    const Result<NewToken> created = co_await request.call(std::move(*wanted));
-    if (!created) {
-        co_return created.error();
-    }
-    const fsm::Token& token = created->token;
-    Json json = {{"id", hexadecimal(token.id)}, {"token", created->secret}};
+HttpResponse new_token_response(const ApiRequest& request, const NewToken& created) {
+    const fsm::Token& token = created.token;
+    Json json = {{"id", hexadecimal(token.id)}, {"token", created.secret}};
     add_rights_json(token, json);
     set_unless_default("certificate", token.certificate, json);
     if (token.deadline_ns != 0) {
         json["expire"] = new_token_expiry(request, token.deadline_ns);
     }
-    co_return uncached_response(json, success_status(*created));
+    return uncached_response(json, success_status(created));
 }
 
 Json token_json(const fsm::Token& token, std::int64_t utc_offset_ns) {
@@ -301,7 +286,8 @@ Awaitable<HttpResponse> delete_session(ApiRequest& request) {
 std::span<const Route> token_routes() {
     static constexpr Route routes[] = {
         {"/v1/tokens", "GET", Input::timeout, get_tokens},
-        {"/v1/tokens", "POST", Input::timeout | Input::json_body, post_token},
+        {"/v1/tokens", "POST", Input::timeout | Input::json_body,
+         serve_call<parse_new_token, new_token_response>},
         {"/v1/tokens/{id}", "DELETE", Input::timeout, delete_token},
         {"/v1/whoami", "GET", Input::timeout, get_whoami},
         {"/v1/session", "POST", Input::timeout, post_session, true},
