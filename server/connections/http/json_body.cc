@@ -186,17 +186,6 @@ class JsonReader {
     CompactJson value_;
 };
 
-JsonReader read_json(std::string_view text, std::size_t values_max, ValuePlace place) {
-    JsonReader reader(values_max, place);
-    // The parser ignores everything after a NUL.
-    if (text.find('\0') != std::string_view::npos) {
-        reader.result.fault = "is not valid JSON: it contains a NUL byte";
-    } else {
-        nlohmann::json::sax_parse(text.begin(), text.end(), &reader);
-    }
-    return reader;
-}
-
 void skip_json_space(std::string_view& text) {
     const auto is_space = [](char c) { return c == ' ' || c == '\t' || c == '\n' || c == '\r'; };
     text = {std::ranges::find_if_not(text, is_space), text.end()};
@@ -252,7 +241,15 @@ std::optional<Problem> take_put_member(const std::string& name, nlohmann::json& 
         (name == "create" ? body.create : body.keep_expiry) = member.get<bool>();
         return std::nullopt;
     }
-    if (name != "value" && name != "value_base64" && name != "ttl") {
+    if (name == "ttl") {
+        const Result<std::int64_t> ttl_ns = parse_ttl_member(member);
+        if (!ttl_ns) {
+            return ttl_ns.error();
+        }
+        body.ttl_ns = *ttl_ns;
+        return std::nullopt;
+    }
+    if (name != "value" && name != "value_base64") {
         return invalid(
             "The body has an unknown member " + shown(name) +
                 "; supported: value, value_base64, ttl, prev_index, create, lease, lease_base64, "
@@ -263,15 +260,11 @@ std::optional<Problem> take_put_member(const std::string& name, nlohmann::json& 
         return invalid(
             name == "value"
                 ? "\"value\" can't be null; send \"\" for an empty value, or delete the value."
-            : name == "ttl" ? ttl_member_error(member)
-                            : base64_member_error(name, member));
+                : base64_member_error(name, member));
     }
     auto& text = member.get_ref<std::string&>();
     if (name == "value") {
         body.value = std::move(text);
-    } else if (name == "ttl") {
-        body.ttl_ns = parse_duration(text);
-        return body.ttl_ns ? std::nullopt : std::optional(invalid(ttl_error(text)));
     } else if (!decode_base64(text, body.value)) {
         return invalid(base64_member_error(name, member));
     }
@@ -280,13 +273,15 @@ std::optional<Problem> take_put_member(const std::string& name, nlohmann::json& 
 
 }  // namespace
 
-CheckedJson check_json(std::string_view text, std::size_t values_max) {
-    return read_json(text, values_max, ValuePlace::none).result;
-}
-
 nlohmann::json parse_json_body(std::string_view body, CheckedJson& checked, std::size_t values_max,
                                ValuePlace place) {
-    JsonReader reader = read_json(body, values_max, place);
+    JsonReader reader(values_max, place);
+    // The parser ignores everything after a NUL.
+    if (body.find('\0') != std::string_view::npos) {
+        reader.result.fault = "is not valid JSON: it contains a NUL byte";
+    } else {
+        nlohmann::json::sax_parse(body.begin(), body.end(), &reader);
+    }
     checked = std::move(reader.result);
     return checked.fault.empty() ? std::move(reader.document)
                                  : nlohmann::json(nlohmann::json::value_t::discarded);
@@ -388,21 +383,25 @@ std::optional<Problem> parse_put_members(nlohmann::json& object, Put& result) {
     return std::nullopt;
 }
 
-std::optional<std::string> parse_touch_body(std::string_view body, std::int64_t& ttl_ns) {
+Result<std::int64_t> parse_touch_body(std::string_view body) {
     std::string fault;
     const nlohmann::json json = parse_json_body(body, fault);
     if (!fault.empty()) {
-        return "The body " + fault + ".";
+        return invalid("The body " + fault + ".");
     }
     if (!json.is_object() || json.size() != 1 || !json.contains("ttl")) {
-        return "The body must be {\"ttl\":\"30s\"}.";
+        return invalid("The body must be {\"ttl\":\"30s\"}.");
     }
-    if (!json["ttl"].is_string()) {
-        return ttl_member_error(json["ttl"]);
+    return parse_ttl_member(json["ttl"]);
+}
+
+Result<std::int64_t> parse_ttl_member(const nlohmann::json& ttl) {
+    if (!ttl.is_string()) {
+        return invalid("\"ttl\" must be a string with a unit, such as \"30s\" or \"1h30m\".");
     }
-    const std::string text = json["ttl"];
-    ttl_ns = parse_duration(text).value_or(0);
-    return ttl_ns != 0 ? std::nullopt : std::optional(ttl_error(text));
+    const auto& text = ttl.get_ref<const std::string&>();
+    const std::optional<std::int64_t> ttl_ns = parse_duration(text);
+    return ttl_ns ? Result<std::int64_t>(*ttl_ns) : invalid(ttl_error(text));
 }
 
 std::string ttl_error(std::string_view text) {

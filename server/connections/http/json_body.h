@@ -29,9 +29,7 @@ struct CheckedJson {
 // Accepts one valid JSON document that all parsers read alike: no object has a member twice, not
 // even under both names that protobuf gives it. Its depth and number of values are limited, so that
 // parsers that recurse or build a tree can follow.
-CheckedJson check_json(std::string_view text, std::size_t values_max = json_values_max);
-
-// Checks and parses a body. If it has a fault, the result is discarded (is_discarded()).
+// If the body has a fault, the result is discarded (is_discarded()).
 nlohmann::json parse_json_body(std::string_view body, std::string& fault,
                                std::size_t values_max = json_values_max);
 
@@ -39,7 +37,7 @@ nlohmann::json parse_json_body(std::string_view body, std::string& fault,
 enum class ValuePlace : std::uint8_t { none, body, operations };
 
 // The same for a body with such values. A boolean, number, object or array there becomes a string
-// with its compact text, and the rules of check_json() don't apply within it.
+// with its compact text, and these rules don't apply within it.
 nlohmann::json parse_json_body(std::string_view body, CheckedJson& checked, std::size_t values_max,
                                ValuePlace place);
 
@@ -47,8 +45,8 @@ nlohmann::json parse_json_body(std::string_view body, CheckedJson& checked, std:
 // program's unset variable must not drop one.
 void erase_nulls(nlohmann::json& object, std::initializer_list<const char*> names);
 
-// Parses text that has passed check_json() in protobuf's JSON mapping. Returns why it can't, or
-// none.
+// Parses text that has passed parse_json_body() in protobuf's JSON mapping. Returns why it can't,
+// or none.
 std::optional<std::string> parse_protobuf_json(std::string_view text,
                                                google::protobuf::Message& message);
 
@@ -62,8 +60,9 @@ std::optional<std::string> take_bytes_member(nlohmann::json& object, const std::
 std::optional<Problem> parse_put_body(std::string_view body, Put& result);
 std::optional<Problem> parse_put_members(nlohmann::json& object, Put& result);
 
-// Parses {"ttl"}. Returns an error message, or none.
-std::optional<std::string> parse_touch_body(std::string_view body, std::int64_t& ttl_ns);
+// These return nanoseconds: of the body {"ttl"}, and of such a member.
+Result<std::int64_t> parse_touch_body(std::string_view body);
+Result<std::int64_t> parse_ttl_member(const nlohmann::json& ttl);
 
 std::string ttl_error(std::string_view text);
 

@@ -84,11 +84,6 @@ std::optional<std::string> find_message_error(const nlohmann::json& object,
 
 }  // namespace
 
-std::string ttl_member_error(const nlohmann::json& ttl) {
-    return ttl.is_string() ? ttl_error(ttl.get_ref<const std::string&>())
-                           : "\"ttl\" must be a string with a unit, such as \"30s\" or \"1h30m\".";
-}
-
 std::string base64_member_error(std::string_view name, const nlohmann::json& member) {
     if (!member.is_string()) {
         return shown(name) + " must be a string in base64.";

@@ -15,8 +15,7 @@ class Descriptor;
 
 namespace cairn::server {
 
-// Each returns a sentence about a member that isn't a string, or not a valid one.
-std::string ttl_member_error(const nlohmann::json& ttl);
+// Returns a sentence about a member that isn't a string, or not a valid one.
 std::string base64_member_error(std::string_view name, const nlohmann::json& member);
 
 // The same for `key`_base64 of this object. None if that is missing or valid.

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include <google/protobuf/util/json_util.h>
+#include <nlohmann/json.hpp>
 
 #include "fsm/command.h"
 #include "server/base/name_check.h"
@@ -21,8 +22,8 @@ Result<AtomicValueInput> parse_input(std::string_view body, bool is_binary) {
         input.DiscardUnknownFields();
         return input;
     }
-    if (const CheckedJson checked = check_json(body); !checked.fault.empty()) {
-        return invalid("The body " + checked.fault + ".");
+    if (std::string fault; parse_json_body(body, fault).is_discarded()) {
+        return invalid("The body " + fault + ".");
     }
     if (const auto error = parse_protobuf_json(body, input)) {
         return invalid(find_protobuf_json_error(body, *AtomicValueInput::descriptor())

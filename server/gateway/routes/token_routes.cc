@@ -129,11 +129,9 @@ Result<CreateToken> parse_new_token(const ApiRequest& request) {
         }
     }
     if (json.contains("ttl")) {
-        const auto ttl_ns = json["ttl"].is_string()
-                                ? parse_duration(json["ttl"].get_ref<const std::string&>())
-                                : std::nullopt;
+        const Result<std::int64_t> ttl_ns = parse_ttl_member(json["ttl"]);
         if (!ttl_ns) {
-            return invalid(ttl_member_error(json["ttl"]));
+            return ttl_ns.error();
         }
         token.deadline_ns = *ttl_ns;
     }

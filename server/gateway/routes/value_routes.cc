@@ -193,11 +193,11 @@ HttpResponse written_response(const ApiRequest& request, const Written& written)
 }
 
 Result<Touch> parse_touch(const ApiRequest& request) {
-    std::int64_t ttl_ns = 0;
-    if (const auto error = parse_touch_body(request.http.body, ttl_ns)) {
-        return invalid(*error);
+    const Result<std::int64_t> ttl_ns = parse_touch_body(request.http.body);
+    if (!ttl_ns) {
+        return ttl_ns.error();
     }
-    return Touch{request.name, ttl_ns, request.if_match.index, guard_of(request)};
+    return Touch{request.name, *ttl_ns, request.if_match.index, guard_of(request)};
 }
 
 // ---- DELETE
