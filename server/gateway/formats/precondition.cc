@@ -3,6 +3,10 @@
 #include <algorithm>
 #include <charconv>
 
+#include <boost/container/small_vector.hpp>
+
+#include "server/base/optional_whitespace.h"
+
 namespace cairn::server {
 namespace {
 
@@ -10,10 +14,7 @@ struct Tag {
     fsm::Index index = never_index;
     bool weak = false;
 };
-
-void skip_space(std::string_view& text) {
-    text.remove_prefix(std::min(text.find_first_not_of(" \t"), text.size()));
-}
+using TagList = boost::container::small_vector<Tag, 1>;
 
 // The index in a tag from set_entity_tag(); otherwise never_index.
 fsm::Index index_of(std::string_view opaque) {
@@ -55,30 +56,19 @@ bool take_tag(std::string_view& text, Tag& tag) {
     return true;
 }
 
-// Calls `take(tag)` for each tag of a list; false if the list is invalid. RFC 9110 §5.6.1: it may
-// have empty elements, but not only those.
-template <typename Take>
-bool for_each_tag(std::string_view field, Take take) {
-    bool any = false;
-    while (true) {
-        skip_space(field);
-        if (!field.empty() && field.front() != ',') {
-            Tag tag;
-            if (!take_tag(field, tag)) {
-                return false;
-            }
-            take(tag);
-            any = true;
-            skip_space(field);
+// Returns no tags if the list is invalid. RFC 9110 §5.6.1: it may have empty elements, but not only
+// those.
+TagList parse_tag_list(std::string_view field) {
+    TagList tags;
+    for (field = trim(field); !field.empty(); field = trim(field)) {
+        if (field.starts_with(',')) {
+            field.remove_prefix(1);
+        } else if (!take_tag(field, tags.emplace_back()) ||
+                   (!field.empty() && !trim(field).starts_with(','))) {
+            return {};
         }
-        if (field.empty()) {
-            return any;
-        }
-        if (field.front() != ',') {
-            return false;
-        }
-        field.remove_prefix(1);
     }
+    return tags;
 }
 
 }  // namespace
@@ -90,14 +80,14 @@ IfMatch parse_if_match(std::string_view field) {
     if (field == "*") {
         return {IfMatch::Kind::any, 0};
     }
-    IfMatch match{IfMatch::Kind::malformed, 0};
-    const bool well_formed = for_each_tag(field, [&match](const Tag& tag) {
-        match.kind =
-            match.kind == IfMatch::Kind::malformed ? IfMatch::Kind::index : IfMatch::Kind::several;
-        match.index = tag.weak ? never_index : tag.index;
-        match.is_weak = tag.weak;
-    });
-    return well_formed ? match : IfMatch{IfMatch::Kind::malformed, 0};
+    const TagList tags = parse_tag_list(field);
+    if (tags.size() != 1) {
+        return {tags.empty() ? IfMatch::Kind::malformed : IfMatch::Kind::several};
+    }
+    const Tag& tag = tags.front();
+    IfMatch match{.kind = IfMatch::Kind::index, .is_weak = tag.weak};
+    match.index = tag.weak ? never_index : tag.index;
+    return match;
 }
 
 bool IfNoneMatch::names(fsm::Index index) const {
@@ -105,22 +95,19 @@ bool IfNoneMatch::names(fsm::Index index) const {
                                  std::find(indexes.begin(), indexes.end(), index) != indexes.end());
 }
 
-void parse_if_none_match(std::string_view field, IfNoneMatch& result) {
-    result.indexes.clear();
-    if (field.data() == nullptr) {
-        result.kind = IfNoneMatch::Kind::absent;
-        return;
+IfNoneMatch parse_if_none_match(std::string_view field) {
+    using Kind = IfNoneMatch::Kind;
+    if (field.data() == nullptr || field == "*") {
+        return {.kind = field == "*" ? Kind::any : Kind::absent};
     }
-    if (field == "*") {
-        result.kind = IfNoneMatch::Kind::any;
-        return;
-    }
-    const bool well_formed = for_each_tag(field, [&result](const Tag& tag) {
+    const TagList tags = parse_tag_list(field);
+    IfNoneMatch match{.kind = tags.empty() ? Kind::malformed : Kind::tags};
+    for (const Tag& tag : tags) {
         if (tag.index != never_index) {
-            result.indexes.push_back(tag.index);
+            match.indexes.push_back(tag.index);
         }
-    });
-    result.kind = well_formed ? IfNoneMatch::Kind::tags : IfNoneMatch::Kind::malformed;
+    }
+    return match;
 }
 
 }  // namespace cairn::server

@@ -34,13 +34,12 @@ IfMatch parse_if_match(std::string_view field);
 struct IfNoneMatch {
     enum class Kind : std::uint8_t { absent, any, tags, malformed };
     Kind kind = Kind::absent;
-    std::vector<fsm::Index> indexes;  // of tags that can match
+    std::vector<fsm::Index> indexes = {};  // of tags that can match
 
     // Whether it matches a value with this index.
     bool names(fsm::Index index) const;
 };
 
-// `result` keeps its memory.
-void parse_if_none_match(std::string_view field, IfNoneMatch& result);
+IfNoneMatch parse_if_none_match(std::string_view field);
 
 }  // namespace cairn::server

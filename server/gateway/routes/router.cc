@@ -98,7 +98,7 @@ std::optional<std::string> read_conditions(ApiRequest& request) {
         }
     }
     if ((inputs & Input::if_none_match) != 0) {
-        parse_if_none_match(http.header("If-None-Match"), request.if_none_match);
+        request.if_none_match = parse_if_none_match(http.header("If-None-Match"));
         const IfNoneMatch::Kind kind = request.if_none_match.kind;
         if (kind == IfNoneMatch::Kind::malformed ||
             (kind != IfNoneMatch::Kind::absent && http.count("If-None-Match") > 1)) {
