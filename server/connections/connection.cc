@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include <boost/endian/conversion.hpp>
+
 #include "server/base/address.h"
 
 namespace cairn::server {
@@ -30,12 +32,7 @@ std::uint64_t address_key(const net::ip::address& address) {
     if (ipv6.is_v4_mapped()) {
         return address_key(net::ip::make_address_v4(net::ip::v4_mapped, ipv6));
     }
-    const net::ip::address_v6::bytes_type bytes = ipv6.to_bytes();
-    std::uint64_t network = 0;
-    for (std::size_t i = 0; i < sizeof network; ++i) {
-        network = network << 8U | bytes[i];
-    }
-    return network;
+    return boost::endian::load_big_u64(ipv6.to_bytes().data());
 }
 
 Problem too_many_connections(std::string_view detail) {

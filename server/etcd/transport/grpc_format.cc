@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include <boost/endian/conversion.hpp>
+
 #include "server/connections/http/credentials.h"
 #include "server/connections/http/request_trace.h"
 #include "server/etcd/transport/transport.h"
@@ -105,11 +107,7 @@ GrpcPrefix grpc_prefix_for(std::size_t message_bytes) {
 }
 
 std::size_t grpc_message_bytes(std::string_view bytes) {
-    std::size_t size = 0;
-    for (const char byte : bytes.substr(1, grpc_prefix_bytes - 1)) {
-        size = size << 8U | static_cast<unsigned char>(byte);
-    }
-    return size;
+    return boost::endian::load_big_u32(reinterpret_cast<const unsigned char*>(bytes.data()) + 1);
 }
 
 Status GrpcHead::check_prefix(std::string_view bytes, std::size_t message_bytes_max) const {

@@ -3,6 +3,8 @@
 #include <array>
 #include <utility>
 
+#include <google/protobuf/util/time_util.h>
+
 #include "cairn/server/v1/stream.pb.h"
 #include "fsm/serialize.h"
 #include "fsm/transaction.h"
@@ -35,36 +37,18 @@ SharedMessage make_message(const fsm::Cursor& cursor, bool more, StreamEncoding 
 }
 
 void begin_json(std::string_view type, std::string_view name, std::string& out) {
-    out += "{\"type\":\"";
-    out += type;
-    out += "\",";
+    append_all(out, "{\"type\":\"", type, "\",");
     append_bytes_member("name", name, out);
     out += ',';
-}
-
-void append_index(std::string_view member, fsm::Index index, std::string& out) {
-    out += ",\"";
-    out += member;
-    out += "\":";
-    append_all(out, index);
 }
 
 // Permanent values have no "expire".
 template <typename Message>
 void set_expire(const fsm::Value& value, std::int64_t utc_offset_ns, Message& message) {
-    constexpr std::int64_t ns_per_second = 1'000'000'000;
-    if (value.deadline_ns == 0) {
-        return;
+    if (value.deadline_ns != 0) {
+        *message.mutable_expire() = google::protobuf::util::TimeUtil::NanosecondsToTimestamp(
+            value.deadline_ns + utc_offset_ns);
     }
-    const std::int64_t at_ns = value.deadline_ns + utc_offset_ns;
-    std::int64_t seconds = at_ns / ns_per_second;
-    std::int64_t nanoseconds = at_ns % ns_per_second;
-    if (nanoseconds < 0) {
-        nanoseconds += ns_per_second;
-        --seconds;
-    }
-    message.mutable_expire()->set_seconds(seconds);
-    message.mutable_expire()->set_nanos(static_cast<std::int32_t>(nanoseconds));
 }
 
 template <typename Message>
@@ -88,7 +72,7 @@ SharedMessage watch_message(std::string_view name, const fsm::Value& value, bool
             } else {
                 out += "\"value\":null";
             }
-            append_index("index", value.index, out);
+            append_all(out, ",\"index\":", value.index);
             append_expire_member(value, utc_offset_ns, out);
             append_lease_member(value.lease, out);
             out += expired ? ",\"expired\":true" : "";
@@ -113,10 +97,10 @@ void append_event_json(const fsm::Event& event, std::int64_t utc_offset_ns, std:
                                                          : "updated",
                event.name, out);
     append_value_member(*event.value.bytes, out);
-    append_index("index", event.value.index, out);
+    append_all(out, ",\"index\":", event.value.index);
     if (is_deleted) {
         out += event.expired ? ",\"expired\":true" : ",\"expired\":false";
-        append_index("deleted_index", event.at_index, out);
+        append_all(out, ",\"deleted_index\":", event.at_index);
     } else {
         append_expire_member(event.value, utc_offset_ns, out);
     }

@@ -1,9 +1,9 @@
 #include "server/gateway/formats/value_json.h"
 
-#include <limits>
 #include <utility>
 
 #include "fsm/text.h"
+#include "fsm/write_times.h"
 #include "server/base/append.h"
 #include "server/base/base64.h"
 #include "server/base/json_text.h"
@@ -12,16 +12,6 @@
 
 namespace cairn::server {
 namespace {
-
-// The offset comes from the log and may be anything.
-std::int64_t saturating_add(std::int64_t a, std::int64_t b) {
-    std::int64_t sum = 0;
-    if (__builtin_add_overflow(a, b, &sum)) {
-        return b < 0 ? std::numeric_limits<std::int64_t>::min()
-                     : std::numeric_limits<std::int64_t>::max();
-    }
-    return sum;
-}
 
 // {"name":"…"
 void begin_object(std::string_view name, std::string& out) {
@@ -82,10 +72,6 @@ struct Folders {
 
 }  // namespace
 
-std::int64_t expire_utc_ns(const fsm::Value& value, std::int64_t utc_offset_ns) {
-    return saturating_add(value.deadline_ns, utc_offset_ns);
-}
-
 void append_lease_member(const fsm::Bytes& lease, std::string& out) {
     if (lease) {
         out += ',';
@@ -98,7 +84,7 @@ void append_expire_member(const fsm::Value& value, std::int64_t utc_offset_ns, s
         return;
     }
     out += ",\"expire\":\"";
-    append_rfc3339(expire_utc_ns(value, utc_offset_ns), out);
+    append_rfc3339(fsm::utc_of(value.deadline_ns, utc_offset_ns), out);
     out += '"';
 }
 

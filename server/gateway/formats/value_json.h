@@ -15,9 +15,6 @@
 
 namespace cairn::server {
 
-// The deadline of a value that has one, in UTC.
-std::int64_t expire_utc_ns(const fsm::Value& value, std::int64_t utc_offset_ns);
-
 // ,"expire":"2026-01-02T03:04:05.678Z" if the value has a deadline.
 void append_expire_member(const fsm::Value& value, std::int64_t utc_offset_ns, std::string& out);
 

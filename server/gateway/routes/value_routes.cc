@@ -3,6 +3,7 @@
 #include <string>
 #include <utility>
 
+#include "fsm/write_times.h"
 #include "server/base/append.h"
 #include "server/base/duration.h"
 #include "server/base/percent.h"
@@ -39,7 +40,7 @@ void add_attribute_headers(const ApiRequest& request, const fsm::Value& value,
                            const fsm::ValueNotes* details, HttpResponse& response) {
     if (value.deadline_ns != 0) {
         response.add_header("Cairn-Expire",
-                            rfc3339_text(expire_utc_ns(value, request.utc_offset_ns())));
+                            rfc3339_text(fsm::utc_of(value.deadline_ns, request.utc_offset_ns())));
     }
     add_name_header("Cairn-Lease", value.lease, response);
     if (details == nullptr) {
