@@ -4,9 +4,9 @@
 #include <cerrno>
 #include <utility>
 
-#include <boost/beast/http/chunk_encode.hpp>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <spdlog/fmt/fmt.h>
 #include <sys/socket.h>
 
 #include "server/gateway/streams/stream_transport.h"
@@ -57,24 +57,17 @@ void HttpStreamSession::begin_body(HttpResponse response) {
     }
 }
 
-template <class Buffers>
-void HttpStreamSession::add_framing(const Buffers& buffers) {
-    if (is_chunked_) {
-        for (const net::const_buffer part : buffers) {
-            output_.add({static_cast<const char*>(part.data()), part.size()});
-        }
-    }
-}
-
 // As one chunk.
 void HttpStreamSession::add(std::string_view before, const SharedMessage& message,
                             std::string_view after) {
     const std::string_view json = message ? *message : std::string_view();
-    add_framing(boost::beast::http::chunk_header(before.size() + json.size() + after.size()));
+    if (is_chunked_) {
+        output_.add(fmt::format("{:x}\r\n", before.size() + json.size() + after.size()));
+    }
     output_.add(before);
     output_.add(json, message);
     output_.add(after);
-    add_framing(boost::beast::http::chunk_crlf());
+    output_.add(is_chunked_ ? "\r\n" : "");
 }
 
 bool HttpStreamSession::gather() {
@@ -94,7 +87,7 @@ bool HttpStreamSession::gather() {
         }
         subscription_ = nullptr;
         is_over_ = true;
-        add_framing(boost::beast::http::make_chunk_last());
+        output_.add(is_chunked_ ? "0\r\n\r\n" : "");
     }
     return !is_over_;
 }

@@ -36,8 +36,6 @@ class HttpStreamSession : public StreamSession {
 
     void begin_body(HttpResponse response);
     void add(std::string_view before, const SharedMessage& message, std::string_view after);
-    template <class Buffers>
-    void add_framing(const Buffers& buffers);
 
     const bool is_event_stream_;
     const bool is_chunked_;

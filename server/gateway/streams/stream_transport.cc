@@ -4,8 +4,6 @@
 #include <random>
 #include <string_view>
 
-#include <boost/beast/core/buffers_to_string.hpp>
-#include <boost/beast/http/chunk_encode.hpp>
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/random_number.h"
@@ -75,9 +73,7 @@ void make_retry_later(HttpResponse& refusal, bool is_chunked) {
     refusal.body = retry_line(1000);
     if (is_chunked) {  // like every stream
         refusal.is_chunked = true;
-        refusal.body = boost::beast::buffers_to_string(boost::beast::buffers_cat(
-            boost::beast::http::make_chunk(boost::asio::buffer(refusal.body)),
-            boost::beast::http::make_chunk_last()));
+        refusal.body = fmt::format("{:x}\r\n{}\r\n0\r\n\r\n", refusal.body.size(), refusal.body);
     }
     refusal.close = true;
     add_stream_headers(StreamTransport::event_stream, refusal);
