@@ -64,9 +64,11 @@ Connection::~Connection() {
     }
 }
 
-std::optional<Problem> Connection::change_slot(const Context& context,
-                                               ExcessConnections::Purpose purpose) {
+std::optional<Problem> Connection::take_slot(Context& context, ExcessConnections::Purpose purpose) {
     const bool was_taken = socket_.slot().is_taken();
+    if (gateway_->service->open_account(context) == account_ && was_taken) {
+        return std::nullopt;
+    }
     account_ = context.account;
     if (const auto refusal = take_slot_for(context, gateway_->options, socket_); !refusal) {
         excess_place_.unlink();

@@ -144,12 +144,7 @@ class Connection {
 
     // Counts the connection for the user of a request. If that is one too many, it loses its slot
     // and must end after the response, and this returns why unless the purpose is served anyway.
-    template <class GetPurpose>
-    std::optional<Problem> take_slot(Context& context, GetPurpose purpose) {
-        const bool is_unchanged =
-            gateway_->service->open_account(context) == account_ && socket_.slot().is_taken();
-        return is_unchanged ? std::nullopt : change_slot(context, purpose());
-    }
+    std::optional<Problem> take_slot(Context& context, ExcessConnections::Purpose purpose);
     // Another session takes over the socket.
     ClientSocket hand_over() {
         excess_place_.unlink();
@@ -160,8 +155,6 @@ class Connection {
     ClientSocket socket_;
 
  private:
-    std::optional<Problem> change_slot(const Context& context, ExcessConnections::Purpose purpose);
-
     SharedAccount account_;
     ExcessConnections::Place excess_place_{*this};
     TimePoint waiting_since_ = TimePoint::max();

@@ -129,8 +129,7 @@ Awaitable<std::optional<HttpResponse>> HttpSession::respond() {
     const HttpRequest& http = reader_.head().request;
     identify(credentials_of(http));
     ApiRequest request(http, gateway_->options.api, service, context_, socket_.is_secure());
-    const std::optional<Problem> surplus =
-        take_slot(context_, [&request] { return purpose_of(request); });
+    const std::optional<Problem> surplus = take_slot(context_, purpose_of(request));
     bool is_whole = !surplus && may_send_body(request);
     if (is_whole && !reader_.take_arrived_body()) {
         is_whole = co_await reader_.read_body();

@@ -282,7 +282,7 @@ void GrpcSession::trim() {
 bool GrpcSession::review_user() {
     context_.caller.refresh(gateway_->service->view().tokens);
     if (context_.caller.is_admitted() && !has_user_ && socket_.slot().is_taken() &&
-        take_slot(context_, [] { return ExcessConnections::Purpose::refused; })) {
+        take_slot(context_, ExcessConnections::Purpose::refused)) {
         go_away();
     }
     return context_.caller.is_admitted();
@@ -500,12 +500,11 @@ Status GrpcSession::admit(const GrpcHead& head, Context& context, std::optional<
     context.account = service.open_account(context_);
     // The first valid token keeps the slot: losing it would end the calls of all tokens.
     if (!has_user_) {
-        const std::optional<Problem> surplus = take_slot(context, [&context] {
-            const bool is_probe =
-                context.route == health_path || context.route.ends_with(".Health/Check");
-            return is_probe ? ExcessConnections::Purpose::monitoring
-                            : ExcessConnections::Purpose::refused;
-        });
+        using Purpose = ExcessConnections::Purpose;
+        const bool is_probe =
+            context.route == health_path || context.route.ends_with(".Health/Check");
+        const std::optional<Problem> surplus =
+            take_slot(context, is_probe ? Purpose::monitoring : Purpose::refused);
         if (surplus || !socket_.slot().is_taken()) {
             go_away();
         }

@@ -108,10 +108,9 @@ void JsonSession::begin() {
 }
 
 Task JsonSession::answer() {
-    const std::optional<Problem> surplus = take_slot(context_, [this] {
-        return context_.route == health_path ? ExcessConnections::Purpose::monitoring
-                                             : ExcessConnections::Purpose::refused;
-    });
+    using Purpose = ExcessConnections::Purpose;
+    const std::optional<Problem> surplus =
+        take_slot(context_, context_.route == health_path ? Purpose::monitoring : Purpose::refused);
     if (surplus) {
         fail({GrpcCode::unavailable, surplus->detail});
         co_return;
