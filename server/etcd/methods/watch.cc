@@ -21,7 +21,8 @@ constexpr std::size_t fragmented_bytes_max = std::size_t{16} << 20;
 constexpr std::size_t fragment_bytes_max = std::size_t{1536} << 10;
 constexpr std::size_t watch_piece_bytes_max = std::size_t{64} << 10;
 
-// One byte more than any name has compares with all names like the whole.
+// Limits the memory of a watch's bounds. The result is still one byte longer than the longest name,
+// so every name compares with it as it does with the whole key.
 std::string shortened(const std::string& key) {
     return key.substr(0, fsm::any_name_bytes_max + 1);
 }
@@ -238,7 +239,11 @@ void Watch::append_piece(etcdserverpb::WatchResponse response, Rest& rest, std::
             break;  // they have to come again
         }
         const std::size_t event_bytes = append(*event, &out);
-        event_bytes > 0 ? subscription_->pop() : subscription_->skip();
+        if (event_bytes > 0) {
+            subscription_->pop();
+        } else {
+            subscription_->skip();
+        }
         bytes += event_bytes;
         rest.bytes -= event_bytes;
         rest.message_bytes -= event_bytes;

@@ -211,7 +211,11 @@ std::string_view GrpcCall::body() const {
 }
 
 void GrpcCall::release_body() {
-    json_ ? clear(input_) : input_.charge.set(0);
+    if (json_) {
+        clear(input_);
+    } else {
+        input_.charge.set(0);
+    }
 }
 
 GrpcCall::Input GrpcCall::examine_first_message() {

@@ -242,7 +242,11 @@ void GrpcSession::expire() {
     check_at(write_deadline_);
     if (calls_.empty() && idle_deadline_ <= now) {
         // Clients would only connect again. TCP keepalives find those that are gone.
-        has_preface_&& review_user() ? begin_idling() : go_away();
+        if (has_preface_ && review_user()) {
+            begin_idling();
+        } else {
+            go_away();
+        }
     } else if (calls_.empty()) {
         check_at(idle_deadline_);
     }
@@ -485,7 +489,11 @@ void GrpcSession::write_output() {
     socket_.async_wait(Socket::wait_write,
                        [self = shared_from_this()](const boost::system::error_code& failure) {
                            self->is_blocked_ = false;
-                           failure ? self->close() : self->wake();
+                           if (failure) {
+                               self->close();
+                           } else {
+                               self->wake();
+                           }
                        });
 }
 
