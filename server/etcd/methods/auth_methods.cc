@@ -150,8 +150,8 @@ Method changing_method(std::string_view grpc_path, std::string_view json_path) {
         Status parsed = parse_auth_request(bytes, request);
         return change_auth(call, std::move(parsed), auth_change_of(request));
     };
-    return {grpc_path, json_path, Request::default_instance(),
-            etcdserverpb::AuthChangeResponse::default_instance(), serve};
+    return unary_method<Request, etcdserverpb::AuthChangeResponse>(grpc_path, json_path, serve,
+                                                                   {.is_change = true});
 }
 
 // ---- reads
@@ -238,7 +238,7 @@ Method reading_method(std::string_view grpc_path, std::string_view json_path) {
         Status parsed = parse_auth_request(bytes, request);
         return read_auth(call, std::move(parsed), auth_read_of(request), render);
     };
-    return {grpc_path, json_path, Request::default_instance(), Response::default_instance(), serve};
+    return unary_method<Request, Response>(grpc_path, json_path, serve);
 }
 
 }  // namespace
@@ -246,8 +246,8 @@ Method reading_method(std::string_view grpc_path, std::string_view json_path) {
 std::vector<Method> auth_methods() {
     using namespace etcdserverpb;  // NOLINT(google-build-using-namespace): every type is from there
     return {
-        waiting_method(unary_method<AuthenticateRequest, AuthenticateResponse, authenticate>(
-            "/etcdserverpb.Auth/Authenticate", "/auth/authenticate")),
+        unary_method<AuthenticateRequest, AuthenticateResponse, authenticate>(
+            "/etcdserverpb.Auth/Authenticate", "/auth/authenticate", {.waits = true}),
         changing_method<AuthEnableRequest>("/etcdserverpb.Auth/AuthEnable", "/auth/enable"),
         changing_method<AuthDisableRequest>("/etcdserverpb.Auth/AuthDisable", "/auth/disable"),
         changing_method<AuthUserAddRequest>("/etcdserverpb.Auth/UserAdd", "/auth/user/add"),

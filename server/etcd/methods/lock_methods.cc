@@ -129,17 +129,19 @@ std::vector<Method> lock_methods() {
     using namespace v3lockpb;
     using namespace v3electionpb;
     // NOLINTEND(google-build-using-namespace)
+    constexpr MethodTraits change{.is_change = true};
+    constexpr MethodTraits waiting_change{.is_change = true, .waits = true};
     return {
-        waiting_method(unary_method<LockRequest, LockResponse, take_lock>("/v3lockpb.Lock/Lock",
-                                                                          "/lock/lock")),
+        unary_method<LockRequest, LockResponse, take_lock>("/v3lockpb.Lock/Lock", "/lock/lock",
+                                                           waiting_change),
         unary_method<UnlockRequest, UnlockResponse, release_lock>("/v3lockpb.Lock/Unlock",
-                                                                  "/lock/unlock"),
-        waiting_method(unary_method<CampaignRequest, CampaignResponse, campaign>(
-            "/v3electionpb.Election/Campaign", "/election/campaign")),
+                                                                  "/lock/unlock", change),
+        unary_method<CampaignRequest, CampaignResponse, campaign>(
+            "/v3electionpb.Election/Campaign", "/election/campaign", waiting_change),
         unary_method<ProclaimRequest, ProclaimResponse, proclaim>("/v3electionpb.Election/Proclaim",
-                                                                  "/election/proclaim"),
+                                                                  "/election/proclaim", change),
         unary_method<ResignRequest, ResignResponse, resign>("/v3electionpb.Election/Resign",
-                                                            "/election/resign"),
+                                                            "/election/resign", change),
         unary_method<LeaderRequest, LeaderResponse, election_leader>(
             "/v3electionpb.Election/Leader", "/election/leader"),
         {"/v3electionpb.Election/Observe", "/election/observe", LeaderRequest::default_instance(),

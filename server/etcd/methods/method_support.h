@@ -43,15 +43,19 @@ Awaitable<Reply> parse_and_serve(Call& call, std::string_view bytes) {
     co_return co_await serve(call, request);
 }
 
-template <class Request, class Response, auto serve>
-Method unary_method(std::string_view grpc_path, std::string_view json_path) {
-    return {grpc_path, json_path, Request::default_instance(), Response::default_instance(),
-            parse_and_serve<Request, serve>};
+template <class Request, class Response>
+Method unary_method(std::string_view grpc_path, std::string_view json_path,
+                    decltype(Method::call) call, MethodTraits traits = {}) {
+    return {grpc_path, json_path, Request::default_instance(), Response::default_instance(), call,
+            nullptr,   traits};
 }
 
-inline Method waiting_method(Method method) {
-    method.waits = true;
-    return method;
+// The same for a function that takes the parsed request.
+template <class Request, class Response, auto serve>
+Method unary_method(std::string_view grpc_path, std::string_view json_path,
+                    MethodTraits traits = {}) {
+    return unary_method<Request, Response>(grpc_path, json_path, parse_and_serve<Request, serve>,
+                                           traits);
 }
 
 // Of a transaction that only reads, or of its only range.

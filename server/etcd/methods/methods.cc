@@ -10,48 +10,49 @@ namespace cairn::server::etcd {
 namespace {
 
 template <class Request, class Response>
-Method method(std::string_view grpc_path, std::string_view json_path, decltype(Method::call) call,
-              decltype(Method::open) open = nullptr) {
-    return {grpc_path, json_path, Request::default_instance(), Response::default_instance(),
-            call,      open};
+Method stream_method(std::string_view grpc_path, std::string_view json_path,
+                     decltype(Method::open) open, MethodTraits traits = {}) {
+    return {
+        grpc_path, json_path, Request::default_instance(), Response::default_instance(), nullptr,
+        open,      traits};
 }
 
 std::vector<Method> list_methods() {
     using namespace etcdserverpb;  // NOLINT(google-build-using-namespace): every type is from there
+    constexpr MethodTraits change{.is_change = true};
     std::vector<Method> all = {
         unary_method<RangeRequest, RangeResponse, range>("/etcdserverpb.KV/Range", "/kv/range"),
-        method<RangeRequest, RangeStreamResponse>("/etcdserverpb.KV/RangeStream", "", nullptr,
-                                                  open_range_stream),
-        method<PutRequest, PutResponse>("/etcdserverpb.KV/Put", "/kv/put", put),
-        method<TxnRequest, TxnResponse>("/etcdserverpb.KV/Txn", "/kv/txn", txn),
-        method<DeleteRangeRequest, DeleteRangeResponse>("/etcdserverpb.KV/DeleteRange",
-                                                        "/kv/deleterange", delete_range),
+        stream_method<RangeRequest, RangeStreamResponse>("/etcdserverpb.KV/RangeStream", "",
+                                                         open_range_stream),
+        unary_method<PutRequest, PutResponse>("/etcdserverpb.KV/Put", "/kv/put", put, change),
+        unary_method<TxnRequest, TxnResponse>("/etcdserverpb.KV/Txn", "/kv/txn", txn, change),
+        unary_method<DeleteRangeRequest, DeleteRangeResponse>(
+            "/etcdserverpb.KV/DeleteRange", "/kv/deleterange", delete_range, change),
         unary_method<CompactionRequest, CompactionResponse, compact>("/etcdserverpb.KV/Compact",
-                                                                     "/kv/compaction"),
-        method<WatchRequest, WatchResponse>("/etcdserverpb.Watch/Watch", "/watch", nullptr,
-                                            open_watch),
+                                                                     "/kv/compaction", change),
+        stream_method<WatchRequest, WatchResponse>("/etcdserverpb.Watch/Watch", "/watch",
+                                                   open_watch),
         unary_method<LeaseGrantRequest, LeaseGrantResponse, grant_lease>(
-            "/etcdserverpb.Lease/LeaseGrant", "/lease/grant"),
-        method<LeaseKeepAliveRequest, LeaseKeepAliveResponse>(
-            "/etcdserverpb.Lease/LeaseKeepAlive", "/lease/keepalive", nullptr, open_keep_alive),
+            "/etcdserverpb.Lease/LeaseGrant", "/lease/grant", change),
+        stream_method<LeaseKeepAliveRequest, LeaseKeepAliveResponse>(
+            "/etcdserverpb.Lease/LeaseKeepAlive", "/lease/keepalive", open_keep_alive),
         unary_method<MemberListRequest, MemberListResponse, member_list>(
             "/etcdserverpb.Cluster/MemberList", "/cluster/member/list"),
         unary_method<StatusRequest, StatusResponse, node_status>("/etcdserverpb.Maintenance/Status",
                                                                  "/maintenance/status"),
         unary_method<AlarmRequest, AlarmResponse, alarm>("/etcdserverpb.Maintenance/Alarm",
-                                                         "/maintenance/alarm")};
-    all.push_back(unary_method<DefragmentRequest, DefragmentResponse, defragment>(
-        "/etcdserverpb.Maintenance/Defragment", "/maintenance/defragment"));
-    all.push_back(method<SnapshotRequest, SnapshotResponse>(
-        "/etcdserverpb.Maintenance/Snapshot", "/maintenance/snapshot", nullptr, open_snapshot));
-    all.push_back(unary_method<HealthCheckRequest, HealthCheckResponse, check_serving>(
-        "/grpc.health.v1.Health/Check", ""));
-    all.push_back(method<HealthCheckRequest, HealthCheckResponse>("/grpc.health.v1.Health/Watch",
-                                                                  "", nullptr, open_serving_watch));
-    all.back().is_open_to_all = true;
+                                                         "/maintenance/alarm"),
+        unary_method<DefragmentRequest, DefragmentResponse, defragment>(
+            "/etcdserverpb.Maintenance/Defragment", "/maintenance/defragment"),
+        stream_method<SnapshotRequest, SnapshotResponse>("/etcdserverpb.Maintenance/Snapshot",
+                                                         "/maintenance/snapshot", open_snapshot),
+        unary_method<HealthCheckRequest, HealthCheckResponse, check_serving>(
+            "/grpc.health.v1.Health/Check", ""),
+        stream_method<HealthCheckRequest, HealthCheckResponse>(
+            "/grpc.health.v1.Health/Watch", "", open_serving_watch, {.is_open_to_all = true})};
     for (const std::string_view path : {"/lease/revoke", "/kv/lease/revoke"}) {
         all.push_back(unary_method<LeaseRevokeRequest, LeaseRevokeResponse, revoke_lease>(
-            "/etcdserverpb.Lease/LeaseRevoke", path));
+            "/etcdserverpb.Lease/LeaseRevoke", path, change));
     }
     for (const std::string_view path : {"/lease/timetolive", "/kv/lease/timetolive"}) {
         all.push_back(

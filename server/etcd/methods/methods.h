@@ -71,7 +71,7 @@ struct Waiting {
     // Set by the method. Called when the client is gone or the service drains, and at other times.
     std::function<void()> on_change = nullptr;
     // Set by a transport that doesn't notice a disconnect unless it is asked to. It has been
-    // asked already for a method with Method::waits.
+    // asked already for a method with MethodTraits::waits.
     std::function<void()> watch_client = nullptr;
 };
 
@@ -129,6 +129,14 @@ class Stream {
     }
 };
 
+struct MethodTraits {
+    bool is_change = false;  // its failures get a line in the audit log
+    // `call` can take any time. It counts as a stream, so that it can't keep out the calls that it
+    // waits for.
+    bool waits = false;
+    bool is_open_to_all = false;  // a stream that needs no token
+};
+
 struct Method {
     std::string_view grpc_path;                // "/etcdserverpb.KV/Range"
     std::string_view json_path;                // "/kv/range", after "/v3"
@@ -137,10 +145,7 @@ struct Method {
     // One of these two is null. A stream copies what it needs of the call, but not its room.
     Awaitable<Reply> (*call)(Call& call, std::string_view request) = nullptr;
     std::shared_ptr<Stream> (*open)(const Call& call) = nullptr;
-    // `call` can take any time. It counts as a stream, so that it can't keep out the calls that it
-    // waits for.
-    bool waits = false;
-    bool is_open_to_all = false;  // a stream that needs no token
+    MethodTraits traits = {};
 };
 
 // A method that has two JSON paths is listed twice.

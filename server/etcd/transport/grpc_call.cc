@@ -436,7 +436,7 @@ void GrpcCall::drop_request(std::size_t framed) {
 }
 
 void GrpcCall::review_access() {
-    if (stream_ && !head_.method->is_open_to_all) {
+    if (stream_ && !head_.method->traits.is_open_to_all) {
         finish_unless_ok(review_token(*gateway_.service, context_.caller));
     }
 }

@@ -523,7 +523,7 @@ Status GrpcSession::admit(const GrpcHead& head, Context& context, std::optional<
     }
     // Streams count like watches, so that they leave room for other calls.
     const bool is_stream = head.method != nullptr && head.method->open != nullptr;
-    const bool lasts = is_stream || (head.method != nullptr && head.method->waits);
+    const bool lasts = is_stream || (head.method != nullptr && head.method->traits.waits);
     Charge taken(lasts ? Use::watch : Use::call, context.account);
     if ((!lasts && call_count_ == calls_max) ||
         !taken.try_set(is_stream ? 2 * call_charge_bytes : call_charge_bytes)) {

@@ -1,7 +1,5 @@
 #include "server/etcd/transport/serve_call.h"
 
-#include <algorithm>
-#include <array>
 #include <chrono>
 #include <optional>
 #include <utility>
@@ -12,34 +10,6 @@
 
 namespace cairn::server::etcd {
 namespace {
-
-// Its failures get a line in the audit log.
-bool is_changing_method(const Method& method) {
-    constexpr auto names = std::to_array<std::string_view>({"/Put",
-                                                            "/DeleteRange",
-                                                            "/Txn",
-                                                            "/Compact",
-                                                            "/LeaseGrant",
-                                                            "/LeaseRevoke",
-                                                            "/Lock",
-                                                            "/Unlock",
-                                                            "/Campaign",
-                                                            "/Proclaim",
-                                                            "/Resign",
-                                                            "/AuthEnable",
-                                                            "/AuthDisable",
-                                                            "/UserAdd",
-                                                            "/UserDelete",
-                                                            "/UserChangePassword",
-                                                            "/UserGrantRole",
-                                                            "/UserRevokeRole",
-                                                            "/RoleAdd",
-                                                            "/RoleDelete",
-                                                            "/RoleGrantPermission",
-                                                            "/RoleRevokePermission"});
-    return std::ranges::any_of(
-        names, [&](std::string_view name) { return method.grpc_path.ends_with(name); });
-}
 
 // The steps of serve_call(). A step that refuses the call sets the status of `reply`. The steps
 // that can wait are coroutines of their own, so a call pays only for the frames that it needs.
@@ -93,7 +63,7 @@ struct CallSteps : IncomingCall {
         if (is_stream() && gateway.draining) {
             return stopped_status();
         }
-        return method->waits ? prepare_long_wait() : Status();
+        return method->traits.waits ? prepare_long_wait() : Status();
     }
 
     // The call counts like a watch from now on. Otherwise large writes would wait until it ends.
@@ -140,7 +110,7 @@ struct CallSteps : IncomingCall {
         // In the audit log, 429 means too many wrong tokens.
         const int audited = code == GrpcCode::resource_exhausted ? 503 : http_status_of(code);
         const std::optional<Problem> unaudited =
-            co_await call.service.settle(call.context, {}, audited, is_changing_method(*method));
+            co_await call.service.settle(call.context, {}, audited, method->traits.is_change);
         Status status = unaudited ? status_for(*unaudited) : std::move(reply.status);
         if (status.code == GrpcCode::unavailable && std::chrono::steady_clock::now() >= deadline) {
             status = deadline_status();
@@ -173,7 +143,7 @@ Task serve_call(IncomingCall incoming) {
         }
     }
     // The service checks the token of other calls, together with their rights.
-    if (steps.is_stream() && !steps.method->is_open_to_all) {
+    if (steps.is_stream() && !steps.method->traits.is_open_to_all) {
         co_await steps.authenticate();
         if (steps.is_ok() && transport.upgrade()) {
             co_return;
