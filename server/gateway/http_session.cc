@@ -270,10 +270,9 @@ HttpResponse HttpSession::refuse(HttpProblem problem) {
 
 void HttpSession::become_stream(HttpResponse response) {
     const RequestHead& head = reader_.head();
-    std::unique_ptr<Subscription> subscription = std::move(response.subscription);
     if (response.status != 101) {
-        HttpStreamSession::start(gateway_, hand_over(), std::move(response), head.minor_version > 0,
-                                 std::move(subscription));
+        HttpStreamSession::start(gateway_, hand_over(), std::move(response),
+                                 head.minor_version > 0);
         return;
     }
     const Subprotocol subprotocol = choose_subprotocol(head.request);
@@ -281,8 +280,8 @@ void HttpSession::become_stream(HttpResponse response) {
         response.add_header("Sec-WebSocket-Protocol", subprotocol.name);
     }
     std::unique_ptr<StreamSource> source;
-    if (subscription) {
-        source = std::make_unique<SingleStream>(std::move(subscription),
+    if (response.subscription) {
+        source = std::make_unique<SingleStream>(std::move(response.subscription),
                                                 gateway_->options.websocket_message_bytes_max);
     } else {
         source = std::make_unique<StreamMultiplexer>(

@@ -79,7 +79,6 @@ Task RetryPause::wait(Executor executor) {
 
 Awaitable<std::optional<Problem>> KeyChanges::follow(Call call, std::string name, bool is_prefix,
                                                      fsm::Index after_index) {
-    stop();
     StreamRequest request{.kind = StreamKind::events,
                           .name = std::move(name),
                           .prefix = is_prefix,

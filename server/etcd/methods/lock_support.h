@@ -69,9 +69,8 @@ class KeyChanges {
     // node is cut off. The service must outlive this object.
     Awaitable<std::optional<Problem>> follow(Call call, std::string name, bool is_prefix,
                                              fsm::Index after_index);
-    // None if there is none now; on_ready announces more.
+    // Returns nullopt if no change is queued; on_ready announces more.
     std::optional<Change> next();
-    void stop() { subscription_ = nullptr; }
 
  private:
     const std::function<void()> on_ready_;

@@ -14,8 +14,7 @@
 namespace cairn::server {
 
 void HttpStreamSession::start(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
-                              HttpResponse response, bool is_chunked,
-                              std::unique_ptr<Subscription> subscription) {
+                              HttpResponse response, bool is_chunked) {
     // Otherwise a client that vanished would be noticed only after 15 minutes.
     const auto timeout_ms = static_cast<unsigned>(gateway->options.websocket_idle_timeout_ms);
     if (::setsockopt(socket.plain().native_handle(), IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms,
@@ -23,8 +22,9 @@ void HttpStreamSession::start(std::shared_ptr<GatewayState> gateway, ClientSocke
         spdlog::debug("can't set TCP_USER_TIMEOUT for a stream: errno {}", errno);
     }
     const std::chrono::milliseconds write_timeout(gateway->options.write_timeout_ms);
-    auto session = std::make_shared<HttpStreamSession>(
-        std::move(gateway), std::move(socket), write_timeout, is_chunked, std::move(subscription));
+    auto session =
+        std::make_shared<HttpStreamSession>(std::move(gateway), std::move(socket), write_timeout,
+                                            is_chunked, std::move(response.subscription));
     session->begin_body(std::move(response));
     session->is_draining_ = session->gateway_->draining;
     session->gather();

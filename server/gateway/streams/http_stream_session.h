@@ -16,10 +16,9 @@ namespace cairn::server {
 class HttpStreamSession : public StreamSession {
  public:
     // `response` has the headers of any response to this request. Without chunks (HTTP/1.0) the
-    // body ends with the connection. The subscription is open.
+    // body ends with the connection. Its subscription is open.
     static void start(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
-                      HttpResponse response, bool is_chunked,
-                      std::unique_ptr<Subscription> subscription);
+                      HttpResponse response, bool is_chunked);
 
     HttpStreamSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
                       std::chrono::milliseconds write_timeout, bool is_chunked,
