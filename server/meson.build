@@ -93,7 +93,6 @@ node_sources = history_sources + store_sources + files(
   'node/catalog/cluster_access.cc',
   'node/catalog/file_eraser.cc',
   'node/catalog/first_state.cc',
-  'node/catalog/node_catalog.cc',
   'node/catalog/store_admin.cc',
   'node/catalog/store_creator.cc',
   'node/catalog/uploads.cc',

@@ -51,15 +51,13 @@ NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions o
       steady_ns_(node_.clock.steady_ns()),
       started_utc_ns_(node_.clock.utc_ns()),
       metadata_(stores_),
-      follower_(stores_, metadata_, options_, node_, state_),
-      resources_(stores_, metadata_, options_, node_, state_, steady_ns_),
-      peers_(stores_, metadata_, options_, node_, state_, steady_ns_),
-      health_(stores_, metadata_, peers_.heartbeat, state_, node_.clock,
-              4 * options_.disk.stall_ns),
+      follower_(context_),
+      resources_(context_, steady_ns_),
+      peers_(context_, steady_ns_),
+      health_(context_, peers_.heartbeat),
       procedures_(node_.request_turn),
-      catalog_(stores_, metadata_, health_, peers_, resources_.history_space, procedures_, options_,
-               node_, state_),
-      members_(catalog_.parts, options_, node_, [this] { return cluster_status(); }, steady_ns_) {
+      catalog_(context_, health_, peers_, resources_.history_space, procedures_),
+      members_(catalog_.parts, [this] { return cluster_status(); }, steady_ns_) {
     procedures_.turn(steady_ns_);
     state_.answer_status = std::bind_front(&NodeHost::answer_status, this);
 }

@@ -115,6 +115,7 @@ class NodeHost final : public raft::TransportReceiver {
     const std::int64_t started_utc_ns_;
     std::int64_t boot_utc_ns_ = started_utc_ns_ - steady_ns_;  // changes when the wall clock is set
     ClusterMetadata metadata_;
+    const NodeContext context_{node_, options_, state_, stores_, metadata_};
     CatalogFollower follower_;
     NodeResources resources_;
     NodePeers peers_;

@@ -31,14 +31,15 @@ bool votes_in(const raft::Core& core, raft::NodeId member, std::uint64_t disk_id
 }  // namespace
 
 void StoreHealth::tick(std::int64_t steady_ns) {
-    outage_ns_ = metadata_.core().leader_id() == 0 ? steady_ns : outage_ns_;
+    outage_ns_ = node_.metadata.core().leader_id() == 0 ? steady_ns : outage_ns_;
     now_ns_ = steady_ns;
     watch_limit();
-    if (watched_.size() > stores_.running().size()) {
-        std::erase_if(watched_,
-                      [this](const auto& each) { return stores_.find(each.first) == nullptr; });
+    if (watched_.size() > node_.stores.running().size()) {
+        std::erase_if(watched_, [this](const auto& each) {
+            return node_.stores.find(each.first) == nullptr;
+        });
     }
-    for (const auto& [id, store] : stores_.awake()) {
+    for (const auto& [id, store] : node_.stores.awake()) {
         if (!store->visible) {
             continue;
         }
@@ -85,27 +86,27 @@ void StoreHealth::watch_capacity(const HostedStore& store, Watched& watched) {
         spdlog::warn(
             "the cluster is full: it has {} of {}, and has refused a write to store {}, which has "
             "{}; delete values, or raise the memory or --max-data-bytes of every voter",
-            byte_size_text(state_.used.data_bytes), byte_size_text(limit_bytes_),
+            byte_size_text(node_.state.used.data_bytes), byte_size_text(limit_bytes_),
             store.visible->name, used);
     }
 }
 
 void StoreHealth::watch_limit() {
-    if (std::exchange(limit_bytes_, metadata_.limits().data_bytes_max) == limit_bytes_) {
+    if (std::exchange(limit_bytes_, node_.metadata.limits().data_bytes_max) == limit_bytes_) {
         return;
     }
-    if (state_.used.data_bytes <= limit_bytes_) {
+    if (node_.state.used.data_bytes <= limit_bytes_) {
         spdlog::info("the cluster's limit for the data is {}", byte_size_text(limit_bytes_));
     } else {
         spdlog::warn(
             "the data has {}, more than the cluster's limit of {}: writes that grow it fail; "
             "delete values, or raise the memory or --max-data-bytes of every voter",
-            byte_size_text(state_.used.data_bytes), byte_size_text(limit_bytes_));
+            byte_size_text(node_.state.used.data_bytes), byte_size_text(limit_bytes_));
     }
 }
 
 std::uint64_t StoreHealth::cluster_free_bytes() const {
-    return limit_bytes_ - std::min(limit_bytes_, state_.used.data_bytes);
+    return limit_bytes_ - std::min(limit_bytes_, node_.state.used.data_bytes);
 }
 
 std::uint64_t StoreHealth::free_bytes(const Replica& replica) const {
@@ -115,17 +116,17 @@ std::uint64_t StoreHealth::free_bytes(const Replica& replica) const {
 
 StoreStatus StoreHealth::status_of(const fsm::StoreEntry& store) const {
     StoreStatus status{.name = store.name,
-                       .backup_age = metadata_.backup_age(store.id, clock_.utc_ns()),
+                       .backup_age = node_.metadata.backup_age(store.id, node_.clock.utc_ns()),
                        .has_quota = store.max_bytes != 0};
     if (const std::uint64_t limit =
-            store.max_bytes != 0 ? store.max_bytes : metadata_.limits().data_bytes_max;
+            store.max_bytes != 0 ? store.max_bytes : node_.metadata.limits().data_bytes_max;
         limit != fsm::Limits::none) {
         status.max_bytes = limit;
     }
-    status.damaged_on = metadata_.core().configuration().members();
+    status.damaged_on = node_.metadata.core().configuration().members();
     std::erase_if(status.damaged_on,
                   [&](raft::NodeId member) { return !is_damaged_on(member, store.id); });
-    if (const Replica* const replica = stores_.replica_of(store.id)) {
+    if (const Replica* const replica = node_.stores.replica_of(store.id)) {
         const auto watched = watched_.find(store.id);
         status.leader = replica->core().leader_id();
         status.usage = replica->sizes().usage;
@@ -140,8 +141,8 @@ StoreStatus StoreHealth::status_of(const fsm::StoreEntry& store) const {
 }
 
 bool StoreHealth::is_damaged_on(raft::NodeId member, fsm::StoreId store) const {
-    if (member == metadata_.self()) {
-        const Replica* const replica = stores_.replica_of(store);
+    if (member == node_.metadata.self()) {
+        const Replica* const replica = node_.stores.replica_of(store);
         return replica != nullptr && replica->is_damaged();
     }
     const auto report = heartbeat_.reports().find(member);
@@ -150,8 +151,8 @@ bool StoreHealth::is_damaged_on(raft::NodeId member, fsm::StoreId store) const {
 }
 
 bool StoreHealth::is_lost(fsm::StoreId store) const {
-    const Replica* const replica = stores_.replica_of(store);
-    const raft::Configuration& cluster = metadata_.core().configuration();
+    const Replica* const replica = node_.stores.replica_of(store);
+    const raft::Configuration& cluster = node_.metadata.core().configuration();
     const auto is_damaged = [&](raft::NodeId member) { return is_damaged_on(member, store); };
     if (replica == nullptr || replica->core().leader_id() != 0 ||
         std::ranges::none_of(cluster.voters, is_damaged)) {
@@ -174,17 +175,18 @@ bool StoreHealth::fails_to_elect(const Replica& replica) const {
 
 bool StoreHealth::is_voter(raft::NodeId member, std::uint64_t disk_id) const {
     // A store that hasn't recorded the member's directory yet may still refuse it.
-    const raft::Member* const recorded = metadata_.core().committed_configuration().detail(member);
+    const raft::Member* const recorded =
+        node_.metadata.core().committed_configuration().detail(member);
     const bool needs_record = recorded != nullptr && recorded->disk_id != 0;
     // Without a store's data, this node knows that it has no vote there itself. For another member
     // it relies on the cluster's configuration, unless that member is still copying stores.
     const auto report = heartbeat_.reports().find(member);
     const bool is_presumed_voter =
-        member != metadata_.self() &&
+        member != node_.metadata.self() &&
         (report == heartbeat_.reports().end() || !report->second.is_catching_up) &&
-        votes_in(metadata_.core(), member, disk_id, needs_record);
-    return std::ranges::all_of(metadata_.published(), [&](const fsm::StoreEntry* store) {
-        const Replica* const replica = stores_.replica_of(store->id);
+        votes_in(node_.metadata.core(), member, disk_id, needs_record);
+    return std::ranges::all_of(node_.metadata.published(), [&](const fsm::StoreEntry* store) {
+        const Replica* const replica = node_.stores.replica_of(store->id);
         const bool is_known =
             replica != nullptr && !replica->core().committed_configuration().voters.empty();
         const bool votes =
@@ -194,8 +196,8 @@ bool StoreHealth::is_voter(raft::NodeId member, std::uint64_t disk_id) const {
 }
 
 bool StoreHealth::have_all_caught_up() const {
-    return std::ranges::all_of(metadata_.published(), [this](const fsm::StoreEntry* store) {
-        const Replica* const replica = stores_.replica_of(store->id);
+    return std::ranges::all_of(node_.metadata.published(), [this](const fsm::StoreEntry* store) {
+        const Replica* const replica = node_.stores.replica_of(store->id);
         return (replica != nullptr && replica->has_caught_up()) || is_lost(store->id);
     });
 }

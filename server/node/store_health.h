@@ -12,16 +12,8 @@ namespace cairn::server {
 
 class StoreHealth {
  public:
-    // `patience_ns` is enough for several elections.
-    StoreHealth(const StoreSet& stores, const ClusterMetadata& metadata,
-                const SharedHeartbeat& heartbeat, const NodeState& state, Clock& clock,
-                std::int64_t patience_ns)
-        : stores_(stores),
-          metadata_(metadata),
-          heartbeat_(heartbeat),
-          state_(state),
-          clock_(clock),
-          patience_ns_(patience_ns) {}
+    StoreHealth(const NodeContext& node, const SharedHeartbeat& heartbeat)
+        : node_(node), heartbeat_(heartbeat) {}
 
     // With each heartbeat.
     void tick(std::int64_t steady_ns);
@@ -57,12 +49,9 @@ class StoreHealth {
     void watch_capacity(const HostedStore& store, Watched& watched);
     void watch_limit();
 
-    const StoreSet& stores_;
-    const ClusterMetadata& metadata_;
+    const NodeContext& node_;
     const SharedHeartbeat& heartbeat_;
-    const NodeState& state_;
-    Clock& clock_;
-    const std::int64_t patience_ns_;
+    const std::int64_t patience_ns_ = 4 * node_.options.disk.stall_ns;  // for several elections
     std::map<fsm::StoreId, Watched> watched_;
     std::uint64_t limit_bytes_ = fsm::Limits::none;  // as it was logged
     std::int64_t now_ns_ = 0;

@@ -39,7 +39,7 @@ AskedPointer<Query> CatalogClient::submit(fsm::StoreId store, Query query,
     asked->store = store;
     asked->timeout_ms = static_cast<int>(
         std::clamp<std::int64_t>((deadline_ns - procedures_.now_ns()) / ns_per_ms, 1, 60'000));
-    if (Replica* const replica = stores_.replica_of(store);
+    if (Replica* const replica = node_.stores.replica_of(store);
         replica != nullptr && !health_.is_lost(store)) {
         replica->submit(asked, own_requests_);
     } else {
@@ -74,14 +74,14 @@ Procedure<> CatalogClient::run_round(Round round, Round previous) {
     constexpr std::int64_t pause_ns_per_store = 100'000;
     co_await procedures_.sleep_until(next_round_ns_);
     next_round_ns_ =
-        procedures_.now_ns() + pause_ns_per_store * std::ssize(metadata_.catalog()->stores());
+        procedures_.now_ns() + pause_ns_per_store * std::ssize(node_.metadata.catalog()->stores());
     has_round_begun_ = true;
     Confirmation result{co_await read_barrier(
         ClusterMetadata::group(), std::exchange(round_deadline_ns_, 0), {.ignores_values = true})};
     // One store that doesn't respond must leave time for the others' results.
     const std::int64_t deadline_ns = procedures_.now_ns() + 2 * ns_per_s;
     std::map<std::string, AskedPointer<ConfirmTokens>> reads;
-    for (const auto& [id, store] : metadata_.catalog()->stores()) {
+    for (const auto& [id, store] : node_.metadata.catalog()->stores()) {
         if (store.is_published() && result.failure == Failure::none) {
             reads[store.name] = submit(id, ConfirmTokens{.ignores_values = true}, deadline_ns);
         }
@@ -90,7 +90,7 @@ Procedure<> CatalogClient::run_round(Round round, Round previous) {
         co_await procedures_.until([&] { return OwnRequests::is_answered(*each.second); });
     }
     // A store may have been replaced meanwhile, and its successor has its tokens.
-    for (const fsm::StoreEntry* const store : metadata_.published()) {
+    for (const fsm::StoreEntry* const store : node_.metadata.published()) {
         const auto read = reads.find(store->name);
         if (read != reads.end() &&
             (read->second->failure != Failure::none || read->second->store != store->id)) {
@@ -104,7 +104,7 @@ Procedure<bool> CatalogClient::confirm_tokens(StoreChange& change, std::int64_t 
     while (procedures_.now_ns() < deadline_ns) {
         const Confirmation round = co_await confirm_all(deadline_ns);
         const auto is_known = [&](const fsm::StoreEntry* store) {
-            const Replica* const replica = stores_.replica_of(store->id);
+            const Replica* const replica = node_.stores.replica_of(store->id);
             return (replica != nullptr && replica->tokens().are_known() &&
                     !round.unconfirmed.contains(store->id)) ||
                    health_.is_lost(store->id);
@@ -112,7 +112,7 @@ Procedure<bool> CatalogClient::confirm_tokens(StoreChange& change, std::int64_t 
         if (round.failure != Failure::none) {
             break;
         }
-        if (std::ranges::all_of(metadata_.published(), is_known)) {
+        if (std::ranges::all_of(node_.metadata.published(), is_known)) {
             co_return true;
         }
     }
@@ -170,17 +170,17 @@ Procedure<bool> CatalogClient::commit(StoreChange& change, v1::StoreCommand comm
 Procedure<bool> CatalogClient::freeze(StoreChange& change, fsm::StoreId store,
                                       v1::FreezeCommand command, std::int64_t deadline_ns) {
     fsm::Output output;
-    if (metadata_.version() >= fsm::freeze_version) {
+    if (node_.metadata.version() >= fsm::freeze_version) {
         const AskedPointer<Write> done = co_await write(store, command, deadline_ns);
         change.check(done->failure, done->error);
         output = done->answer.output;
     } else if (change.check(co_await read_barrier(store, deadline_ns)) &&
-               !metadata_.was_deleted(store)) {
-        const Replica& replica = *stores_.replica_of(store);
+               !node_.metadata.was_deleted(store)) {
+        const Replica& replica = *node_.stores.replica_of(store);
         output =
             fsm::Freeze().run(command, replica.sizes().usage.values, *replica.summary().tokens());
     }
-    if (metadata_.was_deleted(store) && change.request.failure != Failure::none) {
+    if (node_.metadata.was_deleted(store) && change.request.failure != Failure::none) {
         change.check(Failure::none);
         co_return change.refuse(refusal_of(fsm::Status::not_found, change.name));
     }
@@ -206,15 +206,15 @@ Procedure<bool> CatalogClient::freeze(StoreChange& change, fsm::StoreId store,
 Procedure<bool> CatalogClient::reserve(StoreChange& change, fsm::Reservation reservation,
                                        std::int64_t deadline_ns) {
     fsm::Index& index = change.request.served.index = 0;
-    if (metadata_.version() < fsm::freeze_version) {
+    if (node_.metadata.version() < fsm::freeze_version) {
         co_return true;
     }
     v1::StoreCommand command;
     command.mutable_reserve()->set_store(reservation.store);
     command.mutable_reserve()->set_certificate(reservation.certificate);
     const auto is_free = [&] {
-        return metadata_.index() >= index &&
-               metadata_.catalog()->can_reserve(reservation.certificate);
+        return node_.metadata.index() >= index &&
+               node_.metadata.catalog()->can_reserve(reservation.certificate);
     };
     while (procedures_.now_ns() < deadline_ns && co_await procedures_.until(is_free, deadline_ns)) {
         const AskedPointer<Write> done = co_await write(command, 0, deadline_ns);
@@ -235,7 +235,7 @@ Procedure<bool> CatalogClient::reserve(StoreChange& change, fsm::Reservation res
 
 Procedure<bool> CatalogClient::record(StoreChange& change, fsm::BoundCertificates names,
                                       std::int64_t deadline_ns) {
-    if (metadata_.version() < fsm::bound_certificates_version ||
+    if (node_.metadata.version() < fsm::bound_certificates_version ||
         names == fsm::BoundCertificates()) {
         co_return true;
     }

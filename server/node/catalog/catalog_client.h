@@ -42,14 +42,9 @@ class CatalogClient {
         std::set<fsm::StoreId> unconfirmed = {};
     };
 
-    CatalogClient(const StoreSet& stores, const ClusterMetadata& metadata,
-                  const SharedHeartbeat& heartbeat, const StoreHealth& health,
-                  Procedures& procedures)
-        : stores_(stores),
-          metadata_(metadata),
-          heartbeat_(heartbeat),
-          health_(health),
-          procedures_(procedures) {}
+    CatalogClient(const NodeContext& node, const SharedHeartbeat& heartbeat,
+                  const StoreHealth& health, Procedures& procedures)
+        : node_(node), heartbeat_(heartbeat), health_(health), procedures_(procedures) {}
 
     // Runs the procedure, and then sends the response that it has set, or else `if_stopped`.
     void serve(std::shared_ptr<Request> request, Procedure<bool> procedure, Failure if_stopped);
@@ -91,8 +86,7 @@ class CatalogClient {
     AskedPointer<Query> submit(fsm::StoreId store, Query query, std::int64_t deadline_ns);
     Procedure<> run_round(Round round, Round previous);
 
-    const StoreSet& stores_;
-    const ClusterMetadata& metadata_;
+    const NodeContext& node_;
     const SharedHeartbeat& heartbeat_;
     const StoreHealth& health_;
     Procedures& procedures_;
@@ -104,9 +98,7 @@ class CatalogClient {
 };
 
 // What the procedures of a node work with. All of it outlives them.
-struct NodeParts {
-    StoreSet& stores;
-    ClusterMetadata& metadata;
+struct NodeParts : NodeContext {
     const StoreHealth& health;
     CatalogClient& catalog;
     Procedures& procedures;

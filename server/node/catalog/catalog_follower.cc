@@ -22,19 +22,12 @@ void update_visible(HostedStore& store, const std::string& name, CertificateName
 
 }  // namespace
 
-CatalogFollower::CatalogFollower(StoreSet& stores, ClusterMetadata& metadata,
-                                 const NodeOptions& options, const NodeSurroundings& node,
-                                 NodeState& state)
-    : stores_(stores),
-      metadata_(metadata),
-      options_(options),
-      node_(node),
-      state_(state),
-      random_(options.random_seed + 1) {
-    for (const HostedStore* const store : stores.running()) {
-        if (metadata.find(store->id()) == nullptr) {  // its creation is still to be applied
+CatalogFollower::CatalogFollower(const NodeContext& node)
+    : node_(node), random_(node.options.random_seed + 1) {
+    for (const HostedStore* const store : node.stores.running()) {
+        if (node.metadata.find(store->id()) == nullptr) {  // its creation is still to be applied
             store->replica()->set_name(std::to_string(store->id()));
-            store->replica()->follow_version(metadata.version());
+            store->replica()->follow_version(node.metadata.version());
         }
     }
     turn();
@@ -42,15 +35,16 @@ CatalogFollower::CatalogFollower(StoreSet& stores, ClusterMetadata& metadata,
 
 void CatalogFollower::turn() {
     // A snapshot can skip both the creation and the deletion of a store that this node has.
-    const bool passes_loaded = index_ < stores_.all().rbegin()->first && metadata_.index() > index_;
-    index_ = metadata_.index();
-    if (!stores_.take_change() && !passes_loaded && metadata_.catalog() == catalog_ &&
-        metadata_.limits() == limits_ && metadata_.version() == version_) {
+    const bool passes_loaded =
+        index_ < node_.stores.all().rbegin()->first && node_.metadata.index() > index_;
+    index_ = node_.metadata.index();
+    if (!node_.stores.take_change() && !passes_loaded && node_.metadata.catalog() == catalog_ &&
+        node_.metadata.limits() == limits_ && node_.metadata.version() == version_) {
         return show_access_changes();
     }
-    catalog_ = metadata_.catalog();
-    limits_ = metadata_.limits();
-    if (std::exchange(version_, metadata_.version()) != version_) {
+    catalog_ = node_.metadata.catalog();
+    limits_ = node_.metadata.limits();
+    if (std::exchange(version_, node_.metadata.version()) != version_) {
         node_.transport.set_cluster_version(version_);
     }
     close_deleted();
@@ -67,22 +61,22 @@ void CatalogFollower::tick() {
 }
 
 void CatalogFollower::close_deleted() {
-    for (auto next = stores_.all().begin(); next != stores_.all().end();) {
-        if (HostedStore& store = *next++->second; metadata_.was_deleted(store.id())) {
+    for (auto next = node_.stores.all().begin(); next != node_.stores.all().end();) {
+        if (HostedStore& store = *next++->second; node_.metadata.was_deleted(store.id())) {
             const Replica* const replica = store.replica();
             const bool is_behind =
                 replica != nullptr && replica->core().log().last_index() != 0 &&
                 (!replica->has_caught_up() || replica->core().leader_id() == 0 ||
-                 replica->core().has_more_committed() || metadata_.snapshot_index() >= index_);
-            state_.may_have_missed_forget = state_.may_have_missed_forget || is_behind;
-            stores_.close(store, index_);
+                 replica->core().has_more_committed() || node_.metadata.snapshot_index() >= index_);
+            node_.state.may_have_missed_forget = node_.state.may_have_missed_forget || is_behind;
+            node_.stores.close(store, index_);
             // A snapshot costs as much as the data of `default`, so a tombstone records the
             // deletion instead when that store is large.
             constexpr std::size_t tombstones_max = 1000;
             if (version_ < fsm::tombstones_version ||
-                metadata_.state_bytes() <= options_.snapshots.slice_bytes ||
-                stores_.tombstones().size() > tombstones_max) {
-                metadata_.take_snapshot();
+                node_.metadata.state_bytes() <= node_.options.snapshots.slice_bytes ||
+                node_.stores.tombstones().size() > tombstones_max) {
+                node_.metadata.take_snapshot();
             }
         }
     }
@@ -90,20 +84,21 @@ void CatalogFollower::close_deleted() {
 
 void CatalogFollower::open_missing() {
     has_missing_ = false;
-    const raft::DataDirectory* const directory = options_.disk.directory;
+    const raft::DataDirectory* const directory = node_.options.disk.directory;
     for (const auto& [id, entry] : catalog_->stores()) {
-        if (directory == nullptr || stores_.replica_of(id) != nullptr ||
-            stores_.tombstones().contains(id)) {
+        if (directory == nullptr || node_.stores.replica_of(id) != nullptr ||
+            node_.stores.tombstones().contains(id)) {
             continue;
         }
-        HostedStore& store = stores_.all().contains(id) ? *stores_.find(id) : stores_.add(id);
-        if (store.snapshots() && entry.founder != metadata_.self()) {
-            stores_.start(store, {}, {});
+        HostedStore& store =
+            node_.stores.all().contains(id) ? *node_.stores.find(id) : node_.stores.add(id);
+        if (store.snapshots() && entry.founder != node_.metadata.self()) {
+            node_.stores.start(store, {}, {});
             continue;
         }
         has_missing_ = true;
-        raft::SnapshotOptions files = options_.snapshot_files;
-        files.cluster_id = options_.cluster_id;
+        raft::SnapshotOptions files = node_.options.snapshot_files;
+        files.cluster_id = node_.options.cluster_id;
         files.group = id;
         files.salt = random_.next();
         store.open_snapshots(directory->files(),
@@ -113,11 +108,12 @@ void CatalogFollower::open_missing() {
 }
 
 void CatalogFollower::configure() {
-    state_.data_bytes_max = catalog_->stores().empty() ? fsm::Limits::none : limits_.data_bytes_max;
+    node_.state.data_bytes_max =
+        catalog_->stores().empty() ? fsm::Limits::none : limits_.data_bytes_max;
     for (const auto& [id, entry] : catalog_->stores()) {
-        if (Replica* const replica = stores_.replica_of(id)) {
+        if (Replica* const replica = node_.stores.replica_of(id)) {
             replica->set_name(entry.name);
-            replica->set_limits(metadata_.limits_of(entry));
+            replica->set_limits(node_.metadata.limits_of(entry));
             replica->follow_version(version_);
         }
     }
@@ -126,8 +122,8 @@ void CatalogFollower::configure() {
 void CatalogFollower::show() {
     certificates_.add(catalog_->certificates());
     std::vector<std::shared_ptr<const VisibleStore>> shown;
-    for (const auto& [id, store] : stores_.all()) {
-        const fsm::StoreEntry* const entry = metadata_.find(id);
+    for (const auto& [id, store] : node_.stores.all()) {
+        const fsm::StoreEntry* const entry = node_.metadata.find(id);
         if (entry == nullptr || !entry->is_published()) {
             continue;
         }
@@ -137,24 +133,25 @@ void CatalogFollower::show() {
     std::ranges::sort(shown, {}, &VisibleStore::name);
     if (const auto old = node_.view.tokens.state();
         shown != old->stores || certificates_.known() != old->certificates) {
-        node_.view.tokens.set(metadata_.tokens().visible(), std::move(shown),
+        node_.view.tokens.set(node_.metadata.tokens().visible(), std::move(shown),
                               certificates_.known());
     }
 }
 
 void CatalogFollower::show_access_changes() {
-    if (stores_.access_changes().empty()) {
+    if (node_.stores.access_changes().empty()) {
         return;
     }
     std::vector<std::shared_ptr<const VisibleStore>> shown = node_.view.tokens.state()->stores;
-    for (HostedStore* const store : stores_.access_changes()) {
+    for (HostedStore* const store : node_.stores.access_changes()) {
         const auto found =
             std::ranges::lower_bound(shown, store->visible->name, {}, &VisibleStore::name);
         RAFT_ASSERT(found != shown.end() && *found == store->visible);
         update_visible(*store, (*found)->name, certificates_);
         *found = store->visible;
     }
-    node_.view.tokens.set(metadata_.tokens().visible(), std::move(shown), certificates_.known());
+    node_.view.tokens.set(node_.metadata.tokens().visible(), std::move(shown),
+                          certificates_.known());
 }
 
 }  // namespace cairn::server

@@ -5,15 +5,13 @@
 #pragma once
 
 #include "server/node/catalog/certificate_names.h"
-#include "server/node/store_set.h"
+#include "server/node/node_context.h"
 
 namespace cairn::server {
 
 class CatalogFollower {
  public:
-    // The arguments outlive it.
-    CatalogFollower(StoreSet& stores, ClusterMetadata& metadata, const NodeOptions& options,
-                    const NodeSurroundings& node, NodeState& state);
+    explicit CatalogFollower(const NodeContext& node);
 
     // Right after the turns of the stores.
     void turn();
@@ -28,13 +26,9 @@ class CatalogFollower {
     void show();
     void show_access_changes();
 
-    StoreSet& stores_;
-    ClusterMetadata& metadata_;
-    const NodeOptions& options_;
-    const NodeSurroundings& node_;
-    NodeState& state_;
+    const NodeContext& node_;
     raft::Random random_;
-    CertificateNames certificates_{metadata_, options_, node_.runner};
+    CertificateNames certificates_{node_};
     // The metadata as the stores follow it.
     fsm::SharedCatalog catalog_;
     fsm::Index index_ = 0;

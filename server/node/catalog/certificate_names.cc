@@ -15,9 +15,8 @@ constexpr const char* certificates_file = "bound-certificates";
 
 }  // namespace
 
-CertificateNames::CertificateNames(const ClusterMetadata& metadata, const NodeOptions& options,
-                                   const JobRunner& runner)
-    : metadata_(metadata), directory_(options.disk.directory), runner_(runner) {
+CertificateNames::CertificateNames(const NodeContext& node)
+    : node_(node), directory_(node.options.disk.directory) {
     if (directory_ == nullptr) {
         return;
     }
@@ -67,7 +66,7 @@ void CertificateNames::tick() {
         *result = raft::write_file_atomically(directory->files(), directory->path(),
                                               certificates_file, bytes);
     };
-    is_saving_ = runner_.run(save, [this, count, result] {
+    is_saving_ = node_.runner.run(save, [this, count, result] {
         is_saving_ = false;
         saved_count_ = *result ? count : saved_count_;
         if (!std::exchange(has_failed_, !*result) && has_failed_) {
@@ -78,7 +77,7 @@ void CertificateNames::tick() {
 }
 
 void CertificateNames::warn_of_users() {
-    const fsm::SharedTokens& tokens = metadata_.tokens().visible();
+    const fsm::SharedTokens& tokens = node_.metadata.tokens().visible();
     const std::pair now(tokens ? tokens->users().revision() : 0, known_->ids.size());
     if (!tokens || known_->ids.empty() || std::exchange(checked_, now) == now) {
         return;

@@ -10,16 +10,14 @@
 #include <set>
 #include <string>
 
-#include "server/node/cluster_metadata.h"
-#include "server/node/node_options.h"
+#include "server/node/node_context.h"
 
 namespace cairn::server {
 
 class CertificateNames {
  public:
-    // Reads the file, which blocks. The arguments outlive it.
-    CertificateNames(const ClusterMetadata& metadata, const NodeOptions& options,
-                     const JobRunner& runner);
+    // Reads the file, which blocks.
+    explicit CertificateNames(const NodeContext& node);
 
     // Call these before the gateways see a new catalog or new tokens.
     void add(const fsm::BoundCertificates& more);
@@ -30,15 +28,14 @@ class CertificateNames {
     // Never null. A change replaces it.
     const std::shared_ptr<const fsm::BoundCertificates>& known() const { return known_; }
     bool has_unrecorded() const {
-        return known_->ids.size() > metadata_.catalog()->certificates().ids.size();
+        return known_->ids.size() > node_.metadata.catalog()->certificates().ids.size();
     }
 
  private:
     void warn_of_users();
 
-    const ClusterMetadata& metadata_;
+    const NodeContext& node_;
     const raft::DataDirectory* const directory_;  // null in tests without files
-    const JobRunner& runner_;
     std::shared_ptr<const fsm::BoundCertificates> known_ =
         std::make_shared<fsm::BoundCertificates>();
     std::size_t saved_count_ = 0;

@@ -30,7 +30,7 @@ bool may_lock_out(const v1::Command& command, const fsm::TokenTable* known) {
 
 bool ClusterAccess::admits(fsm::TokenId administrator) {
     // The time of the last turn would be wrong after a pause of the process.
-    const std::int64_t left_ns = lease_end_ns_ - clock_.steady_ns();
+    const std::int64_t left_ns = lease_end_ns_ - node_.clock.steady_ns();
     if (left_ns < lease_ns / 4 * 3) {
         renew_lease();
     }
@@ -39,7 +39,7 @@ bool ClusterAccess::admits(fsm::TokenId administrator) {
 }
 
 Procedure<Failure> ClusterAccess::confirm(fsm::TokenId administrator, std::int64_t deadline_ns) {
-    for (const std::int64_t arrived_ns = clock_.steady_ns(); lease_end_ns_ <= arrived_ns;) {
+    for (const std::int64_t arrived_ns = node_.clock.steady_ns(); lease_end_ns_ <= arrived_ns;) {
         const auto has_ended = [this, count = renewal_count_] { return renewal_count_ != count; };
         renew_lease();
         if (!co_await node_.procedures.until(has_ended, deadline_ns) ||
@@ -60,7 +60,7 @@ void ClusterAccess::renew_lease() {
 }
 
 Procedure<> ClusterAccess::confirm_metadata() {
-    const std::int64_t began_ns = clock_.steady_ns();
+    const std::int64_t began_ns = node_.clock.steady_ns();
     renewal_failure_ = co_await node_.catalog.read_barrier(
         ClusterMetadata::group(), began_ns + 5 * ns_per_s, {.ignores_values = true});
     if (renewal_failure_ == Failure::none) {
@@ -88,7 +88,7 @@ Procedure<bool> ClusterAccess::run(Asked<Write>& asked) {
                    (node_.metadata.catalog()->stores().empty() ||
                     heartbeat_.is_applied_everywhere(index, false));
         };
-        co_await node_.procedures.until(is_safe, clock_.steady_ns() + lease_ns / 10 * 11);
+        co_await node_.procedures.until(is_safe, node_.clock.steady_ns() + lease_ns / 10 * 11);
     }
     co_return true;
 }
@@ -132,14 +132,14 @@ void ClusterAccess::tick(const CertificateNames& names) {
         core.is_leader() && !catalog.certificates().is_complete && !catalog.stores().empty();
     if ((can_complete || names.has_unrecorded()) && core.leader_id() != 0 &&
         node_.metadata.version() >= fsm::bound_certificates_version &&
-        clock_.steady_ns() >= next_recording_ns_) {
+        node_.clock.steady_ns() >= next_recording_ns_) {
         next_recording_ns_ = INT64_MAX;
         node_.procedures.spawn(record_older_bindings(names));
     }
 }
 
 Procedure<> ClusterAccess::record_older_bindings(const CertificateNames& names) {
-    const std::int64_t deadline_ns = clock_.steady_ns() + 10 * ns_per_s;
+    const std::int64_t deadline_ns = node_.clock.steady_ns() + 10 * ns_per_s;
     // A reservation may be for a binding that began with the earlier version.
     const bool is_quiet = node_.metadata.catalog()->reservations().empty();
     const CatalogClient::Confirmation round = co_await node_.catalog.confirm_all(deadline_ns);
@@ -154,7 +154,7 @@ Procedure<> ClusterAccess::record_older_bindings(const CertificateNames& names) 
     }
     // If something is still missing, tick() tries again. Each attempt wakes all stores.
     next_recording_ns_ =
-        clock_.steady_ns() + ns_per_s + 50 * ns_per_ms * std::ssize(node_.stores.running());
+        node_.clock.steady_ns() + ns_per_s + 50 * ns_per_ms * std::ssize(node_.stores.running());
 }
 
 Procedure<bool> ClusterAccess::pass_on(Asked<Write>& asked, const v1::Command& command) {

@@ -21,8 +21,8 @@ class ClusterAccess {
  public:
     static constexpr std::int64_t lease_ns = ns_per_s;
 
-    ClusterAccess(const NodeParts& node, const SharedHeartbeat& heartbeat, Clock& clock)
-        : node_(node), heartbeat_(heartbeat), clock_(clock) {}
+    ClusterAccess(const NodeParts& node, const SharedHeartbeat& heartbeat)
+        : node_(node), heartbeat_(heartbeat) {}
 
     // Whether a request with this Request::administrator can go to its store at once.
     bool admits(fsm::TokenId administrator);
@@ -40,9 +40,8 @@ class ClusterAccess {
     Procedure<bool> bind(Asked<Write>& asked, v1::Command command);
     Procedure<bool> pass_on(Asked<Write>& asked, const v1::Command& command);
 
-    const NodeParts node_;
+    const NodeParts& node_;
     const SharedHeartbeat& heartbeat_;
-    Clock& clock_;
     std::int64_t lease_end_ns_ = 0;  // steady time
     bool is_renewing_ = false;
     std::int64_t next_recording_ns_ = 0;       // steady time

@@ -45,24 +45,17 @@ raft::IoResult<void> write_unsynced(raft::FileSystem& files, const std::string& 
 
 }  // namespace
 
-FileEraser::FileEraser(StoreSet& stores, Procedures& procedures, Uploads& uploads,
-                       const NodeOptions& options, const NodeSurroundings& node, NodeState& state)
-    : stores_(stores),
-      procedures_(procedures),
-      uploads_(uploads),
-      options_(options),
-      node_(node),
-      state_(state),
-      seen_(forgotten()) {
-    if (options.disk.directory != nullptr) {
-        is_due_ = !file_has_text(options.disk.directory->files(), path(), erased_text(seen_));
+FileEraser::FileEraser(const NodeParts& node, Uploads& uploads)
+    : node_(node), uploads_(uploads), seen_(forgotten()) {
+    if (const raft::DataDirectory* const directory = node.options.disk.directory) {
+        is_due_ = !file_has_text(directory->files(), path(), erased_text(seen_));
         erased_ = is_due_ ? Indexes() : seen_;
     }
 }
 
 FileEraser::Indexes FileEraser::forgotten() const {
     Indexes indexes;
-    for (const Replica* const replica : stores_.on_disk()) {
+    for (const Replica* const replica : node_.stores.on_disk()) {
         if (const fsm::Index index = replica->summary().forgotten_index(); index != 0) {
             indexes[replica->id()] = index;
         }
@@ -72,30 +65,30 @@ FileEraser::Indexes FileEraser::forgotten() const {
 
 void FileEraser::tick() {
     // A closed store counts until its files are gone.
-    bool may_differ = std::exchange(had_closed_, stores_.has_closed()) || had_closed_;
-    stores_.for_each_awake([&](const Replica& replica) {
+    bool may_differ = std::exchange(had_closed_, node_.stores.has_closed()) || had_closed_;
+    node_.stores.for_each_awake([&](const Replica& replica) {
         const auto seen = seen_.find(replica.id());
         may_differ = may_differ || replica.summary().forgotten_index() !=
                                        (seen == seen_.end() ? 0 : seen->second);
     });
-    if (std::exchange(state_.may_have_missed_forget, false) ||
+    if (std::exchange(node_.state.may_have_missed_forget, false) ||
         (may_differ && forgotten() != seen_)) {
         seen_ = forgotten();
         is_due_ = true;
         uploads_.expire_early();
     }
-    if (is_due_ && options_.disk.directory != nullptr && !std::exchange(is_running_, true)) {
-        procedures_.spawn(run());
+    if (is_due_ && node_.options.disk.directory != nullptr && !std::exchange(is_running_, true)) {
+        node_.procedures.spawn(run());
     }
 }
 
 Procedure<> FileEraser::run() {
     co_await save("unfinished\n");  // the store may be deleted before a restart
-    co_await procedures_.sleep_until(next_round_ns_);
+    co_await node_.procedures.sleep_until(next_round_ns_);
     const Indexes round = seen_;
     is_due_ = false;
     has_warned_ = false;
-    began_ns_ = procedures_.now_ns();
+    began_ns_ = node_.procedures.now_ns();
     bool is_done = co_await replace_snapshots(round);
     if (is_done) {
         is_done = co_await purge_log();
@@ -108,15 +101,16 @@ Procedure<> FileEraser::run() {
         co_await save(erased_text(round));
         spdlog::info("erased the forgotten past from the log and the snapshots");
     }
-    const auto pause_s = static_cast<std::int64_t>(state_.used.data_bytes / erase_bytes_per_s);
-    next_round_ns_ = procedures_.now_ns() + std::max(options_.erase_pause_ns, pause_s * ns_per_s);
+    const auto pause_s = static_cast<std::int64_t>(node_.state.used.data_bytes / erase_bytes_per_s);
+    next_round_ns_ =
+        node_.procedures.now_ns() + std::max(node_.options.erase_pause_ns, pause_s * ns_per_s);
     is_running_ = false;
 }
 
 Procedure<bool> FileEraser::replace_snapshots(Indexes round) {
     Indexes waiting;  // the entry that each store's snapshot must include
     for (const auto& [id, index] : round) {
-        if (Replica* const replica = stores_.replica_of(id);
+        if (Replica* const replica = node_.stores.replica_of(id);
             replica != nullptr && erased_[id] != index) {
             waiting[id] = replica->summary().applied_index();
             replica->snapshots().release_log_until(waiting[id]);
@@ -124,7 +118,7 @@ Procedure<bool> FileEraser::replace_snapshots(Indexes round) {
     }
     // An entry can be applied before this node has written it, and must not reach the new log file.
     const auto is_ready = [this](const auto& each) {
-        const Replica* const replica = stores_.replica_of(each.first);
+        const Replica* const replica = node_.stores.replica_of(each.first);
         return replica == nullptr || std::min(replica->snapshots().last_index(),
                                               replica->core().log().stable_index()) >= each.second;
     };
@@ -135,11 +129,12 @@ Procedure<bool> FileEraser::replace_snapshots(Indexes round) {
             if (!co_await keep_waiting()) {
                 co_return false;
             }
-        } else if (const HostedStore* const store = stores_.find(waiting.extract(ready).key())) {
+        } else if (const HostedStore* const store =
+                       node_.stores.find(waiting.extract(ready).key())) {
             const auto purge = [snapshots = store->snapshots(), has_failed] {
                 *has_failed = !snapshots->purge_older() || *has_failed;
             };
-            co_await procedures_.offload(node_.runner, purge);
+            co_await node_.procedures.offload(node_.runner, purge);
         }
     }
     co_return !*has_failed;
@@ -156,7 +151,7 @@ Procedure<bool> FileEraser::purge_log() {
         for (const auto& [id, last_index] : old.blocking_purge) {
             // A damaged store may need its entries for the repair. An entry that isn't applied may
             // be dropped, and an idle store would then never reach its index.
-            Replica* const replica = stores_.replica_of(id);
+            Replica* const replica = node_.stores.replica_of(id);
             if (replica != nullptr && !replica->is_damaged() &&
                 replica->summary().applied_index() >= last_index) {
                 replica->snapshots().release_log_until(std::max<raft::Index>(last_index, 1));
@@ -167,8 +162,8 @@ Procedure<bool> FileEraser::purge_log() {
 }
 
 Procedure<bool> FileEraser::keep_waiting() {
-    co_await procedures_.sleep_until(procedures_.now_ns() + erase_poll_ns);
-    const bool is_slow = procedures_.now_ns() - began_ns_ > slow_erase_ns;
+    co_await node_.procedures.sleep_until(node_.procedures.now_ns() + erase_poll_ns);
+    const bool is_slow = node_.procedures.now_ns() - began_ns_ > slow_erase_ns;
     if (is_slow && !std::exchange(has_warned_, true)) {
         spdlog::warn(
             "the forgotten past is still in this node's files; check that the disk has space, and "
@@ -178,14 +173,14 @@ Procedure<bool> FileEraser::keep_waiting() {
 }
 
 Procedure<> FileEraser::save(std::string text) {
-    const auto write = [&files = options_.disk.directory->files(), file = path(),
+    const auto write = [&files = node_.options.disk.directory->files(), file = path(),
                         text = std::move(text)] {
         if (const raft::IoResult<void> written = write_unsynced(files, file, text); !written) {
             spdlog::warn("can't write {}: {}; the next start repeats the erasure", file,
                          written.error().message());
         }
     };
-    co_await procedures_.offload(node_.runner, write);
+    co_await node_.procedures.offload(node_.runner, write);
 }
 
 }  // namespace cairn::server

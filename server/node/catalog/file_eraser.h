@@ -12,17 +12,15 @@
 #include <map>
 #include <string>
 
+#include "server/node/catalog/catalog_client.h"
 #include "server/node/catalog/uploads.h"
-#include "server/node/store_set.h"
-#include "server/store/procedure.h"
 
 namespace cairn::server {
 
 class FileEraser {
  public:
     // All arguments outlive it.
-    FileEraser(StoreSet& stores, Procedures& procedures, Uploads& uploads,
-               const NodeOptions& options, const NodeSurroundings& node, NodeState& state);
+    FileEraser(const NodeParts& node, Uploads& uploads);
 
     void tick();
 
@@ -31,7 +29,7 @@ class FileEraser {
 
     // The forgotten index of each store that has one.
     Indexes forgotten() const;
-    std::string path() const { return options_.disk.directory->path() + "/erased"; }
+    std::string path() const { return node_.options.disk.directory->path() + "/erased"; }
 
     Procedure<> run();
     // These result in whether they have succeeded. They wait as long as it takes, unless that would
@@ -42,12 +40,8 @@ class FileEraser {
     Procedure<bool> keep_waiting();
     Procedure<> save(std::string text);
 
-    StoreSet& stores_;
-    Procedures& procedures_;
+    const NodeParts& node_;
     Uploads& uploads_;
-    const NodeOptions& options_;
-    const NodeSurroundings& node_;
-    NodeState& state_;
 
     Indexes seen_;    // forgotten() at the last tick
     Indexes erased_;  // forgotten() when the last successful round began

@@ -14,9 +14,15 @@
 namespace cairn::server {
 
 struct NodeCatalog {
-    NodeCatalog(StoreSet& stores, ClusterMetadata& metadata, StoreHealth& health, NodePeers& peers,
-                const HistorySpace& history_space, Procedures& procedures,
-                const NodeOptions& options, const NodeSurroundings& node, NodeState& state);
+    NodeCatalog(const NodeContext& node, const StoreHealth& health, const NodePeers& peers,
+                const HistorySpace& history_space, Procedures& procedures)
+        : client(node, peers.heartbeat, health, procedures),
+          parts{node, health, client, procedures},
+          access(parts, peers.heartbeat),
+          admin(parts),
+          uploads(node, history_space),
+          creator(parts, uploads, history_space, peers.links),
+          eraser(parts, uploads) {}
 
     // These serve the requests that aren't for one store.
     void start(const AskedPointer<ConfirmTokens>& asked) {

@@ -34,7 +34,7 @@ class StoreAdmin {
     Procedure<> end_freeze(fsm::StoreId store, fsm::StoreId successor);
     Procedure<> end_reservation(fsm::Index index, fsm::StoreId store);
 
-    const NodeParts node_;
+    const NodeParts& node_;
     // The stores and reservations that those three are running for. Both are indexes of one log.
     std::set<fsm::Index> ending_;
 };

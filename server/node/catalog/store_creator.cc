@@ -63,7 +63,7 @@ Procedure<bool> StoreCreator::run(Asked<CreateStore>& asked) {
         uploads_.remove(creation->upload_path);
     }
     // Freeing a large state takes long. If the queue is full, this thread does it.
-    runner_.run([first = std::move(creation->first)] { *first = {}; }, [] {});
+    node_.runner.run([first = std::move(creation->first)] { *first = {}; }, [] {});
     creations_.erase(creation);
     co_return is_created;
 }
@@ -108,11 +108,11 @@ Procedure<bool> StoreCreator::check_request(Creation& creation) {
         co_return creation.refuse(
             {StoreRefusal::not_voter, "Only a voter can create a store; use another node."});
     }
-    if (existing == nullptr && catalog.stores().size() >= options_.stores_max) {
+    if (existing == nullptr && catalog.stores().size() >= node_.options.stores_max) {
         co_return creation.refuse(
             {StoreRefusal::too_many, fmt::format("This cluster can have at most {} stores: one for "
                                                  "each 4 MiB of a node's memory, up to {}.",
-                                                 options_.stores_max, fsm::stores_max)});
+                                                 node_.options.stores_max, fsm::stores_max)});
     }
     creation.entry = {
         .name = query.name,
@@ -142,7 +142,7 @@ Procedure<bool> StoreCreator::load_backup(Creation& creation) {
         co_return true;
     }
     const std::uint64_t bytes_max = data_bytes_max(creation);
-    const auto load = [&files = options_.disk.directory->files(), path = creation.upload_path,
+    const auto load = [&files = node_.options.disk.directory->files(), path = creation.upload_path,
                        bytes_max](FirstState& first) { return first.load(files, path, bytes_max); };
     if (!co_await run_steps(creation, load)) {
         co_return false;
@@ -169,8 +169,8 @@ Procedure<bool> StoreCreator::enter_in_catalog(Creation& creation) {
     store.set_founder(entry.founder);
     store.set_founding_id(entry.founding_id);
     store.set_replaces(entry.replaces);
-    command.set_stores_max(node_.metadata.version() >= fsm::freeze_version ? options_.stores_max
-                                                                           : 0);
+    command.set_stores_max(
+        node_.metadata.version() >= fsm::freeze_version ? node_.options.stores_max : 0);
     if (!co_await node_.catalog.commit(creation, command)) {
         co_return creation.fail_without_effect();
     }
@@ -191,9 +191,9 @@ Procedure<bool> StoreCreator::choose_access(Creation& creation) {
             node_.metadata.version() >= fsm::suspended_move_version;
         // The source's log time has advanced since its last entry, and that must not extend the
         // tokens' lifetimes.
-        creation.plan.tokens_time_ns = clock_.utc_ns() + ClockKeeper::utc_tolerance_ns -
+        creation.plan.tokens_time_ns = node_.clock.utc_ns() + ClockKeeper::utc_tolerance_ns -
                                        creation.first->state().utc_offset_ns();
-        creation.tokens_steady_ns = clock_.steady_ns();
+        creation.tokens_steady_ns = node_.clock.steady_ns();
     }
     if (replaced == 0) {
         co_return true;
@@ -214,7 +214,7 @@ Procedure<bool> StoreCreator::choose_access(Creation& creation) {
     const fsm::StateSummary& state = replica.summary();
     if (creation.plan.tokens) {
         creation.plan.tokens = state.tokens();
-        creation.plan.tokens_time_ns = replica.node().log_time_ns(clock_.steady_ns());
+        creation.plan.tokens_time_ns = replica.node().log_time_ns(node_.clock.steady_ns());
     }
     creation.replaced_suspension = state.freeze().suspension;
     // A move that is under way has copied other data.
@@ -232,7 +232,7 @@ Procedure<bool> StoreCreator::write_first_snapshot(Creation& creation) {
                                  "Upgrade all members, and run cairn upgrade finish.");
     }
     FirstState::Plan& plan = creation.plan;
-    plan.meta = {.cluster_id = options_.cluster_id,
+    plan.meta = {.cluster_id = node_.options.cluster_id,
                  .group = creation.entry.id,
                  .configuration = *first_configuration()};
     plan.meta.configuration.founding_id = creation.entry.founding_id;
@@ -378,7 +378,7 @@ Procedure<bool> StoreCreator::run_steps(Creation& creation, std::function<bool(F
     const std::shared_ptr<FirstState> first = creation.first;
     for (const auto has_more = std::make_shared<bool>(true); *has_more;) {
         co_await node_.procedures.offload(
-            runner_, [=] { *has_more = step(*first); }, creation.request.deadline_ns);
+            node_.runner, [=] { *has_more = step(*first); }, creation.request.deadline_ns);
         if (!may_go_on(creation)) {
             co_return false;
         }
@@ -395,7 +395,7 @@ std::uint64_t StoreCreator::data_bytes_max(const Creation& creation) const {
     const std::uint64_t limit = node_.metadata.limits().data_bytes_max;
     // A store that is above its quota can move, too.
     return std::min(
-        limit - std::min(limit, state_.used.data_bytes),
+        limit - std::min(limit, node_.state.used.data_bytes),
         creation.query.move ? limit : node_.metadata.limits_of(creation.entry).data_bytes_max);
 }
 
@@ -494,7 +494,7 @@ bool StoreCreator::is_abandoned(const fsm::StoreEntry& entry) const {
     const bool has_frozen =
         replaced != nullptr && replaced->summary().freeze().successor == entry.id;
     const std::int64_t silence_ns_max =
-        has_frozen ? 2 * options_.membership.hear_ns : 10 * ns_per_s;
+        has_frozen ? 2 * node_.options.membership.hear_ns : 10 * ns_per_s;
     const std::int64_t heard_ns = node_.metadata.node().last_heard_ns(entry.founder);
     return leads_since_ns_ &&
            node_.procedures.now_ns() - std::max(*leads_since_ns_, heard_ns) > silence_ns_max;

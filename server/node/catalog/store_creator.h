@@ -22,17 +22,8 @@ class StoreCreator {
     static constexpr std::int64_t restore_ns_max = 600 * ns_per_s;
 
     StoreCreator(const NodeParts& node, Uploads& uploads, const HistorySpace& space,
-                 const LinkProbe& links, const JobRunner& runner, const NodeOptions& options,
-                 const NodeState& state, Clock& clock)
-        : node_(node),
-          uploads_(uploads),
-          space_(space),
-          links_(links),
-          runner_(runner),
-          options_(options),
-          state_(state),
-          clock_(clock),
-          random_(options.random_seed + 2) {}
+                 const LinkProbe& links)
+        : node_(node), uploads_(uploads), space_(space), links_(links) {}
 
     // Sets the response; see CatalogClient::serve().
     Procedure<bool> run(Asked<CreateStore>& asked);
@@ -80,15 +71,11 @@ class StoreCreator {
     bool is_abandoned(const fsm::StoreEntry& entry) const;
     Procedure<> abandon(fsm::StoreId store);
 
-    const NodeParts node_;
+    const NodeParts& node_;
     Uploads& uploads_;
     const HistorySpace& space_;
     const LinkProbe& links_;
-    const JobRunner& runner_;
-    const NodeOptions& options_;
-    const NodeState& state_;
-    Clock& clock_;
-    raft::Random random_;
+    raft::Random random_{node_.options.random_seed + 2};
     Semaphore restores_{1};
     std::list<Creation> creations_;
     std::optional<std::int64_t> leads_since_ns_;  // the metadata's group; steady time

@@ -61,7 +61,7 @@ void Uploads::submit(AskedPointer<UploadPiece> asked, std::int64_t now_ns) {
     }
     Upload upload =
         is_new ? Upload{fmt::format("{}/upload-{}",
-                                    raft::stores_directory_of(options_.disk.directory->path()),
+                                    raft::stores_directory_of(node_.options.disk.directory->path()),
                                     ++file_count_)}
                : found->second;
     upload.bytes = std::max(upload.bytes, piece.offset + piece.bytes.size());
@@ -69,17 +69,17 @@ void Uploads::submit(AskedPointer<UploadPiece> asked, std::int64_t now_ns) {
     // The upload stops before HistorySpace would delete more history than borrowed_bytes_max().
     const DiskCapacity disk = space_.capacity();
     const std::uint64_t all_bytes = bytes() + piece.bytes.size();
-    const std::uint64_t log_bytes = options_.disk_history.log_bytes;
+    const std::uint64_t log_bytes = node_.options.disk_history.log_bytes;
     const std::uint64_t spare_bytes = 2 * all_bytes <= disk.borrowed_bytes_max()
                                           ? log_bytes / 4
                                           : disk.reserve_bytes + std::min(all_bytes, log_bytes);
     const auto written = std::make_shared<raft::IoResult<void>>();
-    const auto write = [&files = options_.disk.directory->files(), path = upload.path, asked,
+    const auto write = [&files = node_.options.disk.directory->files(), path = upload.path, asked,
                         written, spare_bytes] {
         *written = write_piece(files, path, asked->query, spare_bytes);
     };
     const auto on_written = [this, asked, written, now_ns, removals = idle_removals_]() mutable {
-        request_turn_();
+        node_.request_turn();
         if (raft::is_disk_full(written->error()) &&
             (remove_idle_since(now_ns - abandoned_ns) || removals != idle_removals_)) {
             return submit(std::move(asked), now_ns);
@@ -95,7 +95,7 @@ void Uploads::submit(AskedPointer<UploadPiece> asked, std::int64_t now_ns) {
             *written ? "" : "The upload can't be written: " + written->error().message() + ".";
         answer(asked, *written ? Failure::none : Failure::disk_error);
     };
-    if (runner_.run(write, on_written)) {
+    if (node_.runner.run(write, on_written)) {
         uploads_[piece.upload] = std::move(upload);
     } else {
         answer(asked, Failure::overloaded);
@@ -108,13 +108,13 @@ std::optional<std::string> Uploads::take(std::uint64_t id) {
 }
 
 void Uploads::remove(const std::string& path) {
-    const auto remove_file = [&files = options_.disk.directory->files(), path] {
+    const auto remove_file = [&files = node_.options.disk.directory->files(), path] {
         if (const raft::IoResult<void> removed = files.remove(path);
             !removed && !raft::is_missing(removed.error())) {
             spdlog::warn("can't delete {}: {}", path, removed.error().message());
         }
     };
-    if (!runner_.run(remove_file, [] {})) {
+    if (!node_.runner.run(remove_file, [] {})) {
         unremoved_.push_back(path);
     }
 }

@@ -22,12 +22,7 @@ class Uploads {
     // An upload that has been idle this long gives way to one that would be refused.
     static constexpr std::int64_t abandoned_ns = 10 * ns_per_s;
 
-    Uploads(const NodeOptions& options, const JobRunner& runner, const HistorySpace& space,
-            std::function<void()> request_turn)
-        : options_(options),
-          runner_(runner),
-          space_(space),
-          request_turn_(std::move(request_turn)) {}
+    Uploads(const NodeContext& node, const HistorySpace& space) : node_(node), space_(space) {}
 
     void submit(AskedPointer<UploadPiece> asked, std::int64_t now_ns);
     // 0 if there is no such upload.
@@ -56,10 +51,8 @@ class Uploads {
     // Returns whether there were any.
     bool remove_idle_since(std::int64_t steady_ns);
 
-    const NodeOptions& options_;
-    const JobRunner& runner_;
+    const NodeContext& node_;
     const HistorySpace& space_;
-    std::function<void()> request_turn_;
     std::map<std::uint64_t, Upload> uploads_;
     std::vector<std::string> unremoved_;  // paths; the snapshot thread's queue was full
     std::uint64_t file_count_ = 0;

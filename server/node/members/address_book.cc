@@ -7,10 +7,10 @@ namespace cairn::server {
 
 fsm::ClientAddress AddressBook::find(raft::NodeId member,
                                      const std::vector<raft::PeerStatus>& peers) const {
-    if (member == metadata_.self()) {
-        return {options_.http_address, options_.etcd_url};
+    if (member == node_.metadata.self()) {
+        return {node_.options.http_address, node_.options.etcd_url};
     }
-    const fsm::ClientAddresses& recorded = metadata_.catalog()->client_addresses();
+    const fsm::ClientAddresses& recorded = node_.metadata.catalog()->client_addresses();
     const auto record = recorded.find(member);
     const auto peer = std::ranges::find(peers, member, &raft::PeerStatus::id);
     // The handshake of a closed connection can be older than the record.
@@ -22,9 +22,9 @@ fsm::ClientAddress AddressBook::find(raft::NodeId member,
 }
 
 fsm::ClientAddresses AddressBook::all() const {
-    const std::vector<raft::PeerStatus> peers = transport_.peers();
+    const std::vector<raft::PeerStatus> peers = node_.transport.peers();
     fsm::ClientAddresses addresses;
-    for (const raft::NodeId member : metadata_.core().configuration().members()) {
+    for (const raft::NodeId member : node_.metadata.core().configuration().members()) {
         if (fsm::ClientAddress address = find(member, peers); !address.http_address.empty()) {
             addresses.emplace(member, std::move(address));
         }
@@ -33,12 +33,12 @@ fsm::ClientAddresses AddressBook::all() const {
 }
 
 void AddressBook::turn(std::int64_t steady_ns) {
-    if (!needs_check_ || !metadata_.may_propose() ||
-        metadata_.version() < fsm::client_addresses_version) {
+    if (!needs_check_ || !node_.metadata.may_propose() ||
+        node_.metadata.version() < fsm::client_addresses_version) {
         return;
     }
-    const fsm::ClientAddresses& recorded = metadata_.catalog()->client_addresses();
-    if (proposed_term_ == metadata_.core().term() && proposed_ != recorded) {
+    const fsm::ClientAddresses& recorded = node_.metadata.catalog()->client_addresses();
+    if (proposed_term_ == node_.metadata.core().term() && proposed_ != recorded) {
         return;  // the last proposal isn't applied yet
     }
     needs_check_ = false;
@@ -49,9 +49,9 @@ void AddressBook::turn(std::int64_t steady_ns) {
     }
     v1::StoreCommand command;
     fsm::encode_client_addresses(current, *command.mutable_client_addresses());
-    if (metadata_.propose(command, steady_ns)) {  // or after the next on_change()
+    if (node_.metadata.propose(command, steady_ns)) {  // or after the next on_change()
         proposed_ = std::move(current);
-        proposed_term_ = metadata_.core().term();
+        proposed_term_ = node_.metadata.core().term();
     }
 }
 

@@ -7,15 +7,13 @@
 #include <cstdint>
 #include <vector>
 
-#include "server/node/cluster_metadata.h"
+#include "server/node/node_context.h"
 
 namespace cairn::server {
 
 class AddressBook {
  public:
-    AddressBook(ClusterMetadata& metadata, const raft::Transport& transport,
-                const NodeOptions& options)
-        : metadata_(metadata), transport_(transport), options_(options) {}
+    explicit AddressBook(const NodeContext& node) : node_(node) {}
 
     // `peers` is the result of Transport::peers().
     fsm::ClientAddress find(raft::NodeId member, const std::vector<raft::PeerStatus>& peers) const;
@@ -28,9 +26,7 @@ class AddressBook {
     void turn(std::int64_t steady_ns);
 
  private:
-    ClusterMetadata& metadata_;
-    const raft::Transport& transport_;
-    const NodeOptions& options_;
+    const NodeContext& node_;
     bool needs_check_ = true;
     fsm::ClientAddresses proposed_;
     raft::Term proposed_term_ = 0;

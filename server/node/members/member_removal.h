@@ -17,12 +17,11 @@ namespace cairn::server {
 class MemberRemoval final : public MembershipStores {
  public:
     // All arguments outlive it.
-    MemberRemoval(const StoreSet& stores, ClusterMetadata& metadata, const StoreHealth& health,
-                  Clock& clock)
-        : stores_(stores), metadata_(metadata), health_(health), clock_(clock) {}
+    MemberRemoval(const NodeContext& node, const StoreHealth& health)
+        : node_(node), health_(health) {}
 
-    fsm::Version version() const override { return metadata_.version(); }
-    void hand_over() override { metadata_.hand_over_leadership(); }
+    fsm::Version version() const override { return node_.metadata.version(); }
+    void hand_over() override { node_.metadata.hand_over_leadership(); }
     raft::NodeId leaving() const override;
     std::string removal_refusal() const override;
     bool leaves_stores(raft::NodeId member) override;
@@ -31,10 +30,8 @@ class MemberRemoval final : public MembershipStores {
  private:
     void mark_leaving(raft::NodeId member);
 
-    const StoreSet& stores_;
-    ClusterMetadata& metadata_;
+    const NodeContext& node_;
     const StoreHealth& health_;
-    Clock& clock_;
     // The last leaving member that this node proposed, and in which term.
     raft::NodeId marked_member_ = 0;
     raft::Term marked_term_ = 0;

@@ -4,18 +4,17 @@
 
 namespace cairn::server {
 
-NodeMembers::NodeMembers(const NodeParts& parts, const NodeOptions& options,
-                         const NodeSurroundings& node, std::function<ClusterStatus()> describe,
+NodeMembers::NodeMembers(const NodeParts& node, std::function<ClusterStatus()> describe,
                          std::int64_t now_ns)
-    : records(parts.metadata.node(), node.transport, options.records),
-      addresses(parts.metadata, node.transport, options),
-      limits(parts.metadata.core(), node.transport, options.limits),
-      disks(parts.metadata.node(), node.transport),
-      removal(parts.stores, parts.metadata, parts.health, node.clock),
-      membership(parts.metadata.node(), node.transport, options.membership, removal,
-                 parts.procedures, std::move(describe)),
-      upgrade(parts, node.transport, options, now_ns),
-      metadata_(parts.metadata) {}
+    : records(node.metadata.node(), node.transport, node.options.records),
+      addresses(node),
+      limits(node.metadata.core(), node.transport, node.options.limits),
+      disks(node.metadata.node(), node.transport),
+      removal(node, node.health),
+      membership(node.metadata.node(), node.transport, node.options.membership, removal,
+                 node.procedures, std::move(describe)),
+      upgrade(node, now_ns),
+      metadata_(node.metadata) {}
 
 bool NodeMembers::on_note(raft::NodeId from, const v1::PeerNote& note, std::int64_t now_ns) {
     if (note.has_membership_request()) {

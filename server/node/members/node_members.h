@@ -18,8 +18,8 @@ namespace cairn::server {
 class NodeMembers {
  public:
     // `describe` returns the status that the response to a change includes.
-    NodeMembers(const NodeParts& parts, const NodeOptions& options, const NodeSurroundings& node,
-                std::function<ClusterStatus()> describe, std::int64_t now_ns);
+    NodeMembers(const NodeParts& node, std::function<ClusterStatus()> describe,
+                std::int64_t now_ns);
 
     // Returns whether the note is for one of these parts.
     bool on_note(raft::NodeId from, const v1::PeerNote& note, std::int64_t now_ns);

@@ -42,7 +42,7 @@ bool UpgradeKeeper::tick(std::int64_t steady_ns) {
         return false;
     }
     if (!status_since(steady_ns).older_members.empty()) {
-        left_ns_ = options_.upgrade_delay_ns;
+        left_ns_ = node_.options.upgrade_delay_ns;
     } else if (left_ns_) {
         left_ns_ = std::max<std::int64_t>(*left_ns_ - elapsed_ns, 0);
     }
@@ -51,10 +51,10 @@ bool UpgradeKeeper::tick(std::int64_t steady_ns) {
     if (left_ns_) {
         report.set_left_ns(*left_ns_);
     }
-    for (const raft::PeerStatus& peer : transport_.peers()) {
+    for (const raft::PeerStatus& peer : node_.transport.peers()) {
         if (peer.supported_version > fsm::last_undelayed_version) {
-            transport_.send_application(peer.id,
-                                        note.SerializeAsString());  // the next tick retries
+            node_.transport.send_application(peer.id,
+                                             note.SerializeAsString());  // the next tick retries
         }
     }
     return status_since(steady_ns - upgrade_report_age_ns_max).left_ns == 0;
@@ -79,8 +79,8 @@ std::optional<UpgradeStatus> UpgradeKeeper::status(std::int64_t steady_ns) const
 }
 
 UpgradeStatus UpgradeKeeper::status_since(std::int64_t steady_ns) const {
-    UpgradeStatus status{.next_version = options_.supported_version, .left_ns = left_ns_};
-    const std::vector<raft::PeerStatus> peers = transport_.peers();
+    UpgradeStatus status{.next_version = node_.options.supported_version, .left_ns = left_ns_};
+    const std::vector<raft::PeerStatus> peers = node_.transport.peers();
     for (const raft::NodeId member : node_.metadata.core().configuration().members()) {
         if (member == node_.metadata.self()) {
             continue;
@@ -89,7 +89,7 @@ UpgradeStatus UpgradeKeeper::status_since(std::int64_t steady_ns) const {
         const fsm::Version supported = peer == peers.end() ? 0 : peer->supported_version;
         const auto report = reports_.find(member);
         std::optional<std::int64_t> left_ns;
-        if (supported != 0 && supported < options_.supported_version) {
+        if (supported != 0 && supported < node_.options.supported_version) {
             status.older_members.push_back(member);
         } else if (report == reports_.end() || report->second.received_ns < steady_ns) {
             status.silent_members.push_back(member);
@@ -121,14 +121,14 @@ Procedure<bool> UpgradeKeeper::run(Asked<FinishUpgrade>& asked) {
     if (!node_.metadata.tokens().may_administrate(asked.query.sender)) {
         co_return fail(Failure::conflict, "The token was revoked.");
     }
-    asked.answer = {options_.supported_version, !is_finished()};
+    asked.answer = {node_.options.supported_version, !is_finished()};
     if (!is_finished()) {
         if (std::string obstacle = upgrade_obstacle(status_since(began_ns)); !obstacle.empty()) {
             co_return fail(Failure::conflict, std::move(obstacle));
         }
         // The earlier versions rise at once, with a command that only the leader can make.
         Write raise{.needed_version = fsm::last_undelayed_version};
-        fsm::encode_version(options_.supported_version, raise.command);
+        fsm::encode_version(node_.options.supported_version, raise.command);
         const AskedPointer<Write> written = co_await node_.catalog.write(
             ClusterMetadata::group(), std::move(raise), asked.deadline_ns);
         if (written->failure != Failure::none) {

@@ -19,9 +19,8 @@ namespace cairn::server {
 
 class UpgradeKeeper {
  public:
-    UpgradeKeeper(const NodeParts& node, raft::Transport& transport, const NodeOptions& options,
-                  std::int64_t steady_ns)
-        : node_(node), transport_(transport), options_(options), tick_ns_(steady_ns) {}
+    UpgradeKeeper(const NodeParts& node, std::int64_t steady_ns)
+        : node_(node), tick_ns_(steady_ns) {}
 
     // Call it about once a second. Returns whether a leader may raise the version now.
     bool tick(std::int64_t steady_ns);
@@ -40,15 +39,13 @@ class UpgradeKeeper {
         std::int64_t received_ns = 0;
     };
 
-    bool is_finished() const { return node_.metadata.version() >= options_.supported_version; }
+    bool is_finished() const { return node_.metadata.version() >= node_.options.supported_version; }
     // Members count as silent unless they have reported since `steady_ns`.
     UpgradeStatus status_since(std::int64_t steady_ns) const;
 
     const NodeParts& node_;
-    raft::Transport& transport_;
-    const NodeOptions& options_;
     std::int64_t tick_ns_;
-    std::optional<std::int64_t> left_ns_ = options_.upgrade_delay_ns;
+    std::optional<std::int64_t> left_ns_ = node_.options.upgrade_delay_ns;
     std::map<raft::NodeId, DelayReport> reports_;
 };
 

@@ -47,13 +47,13 @@ void Probation::observe(bool is_well, std::int64_t now_ns) {
 }
 
 void LeaderBalancer::tick(std::int64_t now_ns) {
-    const std::vector<raft::NodeId>& voters = metadata_.core().configuration().voters;
-    const bool has_stores = stores_.running().size() > 1;  // otherwise there are no heartbeats
+    const std::vector<raft::NodeId>& voters = node_.metadata.core().configuration().voters;
+    const bool has_stores = node_.stores.running().size() > 1;  // otherwise there are no heartbeats
     std::erase_if(probations_, [&](const auto& each) {
         return !has_stores || std::ranges::count(voters, each.first) == 0;
     });
     for (const raft::NodeId voter : voters) {
-        if (has_stores && voter != metadata_.self()) {
+        if (has_stores && voter != node_.metadata.self()) {
             probations_.try_emplace(voter, now_ns)
                 .first->second.observe(is_well(voter, now_ns), now_ns);
         }
@@ -63,7 +63,7 @@ void LeaderBalancer::tick(std::int64_t now_ns) {
         return;
     }
     Replica* moved = nullptr;  // the one that has been here longest
-    for (const HostedStore* const store : stores_.running()) {
+    for (const HostedStore* const store : node_.stores.running()) {
         Replica& replica = *store->replica();
         if (is_balanced(*store) && !replica.leadership().is_chosen() &&
             can_take_over(replica.core(), target) &&
@@ -92,28 +92,28 @@ bool LeaderBalancer::is_well(raft::NodeId member, std::int64_t now_ns) const {
     return heartbeat_.wants_leaderships(member) &&
            (link == nullptr || link->number == 0 ||
             now_ns - link->pinged_ns <= well_delay_ns_max) &&
-           std::ranges::none_of(stores_.awake(), [member](const auto& each) {
+           std::ranges::none_of(node_.stores.awake(), [member](const auto& each) {
                return lags_behind(each.second->replica()->core(), member);
            });
 }
 
 // Returns 0 if nothing is to be moved now.
 raft::NodeId LeaderBalancer::choose_target() const {
-    std::map<raft::NodeId, int> counts = stores_.quiescent_leaders();
-    for (const auto& [id, store] : stores_.awake()) {
+    std::map<raft::NodeId, int> counts = node_.stores.quiescent_leaders();
+    for (const auto& [id, store] : node_.stores.awake()) {
         if (store->replica()->core().is_transferring()) {
             return 0;
         }
         counts[store->replica()->leadership().balanced_leader()] += is_balanced(*store) ? 1 : 0;
     }
-    raft::NodeId target = metadata_.self();
+    raft::NodeId target = node_.metadata.self();
     for (const auto& [voter, probation] : probations_) {
         if (counts[voter] < counts[target] && probation.is_over() &&
-            voter != metadata_.catalog()->leaving_member()) {
+            voter != node_.metadata.catalog()->leaving_member()) {
             target = voter;
         }
     }
-    return counts[metadata_.self()] - counts[target] < 2 ? 0 : target;
+    return counts[node_.metadata.self()] - counts[target] < 2 ? 0 : target;
 }
 
 }  // namespace cairn::server

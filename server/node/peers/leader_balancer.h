@@ -41,9 +41,9 @@ class Probation {
 class LeaderBalancer {
  public:
     // All arguments outlive it.
-    LeaderBalancer(const StoreSet& stores, const ClusterMetadata& metadata,
-                   const SharedHeartbeat& heartbeat, const LinkProbe& links)
-        : stores_(stores), metadata_(metadata), heartbeat_(heartbeat), links_(links) {}
+    LeaderBalancer(const NodeContext& node, const SharedHeartbeat& heartbeat,
+                   const LinkProbe& links)
+        : node_(node), heartbeat_(heartbeat), links_(links) {}
 
     // Call this once per heartbeat interval. Hands one store to the voter that leads the fewest, if
     // that leads two fewer than this node.
@@ -54,8 +54,7 @@ class LeaderBalancer {
     bool is_well(raft::NodeId member, std::int64_t now_ns) const;
     raft::NodeId choose_target() const;
 
-    const StoreSet& stores_;
-    const ClusterMetadata& metadata_;
+    const NodeContext& node_;
     const SharedHeartbeat& heartbeat_;
     const LinkProbe& links_;
     std::map<raft::NodeId, Probation> probations_;  // of the other voters

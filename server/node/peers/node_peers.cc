@@ -4,24 +4,22 @@
 
 namespace cairn::server {
 
-NodePeers::NodePeers(StoreSet& stores, const ClusterMetadata& metadata, const NodeOptions& options,
-                     const NodeSurroundings& node, NodeState& state, std::int64_t now_ns)
-    : links(node.transport, metadata.core().id(), now_ns),
-      quiescence(stores, metadata, state, node.view, options.random_seed + 3),
-      heartbeat(stores, metadata, quiescence, node.transport),
-      balancer(stores, metadata, heartbeat, links),
-      stores_(stores),
-      clock_(node.clock) {}
+NodePeers::NodePeers(const NodeContext& node, std::int64_t now_ns)
+    : links(node.transport, node.metadata.self(), now_ns),
+      quiescence(node),
+      heartbeat(node, quiescence),
+      balancer(node, heartbeat, links),
+      node_(node) {}
 
 bool NodePeers::on_note(raft::NodeId from, const v1::PeerNote& note) {
     if (note.has_ping()) {
-        links.on_ping(from, note.ping(), clock_.steady_ns());
+        links.on_ping(from, note.ping(), node_.clock.steady_ns());
     } else if (note.has_pong()) {
-        links.on_pong(from, note.pong(), clock_.steady_ns());
+        links.on_pong(from, note.pong(), node_.clock.steady_ns());
     } else if (note.has_heartbeat()) {
-        heartbeat.on_heartbeat(from, note.heartbeat(), clock_.steady_ns());
+        heartbeat.on_heartbeat(from, note.heartbeat(), node_.clock.steady_ns());
     } else if (note.has_heartbeat_reply()) {
-        heartbeat.on_reply(from, note.heartbeat_reply(), clock_.steady_ns());
+        heartbeat.on_reply(from, note.heartbeat_reply(), node_.clock.steady_ns());
     } else {
         return false;
     }
@@ -35,7 +33,7 @@ void NodePeers::on_receiving(raft::NodeId peer, bool has_entries) {
 void NodePeers::tick(std::int64_t now_ns) {
     for (const auto& [peer, has_entries] : std::exchange(receiving_, {})) {
         quiescence.on_receiving(peer);
-        for (const auto& [id, store] : stores_.awake()) {
+        for (const auto& [id, store] : node_.stores.awake()) {
             // A leader that has stepped down must not be kept because it leads another store.
             store->replica()->on_receiving(peer, has_entries && store->disowned_by != peer, now_ns);
         }

@@ -15,8 +15,7 @@ namespace cairn::server {
 
 class NodePeers {
  public:
-    NodePeers(StoreSet& stores, const ClusterMetadata& metadata, const NodeOptions& options,
-              const NodeSurroundings& node, NodeState& state, std::int64_t now_ns);
+    NodePeers(const NodeContext& node, std::int64_t now_ns);
 
     // Returns whether the note is for one of these parts.
     bool on_note(raft::NodeId from, const v1::PeerNote& note);
@@ -31,8 +30,7 @@ class NodePeers {
     LeaderBalancer balancer;
 
  private:
-    StoreSet& stores_;
-    Clock& clock_;
+    const NodeContext& node_;
     // The peers that were sending a large message since the last tick, and whether it had entries.
     std::map<raft::NodeId, bool> receiving_;
 };

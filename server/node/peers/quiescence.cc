@@ -19,11 +19,11 @@ PositionExchange::Position committed_end_of(const raft::Core& core) {
 }  // namespace
 
 void Quiescence::tick(std::int64_t now_ns) {
-    const int timeout_ticks = metadata_.core().options().election_timeout_ticks;
+    const int timeout_ticks = node_.metadata.core().options().election_timeout_ticks;
     std::int64_t confirmed_ns = now_ns;
     for (auto& [id, member] : members_) {
         const std::optional<std::int64_t> at_ns = positions_.confirmed_ns(id);
-        if (state_.silent_ticks[id] >= timeout_ticks) {
+        if (node_.state.silent_ticks[id] >= timeout_ticks) {
             set_contact(member, Contact::silent);
         } else if (member.confirmed_ticks_left > 0 && at_ns &&
                    *at_ns > now_ns - Freshness::heartbeat_age_ns_max) {
@@ -35,36 +35,37 @@ void Quiescence::tick(std::int64_t now_ns) {
         member.confirmed_ticks_left = std::max(member.confirmed_ticks_left - 1, 0);
     }
     // The stores that have just woken got the earlier time, which still held for them.
-    state_.confirmed_ns = confirmed_ns;
-    view_.quiescent_current_until_ns = confirmed_ns + Freshness::age_ns_max;
+    node_.state.confirmed_ns = confirmed_ns;
+    node_.view.quiescent_current_until_ns = confirmed_ns + Freshness::age_ns_max;
     // The stores must hand over their leaderships, and must not campaign.
-    const bool has_bad_disk = state_.is_disk_stalled || !state_.is_healthy(metadata_.self());
-    has_bad_disk ? stores_.wake_all() : stores_.wake_due(now_ns);
-    for (auto& [id, ticks] : state_.silent_ticks) {
+    const bool has_bad_disk =
+        node_.state.is_disk_stalled || !node_.state.is_healthy(node_.metadata.self());
+    has_bad_disk ? node_.stores.wake_all() : node_.stores.wake_due(now_ns);
+    for (auto& [id, ticks] : node_.state.silent_ticks) {
         ticks = std::min(ticks + 1, timeout_ticks);
     }
 }
 
 void Quiescence::set_contact(Member& member, Contact contact) {
     if (std::exchange(member.contact, contact) != contact) {
-        stores_.wake_all();
+        node_.stores.wake_all();
     }
 }
 
 // The stores must be awake for follow_members().
 void Quiescence::follow_cluster() {
-    const raft::Configuration& cluster = metadata_.core().committed_configuration();
-    if (cluster != cluster_ || cluster.contains(metadata_.catalog()->leaving_member()) ||
-        !has_applied_rejoins(metadata_)) {
+    const raft::Configuration& cluster = node_.metadata.core().committed_configuration();
+    if (cluster != cluster_ || cluster.contains(node_.metadata.catalog()->leaving_member()) ||
+        !has_applied_rejoins(node_.metadata)) {
         cluster_ = cluster;
-        stores_.wake_all();
+        node_.stores.wake_all();
     }
     std::erase_if(members_, [this](const auto& each) {
-        const bool has_left = !metadata_.core().configuration().contains(each.first);
+        const bool has_left = !node_.metadata.core().configuration().contains(each.first);
         if (has_left) {
-            stores_.wake_all();
+            node_.stores.wake_all();
             positions_.erase_member(each.first);
-            state_.silent_ticks.erase(each.first);
+            node_.state.silent_ticks.erase(each.first);
         }
         return has_left;
     });
@@ -72,7 +73,7 @@ void Quiescence::follow_cluster() {
 
 void Quiescence::quiesce_idle(std::int64_t now_ns) {
     follow_cluster();
-    for (auto next = stores_.awake().begin(); next != stores_.awake().end();) {
+    for (auto next = node_.stores.awake().begin(); next != node_.stores.awake().end();) {
         HostedStore& store = *next++->second;
         Replica& replica = *store.replica();
         const bool was_active = std::exchange(store.was_active, store.is_due);
@@ -92,7 +93,7 @@ void Quiescence::quiesce_idle(std::int64_t now_ns) {
             continue;
         }
         if (const std::int64_t until_ns = replica.quiescent_until_ns(); until_ns > now_ns) {
-            stores_.quiesce(store, until_ns);
+            node_.stores.quiesce(store, until_ns);
         }
     }
 }
@@ -112,7 +113,7 @@ bool Quiescence::is_confirmed(const Replica& replica) const {
     const auto takes_part = [&](raft::NodeId id) { return id == core.id() || is_heard(id); };
     const auto disagrees = [&](raft::NodeId id) {
         // Only the members of the cluster exchange heartbeats.
-        return !metadata_.core().configuration().contains(id) ||
+        return !node_.metadata.core().configuration().contains(id) ||
                (is_heard(id) && (members_.at(id).contact != Contact::confirmed ||
                                  positions_.position_of(id, replica.id()) != own));
     };
@@ -126,10 +127,10 @@ bool Quiescence::is_confirmed(const Replica& replica) const {
 // ---- heartbeats
 
 void Quiescence::update_positions() {
-    for (const fsm::StoreId store : stores_.take_closed()) {
+    for (const fsm::StoreId store : node_.stores.take_closed()) {
         positions_.erase_store(store);
     }
-    stores_.for_each_awake([this](const Replica& replica) {
+    node_.stores.for_each_awake([this](const Replica& replica) {
         if (replica.core().options().shares_heartbeat) {
             positions_.set(replica.id(), committed_end_of(replica.core()));
         }
@@ -144,22 +145,23 @@ void Quiescence::read(raft::NodeId from, const v1::LogPositions& message) {
     Member& member = members_[from];
     const std::optional<std::int64_t> before_ns = positions_.confirmed_ns(from);
     for (const fsm::StoreId id : positions_.read(from, message)) {
-        if (HostedStore* const store = stores_.find(id)) {
-            stores_.wake(*store);
+        if (HostedStore* const store = node_.stores.find(id)) {
+            node_.stores.wake(*store);
         }
     }
     if (const std::optional<std::int64_t> at_ns = positions_.confirmed_ns(from); !at_ns) {
         set_contact(member, Contact::unconfirmed);
     } else if (at_ns > before_ns) {
         // A leader then still has the time to send its own heartbeats.
-        member.confirmed_ticks_left = metadata_.core().options().election_timeout_ticks * 2 / 3;
+        member.confirmed_ticks_left =
+            node_.metadata.core().options().election_timeout_ticks * 2 / 3;
     }
-    state_.silent_ticks[from] = 0;
+    node_.state.silent_ticks[from] = 0;
 }
 
 void Quiescence::on_receiving(raft::NodeId member) {
     if (members_.contains(member)) {
-        state_.silent_ticks[member] = 0;
+        node_.state.silent_ticks[member] = 0;
     }
 }
 

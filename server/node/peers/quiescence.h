@@ -15,21 +15,15 @@
 #include <map>
 #include <optional>
 
+#include "server/node/node_context.h"
 #include "server/node/peers/position_exchange.h"
-#include "server/node/store_set.h"
 
 namespace cairn::server {
 
 class Quiescence {
  public:
-    // The arguments by reference outlive it.
-    Quiescence(StoreSet& stores, const ClusterMetadata& metadata, NodeState& state, NodeView& view,
-               std::uint64_t random_seed)
-        : stores_(stores),
-          metadata_(metadata),
-          state_(state),
-          view_(view),
-          positions_(raft::Random(random_seed).next() | 1U) {}
+    explicit Quiescence(const NodeContext& node)
+        : node_(node), positions_(raft::Random(node.options.random_seed + 3).next() | 1U) {}
 
     // Call this before the ticks of the stores.
     void tick(std::int64_t now_ns);
@@ -62,10 +56,7 @@ class Quiescence {
     bool is_heard(raft::NodeId member) const;
     bool is_confirmed(const Replica& replica) const;
 
-    StoreSet& stores_;
-    const ClusterMetadata& metadata_;
-    NodeState& state_;
-    NodeView& view_;
+    const NodeContext& node_;
     PositionExchange positions_;
     std::map<raft::NodeId, Member> members_;  // the others, once they have sent a heartbeat
     raft::Configuration cluster_;  // the configuration that the quiescent stores last saw

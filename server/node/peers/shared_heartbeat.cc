@@ -10,13 +10,13 @@ bool SharedHeartbeat::tick(bool wants_leaderships, bool is_catching_up, std::int
     for (auto& [member, report] : reports_) {
         report.wanting_ticks -= report.wanting_ticks > 0 ? 1 : 0;
     }
-    if (++elapsed_ticks_ < metadata_.core().options().heartbeat_ticks) {
+    if (++elapsed_ticks_ < node_.metadata.core().options().heartbeat_ticks) {
         return false;
     }
     elapsed_ticks_ = 0;
-    if (stores_.running().size() > 1) {
+    if (node_.stores.running().size() > 1) {
         send(now_ns);
-    } else if (metadata_.catalog()->stores().empty()) {
+    } else if (node_.metadata.catalog()->stores().empty()) {
         for (auto& [member, report] : reports_) {
             report.is_catching_up = false;  // no heartbeat would take it back
         }
@@ -25,9 +25,9 @@ bool SharedHeartbeat::tick(bool wants_leaderships, bool is_catching_up, std::int
 }
 
 void SharedHeartbeat::turn(std::int64_t now_ns) {
-    const fsm::SharedCatalog& catalog = metadata_.catalog();
-    if (catalog != sent_catalog_ || metadata_.tokens().changed_index() != sent_tokens_index_) {
-        sent_tokens_index_ = metadata_.tokens().changed_index();
+    const fsm::SharedCatalog& catalog = node_.metadata.catalog();
+    if (catalog != sent_catalog_ || node_.metadata.tokens().changed_index() != sent_tokens_index_) {
+        sent_tokens_index_ = node_.metadata.tokens().changed_index();
         sent_catalog_ = catalog;
         if (std::exchange(has_had_stores_, !catalog->stores().empty()) || has_had_stores_) {
             send(now_ns);
@@ -38,11 +38,11 @@ void SharedHeartbeat::turn(std::int64_t now_ns) {
 void SharedHeartbeat::send(std::int64_t now_ns) {
     v1::SharedHeartbeat& heartbeat = *heartbeat_.mutable_heartbeat();
     heartbeat.Clear();
-    heartbeat.set_catalog_index(metadata_.index());
+    heartbeat.set_catalog_index(node_.metadata.index());
     heartbeat.set_wants_leaderships(wants_leaderships_);
-    heartbeat.set_leads_default(metadata_.core().is_leader());
+    heartbeat.set_leads_default(node_.metadata.core().is_leader());
     heartbeat.set_is_catching_up(is_catching_up_);
-    for (const auto& [id, store] : stores_.awake()) {
+    for (const auto& [id, store] : node_.stores.awake()) {
         if (store->replica()->is_damaged()) {
             heartbeat.add_damaged_stores(store->id());
         }
@@ -55,11 +55,11 @@ void SharedHeartbeat::send(std::int64_t now_ns) {
         }
     }
     quiescence_.update_positions();
-    const raft::Core& core = metadata_.core();
+    const raft::Core& core = node_.metadata.core();
     for (const raft::NodeId member : core.configuration().members()) {
         if (member != core.id()) {
             quiescence_.write(member, now_ns, *heartbeat.mutable_positions());
-            if (!transport_.send_application(member, heartbeat_.SerializeAsString())) {
+            if (!node_.transport.send_application(member, heartbeat_.SerializeAsString())) {
                 quiescence_.on_interrupted(member);  // the stores then send their own heartbeats
             }
         }
@@ -69,7 +69,7 @@ void SharedHeartbeat::send(std::int64_t now_ns) {
 void SharedHeartbeat::on_heartbeat(raft::NodeId from, const v1::SharedHeartbeat& heartbeat,
                                    std::int64_t now_ns) {
     const int count = heartbeat.stores_size();
-    const raft::Core& core = metadata_.core();
+    const raft::Core& core = node_.metadata.core();
     if (heartbeat.terms_size() != count || heartbeat.commit_indexes_size() != count ||
         heartbeat.clocks_ns_size() != count || !core.configuration().contains(from)) {
         return;
@@ -82,7 +82,7 @@ void SharedHeartbeat::on_heartbeat(raft::NodeId from, const v1::SharedHeartbeat&
     v1::SharedHeartbeatReply& reply = *reply_.mutable_heartbeat_reply();
     reply.Clear();
     for (int i = 0; i < count; ++i) {
-        Replica* const replica = stores_.replica_of(heartbeat.stores(i));
+        Replica* const replica = node_.stores.replica_of(heartbeat.stores(i));
         if (replica != nullptr && replica->node().on_shared_heartbeat(
                                       from, heartbeat.terms(i), heartbeat.commit_indexes(i),
                                       heartbeat.clocks_ns(i), now_ns)) {
@@ -92,14 +92,14 @@ void SharedHeartbeat::on_heartbeat(raft::NodeId from, const v1::SharedHeartbeat&
     }
     follow_unlisted(from, heartbeat, now_ns);
     if (reply.stores_size() > 0) {
-        transport_.send_application(from, reply_.SerializeAsString());
+        node_.transport.send_application(from, reply_.SerializeAsString());
     }
 }
 
 // A store that is awake here may be quiescent on its leader.
 void SharedHeartbeat::follow_unlisted(raft::NodeId from, const v1::SharedHeartbeat& heartbeat,
                                       std::int64_t now_ns) {
-    for (const auto& [id, store] : stores_.awake()) {
+    for (const auto& [id, store] : node_.stores.awake()) {
         raft::Node& node = store->replica()->node();
         if (node.core().leader_id() != from) {
             continue;
@@ -116,7 +116,7 @@ void SharedHeartbeat::follow_unlisted(raft::NodeId from, const v1::SharedHeartbe
 void SharedHeartbeat::on_reply(raft::NodeId from, const v1::SharedHeartbeatReply& reply,
                                std::int64_t now_ns) {
     for (int i = 0; i < std::min(reply.stores_size(), reply.terms_size()); ++i) {
-        if (Replica* const replica = stores_.replica_of(reply.stores(i))) {
+        if (Replica* const replica = node_.stores.replica_of(reply.stores(i))) {
             replica->node().on_shared_heartbeat_reply(from, reply.terms(i), now_ns);
         }
     }
@@ -131,10 +131,11 @@ bool SharedHeartbeat::is_applied_everywhere(fsm::Index index, bool only_connecte
     const auto has_applied = [&](const raft::PeerStatus& peer) {
         const auto found = reports_.find(peer.id);
         return (only_connected && !peer.heard) ||
-               !metadata_.core().configuration().contains(peer.id) ||
+               !node_.metadata.core().configuration().contains(peer.id) ||
                (found != reports_.end() && found->second.catalog_index >= index);
     };
-    return metadata_.index() >= index && std::ranges::all_of(transport_.peers(), has_applied);
+    return node_.metadata.index() >= index &&
+           std::ranges::all_of(node_.transport.peers(), has_applied);
 }
 
 }  // namespace cairn::server

@@ -10,8 +10,8 @@
 
 #include <map>
 
+#include "server/node/node_context.h"
 #include "server/node/peers/quiescence.h"
-#include "server/node/store_set.h"
 
 namespace cairn::server {
 
@@ -25,9 +25,8 @@ class SharedHeartbeat {
         std::vector<fsm::StoreId> damaged_stores;
     };
 
-    SharedHeartbeat(StoreSet& stores, const ClusterMetadata& metadata, Quiescence& quiescence,
-                    raft::Transport& transport)
-        : stores_(stores), metadata_(metadata), quiescence_(quiescence), transport_(transport) {}
+    SharedHeartbeat(const NodeContext& node, Quiescence& quiescence)
+        : node_(node), quiescence_(quiescence) {}
 
     // Returns whether a heartbeat was due, also in a cluster without stores, which sends none.
     bool tick(bool wants_leaderships, bool is_catching_up, std::int64_t now_ns);
@@ -50,10 +49,8 @@ class SharedHeartbeat {
     void follow_unlisted(raft::NodeId from, const v1::SharedHeartbeat& heartbeat,
                          std::int64_t now_ns);
 
-    StoreSet& stores_;
-    const ClusterMetadata& metadata_;
+    const NodeContext& node_;
     Quiescence& quiescence_;
-    raft::Transport& transport_;
     std::map<raft::NodeId, MemberHealth> reports_;
     fsm::SharedCatalog sent_catalog_;
     fsm::Index sent_tokens_index_ = 0;

@@ -23,15 +23,13 @@ constexpr std::int64_t clock_idle_interval_ns = 600 * ns_per_s;
 
 }  // namespace
 
-ClockSaver::ClockSaver(const StoreSet& stores, const NodeOptions& options,
-                       const NodeSurroundings& node)
-    : stores_(stores), node_(node) {
-    if (options.disk.directory == nullptr) {
+ClockSaver::ClockSaver(const NodeContext& node) : node_(node) {
+    if (node.options.disk.directory == nullptr) {
         return;
     }
-    files_ = &options.disk.directory->files();
-    directory_ = options.disk.directory->path();
-    crc_seed_ = raft::crc32c(raft::little_endian(options.records.disk_id));
+    files_ = &node.options.disk.directory->files();
+    directory_ = node.options.disk.directory->path();
+    crc_seed_ = raft::crc32c(raft::little_endian(node.options.records.disk_id));
     if (const raft::IoResult<void> done = read(); !done && !raft::is_missing(done.error())) {
         spdlog::warn("can't read {}/clock: {}; TTLs may end late", directory_,
                      done.error().message());
@@ -73,7 +71,7 @@ void ClockSaver::resume_clocks() {
         records_.empty() ? 0 : std::ranges::max(records_, {}, &Record::uptime_ns).uptime_ns;
     uptime_offset_ns_ = uptime_ns - steady_ns;
     for (const Record& each : records_) {
-        if (Replica* const replica = stores_.replica_of(each.store)) {
+        if (Replica* const replica = node_.stores.replica_of(each.store)) {
             replica->node().resume_clock(
                 {each.term, each.heard_ns, each.now_ns + uptime_ns - each.uptime_ns}, down_ns_max,
                 steady_ns);
@@ -83,7 +81,7 @@ void ClockSaver::resume_clocks() {
 
 void ClockSaver::update(const Replica& replica, std::int64_t steady_ns) {
     constexpr std::int64_t jitter_ns = 20 * ns_per_ms;
-    const std::vector<HostedStore*>& running = stores_.running();
+    const std::vector<HostedStore*>& running = node_.stores.running();
     const auto found = std::ranges::lower_bound(running, replica.id(), {}, &HostedStore::id);
     const auto position = static_cast<std::size_t>(found - running.begin()) + 1;
     const raft::Log& log = replica.core().log();
@@ -109,20 +107,20 @@ void ClockSaver::update_all(std::int64_t steady_ns) {
     for (std::size_t position = 0; position < records_.size(); ++position) {
         changes_[position] = {};
     }
-    records_.assign(stores_.running().size() + 1, {});
+    records_.assign(node_.stores.running().size() + 1, {});
     with_ttl_.clear();
-    stores_version_ = stores_.version();
-    stores_.for_each([&](const Replica& replica) { update(replica, steady_ns); });
+    stores_version_ = node_.stores.version();
+    node_.stores.for_each([&](const Replica& replica) { update(replica, steady_ns); });
 }
 
 void ClockSaver::tick(std::int64_t steady_ns) {
     if (files_ == nullptr) {
         return;
     }
-    if (stores_version_ != stores_.version()) {
+    if (stores_version_ != node_.stores.version()) {
         update_all(steady_ns);
     }
-    stores_.for_each_awake([&](const Replica& replica) { update(replica, steady_ns); });
+    node_.stores.for_each_awake([&](const Replica& replica) { update(replica, steady_ns); });
     const std::int64_t interval_ns =
         with_ttl_.empty() && !has_old_records_ ? clock_idle_interval_ns : clock_write_interval_ns;
     if (is_writing_ || steady_ns - written_ns_ < interval_ns) {

@@ -14,14 +14,14 @@
 #include <string>
 #include <vector>
 
-#include "server/node/store_set.h"
+#include "server/node/node_context.h"
 
 namespace cairn::server {
 
 class ClockSaver {
  public:
     // Reads the file, which blocks, and lets the clocks of the stores resume.
-    ClockSaver(const StoreSet& stores, const NodeOptions& options, const NodeSurroundings& node);
+    explicit ClockSaver(const NodeContext& node);
 
     // Call this once per heartbeat interval.
     void tick(std::int64_t steady_ns);
@@ -53,8 +53,7 @@ class ClockSaver {
     raft::IoResult<void> write(const Changes& changes, std::size_t records, bool syncs) const;
     void on_written(const raft::IoResult<void>& written);
 
-    const StoreSet& stores_;
-    const NodeSurroundings& node_;
+    const NodeContext& node_;
     raft::FileSystem* files_ = nullptr;  // null: nothing is saved
     std::string directory_;
     std::uint32_t crc_seed_ = 0;

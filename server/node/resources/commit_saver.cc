@@ -5,12 +5,12 @@
 namespace cairn::server {
 
 void CommitSaver::tick(std::int64_t steady_ns) {
-    const fsm::ClientAddresses& addresses = metadata_.catalog()->client_addresses();
+    const fsm::ClientAddresses& addresses = node_.metadata.catalog()->client_addresses();
     // A restart would miss a member's address or a leader, or couldn't authenticate anybody. The
     // files of a deleted store wait for its tombstone.
     const bool is_urgent = addresses != saved_addresses_ || tombstones() != saved_.tombstones;
     bool is_quiet = true;
-    stores_.for_each_awake([&](const Replica& replica) {
+    node_.stores.for_each_awake([&](const Replica& replica) {
         const raft::CommittedEntry now = committed_of(replica);
         const raft::CommittedEntry saved = saved_.committed[replica.id()];
         if (now.index > saved.index) {
@@ -21,16 +21,16 @@ void CommitSaver::tick(std::int64_t steady_ns) {
     });
     const bool has_news = has_failed_ || !unsaved_.empty();
     const std::int64_t interval_ns =
-        options_.save_interval_ns / (is_quiet && !has_failed_ ? 10 : 1);
+        node_.options.save_interval_ns / (is_quiet && !has_failed_ ? 10 : 1);
     const bool is_due =
         is_urgent || is_urgent_ || (has_news && steady_ns - saved_ns_ >= interval_ns);
-    if (!is_due || is_saving_ || options_.disk.directory == nullptr) {
+    if (!is_due || is_saving_ || node_.options.disk.directory == nullptr) {
         return;
     }
     Positions positions = collect();
     const auto is_saved = std::make_shared<bool>();
-    is_saving_ = runner_.run(
-        [positions, is_saved, directory = options_.disk.directory] {
+    is_saving_ = node_.runner.run(
+        [positions, is_saved, directory = node_.options.disk.directory] {
             *is_saved = positions.save(*directory);
         },
         [this, is_saved] {
@@ -50,17 +50,17 @@ void CommitSaver::tick(std::int64_t steady_ns) {
 // Until the cluster version rises, an earlier release must be able to read the file.
 raft::CommittedEntry CommitSaver::committed_of(const Replica& replica) const {
     const bool is_readable =
-        metadata_.version() >= fsm::freeze_version || replica.id() == ClusterMetadata::group();
+        node_.metadata.version() >= fsm::freeze_version || replica.id() == ClusterMetadata::group();
     return is_readable ? replica.lineage().committed() : raft::CommittedEntry();
 }
 
 // The deletion must be in this node's log, because the tools compare the catalog with the files.
 StoreSet::Tombstones CommitSaver::tombstones() const {
-    StoreSet::Tombstones tombstones = stores_.tombstones();
+    StoreSet::Tombstones tombstones = node_.stores.tombstones();
     std::erase_if(tombstones, [this](const auto& each) {
         return !saved_tombstones_.contains(each.first) &&
-               (metadata_.version() < fsm::tombstones_version ||
-                each.second > metadata_.core().log().stable_index());
+               (node_.metadata.version() < fsm::tombstones_version ||
+                each.second > node_.metadata.core().log().stable_index());
     });
     return tombstones;
 }
@@ -68,7 +68,7 @@ StoreSet::Tombstones CommitSaver::tombstones() const {
 CommitSaver::Positions CommitSaver::collect() const {
     Positions positions;
     positions.tombstones = tombstones();
-    for (const Replica* const replica : stores_.on_disk()) {
+    for (const Replica* const replica : node_.stores.on_disk()) {
         positions.committed[replica->id()] = committed_of(*replica);
         const auto [index, term] = replica->lineage().committed();
         if (raft::LogEnd{term, index} < replica->core().lost_end()) {

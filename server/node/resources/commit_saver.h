@@ -6,24 +6,19 @@
 
 #include <map>
 
-#include "server/node/store_set.h"
+#include "server/node/node_context.h"
 
 namespace cairn::server {
 
 class CommitSaver {
  public:
-    CommitSaver(const StoreSet& stores, const ClusterMetadata& metadata, const NodeOptions& options,
-                const JobRunner& runner)
-        : stores_(stores),
-          metadata_(metadata),
-          options_(options),
-          runner_(runner),
-          saved_tombstones_(stores.tombstones()) {}
+    explicit CommitSaver(const NodeContext& node)
+        : node_(node), saved_tombstones_(node.stores.tombstones()) {}
 
     // Call this once per heartbeat interval.
     void tick(std::int64_t steady_ns);
     // Blocks. For the end of the process, once the snapshot thread has stopped.
-    void save_now() const { collect().save(*options_.disk.directory); }
+    void save_now() const { collect().save(*node_.options.disk.directory); }
     // The tombstones that a restart would find.
     const StoreSet::Tombstones& saved_tombstones() const { return saved_tombstones_; }
 
@@ -40,10 +35,7 @@ class CommitSaver {
     StoreSet::Tombstones tombstones() const;
     Positions collect() const;
 
-    const StoreSet& stores_;
-    const ClusterMetadata& metadata_;
-    const NodeOptions& options_;
-    const JobRunner& runner_;
+    const NodeContext& node_;
     StoreSet::Tombstones saved_tombstones_;
     Positions saved_;
     fsm::ClientAddresses saved_addresses_;  // as they are at these positions

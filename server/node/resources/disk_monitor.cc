@@ -8,30 +8,24 @@
 
 #include "raft/core/quorum.h"
 #include "server/base/duration.h"
-#include "server/node/store_set.h"
+#include "server/node/node_context.h"
 
 namespace cairn::server {
 
-DiskMonitor::DiskMonitor(StoreSet& stores, const NodeState& node, const raft::Transport& transport,
-                         raft::Storage& storage, const JobRunner& runner, DiskOptions options,
-                         std::int64_t now_ns)
-    : stores_(stores),
-      node_(node),
-      transport_(transport),
-      storage_(storage),
-      runner_(runner),
-      options_(std::move(options)),
+DiskMonitor::DiskMonitor(const NodeContext& node, std::int64_t now_ns)
+    : node_(node),
+      options_(node.options.disk),
       log_writes_(options_.stall_ns),
       checks_(options_.snapshot_stall_ns),
       next_check_ns_(now_ns + options_.check_interval_ns),
       damage_count_(options_.was_damaged_at_start ? 1 : 0) {
-    stores.for_each(
+    node.stores.for_each(
         [this](const Replica& replica) { damage_count_ += replica.is_damaged() ? 1 : 0; });
 }
 
 void DiskMonitor::tick(std::int64_t now_ns) {
     watch_stalls(now_ns);
-    const bool is_damaged = storage_.log_state() != raft::LogState::intact;
+    const bool is_damaged = node_.storage.log_state() != raft::LogState::intact;
     if (!std::exchange(is_log_damaged_, is_damaged) && is_damaged) {
         ++damage_count_;
         next_check_ns_ = now_ns;
@@ -40,18 +34,18 @@ void DiskMonitor::tick(std::int64_t now_ns) {
     warn_of_loss();
     // Fast writers could fill a small disk within one interval.
     const bool has_grown =
-        node_.used.changed_bytes >
+        node_.state.used.changed_bytes >
         checked_change_bytes_ + std::max<std::uint64_t>(free_bytes_ / 8, 8U << 20);
     if (options_.directory != nullptr && (now_ns >= next_check_ns_ || has_grown) && !is_checking_) {
-        checked_change_bytes_ = node_.used.changed_bytes;
+        checked_change_bytes_ = node_.state.used.changed_bytes;
         next_check_ns_ = now_ns + options_.check_interval_ns;
         begin_check();
     }
 }
 
 bool DiskMonitor::has_damage() const {
-    return storage_.log_state() != raft::LogState::intact || is_directory_damaged_ ||
-           std::ranges::any_of(stores_.awake(), [](const auto& each) {
+    return node_.storage.log_state() != raft::LogState::intact || is_directory_damaged_ ||
+           std::ranges::any_of(node_.stores.awake(), [](const auto& each) {
                return each.second->replica()->snapshots().is_damaged();
            });
 }
@@ -61,11 +55,11 @@ bool DiskMonitor::has_repair_failed() const {
 }
 
 bool DiskMonitor::can_peers_repair() const {
-    const raft::Core& core = stores_.replica_of(ClusterMetadata::group())->core();
-    const std::vector<raft::PeerStatus> peers = transport_.peers();
+    const raft::Core& core = node_.metadata.core();
+    const std::vector<raft::PeerStatus> peers = node_.transport.peers();
     return raft::has_quorum(core.configuration(), [&](raft::NodeId id) {
         const auto peer = std::ranges::find(peers, id, &raft::PeerStatus::id);
-        return peer != peers.end() && peer->connected && node_.is_healthy(id);
+        return peer != peers.end() && peer->connected && node_.state.is_healthy(id);
     });
 }
 
@@ -91,7 +85,8 @@ bool DiskMonitor::may_stop(std::int64_t now_ns) {
     }
     const std::int64_t waited_ns = now_ns - *stopping_since_ns_;
     if (!has_damage()) {
-        return (check_count_ >= last_check_ && !storage_.is_checking_log()) || waited_ns > ns_per_s;
+        return (check_count_ >= last_check_ && !node_.storage.is_checking_log()) ||
+               waited_ns > ns_per_s;
     }
     if (can_peers_repair() && (has_repair_failed() || waited_ns > wait_with_peers_ns)) {
         return true;
@@ -107,7 +102,7 @@ bool DiskMonitor::may_stop(std::int64_t now_ns) {
 void DiskMonitor::watch_stalls(std::int64_t now_ns) {
     bool is_writing = false;
     has_failing_store_ = false;
-    for (const auto& [id, store] : stores_.awake()) {
+    for (const auto& [id, store] : node_.stores.awake()) {
         is_writing = is_writing || store->replica()->node().persisting() != 0;
         has_failing_store_ = has_failing_store_ || store->replica()->snapshots().is_failing();
     }
@@ -135,9 +130,9 @@ void DiskMonitor::begin_check() {
         std::shared_ptr<raft::SnapshotStore> snapshots;
         std::uint64_t bytes = 0;
     };
-    const std::size_t listed_stores = stopping_since_ns_ ? stores_.running().size() : 32;
+    const std::size_t listed_stores = stopping_since_ns_ ? node_.stores.running().size() : 32;
     constexpr std::size_t read_stores = 2;
-    const std::vector<HostedStore*>& running = stores_.running();
+    const std::vector<HostedStore*>& running = node_.stores.running();
     std::map<fsm::StoreId, Checked> all;
     for (const std::size_t count : {listed_stores, read_stores}) {
         for (std::size_t i = 0; i < std::min(count, running.size()); ++i) {
@@ -146,10 +141,10 @@ void DiskMonitor::begin_check() {
                                count == read_stores ? options_.checked_snapshot_bytes : 0};
         }
     }
-    storage_.check_log();
+    node_.storage.check_log();
     const auto findings = std::make_shared<Findings>();
     const auto check = [findings, directory = options_.directory, all = std::move(all),
-                        makes_room = node_.is_disk_short] {
+                        makes_room = node_.state.is_disk_short] {
         findings->directory = directory->check_and_repair();
         findings->free_bytes =
             directory->files().free_bytes(directory->wal_directory()).value_or(UINT64_MAX);
@@ -172,7 +167,7 @@ void DiskMonitor::begin_check() {
             }
         }
     };
-    is_checking_ = runner_.run(check, [this, findings] { on_checked(*findings); });
+    is_checking_ = node_.runner.run(check, [this, findings] { on_checked(*findings); });
 }
 
 void DiskMonitor::on_checked(const Findings& findings) {
@@ -199,32 +194,32 @@ void DiskMonitor::on_checked(const Findings& findings) {
         spdlog::warn("repaired the data directory's lock and identity");
     }
     for (const auto& [store, detail] : findings.snapshot_damage) {
-        if (Replica* const replica = stores_.replica_of(store)) {
+        if (Replica* const replica = node_.stores.replica_of(store)) {
             replica->snapshots().on_damaged(detail);
         }
     }
     free_bytes_ = findings.free_bytes;
-    stores_.set_free_disk_bytes(findings.free_bytes);
+    node_.stores.set_free_disk_bytes(findings.free_bytes);
     is_rewrite_due_ = is_log_damaged_;
 }
 
 void DiskMonitor::turn() {
-    if (std::exchange(is_rewrite_due_, false) && storage_.log_state() == raft::LogState::damaged &&
-        stores_.prepare_logs()) {
+    if (std::exchange(is_rewrite_due_, false) &&
+        node_.storage.log_state() == raft::LogState::damaged && node_.stores.prepare_logs()) {
         ++rewrites_;
-        storage_.rewrite_log(stores_.logs());
+        node_.storage.rewrite_log(node_.stores.logs());
     }
 }
 
 std::uint64_t DiskMonitor::damage_count() const {
     std::uint64_t count = damage_count_;
-    stores_.for_each(
+    node_.stores.for_each(
         [&count](const Replica& replica) { count += replica.snapshots().statistics().damaged; });
     return count;
 }
 
 DiskState DiskMonitor::state() const {
-    if (storage_.is_full()) {
+    if (node_.storage.is_full()) {
         return v1::DiskReport::FULL;
     }
     return is_stalled() || is_failing() ? v1::DiskReport::FAILING : v1::DiskReport::HEALTHY;

@@ -12,12 +12,9 @@
 #include <string>
 
 #include "fsm/catalog.h"
-#include "raft/core/node.h"
-#include "raft/core/storage.h"
 #include "raft/disk/data_directory.h"
 #include "server/node/members/member_disks.h"
 #include "server/node/resources/stall_detector.h"
-#include "server/store/job_runner.h"
 
 namespace cairn::server {
 
@@ -35,14 +32,11 @@ struct DiskOptions {
     std::function<void(const std::string&)> on_lost;
 };
 
-class StoreSet;
-struct NodeState;
+struct NodeContext;
 
 class DiskMonitor {
  public:
-    DiskMonitor(StoreSet& stores, const NodeState& node, const raft::Transport& transport,
-                raft::Storage& storage, const JobRunner& runner, DiskOptions options,
-                std::int64_t now_ns);
+    DiskMonitor(const NodeContext& node, std::int64_t now_ns);
 
     void tick(std::int64_t now_ns);
     // A write of the log has ended.
@@ -76,12 +70,8 @@ class DiskMonitor {
     void begin_check();
     void on_checked(const Findings& findings);
 
-    StoreSet& stores_;
-    const NodeState& node_;
-    const raft::Transport& transport_;
-    raft::Storage& storage_;
-    const JobRunner& runner_;
-    const DiskOptions options_;
+    const NodeContext& node_;
+    const DiskOptions& options_;
     StallDetector log_writes_;
     StallDetector checks_;
     std::int64_t next_check_ns_;

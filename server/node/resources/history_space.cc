@@ -37,14 +37,14 @@ std::uint64_t snapshot_reserve_bytes(const StoreSet& stores) {
 }  // namespace
 
 void HistorySpace::tick(std::int64_t steady_ns, std::uint64_t upload_bytes) {
-    const DiskHistoryOptions& history = options_.disk_history;
-    const raft::DataDirectory* const directory = options_.disk.directory;
+    const DiskHistoryOptions& history = node_.options.disk_history;
+    const raft::DataDirectory* const directory = node_.options.disk.directory;
     if (!history.runner.run || history.archive.keep_ns == 0 || directory == nullptr) {
         return;
     }
     now_ns_ = steady_ns;
     upload_bytes_ = upload_bytes;
-    bytes_ = state_.used.history_disk_bytes;
+    bytes_ = node_.state.used.history_disk_bytes;
     // Fast writers could use up the reserve within one interval.
     const std::uint64_t bytes = bytes_ + upload_bytes;
     measured_bytes_ = std::min(measured_bytes_, bytes);
@@ -66,7 +66,7 @@ void HistorySpace::tick(std::int64_t steady_ns, std::uint64_t upload_bytes) {
 
 // The log must be able to grow, and each store to take a snapshot.
 DiskCapacity HistorySpace::capacity() const {
-    return {options_.disk_history.log_bytes + snapshot_reserve_bytes(stores_), bytes_};
+    return {node_.options.disk_history.log_bytes + snapshot_reserve_bytes(node_.stores), bytes_};
 }
 
 std::optional<std::uint64_t> HistorySpace::spare_bytes() const {
@@ -79,7 +79,7 @@ std::optional<std::uint64_t> HistorySpace::spare_bytes() const {
 
 void HistorySpace::set_budget(std::uint64_t used_bytes, std::uint64_t free_bytes,
                               bool is_disk_full) {
-    const DiskHistoryOptions& history = options_.disk_history;
+    const DiskHistoryOptions& history = node_.options.disk_history;
     reserve_bytes_ = capacity().reserve_bytes;
     // Uploads must be able to continue.
     const std::uint64_t reserve_bytes = reserve_bytes_ + std::min(upload_bytes_, history.log_bytes);
@@ -104,28 +104,28 @@ void HistorySpace::set_budget(std::uint64_t used_bytes, std::uint64_t free_bytes
 // While the disk has plenty of space, small changes are no reason to visit every store.
 bool HistorySpace::are_shares_valid(std::uint64_t free_bytes) const {
     const auto distance = [](std::uint64_t a, std::uint64_t b) { return a > b ? a - b : b - a; };
-    const MemoryUse& used = state_.used;
+    const MemoryUse& used = node_.state.used;
     const std::uint64_t changed_bytes =
         distance(used.history_disk_bytes, shared_use_.history_disk_bytes) +
         distance(used.changed_bytes, shared_use_.changed_bytes);
     const std::uint64_t spare_bytes = budget_bytes_ - std::min(budget_bytes_, bytes_);
-    return spare_bytes > options_.disk_history.log_bytes &&
+    return spare_bytes > node_.options.disk_history.log_bytes &&
            distance(free_bytes, free_bytes_) < spare_bytes / 16 &&
-           changed_bytes < options_.disk_history.index_bytes_max / 64 &&
-           used.refused_history_writes == refused_writes_ && !storage_.is_full() &&
-           upload_bytes_ == 0 && shared_stores_ == stores_.running().size();
+           changed_bytes < node_.options.disk_history.index_bytes_max / 64 &&
+           used.refused_history_writes == refused_writes_ && !node_.storage.is_full() &&
+           upload_bytes_ == 0 && shared_stores_ == node_.stores.running().size();
 }
 
 void HistorySpace::share(std::uint64_t free_bytes) {
     if (are_shares_valid(free_bytes)) {
         return;
     }
-    shared_use_ = state_.used;
-    shared_stores_ = stores_.running().size();
+    shared_use_ = node_.state.used;
+    shared_stores_ = node_.stores.running().size();
     std::vector<std::uint64_t> sizes;
     std::vector<std::uint64_t> index_sizes;
     std::uint64_t refused_writes = 0;
-    stores_.for_each([&](const Replica& replica) {
+    node_.stores.for_each([&](const Replica& replica) {
         const history::ArchiveStatus& status = replica.disk_history().status();
         sizes.push_back(status.bytes);
         index_sizes.push_back(status.index_bytes);
@@ -134,15 +134,17 @@ void HistorySpace::share(std::uint64_t free_bytes) {
     const std::uint64_t used_bytes = std::reduce(sizes.begin(), sizes.end());
     set_budget(
         used_bytes, free_bytes,
-        std::exchange(refused_writes_, refused_writes) < refused_writes || storage_.is_full());
+        std::exchange(refused_writes_, refused_writes) < refused_writes || node_.storage.is_full());
     const bool fits = used_bytes <= budget_bytes_;
     const history::Allowance allowance{
         .disk_bytes = fits ? std::ranges::max(sizes) + (budget_bytes_ - used_bytes)
                            : fair_level(sizes, budget_bytes_),
-        .index_bytes = fair_level(std::move(index_sizes), options_.disk_history.index_bytes_max),
-        .may_refill =
-            2 * used_bytes + 4 * options_.disk_history.archive.file.file_bytes < budget_bytes_};
-    stores_.for_each([&](Replica& replica) { replica.disk_history().set_allowance(allowance); });
+        .index_bytes =
+            fair_level(std::move(index_sizes), node_.options.disk_history.index_bytes_max),
+        .may_refill = 2 * used_bytes + 4 * node_.options.disk_history.archive.file.file_bytes <
+                      budget_bytes_};
+    node_.stores.for_each(
+        [&](Replica& replica) { replica.disk_history().set_allowance(allowance); });
     if ((!fits || budget_bytes_ == 0) && now_ns_ >= next_warning_ns_) {
         next_warning_ns_ = now_ns_ + 60 * ns_per_s;
         spdlog::warn(

@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <optional>
 
-#include "server/node/store_set.h"
+#include "server/node/node_context.h"
 
 namespace cairn::server {
 
@@ -22,9 +22,7 @@ struct DiskCapacity {
 
 class HistorySpace {
  public:
-    HistorySpace(const StoreSet& stores, const NodeOptions& options, const raft::Storage& storage,
-                 const NodeState& state)
-        : stores_(stores), options_(options), storage_(storage), state_(state) {}
+    explicit HistorySpace(const NodeContext& node) : node_(node) {}
 
     // `upload_bytes`: the size of the backups that clients are sending to this node.
     void tick(std::int64_t steady_ns, std::uint64_t upload_bytes);
@@ -37,10 +35,7 @@ class HistorySpace {
     bool are_shares_valid(std::uint64_t free_bytes) const;
     void share(std::uint64_t free_bytes);
 
-    const StoreSet& stores_;
-    const NodeOptions& options_;
-    const raft::Storage& storage_;
-    const NodeState& state_;
+    const NodeContext& node_;
     std::uint64_t bytes_ = 0;
     std::uint64_t upload_bytes_ = 0;
     bool is_measuring_ = false;

@@ -3,7 +3,6 @@
 // NodeHost owns it, on the Raft thread. Arguments passed by reference must outlive it.
 #pragma once
 
-#include "server/node/cluster_metadata.h"
 #include "server/node/resources/clock_saver.h"
 #include "server/node/resources/commit_saver.h"
 #include "server/node/resources/disk_monitor.h"
@@ -15,13 +14,8 @@
 namespace cairn::server {
 
 struct NodeResources {
-    NodeResources(StoreSet& stores, const ClusterMetadata& metadata, const NodeOptions& options,
-                  const NodeSurroundings& node, NodeState& state, std::int64_t now_ns)
-        : commits(stores, metadata, options, node.runner),
-          clocks(stores, options, node),
-          memory(stores, metadata, options, node.storage, state),
-          history_space(stores, options, node.storage, state),
-          disk(stores, state, node.transport, node.storage, node.runner, options.disk, now_ns) {}
+    NodeResources(const NodeContext& node, std::int64_t now_ns)
+        : commits(node), clocks(node), memory(node), history_space(node), disk(node, now_ns) {}
 
     CommitSaver commits;
     ClockSaver clocks;

@@ -14,7 +14,7 @@ namespace cairn::server {
 template <class SizeOf>
 std::uint64_t StoreMemory::level_of(std::uint64_t limit, const SizeOf& size_of) const {
     std::vector<std::uint64_t> sizes;
-    stores_.for_each([&](const Replica& replica) {
+    node_.stores.for_each([&](const Replica& replica) {
         sizes.push_back(std::min<std::uint64_t>(size_of(replica), limit));
     });
     return std::reduce(sizes.begin(), sizes.end()) <= limit
@@ -24,29 +24,29 @@ std::uint64_t StoreMemory::level_of(std::uint64_t limit, const SizeOf& size_of) 
 
 fsm::Limits StoreMemory::set_limits(const MemberLimits& members) {
     limits_ = members.wanted({});
-    const fsm::Limits voters = members.wanted(metadata_.limits());
+    const fsm::Limits voters = members.wanted(node_.metadata.limits());
     // The limits in the log may be an earlier release's, which gave each store a fixed part. Those
     // stay until all members can evict, and are no reason to do so.
     fsm::Limits wanted = voters;
-    if (metadata_.version() < fsm::eviction_version && stores_.all().size() > 1) {
-        wanted = fsm::smallest_of(voters, metadata_.limits());
+    if (node_.metadata.version() < fsm::eviction_version && node_.stores.all().size() > 1) {
+        wanted = fsm::smallest_of(voters, node_.metadata.limits());
         wanted.data_bytes_max = voters.data_bytes_max;
     }
     return wanted;
 }
 
 void StoreMemory::turn(std::int64_t steady_ns) {
-    if (state_.used.event_bytes > options_.history.bytes_max) {
+    if (node_.state.used.event_bytes > node_.options.history.bytes_max) {
         const std::uint64_t level =
-            level_of(options_.history.bytes_max,
+            level_of(node_.options.history.bytes_max,
                      [](const Replica& replica) { return replica.sizes().event_bytes; });
-        stores_.for_each([level](Replica& replica) {
+        node_.stores.for_each([level](Replica& replica) {
             if (replica.sizes().event_bytes > level) {
                 replica.shrink_history(level);
             }
         });
     }
-    const MemoryUse& used = state_.used;
+    const MemoryUse& used = node_.state.used;
     const bool has_too_much = used.versions_bytes > limits_.versions_bytes_max ||
                               used.outcomes > limits_.outcomes_max ||
                               used.outcome_bytes > limits_.outcome_bytes_max;
@@ -66,11 +66,11 @@ void StoreMemory::evict(std::int64_t steady_ns) {
                             .outcome_bytes_max = level_of(limits.outcome_bytes_max, outcome_bytes)};
     const bool lacks_outcomes = std::min(level.outcomes_max, level.outcome_bytes_max) != UINT64_MAX;
     std::erase_if(evictions_, [this](const auto& each) {
-        const Replica* const replica = stores_.replica_of(each.first);
+        const Replica* const replica = node_.stores.replica_of(each.first);
         return replica == nullptr || !replica->leads() ||
                replica->summary().applied_index() >= each.second;
     });
-    stores_.for_each([&](Replica& replica) {
+    node_.stores.for_each([&](Replica& replica) {
         const fsm::StateMachine* const data = replica.state().data();
         // Results expire only with an entry, which an idle store doesn't get.
         const bool has_expired = lacks_outcomes && data != nullptr &&
@@ -98,12 +98,12 @@ void StoreMemory::tick(std::int64_t steady_ns) {
     replace_large_snapshots();
     // The list of old entries can name every store, and changes only with a check of the disk.
     if (steady_ns >= next_release_ns_ || has_old_entries_) {
-        next_release_ns_ = steady_ns + options_.disk.check_interval_ns / 4;
+        next_release_ns_ = steady_ns + node_.options.disk.check_interval_ns / 4;
         release_old_entries();
     }
     // The stores are visited once for each step by which their logs have changed.
-    const std::uint64_t step_bytes = options_.snapshots.log_memory_bytes_max / 256;
-    const std::uint64_t log_bytes = state_.used.log_bytes;
+    const std::uint64_t step_bytes = node_.options.snapshots.log_memory_bytes_max / 256;
+    const std::uint64_t log_bytes = node_.state.used.log_bytes;
     if (log_bytes <= log_due_bytes() &&
         std::max(log_bytes, seen_log_bytes_) - std::min(log_bytes, seen_log_bytes_) < step_bytes) {
         return;
@@ -113,11 +113,11 @@ void StoreMemory::tick(std::int64_t steady_ns) {
     const auto kept = [](const Replica& each) {
         return log_memory_bytes(each.core().log(), 0, each.snapshots().freeable_index());
     };
-    const std::uint64_t level = level_of(options_.snapshots.log_memory_bytes_max / 16, kept);
-    state_.largest_log_bytes = 0;
-    stores_.for_each([&](Replica& replica) {
-        state_.largest_log_bytes = std::max<std::uint64_t>(state_.largest_log_bytes,
-                                                           log_memory_bytes(replica.core().log()));
+    const std::uint64_t level = level_of(node_.options.snapshots.log_memory_bytes_max / 16, kept);
+    node_.state.largest_log_bytes = 0;
+    node_.stores.for_each([&](Replica& replica) {
+        node_.state.largest_log_bytes = std::max<std::uint64_t>(
+            node_.state.largest_log_bytes, log_memory_bytes(replica.core().log()));
         if (kept(replica) > level) {
             replica.snapshots().shrink_log(level);
         }
@@ -131,9 +131,9 @@ void StoreMemory::replace_large_snapshots() {
     const auto is_too_much = [](std::uint64_t peak, std::uint64_t bytes) {
         return peak - peak / 16 > bytes;
     };
-    if (is_too_much(state_.used.peak_data_bytes,
-                    std::max(state_.data_bytes_max, state_.used.data_bytes))) {
-        stores_.for_each([&](Replica& replica) {
+    if (is_too_much(node_.state.used.peak_data_bytes,
+                    std::max(node_.state.data_bytes_max, node_.state.used.data_bytes))) {
+        node_.stores.for_each([&](Replica& replica) {
             SnapshotService& snapshots = replica.snapshots();
             if (!snapshots.is_taking() &&
                 is_too_much(snapshots.peak_data_bytes(), replica.sizes().usage.bytes)) {
@@ -145,18 +145,19 @@ void StoreMemory::replace_large_snapshots() {
 
 // A single store keeps old segments only for a member, and can free them without a new snapshot.
 void StoreMemory::release_old_entries() {
-    const bool is_alone = stores_.running().size() == 1;
-    const raft::OldEntries old = storage_.old_entries();
+    const bool is_alone = node_.stores.running().size() == 1;
+    const raft::OldEntries old = node_.storage.old_entries();
     // Snapshots of all the data must not cost more than the log that they free.
-    std::uint64_t disk_bytes_max = std::max(options_.log_disk_bytes_max, state_.used.data_bytes);
+    std::uint64_t disk_bytes_max =
+        std::max(node_.options.log_disk_bytes_max, node_.state.used.data_bytes);
     if (old.log_bytes > disk_bytes_max) {
-        stores_.for_each(
+        node_.stores.for_each(
             [&](const Replica& each) { disk_bytes_max += each.snapshots().long_log_bytes(); });
     }
     has_old_entries_ = old.log_bytes > disk_bytes_max;
     if (has_old_entries_) {
         for (const auto& [group, last_index] : old.last_index) {
-            if (Replica* const replica = stores_.replica_of(group)) {
+            if (Replica* const replica = node_.stores.replica_of(group)) {
                 SnapshotService& snapshots = replica->snapshots();
                 snapshots.release_log_until(is_alone ? std::min(last_index, snapshots.last_index())
                                                      : last_index);
@@ -168,12 +169,12 @@ void StoreMemory::release_old_entries() {
 // Each store watches its own log. Together they can still fill the memory.
 void StoreMemory::shorten_logs() {
     const std::size_t due_bytes = log_due_bytes();
-    if (stores_.running().size() == 1 || state_.used.log_bytes <= due_bytes) {
+    if (node_.stores.running().size() == 1 || node_.state.used.log_bytes <= due_bytes) {
         return;
     }
     std::vector<std::pair<std::size_t, Replica*>> logs;  // the bytes that each replica could free
     std::size_t bytes = 0;
-    stores_.for_each([&](Replica& replica) {
+    node_.stores.for_each([&](Replica& replica) {
         if (!replica.snapshots().is_taking()) {
             bytes += logs.emplace_back(log_memory_bytes(replica.core().log(),
                                                         replica.snapshots().freeable_index(),

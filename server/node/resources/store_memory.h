@@ -9,19 +9,13 @@
 #include <map>
 
 #include "server/node/members/member_limits.h"
-#include "server/node/store_set.h"
+#include "server/node/node_context.h"
 
 namespace cairn::server {
 
 class StoreMemory {
  public:
-    StoreMemory(const StoreSet& stores, const ClusterMetadata& metadata, const NodeOptions& options,
-                const raft::Storage& storage, NodeState& state)
-        : stores_(stores),
-          metadata_(metadata),
-          options_(options),
-          storage_(storage),
-          state_(state) {}
+    explicit StoreMemory(const NodeContext& node) : node_(node) {}
 
     // With each tick. Returns the limits that the cluster should have.
     fsm::Limits set_limits(const MemberLimits& members);
@@ -37,13 +31,11 @@ class StoreMemory {
     void release_old_entries();
     void replace_large_snapshots();
     void shorten_logs();
-    std::size_t log_due_bytes() const { return options_.snapshots.log_memory_bytes_max / 8 * 3; }
+    std::size_t log_due_bytes() const {
+        return node_.options.snapshots.log_memory_bytes_max / 8 * 3;
+    }
 
-    const StoreSet& stores_;
-    const ClusterMetadata& metadata_;
-    const NodeOptions& options_;
-    const raft::Storage& storage_;
-    NodeState& state_;
+    const NodeContext& node_;
     fsm::Limits limits_;                             // for all stores together
     std::map<fsm::StoreId, raft::Index> evictions_;  // proposed and not applied
     std::int64_t next_check_ns_ = 0;
