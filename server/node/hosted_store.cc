@@ -4,14 +4,13 @@
 
 #include <spdlog/spdlog.h>
 
+#include "server/node/store_set.h"
+
 namespace cairn::server {
 
 HostedStore::HostedStore(StoreSetup setup, std::shared_ptr<raft::SnapshotStore> snapshots,
-                         const NodeSurroundings& node, StoreScheduler& scheduler)
-    : setup_(std::move(setup)),
-      node_(node),
-      scheduler_(scheduler),
-      snapshots_(std::move(snapshots)) {
+                         const NodeSurroundings& node, StoreSet& stores)
+    : setup_(std::move(setup)), node_(node), stores_(stores), snapshots_(std::move(snapshots)) {
     v1::PeerNote note;
     note.set_store(setup_.note_store);
     note_suffix_ = note.SerializeAsString();
@@ -30,7 +29,7 @@ void HostedStore::open_snapshots(raft::FileSystem& files, const std::string& dir
     const auto on_opened = [this, failure, opened] {
         snapshots_ = std::move(*opened);
         if (snapshots_) {
-            scheduler_.request_turn(*this);
+            stores_.request_turn(*this);
         } else if (std::exchange(open_error_, failure->detail) != open_error_) {
             spdlog::error("can't create the directory of a store: {}; retrying", open_error_);
         }
@@ -43,7 +42,7 @@ void HostedStore::start(raft::CoreStart log, fsm::StateMachine state, NodeState&
     ReplicaOptions& options = setup_.replica;
     if (options.request_turn_in) {
         options.request_turn_in = [this, request = options.request_turn_in](std::int64_t delay_ns) {
-            scheduler_.join_next_turn(*this);
+            stores_.join_next_turn(*this);
             request(delay_ns);
         };
     }
@@ -53,7 +52,7 @@ void HostedStore::start(raft::CoreStart log, fsm::StateMachine state, NodeState&
         raft::Core(setup_.core, std::move(log)), std::move(state), options,
         ReplicaSurroundings{node_.storage, *this, runner_, snapshots_, node, *setup_.view,
                             node_.clock, hand_over_pause_ns,
-                            [this] { scheduler_.request_turn(*this); }});
+                            [this] { stores_.request_turn(*this); }});
 }
 
 bool HostedStore::send_application(raft::NodeId to, std::string_view bytes) {
@@ -67,14 +66,14 @@ bool HostedStore::send_application(raft::NodeId to, std::string_view bytes) {
 bool HostedStore::has_room(raft::NodeId to, std::size_t bytes) {
     const bool fits = node_.transport.has_room(to, bytes + note_suffix_.size());
     if (!fits) {
-        scheduler_.join_next_turn(*this);  // the transport asks for one when it has room again
+        stores_.join_next_turn(*this);  // the transport asks for one when it has room again
     }
     return fits;
 }
 
 // The messages of all stores in a turn share one system call.
 void HostedStore::flush() {
-    if (!scheduler_.has_waiting_stores()) {
+    if (!stores_.has_waiting_stores()) {
         node_.transport.flush();
     }
 }

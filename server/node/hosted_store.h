@@ -13,24 +13,13 @@
 
 namespace cairn::server {
 
-class HostedStore;
-
-// Decides when a store's replica gets its turn.
-class StoreScheduler {
- public:
-    virtual ~StoreScheduler() = default;
-
-    virtual void request_turn(HostedStore& store) = 0;
-    // With the node's next turn, whatever causes that.
-    virtual void join_next_turn(HostedStore& store) = 0;
-    virtual bool has_waiting_stores() const = 0;
-};
+class StoreSet;
 
 class HostedStore final : private raft::Transport {
  public:
     // Without `snapshots`, open_snapshots() comes before start().
     HostedStore(StoreSetup setup, std::shared_ptr<raft::SnapshotStore> snapshots,
-                const NodeSurroundings& node, StoreScheduler& scheduler);
+                const NodeSurroundings& node, StoreSet& stores);
 
     fsm::StoreId id() const { return setup_.core.group; }
     std::shared_ptr<const StoreView> view() const { return setup_.view; }
@@ -82,7 +71,7 @@ class HostedStore final : private raft::Transport {
 
     StoreSetup setup_;
     const NodeSurroundings& node_;
-    StoreScheduler& scheduler_;
+    StoreSet& stores_;
     const JobRunner runner_ = counted(node_.runner);
     std::string note_suffix_;  // makes a PeerNote this store's
     std::shared_ptr<raft::SnapshotStore> snapshots_;

@@ -56,7 +56,7 @@ HostedStore& StoreSet::add(fsm::StoreId id, std::shared_ptr<raft::SnapshotStore>
     RAFT_ASSERT(!stores_.contains(id) && !deleted_.contains(id));
     stores_[id] = std::make_unique<HostedStore>(
         ClusterMetadata::setup_of(id, core_options_, options_, node_.view), std::move(snapshots),
-        node_, static_cast<StoreScheduler&>(*this));
+        node_, *this);
     return *stores_[id];
 }
 

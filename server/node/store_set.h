@@ -15,7 +15,7 @@
 
 namespace cairn::server {
 
-class StoreSet final : private StoreScheduler {
+class StoreSet {
  public:
     using Stores = std::map<fsm::StoreId, std::unique_ptr<HostedStore>>;
     using Tombstones = std::map<fsm::StoreId, fsm::Index>;
@@ -90,20 +90,19 @@ class StoreSet final : private StoreScheduler {
 
     // Wakes the store, and records that it needs a turn. The caller must request one.
     void note_due(HostedStore& store);
+    void request_turn(HostedStore& store);
+    // The store gets a turn with the node's next one, whatever causes that.
+    void join_next_turn(HostedStore& store);
     // Gives the stores that wait their turns, for about turn_ns_max. A store that sends its own
     // heartbeats can't wait, and always gets one.
     void turn();
+    bool has_waiting_stores() const { return waiting_in_turn_ > 0; }
     // Whether a store was opened or started since the last call.
     bool take_change() { return std::exchange(has_changed_, false); }
     // The visible stores that have got other tokens, or were suspended or resumed, in turn().
     const std::vector<HostedStore*>& access_changes() const { return access_changes_; }
 
  private:
-    // StoreScheduler
-    void request_turn(HostedStore& store) override;
-    void join_next_turn(HostedStore& store) override;
-    bool has_waiting_stores() const override { return waiting_in_turn_ > 0; }
-
     void take_turn(HostedStore& store);
     void remove_files(fsm::StoreId id, std::unique_ptr<HostedStore> store);
 
