@@ -8,6 +8,7 @@
 #include "fsm/command.h"
 #include "fsm/etcd/leases.h"
 #include "fsm/write_engine.h"
+#include "server/base/clock.h"
 #include "server/base/name_check.h"
 #include "server/base/printable.h"
 #include "server/service/passwords/bcrypt.h"
@@ -77,7 +78,6 @@ Service::Service(const Executor& executor, Backend& backend, const ServiceOption
       auditor_(executor, options.audit_log),
       charges_(options.charges, [this] { has_charges_.notify(); }),
       has_charges_(executor),
-      hubs_(backend, options.streams, *options_.pool, charges_, statistics_->streams),
       worker_(executor),
       hasher_(executor),
       sweep_timer_(executor) {}
@@ -91,9 +91,15 @@ Task Service::sweep(std::shared_ptr<Service> self) {
         if (now >= sweep_at) {
             sweep_at = now + std::chrono::milliseconds(service.options_.sweep_interval_ms);
             service.pool().set_freed_bytes(service.view_.freed_bytes);
-            service.hubs_.tick(now);
+            for (auto& [store, hub] : service.hubs_) {
+                hub.tick(now);
+            }
+            // A store without listeners needs no reads that show its freshness.
+            std::erase_if(service.hubs_, [](const auto& each) { return each.second.is_unused(); });
         } else {
-            service.hubs_.beat(now);
+            for (auto& [store, hub] : service.hubs_) {
+                hub.beat(now);
+            }
         }
         if (const std::uint64_t tokens = service.view_.tokens.version();
             std::exchange(reviewed_tokens, tokens) != tokens) {
@@ -106,7 +112,11 @@ Task Service::sweep(std::shared_ptr<Service> self) {
                 return caller.store().is_suspended;
             });
         }
-        service.sweep_timer_.expires_at(std::min(sweep_at, now + service.hubs_.beat_interval()));
+        std::chrono::milliseconds beat_interval = Subscription::beat_interval_max;
+        for (const auto& [store, hub] : service.hubs_) {
+            beat_interval = std::min(beat_interval, hub.beat_interval());
+        }
+        service.sweep_timer_.expires_at(std::min(sweep_at, now + beat_interval));
         co_await service.sweep_timer_.async_wait(as_value);
     }
 }
@@ -286,6 +296,24 @@ Problem Service::with_reached_limit(Problem problem, const Context& context) con
     return problem;
 }
 
+StreamHub& Service::hub_of(const Caller& caller) {
+    const auto [found, is_new] =
+        hubs_.try_emplace(caller.store_id(), backend_, options_.streams, pool(), charges_,
+                          statistics_->streams, system_clock(), caller.store().view);
+    if (is_new) {
+        found->second.beat(std::chrono::steady_clock::now());  // sets the hub's time
+    }
+    return found->second;
+}
+
+std::size_t Service::stream_count() const {
+    std::size_t streams = 0;
+    for (const auto& [store, hub] : hubs_) {
+        streams += hub.size();
+    }
+    return streams;
+}
+
 Awaitable<Result<std::unique_ptr<Subscription>>> Service::subscribe(Context& context,
                                                                     StreamRequest request) {
     context.receipt = {};
@@ -307,7 +335,7 @@ Awaitable<Result<std::unique_ptr<Subscription>>> Service::subscribe(Context& con
         subscriber = std::make_shared<Caller>(context.caller);
     }
     std::unique_ptr<Subscription> subscription =
-        hubs_.of(context.caller).subscribe(std::move(request), subscriber, open_account(context));
+        hub_of(context.caller).subscribe(std::move(request), subscriber, open_account(context));
     count(context, {.uses = {{fsm::Access::read, claim.name}}}, subscription ? 200 : 503);
     if (!subscription) {
         Problem problem =
@@ -473,7 +501,9 @@ void Service::stop() {
         wait.request->on_done = nullptr;
         wait.done.notify();
     }
-    hubs_.stop();
+    for (auto& [store, hub] : hubs_) {
+        hub.stop();
+    }
     charges_.cancel_all();
     has_charges_.notify();
     worker_.stop();

@@ -11,6 +11,7 @@
 #include <atomic>
 #include <cstddef>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string_view>
@@ -27,7 +28,6 @@
 #include "server/service/passwords/password_queue.h"
 #include "server/service/rate_limit.h"
 #include "server/service/stream_hub.h"
-#include "server/service/stream_hubs.h"
 #include "server/store/backend.h"
 
 namespace cairn::server {
@@ -157,13 +157,16 @@ class Service : public std::enable_shared_from_this<Service> {
     // See StreamHub::require_leader().
     void require_leader(const Context& context, NeedsLeader& stream) {
         if (!is_stopped_) {
-            hubs_.of(context.caller).require_leader(stream);
+            hub_of(context.caller).require_leader(stream);
         }
     }
-    std::size_t stream_count() const { return hubs_.size(); }
+    std::size_t stream_count() const;
 
  private:
     void change_account(Context& context) const;
+    // Returns the hub of the caller's store. A sweep removes it once it is unused. Don't call this
+    // after stop().
+    StreamHub& hub_of(const Caller& caller);
     static Task sweep(std::shared_ptr<Service> self);
     static Task serve_charges(std::shared_ptr<Service> self);
 
@@ -211,8 +214,8 @@ class Service : public std::enable_shared_from_this<Service> {
     BusyNames& busy_names_ = options_.busy_names->add_thread();
     Auditor auditor_;
     ChargeQueue charges_;
-    Event has_charges_;  // that wait
-    StreamHubs hubs_;
+    Event has_charges_;                       // that wait
+    std::map<fsm::StoreId, StreamHub> hubs_;  // of the stores that have streams
     Worker worker_;
     Worker hasher_;  // for new passwords, so that administrators never wait behind sign-ins
     std::size_t waiting_hashes_ = 0;
