@@ -2,9 +2,6 @@
 
 #include <cstddef>
 #include <iterator>
-#include <utility>
-
-#include "server/base/byte_size.h"
 
 namespace cairn::server {
 namespace {
@@ -167,25 +164,6 @@ Problem problem_of(Failure failure, std::string_view error, std::uint64_t leader
             "otherwise check the current state first.";
     }
     return problem;
-}
-
-void name_reached_limit(Problem& problem, std::uint64_t quota_bytes, bool has_stores) {
-    if (!std::exchange(problem.lacks_limit, false)) {
-        return;
-    }
-    if (quota_bytes == 0 && has_stores) {
-        problem.detail =
-            "The cluster is full. All stores together have reached --max-data-bytes. An "
-            "administrator "
-            "can raise that limit or free some memory; cairn store list shows the size of each "
-            "store.";
-        return;
-    }
-    problem.detail += quota_bytes == 0
-                          ? " It has reached --max-data-bytes. Delete values, or raise that limit;"
-                          : " It has reached its quota of " + byte_size_text(quota_bytes) +
-                                ". Delete values, or ask an administrator for a higher quota;";
-    problem.detail += " cairn usage and GET /v1/usage show what fills the store.";
 }
 
 Problem problem_of(const fsm::Output& output, std::string_view idempotency_key) {

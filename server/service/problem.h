@@ -65,7 +65,7 @@ struct Problem {
     // More exactly than `cause`, for the errors of the etcd API.
     Failure failure = Failure::none;
     fsm::Refusal refusal = fsm::Refusal::none;
-    bool lacks_limit = false;  // true until name_reached_limit() has added the limit to `detail`
+    bool lacks_limit = false;  // true until the service has added the limit to `detail`
 };
 
 // Boost calls this if a program takes the value of a result that has none, which is a bug.
@@ -82,10 +82,6 @@ Code code_of(Cause cause);
 int status_of(Cause cause);
 // Never Reason::none.
 Reason reason_of(const Problem& problem);
-
-// Completes the problem of fsm::Status::store_full, and leaves all others as they are.
-// `quota_bytes` is StoreView::nearer_quota_bytes. `has_stores`: `default` isn't the only store.
-void name_reached_limit(Problem& problem, std::uint64_t quota_bytes, bool has_stores);
 
 // At most 64 bytes of what a client sent, in quotes, for a detail.
 std::string shown(std::string_view text);

@@ -8,6 +8,7 @@
 #include "fsm/command.h"
 #include "fsm/etcd/leases.h"
 #include "fsm/write_engine.h"
+#include "server/base/byte_size.h"
 #include "server/base/clock.h"
 #include "server/base/name_check.h"
 #include "server/base/printable.h"
@@ -291,8 +292,22 @@ std::optional<Problem> Service::conclude(NodeWait& wait, const Claim& claim) con
 }
 
 Problem Service::with_reached_limit(Problem problem, const Context& context) const {
-    name_reached_limit(problem, view(context).nearer_quota_bytes,
-                       view_.tokens.state()->stores.size() > 1);
+    if (!std::exchange(problem.lacks_limit, false)) {
+        return problem;
+    }
+    const std::uint64_t quota_bytes = view(context).nearer_quota_bytes;
+    if (quota_bytes == 0 && view_.tokens.state()->stores.size() > 1) {
+        problem.detail =
+            "The cluster is full. All stores together have reached --max-data-bytes. An "
+            "administrator can raise that limit or free some memory; cairn store list shows the "
+            "size of each store.";
+        return problem;
+    }
+    problem.detail += quota_bytes == 0
+                          ? " It has reached --max-data-bytes. Delete values, or raise that limit;"
+                          : " It has reached its quota of " + byte_size_text(quota_bytes) +
+                                ". Delete values, or ask an administrator for a higher quota;";
+    problem.detail += " cairn usage and GET /v1/usage show what fills the store.";
     return problem;
 }
 

@@ -202,6 +202,7 @@ class Service : public std::enable_shared_from_this<Service> {
     static Problem no_room(bool may_be_applied);
     // Returns the problem, if any, that prevents a result after the wait.
     std::optional<Problem> conclude(NodeWait& wait, const Claim& claim) const;
+    // Completes the problem of fsm::Status::store_full, and leaves all others as they are.
     Problem with_reached_limit(Problem problem, const Context& context) const;
     void end_poll(NodeWait& wait, Failure failure);
     void end_polls(Failure failure, const std::function<bool(Caller&, const Get&)>& is_ended);
