@@ -4,17 +4,12 @@
 
 #include "server/base/duration.h"
 #include "server/node/store_set.h"
+#include "server/node/stored_data.h"
 
 namespace cairn::server {
 
 fsm::StoreId ClusterMetadata::group() {
     return fsm::default_store_id;
-}
-
-std::string ClusterMetadata::directory_of(const std::string& data_directory, fsm::StoreId store) {
-    return store == group()
-               ? data_directory
-               : raft::stores_directory_of(data_directory) + "/" + std::to_string(store);
 }
 
 fsm::StoreId ClusterMetadata::store_of(const v1::PeerNote& note) {
@@ -27,7 +22,7 @@ StoreSetup ClusterMetadata::setup_of(fsm::StoreId store, const raft::CoreOptions
     setup.core.group = store;
     if (options.disk.directory != nullptr) {
         setup.replica.disk_history.archive.file.directory =
-            directory_of(options.disk.directory->path(), store) + "/history";
+            store_directory_of(options.disk.directory->path(), store) + "/history";
     }
     // The group of the metadata also has members of releases that know no stores.
     if (store == group()) {

@@ -8,7 +8,6 @@
 #pragma once
 
 #include <memory>
-#include <string>
 #include <vector>
 
 #include "server/node/node_options.h"
@@ -29,8 +28,6 @@ class ClusterMetadata {
  public:
     // The group that requests about the metadata go to. It exists from the first start on.
     static fsm::StoreId group();
-    // Returns the folder with the store's snapshots and history.
-    static std::string directory_of(const std::string& data_directory, fsm::StoreId store);
     static fsm::StoreId store_of(const v1::PeerNote& note);
     // The arguments after `store` are the node's.
     static StoreSetup setup_of(fsm::StoreId store, const raft::CoreOptions& core,

@@ -271,7 +271,9 @@ const StoreData& StoredData::metadata() const {
 }
 
 std::string store_directory_of(const std::string& path, fsm::StoreId store) {
-    return ClusterMetadata::directory_of(path, store);
+    return store == ClusterMetadata::group()
+               ? path
+               : raft::stores_directory_of(path) + "/" + std::to_string(store);
 }
 
 std::optional<OpenFailure> open_stored_data(raft::DataDirectory& directory,

@@ -65,7 +65,7 @@ struct OpenFailure {
     std::string reason;  // one line
 };
 
-// It has the store's snapshots and history. `path` is the data directory.
+// Returns the folder with the store's snapshots and history. `path` is the data directory.
 std::string store_directory_of(const std::string& path, fsm::StoreId store);
 
 // Opens the data as it is. The directory must have an identity.
