@@ -151,21 +151,21 @@ void MemberRecords::update_transport() {
     if (current.members().empty()) {
         return;  // joining: the transport knows the address it was given
     }
-    const auto knows_address = [](const raft::Configuration& configuration, raft::NodeId id) {
-        const raft::Member* detail = configuration.detail(id);
-        return detail != nullptr && !detail->address.empty();
-    };
     std::vector<raft::Member> members;
-    for (const raft::NodeId id : current.members()) {
-        if (!knows_address(current, id)) {
-            continue;
+    MemberRecordOptions::Members addresses;
+    const auto add_if_addressed = [&](const raft::Member* member) {
+        if (member != nullptr && !member->address.empty()) {
+            members.push_back(*member);
+            addresses.emplace_back(member->id, member->address);
         }
-        members.push_back(*current.detail(id));
+    };
+    for (const raft::NodeId id : current.members()) {
+        add_if_addressed(current.detail(id));
     }
     // A removed member stays one until the removal is committed.
     for (const raft::NodeId id : committed.members()) {
-        if (!current.contains(id) && knows_address(committed, id)) {
-            members.push_back(*committed.detail(id));
+        if (!current.contains(id)) {
+            add_if_addressed(committed.detail(id));
         }
     }
     std::vector<raft::NodeId> gone;
@@ -173,10 +173,6 @@ void MemberRecords::update_transport() {
         if (!current.contains(id) && !committed.contains(id)) {
             gone.push_back(id);
         }
-    }
-    MemberRecordOptions::Members addresses;
-    for (const raft::Member& member : members) {
-        addresses.emplace_back(member.id, member.address);
     }
     transport_.set_members(
         members, gone,
