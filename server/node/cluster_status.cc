@@ -107,8 +107,7 @@ MemberStatus NodeHost::member_status(const Replica& store, raft::NodeId id,
         member.raft_address = peer->raft_address;
         is_wiped = peer->has_other_data && !peer->heard;
         disk_id = peer->heard ? peer->disk_id : 0;
-        member.is_catching_up = peers_.heartbeat.reports().contains(id) &&
-                                peers_.heartbeat.reports().at(id).is_catching_up;
+        member.is_catching_up = peers_.heartbeat.report_of(id).is_catching_up;
         member.state = !peer->connected && !peer->heard ? "unreachable"
                        : id == core.leader_id()         ? "leader"
                                                         : "follower";

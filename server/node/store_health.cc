@@ -145,9 +145,7 @@ bool StoreHealth::is_damaged_on(raft::NodeId member, fsm::StoreId store) const {
         const Replica* const replica = node_.stores.replica_of(store);
         return replica != nullptr && replica->is_damaged();
     }
-    const auto report = heartbeat_.reports().find(member);
-    return report != heartbeat_.reports().end() &&
-           std::ranges::binary_search(report->second.damaged_stores, store);
+    return std::ranges::binary_search(heartbeat_.report_of(member).damaged_stores, store);
 }
 
 bool StoreHealth::is_lost(fsm::StoreId store) const {
@@ -164,8 +162,7 @@ bool StoreHealth::is_lost(fsm::StoreId store) const {
 
 // A store's id is the index of its creation.
 bool StoreHealth::is_known_to(raft::NodeId member, fsm::StoreId store) const {
-    const auto report = heartbeat_.reports().find(member);
-    return report != heartbeat_.reports().end() && report->second.catalog_index >= store;
+    return heartbeat_.report_of(member).catalog_index >= store;
 }
 
 bool StoreHealth::fails_to_elect(const Replica& replica) const {
@@ -180,11 +177,9 @@ bool StoreHealth::is_voter(raft::NodeId member, std::uint64_t disk_id) const {
     const bool needs_record = recorded != nullptr && recorded->disk_id != 0;
     // Without a store's data, this node knows that it has no vote there itself. For another member
     // it relies on the cluster's configuration, unless that member is still copying stores.
-    const auto report = heartbeat_.reports().find(member);
-    const bool is_presumed_voter =
-        member != node_.metadata.self() &&
-        (report == heartbeat_.reports().end() || !report->second.is_catching_up) &&
-        votes_in(node_.metadata.core(), member, disk_id, needs_record);
+    const bool is_presumed_voter = member != node_.metadata.self() &&
+                                   !heartbeat_.report_of(member).is_catching_up &&
+                                   votes_in(node_.metadata.core(), member, disk_id, needs_record);
     return std::ranges::all_of(node_.metadata.published(), [&](const fsm::StoreEntry* store) {
         const Replica* const replica = node_.stores.replica_of(store->id);
         const bool is_known =

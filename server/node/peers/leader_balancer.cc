@@ -89,7 +89,7 @@ std::vector<raft::NodeId> LeaderBalancer::on_probation() const {
 
 bool LeaderBalancer::is_well(raft::NodeId member, std::int64_t now_ns) const {
     const LinkProbe::Link* const link = links_.link(member);
-    return heartbeat_.wants_leaderships(member) &&
+    return heartbeat_.report_of(member).wanting_ticks > 0 &&
            (link == nullptr || link->number == 0 ||
             now_ns - link->pinged_ns <= well_delay_ns_max) &&
            std::ranges::none_of(node_.stores.awake(), [member](const auto& each) {

@@ -122,9 +122,10 @@ void SharedHeartbeat::on_reply(raft::NodeId from, const v1::SharedHeartbeatReply
     }
 }
 
-bool SharedHeartbeat::wants_leaderships(raft::NodeId member) const {
+const SharedHeartbeat::MemberHealth& SharedHeartbeat::report_of(raft::NodeId member) const {
+    static const MemberHealth none;
     const auto found = reports_.find(member);
-    return found != reports_.end() && found->second.wanting_ticks > 0;
+    return found == reports_.end() ? none : found->second;
 }
 
 bool SharedHeartbeat::is_applied_everywhere(fsm::Index index, bool only_connected) const {

@@ -37,9 +37,8 @@ class SharedHeartbeat {
     void on_heartbeat(raft::NodeId from, const v1::SharedHeartbeat& heartbeat, std::int64_t now_ns);
     void on_reply(raft::NodeId from, const v1::SharedHeartbeatReply& reply, std::int64_t now_ns);
 
-    // Whether the member has said so within the last election timeout.
-    bool wants_leaderships(raft::NodeId member) const;
-    const std::map<raft::NodeId, MemberHealth>& reports() const { return reports_; }
+    // Returns the default values for a member that has sent no heartbeat.
+    const MemberHealth& report_of(raft::NodeId member) const;
     // Whether the members have applied this entry of the metadata: all, or those that are
     // connected.
     bool is_applied_everywhere(fsm::Index index, bool only_connected) const;
