@@ -54,13 +54,12 @@ Procedure<bool> StoreCreator::run(Asked<CreateStore>& asked) {
         creations_.end(), {{asked, asked.answer, query.name, query.sender}, query});
     if (query.upload != 0) {
         asked.deadline_ns = node_.procedures.now_ns() + restore_ns_max;
-        creation->upload_bytes = uploads_.bytes_of(query.upload);
-        creation->upload_path = uploads_.take(query.upload).value_or("");
+        creation->upload = uploads_.take(query.upload);
     }
     const bool is_created = co_await (query.dry_run_bytes ? dry_run(*creation, *query.dry_run_bytes)
                                                           : create(*creation));
-    if (!creation->upload_path.empty()) {
-        uploads_.remove(creation->upload_path);
+    if (!creation->upload.path.empty()) {
+        uploads_.remove(creation->upload.path);
     }
     // Freeing a large state takes long. If the queue is full, this thread does it.
     node_.runner.run([first = std::move(creation->first)] { *first = {}; }, [] {});
@@ -87,7 +86,7 @@ Procedure<bool> StoreCreator::dry_run(Creation& creation, std::uint64_t data_byt
 
 Procedure<bool> StoreCreator::check_request(Creation& creation) {
     const CreateStore& query = creation.query;
-    if (query.upload != 0 && creation.upload_path.empty()) {
+    if (query.upload != 0 && creation.upload.path.empty()) {
         co_return creation.refuse(missing_upload());
     }
     if (!creation.check(co_await node_.catalog.read_barrier(ClusterMetadata::group(),
@@ -124,7 +123,7 @@ Procedure<bool> StoreCreator::check_request(Creation& creation) {
 }
 
 Procedure<bool> StoreCreator::wait_for_turn(Creation& creation) {
-    if (creation.upload_path.empty() || restores_.try_acquire(creation.turn)) {
+    if (creation.upload.path.empty() || restores_.try_acquire(creation.turn)) {
         co_return true;
     }
     const Request& request = creation.request;
@@ -138,11 +137,11 @@ Procedure<bool> StoreCreator::wait_for_turn(Creation& creation) {
 }
 
 Procedure<bool> StoreCreator::load_backup(Creation& creation) {
-    if (creation.upload_path.empty()) {
+    if (creation.upload.path.empty()) {
         co_return true;
     }
     const std::uint64_t bytes_max = data_bytes_max(creation);
-    const auto load = [&files = node_.options.disk.directory->files(), path = creation.upload_path,
+    const auto load = [&files = node_.options.disk.directory->files(), path = creation.upload.path,
                        bytes_max](FirstState& first) { return first.load(files, path, bytes_max); };
     if (!co_await run_steps(creation, load)) {
         co_return false;
@@ -156,7 +155,7 @@ Procedure<bool> StoreCreator::load_backup(Creation& creation) {
                          "see in this file. To replace the store anyway, upgrade the command line.",
                          origin, creation.name)});
     }
-    co_return fits_disks(creation, creation.upload_bytes + creation.first->state().usage().bytes) &&
+    co_return fits_disks(creation, creation.upload.bytes + creation.first->state().usage().bytes) &&
         (!creation.query.keeps_tokens || may_keep(creation, *creation.first->state().tokens()));
 }
 
@@ -343,7 +342,7 @@ Procedure<bool> StoreCreator::publish(Creation& creation) {
     if (!co_await node_.catalog.commit(creation, command)) {
         co_return false;
     }
-    spdlog::info("store {}: {}", entry.name, creation.upload_path.empty() ? "created" : "restored");
+    spdlog::info("store {}: {}", entry.name, creation.upload.path.empty() ? "created" : "restored");
     const fsm::StoreEntry* const published = node_.metadata.find(entry.id);
     creation.outcome = {.store = node_.health.status_of(published != nullptr ? *published : entry),
                         .is_replaced = entry.replaces != 0,

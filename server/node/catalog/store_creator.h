@@ -33,8 +33,7 @@ class StoreCreator {
  private:
     struct Creation : StoreChange {
         const CreateStore& query;
-        std::string upload_path = {};  // empty: it is no restore
-        std::uint64_t upload_bytes = 0;
+        Uploads::Upload upload = {};  // without a path, it is no restore
         fsm::StoreEntry entry = {};
         // While a job is running, this belongs to it.
         std::shared_ptr<FirstState> first = std::make_shared<FirstState>();

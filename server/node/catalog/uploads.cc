@@ -102,9 +102,9 @@ void Uploads::submit(AskedPointer<UploadPiece> asked, std::int64_t now_ns) {
     }
 }
 
-std::optional<std::string> Uploads::take(std::uint64_t id) {
+Uploads::Upload Uploads::take(std::uint64_t id) {
     auto taken = uploads_.extract(id);
-    return taken ? std::optional(std::move(taken.mapped().path)) : std::nullopt;
+    return taken ? std::move(taken.mapped()) : Upload();
 }
 
 void Uploads::remove(const std::string& path) {
@@ -120,8 +120,8 @@ void Uploads::remove(const std::string& path) {
 }
 
 void Uploads::discard(std::uint64_t id) {
-    if (const std::optional<std::string> path = take(id)) {
-        remove(*path);
+    if (const Upload upload = take(id); !upload.path.empty()) {
+        remove(upload.path);
     }
 }
 

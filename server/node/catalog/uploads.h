@@ -5,7 +5,6 @@
 #pragma once
 
 #include <map>
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -16,6 +15,12 @@ namespace cairn::server {
 
 class Uploads {
  public:
+    struct Upload {
+        std::string path;         // empty: there is no such upload
+        std::uint64_t bytes = 0;  // with the pieces that are being written
+        std::int64_t used_ns = 0;
+    };
+
     static constexpr std::size_t uploads_max = 256;
     static constexpr std::int64_t idle_ns_max = 600 * ns_per_s;
     static constexpr std::int64_t short_idle_ns_max = 30 * ns_per_s;
@@ -25,13 +30,8 @@ class Uploads {
     Uploads(const NodeContext& node, const HistorySpace& space) : node_(node), space_(space) {}
 
     void submit(AskedPointer<UploadPiece> asked, std::int64_t now_ns);
-    // 0 if there is no such upload.
-    std::uint64_t bytes_of(std::uint64_t id) const {
-        return uploads_.contains(id) ? uploads_.at(id).bytes : 0;
-    }
-    // The path of the file, which the caller then passes to remove(). None if there is no such
-    // upload.
-    std::optional<std::string> take(std::uint64_t id);
+    // The caller passes its path to remove() later.
+    Upload take(std::uint64_t id);
     void remove(const std::string& path);
     // Deletes the upload, if there is one.
     void discard(std::uint64_t id);
@@ -42,12 +42,6 @@ class Uploads {
     std::uint64_t bytes() const;
 
  private:
-    struct Upload {
-        std::string path;
-        std::uint64_t bytes = 0;  // with the pieces that are being written
-        std::int64_t used_ns = 0;
-    };
-
     // Returns whether there were any.
     bool remove_idle_since(std::int64_t steady_ns);
 
