@@ -90,7 +90,11 @@ Procedure<> NodeHost::dispatch_when_confirmed(std::shared_ptr<Request> request,
         co_await catalog_.access.confirm(*request->administrator, request->deadline_ns);
     request->timeout_ms = static_cast<int>(
         std::max<std::int64_t>((request->deadline_ns - steady_ns_) / ns_per_ms, 1));
-    failure == Failure::none ? go_on() : answer(request, failure);
+    if (failure == Failure::none) {
+        go_on();
+    } else {
+        answer(request, failure);
+    }
 }
 
 template <class SomeRequest>

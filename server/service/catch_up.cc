@@ -77,7 +77,11 @@ void CatchUp::ask() {
                                   ? std::max(owner_.hub_->limits_.part_bytes_max, dropped_bytes_)
                                   : 0;
     const auto on_done = [this, bytes] {
-        charge_.bytes() >= bytes ? submit() : owner_.give_up_waiting();
+        if (charge_.bytes() >= bytes) {
+            submit();
+        } else {
+            owner_.give_up_waiting();
+        }
     };
     if (charge_.take_or_wait(bytes, on_done)) {
         submit();

@@ -161,7 +161,11 @@ void GatewayPort::published(const std::shared_ptr<const EventBatch>& batch) {
             batch->events.empty() ? batch->applied_index : batch->events.front().at_index - 1;
         behind_.try_emplace(batch->store, Behind{{sent}, batch->applied_ns});
     } else if (!behind_.contains(batch->store)) {
-        is_huge(*batch) ? send_huge(batch) : send(batch);
+        if (is_huge(*batch)) {
+            send_huge(batch);
+        } else {
+            send(batch);
+        }
     }
 }
 

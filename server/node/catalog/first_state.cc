@@ -40,7 +40,11 @@ bool FirstState::load(raft::FileSystem& files, const std::string& path,
     } else {
         fsm::LoadFailure failure;
         std::optional<fsm::StateMachine> state = loader_->finish(failure);
-        state ? void(state_ = std::move(*state)) : refuse(failure.text);
+        if (state) {
+            state_ = std::move(*state);
+        } else {
+            refuse(failure.text);
+        }
         if (failure.is_newer) {
             refusal_ = {StoreOutcome::Refusal::invalid_backup,
                         "This node can't read the backup: " + failure.text + "."};

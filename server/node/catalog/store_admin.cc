@@ -259,7 +259,11 @@ Procedure<bool> StoreAdmin::remove(StoreChange& change, fsm::StoreId store, bool
         co_return false;
     }
     v1::StoreCommand command;
-    is_frozen&& can_freeze ? command.set_finish_deletion(store) : command.set_remove(store);
+    if (is_frozen && can_freeze) {
+        command.set_finish_deletion(store);
+    } else {
+        command.set_remove(store);
+    }
     const bool is_done = co_await node_.catalog.commit(change, command);
     if (request.failure != Failure::none && request.failure != Failure::unknown && can_freeze) {
         request.failure = Failure::interrupted;  // the store's leader may finish it

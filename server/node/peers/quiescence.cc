@@ -40,7 +40,11 @@ void Quiescence::tick(std::int64_t now_ns) {
     // The stores must hand over their leaderships, and must not campaign.
     const bool has_bad_disk =
         node_.state.is_disk_stalled || !node_.state.is_healthy(node_.metadata.self());
-    has_bad_disk ? node_.stores.wake_all() : node_.stores.wake_due(now_ns);
+    if (has_bad_disk) {
+        node_.stores.wake_all();
+    } else {
+        node_.stores.wake_due(now_ns);
+    }
     for (auto& [id, ticks] : node_.state.silent_ticks) {
         ticks = std::min(ticks + 1, timeout_ticks);
     }
