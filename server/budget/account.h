@@ -18,6 +18,7 @@
 #include <utility>
 
 #include "fsm/catalog.h"
+#include "raft/core/invariant.h"
 #include "server/base/client_limit.h"
 #include "server/budget/activity.h"
 #include "server/budget/fair_share.h"
@@ -39,6 +40,7 @@ enum class Use : std::uint8_t {
     socket,
 };
 inline constexpr std::size_t use_count = 9;
+static_assert(use_count == static_cast<std::size_t>(Use::socket) + 1);
 
 // A buffer up to this size is part of its connection's charge.
 inline constexpr std::size_t small_buffer_bytes_max = std::size_t{8} << 10;
@@ -87,9 +89,12 @@ class Balance {
     std::size_t buffered() const { return of(Use::request) + of(Use::write) + of(Use::response); }
     std::size_t total() const { return lasting() + transient(); }
 
-    // Returns what the use has now.
+    // Returns what the use has now. `from_bytes` is what the charge has added before.
     std::size_t change(Use use, std::size_t from_bytes, std::size_t to_bytes) {
-        return bytes_[static_cast<std::size_t>(use)] += to_bytes - from_bytes;
+        const std::size_t held_bytes =
+            bytes_[static_cast<std::size_t>(use)].fetch_add(to_bytes - from_bytes);
+        RAFT_ASSERT(held_bytes >= from_bytes);
+        return held_bytes - from_bytes + to_bytes;
     }
 
  private:

@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <utility>
 
+#include "raft/core/invariant.h"
 #include "server/base/auto_unlink_hook.h"
 #include "server/budget/account.h"
 
@@ -100,7 +101,10 @@ class SharedBytes {
 
     std::size_t size() const { return bytes_; }
     // It must have a holder.
-    void resize(std::size_t bytes) { holders_.front().pay(std::exchange(bytes_, bytes), bytes); }
+    void resize(std::size_t bytes) {
+        RAFT_ASSERT(!holders_.empty());
+        holders_.front().pay(std::exchange(bytes_, bytes), bytes);
+    }
 
  private:
     AutoUnlinkList<Holder> holders_;

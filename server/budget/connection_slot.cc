@@ -1,5 +1,7 @@
 #include "server/budget/connection_slot.h"
 
+#include "raft/core/invariant.h"
+
 namespace cairn::server {
 namespace {
 
@@ -38,6 +40,7 @@ void ConnectionSlot::release() {
 }
 
 void ConnectionSlot::release_locked() {
+    RAFT_ASSERT(account()->connections > 0 && account()->pool->connections > 0);
     count(-1);
     charge_.set(0);
     buffers_.set(0);

@@ -13,6 +13,7 @@ using Period = std::uint32_t;
 
 inline constexpr Period period_s = 5;
 inline constexpr Period periods_per_minute = 60 / period_s;
+static_assert(periods_per_minute * period_s == 60);
 
 // The coarse clock costs a few nanoseconds.
 inline Period current_period() {

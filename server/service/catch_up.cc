@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "fsm/name_hash.h"
+#include "raft/core/invariant.h"
 #include "server/service/stream_hub.h"
 
 namespace cairn::server {
@@ -250,6 +251,7 @@ SharedMessage CatchUp::format_first() const {
 }
 
 void CatchUp::pop() {
+    RAFT_ASSERT(taken_ < unsent_.size());
     Unsent first = std::move(unsent_[taken_++]);
     if (const auto* const event = std::get_if<fsm::Event>(&first.content)) {
         resumed_.seen = fsm::Cursor::after(*event);

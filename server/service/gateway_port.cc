@@ -26,6 +26,8 @@ constexpr std::size_t part_events_max = 8;
 constexpr std::size_t batch_events_max = 1000;
 
 constexpr std::size_t event_overhead_bytes = 512;  // small events count, too
+static_assert(batch_events_max <= GatewayPort::untaken_bytes_max / event_overhead_bytes,
+              "a batch from the history must not be huge, because it bypasses send_huge()");
 
 std::size_t size_of(const fsm::Event& event) {
     return event_overhead_bytes + content_bytes_of(event);

@@ -35,6 +35,7 @@ class QueuedEvent;
 class MessageCache {
  public:
     static constexpr std::size_t bytes_max = std::size_t{1} << 20;
+    static_assert(small_buffer_bytes_max < bytes_max, "every small message must fit");
 
     // The event is about to keep a message of this size. Older events may lose theirs.
     void add(QueuedEvent& event, std::size_t message_bytes);

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "raft/core/invariant.h"
+
 namespace cairn::server {
 
 namespace {
@@ -107,6 +109,7 @@ void StoreWindows::fill(Window& window, std::int64_t now_ns) {
         Request& request = *data_access_of(next.request);
         const auto waited_ms = static_cast<int>((now_ns - next.since_ns) / ns_per_ms);
         request.timeout_ms = std::max(request.timeout_ms - waited_ms, 1);
+        RAFT_ASSERT(waiting_count_ > 0);
         --waiting_count_;
         begin(window, std::move(next.request), now_ns);
         return true;

@@ -45,6 +45,7 @@ Result<fsm::SharedTokens> result_of(const ListTokens& call, ConfirmTokens::Answe
 
 inline constexpr std::int64_t session_ttl_ns = 900 * ns_per_s;
 inline constexpr std::int64_t login_ttl_ns = 12 * 3600 * ns_per_s;
+static_assert(session_ttl_ns < login_ttl_ns, "a login renews its sessions");
 
 struct SignedIn {
     NewToken session;               // has the rights of the token that signed in

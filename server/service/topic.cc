@@ -2,6 +2,7 @@
 
 #include <iterator>
 
+#include "raft/core/invariant.h"
 #include "server/service/stream_hub.h"
 
 namespace cairn::server {
@@ -67,6 +68,7 @@ void Topic::advance(Subscription& reader, const fsm::Cursor& seen) {
 }
 
 bool Topic::leave(Subscription& reader) {
+    RAFT_ASSERT(reader_count_ > 0);
     reader.unlink();
     if (--reader_count_ == 0 && queue_) {
         const std::size_t event_count = queue_->entries.size();
