@@ -18,9 +18,8 @@ constexpr std::size_t event_bytes_max = std::size_t{16} << 20;
 }  // namespace
 
 PinnedState::PinnedState(const StateMachine& machine)
-    : header_{machine.applied_index_,          machine.time_ns_,
-              machine.utc_offset_ns_,          machine.values_.size(),
-              machine.kept_.outcomes().size(), machine.version_},
+    : header_{machine.version_,       machine.applied_index_, machine.time_ns_,
+              machine.utc_offset_ns_, machine.values_.size(), machine.kept_.outcomes().size()},
       limits_{machine.limits_, machine.earlier_.grace_bytes()},
       fields_(snapshot::fields_of(machine)),
       catalog_(machine.catalog_),

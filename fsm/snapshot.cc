@@ -4,6 +4,7 @@
 #include <limits>
 #include <memory>
 #include <utility>
+#include <vector>
 
 #include "fsm/command.h"
 #include "fsm/text.h"
@@ -110,7 +111,7 @@ void SnapshotLoader::on_header() {
 }
 
 void SnapshotLoader::on_periods_head() {
-    const std::size_t count = snapshot::decode_periods_head(record_);
+    const std::size_t count = snapshot::decode<std::uint32_t>(record_);
     if (record_[0] != snapshot::periods_tag || count > WriteTimes::periods_max) {
         return fail("the clock periods are missing, or too many");
     }
@@ -118,7 +119,12 @@ void SnapshotLoader::on_periods_head() {
 }
 
 void SnapshotLoader::on_periods() {
-    if (!machine_.write_times_.restore(snapshot::decode_periods(record_))) {
+    std::vector<ClockPeriod> periods;
+    for (std::size_t at = snapshot::periods_head_bytes; at < record_.size();
+         at += snapshot::period_bytes) {
+        periods.push_back(snapshot::decode<ClockPeriod>(record_, at));
+    }
+    if (!machine_.write_times_.restore(std::move(periods))) {
         return fail("the clock periods are not sorted");
     }
     digest_.add(record_);
@@ -132,7 +138,7 @@ void SnapshotLoader::on_limits() {
     if (record_[0] != snapshot::limits_tag) {
         return fail("the limits are missing");
     }
-    const snapshot::LimitsRecord record = snapshot::decode_limits(record_);
+    const auto record = snapshot::decode<snapshot::LimitsRecord>(record_);
     machine_.set_limits(record.limits);
     machine_.earlier_.set_grace_bytes(record.versions_grace_bytes);
     digest_.add(record_);
@@ -143,7 +149,7 @@ void SnapshotLoader::on_limits() {
 }
 
 void SnapshotLoader::on_fields_head() {
-    expect(snapshot::decode_fields_head(record_), &SnapshotLoader::on_fields);
+    expect(snapshot::decode<std::uint16_t>(record_), &SnapshotLoader::on_fields);
 }
 
 // Whoever uses the fields encodes them again, which finds unknown and misplaced ones.
@@ -177,7 +183,7 @@ void SnapshotLoader::on_fields() {
 }
 
 void SnapshotLoader::on_catalog_head() {
-    const std::size_t bytes = snapshot::decode_catalog_head(record_);
+    const std::size_t bytes = snapshot::decode<std::uint32_t>(record_);
     if (record_[0] != snapshot::catalog_tag || bytes > catalog_bytes_max) {
         return fail("the catalog is missing, or too large");
     }
@@ -272,12 +278,12 @@ void SnapshotLoader::on_tag() {
 }
 
 void SnapshotLoader::on_extras_head() {
-    const snapshot::ExtrasHead head = snapshot::decode_extras_head(record_);
+    const auto head = snapshot::decode<snapshot::ExtrasHead>(record_);
     expect(head.lease_bytes + head.prev_lease_bytes, &SnapshotLoader::on_extras);
 }
 
 void SnapshotLoader::on_extras() {
-    const snapshot::ExtrasHead head = snapshot::decode_extras_head(record_);
+    const auto head = snapshot::decode<snapshot::ExtrasHead>(record_);
     const std::string_view leases = record_.substr(snapshot::extras_head_bytes);
     extras_ = {head.owner, Bytes::or_null(leases.substr(0, head.lease_bytes)),
                Bytes::or_null(leases.substr(head.lease_bytes))};
@@ -294,22 +300,28 @@ void SnapshotLoader::on_extras() {
 }
 
 void SnapshotLoader::on_notes_head() {
-    const std::optional<snapshot::NotesHead> head = snapshot::decode_notes_head(record_);
+    using snapshot::NotesHead;
+    const auto head = snapshot::decode<NotesHead>(record_);
+    const bool is_older = head.has(NotesHead::older);
+    is_deletion_ = head.has(NotesHead::deletion);
     const bool is_before_7 = header_.version < attributes_version;
-    if (!head || head->notes.time_ns < 0 ||
-        (is_before_7 && head->notes.time_ns > header_.time_ns) ||
-        head->by_bytes > token_name_bytes_max || (head->notes.expired && !head->is_deletion) ||
-        (head->lease_bytes > 0 && (head->is_deletion || (is_before_7 && head->is_older)))) {
+    if (head.flags >= 2 * NotesHead::truncated || head.time_ns < 0 ||
+        (is_before_7 && head.time_ns > header_.time_ns) || head.by_bytes > token_name_bytes_max ||
+        (head.has(NotesHead::expired) && !is_deletion_) ||
+        (head.lease_bytes > 0 && (is_deletion_ || (is_before_7 && is_older)))) {
         return fail("invalid notes of a value");
     }
     const bool has_all = values_ == header_.values;
-    if (!head->is_older && head->is_deletion != has_all) {
+    if (!is_older && is_deletion_ != has_all) {
         return fail("more or fewer values than announced");
     }
-    next_ = {.has_notes = true, .is_older = head->is_older, .notes = head->notes};
-    by_bytes_ = head->by_bytes;
-    is_deletion_ = head->is_deletion;
-    expect(head->by_bytes + head->lease_bytes, &SnapshotLoader::on_notes);
+    next_ = {.has_notes = true,
+             .is_older = is_older,
+             .notes = {.time_ns = head.time_ns,
+                       .expired = head.has(NotesHead::expired),
+                       .is_truncated = head.has(NotesHead::truncated)}};
+    by_bytes_ = head.by_bytes;
+    expect(head.by_bytes + head.lease_bytes, &SnapshotLoader::on_notes);
 }
 
 void SnapshotLoader::on_notes() {
@@ -327,7 +339,7 @@ void SnapshotLoader::on_notes() {
 }
 
 void SnapshotLoader::on_value_head() {
-    value_ = snapshot::decode_value_head(record_);
+    value_ = snapshot::decode<snapshot::ValueHead>(record_);
     if (value_.name_bytes == 0 || value_.name_bytes > any_name_bytes_max ||
         value_.bytes > value_bytes_max) {
         return fail("invalid length of a name or value");
@@ -361,7 +373,7 @@ bool SnapshotLoader::is_name_in_order(std::string_view name) const {
 }
 
 void SnapshotLoader::on_outcome_head() {
-    outcome_ = snapshot::decode_outcome_head(record_);
+    outcome_ = snapshot::decode<snapshot::OutcomeHead>(record_);
     // The result of a transaction can be larger than any value.
     if (outcome_.key_bytes == 0 || outcome_.bytes > Limits{}.outcome_bytes_max) {
         return fail("invalid length of an idempotency key or its result");
@@ -388,7 +400,7 @@ void SnapshotLoader::on_outcome_head() {
 }
 
 void SnapshotLoader::on_tokens_head() {
-    const std::size_t bytes = snapshot::decode_tokens_head(record_);
+    const std::size_t bytes = snapshot::decode<std::uint32_t>(record_);
     if (bytes > token_table_bytes_max) {
         return fail("invalid length of the access tokens");
     }
@@ -422,7 +434,7 @@ void SnapshotLoader::on_tokens() {
 }
 
 void SnapshotLoader::on_footer() {
-    const snapshot::Footer footer = snapshot::decode_footer(record_);
+    const auto footer = snapshot::decode<snapshot::Footer>(record_);
     if (footer.values != header_.values || footer.outcomes != header_.outcomes) {
         return fail("the record counts in header and footer differ");
     }

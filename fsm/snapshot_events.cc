@@ -6,7 +6,7 @@
 namespace cairn::fsm {
 
 void SnapshotLoader::on_event_head() {
-    event_ = snapshot::decode_event_head(record_);
+    event_ = snapshot::decode<snapshot::EventHead>(record_);
     if (event_.name_bytes == 0 || event_.name_bytes > any_name_bytes_max ||
         event_.value.bytes > value_bytes_max || event_.prev_value.bytes > value_bytes_max) {
         return fail("invalid length of a name or value in an event");
@@ -19,20 +19,20 @@ void SnapshotLoader::on_event_head() {
 }
 
 bool SnapshotLoader::is_event(const snapshot::EventHead& head) const {
-    const bool is_deletion = head.kind == static_cast<std::uint8_t>(Event::Kind::deleted);
-    const bool is_update = head.kind == static_cast<std::uint8_t>(Event::Kind::updated);
-    const auto is_value = [&](const snapshot::ValueHead& value) {
+    const bool is_deletion = head.kind() == Event::Kind::deleted;
+    const bool is_update = head.kind() == Event::Kind::updated;
+    const auto is_value = [&](const snapshot::EventValue& value) {
         return value.index != 0 && value.index <= head.at_index && is_deadline(value.deadline_ns);
     };
-    const snapshot::ValueHead& prev = head.prev_value;
+    const snapshot::EventValue& prev = head.prev_value;
     const bool only_adds_ttl = header_.version >= ttl_events_version &&
                                prev.index == head.value.index && prev.deadline_ns == 0 &&
                                head.value.deadline_ns != 0;
     return is_index(head.at_index) && head.at_position != Cursor::whole_entry &&
            head.overdue_ns >= 0 && head.overdue_ns <= header_.time_ns &&
            (head.overdue_ns == 0 || head.at_index < header_.applied_index) &&
-           (is_update || is_deletion || head.kind == 0) && (is_deletion || !head.expired) &&
-           is_value(head.value) &&
+           (is_update || is_deletion || head.kind() == Event::Kind::created) &&
+           (is_deletion || !head.is_expired()) && is_value(head.value) &&
            (is_deletion || only_adds_ttl || head.value.index == head.at_index) &&
            (is_update ? is_value(prev)
                       : prev.bytes == 0 && prev.index == 0 && prev.deadline_ns == 0 &&
@@ -50,11 +50,11 @@ void SnapshotLoader::on_event() {
     snapshot::Extras extras = std::exchange(extras_, {});
     const std::string_view all = record_;
     const std::size_t value_at = snapshot::event_head_bytes + event_.name_bytes;
-    const auto value_of = [&](const snapshot::ValueHead& head, std::size_t at) {
+    const auto value_of = [&](const snapshot::EventValue& head, std::size_t at) {
         return Value{Bytes(all.substr(at, head.bytes)), head.index, head.deadline_ns};
     };
-    Event event{.kind = static_cast<Event::Kind>(event_.kind),
-                .expired = event_.expired,
+    Event event{.kind = event_.kind(),
+                .expired = event_.is_expired(),
                 .at_index = event_.at_index,
                 .at_position = event_.at_position,
                 .name = std::string(all.substr(snapshot::event_head_bytes, event_.name_bytes)),
@@ -79,7 +79,7 @@ void SnapshotLoader::on_event() {
 }
 
 void SnapshotLoader::on_overdue() {
-    const auto [index, time_ns] = snapshot::decode_overdue(record_);
+    const auto [index, time_ns] = snapshot::decode<snapshot::Overdue>(record_);
     if (index >= header_.applied_index || time_ns > header_.time_ns ||
         !machine_.history_.restore_overdue(index, time_ns)) {
         return fail("invalid entry with overdue values");
@@ -89,7 +89,9 @@ void SnapshotLoader::on_overdue() {
 }
 
 void SnapshotLoader::on_oldest() {
-    if (!machine_.history_.restore_oldest(snapshot::decode_oldest(record_))) {
+    const Cursor oldest{snapshot::decode<Index>(record_),
+                        snapshot::decode<std::uint32_t>(record_, 1 + sizeof(Index))};
+    if (!machine_.history_.restore_oldest(oldest)) {
         return fail("the events don't go back so far");
     }
     digest_.add(record_);

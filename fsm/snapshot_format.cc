@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "cairn/server/v1/command.pb.h"
-#include "fsm/invariant.h"
 #include "fsm/serialize.h"
 #include "fsm/state_machine.h"
 #include "fsm/text.h"
@@ -16,6 +15,13 @@ namespace cairn::fsm::snapshot {
 namespace {
 
 static_assert(any_name_bytes_max <= UINT16_MAX && idempotency_key_bytes_max <= UINT8_MAX);
+static_assert(magic.size() + sizeof(Header) == header_bytes && sizeof(ClockPeriod) == period_bytes);
+static_assert(1 + sizeof(LimitsRecord) == limits_bytes && 1 + sizeof(Footer) == footer_bytes &&
+              1 + sizeof(NotesHead) == notes_head_bytes &&
+              1 + sizeof(ValueHead) == value_head_bytes &&
+              1 + sizeof(ExtrasHead) == extras_head_bytes &&
+              1 + sizeof(OutcomeHead) == outcome_head_bytes &&
+              1 + sizeof(EventHead) == event_head_bytes && 1 + sizeof(Overdue) == overdue_bytes);
 
 // Appends each number with its size in bytes, little-endian.
 template <std::size_t... sizes>
@@ -32,20 +38,18 @@ void append(std::string& out, auto... numbers) {
 }
 
 // The size, index and deadline of a value; zeros if there is none.
-ValueHead head_of(const Value* value) {
-    return value == nullptr ? ValueHead()
-                            : ValueHead{0, value->bytes.size(), value->index, value->deadline_ns};
+EventValue head_of(const Value* value) {
+    if (value == nullptr) {
+        return {};
+    }
+    return {static_cast<std::uint32_t>(value->bytes.size()), value->index, value->deadline_ns};
 }
 
-constexpr std::uint64_t deletion_flag = 1;
-constexpr std::uint64_t expired_flag = 2;
-constexpr std::uint64_t older_flag = 4;
-constexpr std::uint64_t truncated_flag = 8;
-constexpr std::uint64_t expired_event_flag = 4;
-
 std::uint64_t flags_of(const Record& record) {
-    return (record.bytes ? 0 : deletion_flag) | (record.notes.expired ? expired_flag : 0) |
-           (record.is_older ? older_flag : 0) | (record.notes.is_truncated ? truncated_flag : 0);
+    return (record.bytes ? 0 : NotesHead::deletion) |
+           (record.notes.expired ? NotesHead::expired : 0) |
+           (record.is_older ? NotesHead::older : 0) |
+           (record.notes.is_truncated ? NotesHead::truncated : 0);
 }
 
 Extras extras_of(const KeptOutcome& outcome) {
@@ -68,25 +72,6 @@ void take_older(const Past& past, std::vector<Record>& records) {
     }
     records.back().notes.is_truncated = past.is_truncated;
 }
-
-// Reads numbers from the front.
-class Fields {
- public:
-    explicit Fields(std::string_view bytes) : rest_(bytes) {}
-
-    std::uint64_t next(std::size_t size) {
-        FSM_INVARIANT(rest_.size() >= size);
-        std::uint64_t number = 0;
-        std::memcpy(&number, rest_.data(), size);
-        rest_.remove_prefix(size);
-        return number;
-    }
-    std::int64_t next_signed() { return static_cast<std::int64_t>(next(8)); }
-    std::uint8_t next_byte() { return static_cast<std::uint8_t>(next(1)); }
-
- private:
-    std::string_view rest_;
-};
 
 }  // namespace
 
@@ -186,7 +171,7 @@ void append_record(std::string_view name, const Record& record, std::string& out
 
 void append_outcome_head(Index entry_index, const KeptOutcome& outcome, std::string& out) {
     const Output& output = outcome.output;
-    const ValueHead value = head_of(value_of(output));
+    const EventValue value = head_of(value_of(output));
     append_extras(extras_of(outcome), out);
     append<1, 1, 4>(out, outcome_tag, outcome.key.size(), value.bytes);
     append<8, 8, 8>(out, entry_index, outcome.deadline_ns, outcome.fingerprint);
@@ -205,10 +190,10 @@ void append_tokens_head(std::size_t bytes, std::string& out) {
 
 void append_event(const Event& event, std::int64_t overdue_ns, std::string& out) {
     const std::uint64_t kind =
-        static_cast<std::uint64_t>(event.kind) | (event.expired ? expired_event_flag : 0);
+        static_cast<std::uint64_t>(event.kind) | (event.expired ? EventHead::expired_flag : 0);
     append<1, 1, 8, 4, 8, 2>(out, event_tag, kind, event.at_index, event.at_position, overdue_ns,
                              event.name.size());
-    for (const ValueHead& value :
+    for (const EventValue& value :
          {head_of(&event.value), head_of(event.prev_value ? &*event.prev_value : nullptr)}) {
         append<4, 8, 8>(out, value.bytes, value.index, value.deadline_ns);
     }
@@ -228,23 +213,8 @@ void append_footer(const Footer& footer, std::string& out) {
 }
 
 bool decode_header(std::string_view bytes, Header& header) {
-    if (!bytes.starts_with(magic)) {
-        return false;
-    }
-    Fields fields(bytes.substr(magic.size()));
-    header.version = static_cast<Version>(fields.next(4));
-    if (header.version == 0) {
-        return false;
-    }
-    if (header.version > latest_version) {
-        return true;
-    }
-    header.applied_index = fields.next(8);
-    header.time_ns = fields.next_signed();
-    header.utc_offset_ns = fields.next_signed();
-    header.values = fields.next(8);
-    header.outcomes = fields.next(8);
-    return true;
+    header = decode<Header>(bytes, magic.size());
+    return bytes.starts_with(magic) && header.version != 0;
 }
 
 std::optional<Head> split_head(std::string_view bytes) {
@@ -256,8 +226,9 @@ std::optional<Head> split_head(std::string_view bytes) {
         if (rest.size() < fixed_bytes || rest[0] != tag) {
             return false;
         }
-        const std::size_t body_bytes =
-            unit_bytes == 0 ? 0 : unit_bytes * Fields(rest.substr(1)).next(fixed_bytes - 1);
+        std::uint32_t units = 0;
+        std::memcpy(&units, rest.data() + 1, unit_bytes == 0 ? 0 : fixed_bytes - 1);
+        const std::size_t body_bytes = unit_bytes * units;
         body = rest.substr(fixed_bytes, body_bytes);
         head.bytes += fixed_bytes + body.size();
         return body.size() == body_bytes;
@@ -272,115 +243,6 @@ std::optional<Head> split_head(std::string_view bytes) {
     const bool is_whole = take(fields_tag, fields_head_bytes, 1, head.fields) &&
                           take(catalog_tag, catalog_head_bytes, 1, head.catalog);
     return is_whole ? std::optional(head) : std::nullopt;
-}
-
-std::size_t decode_periods_head(std::string_view bytes) {
-    return Fields(bytes.substr(1)).next(4);
-}
-
-std::vector<ClockPeriod> decode_periods(std::string_view bytes) {
-    std::vector<ClockPeriod> periods(decode_periods_head(bytes));
-    Fields fields(bytes.substr(periods_head_bytes));
-    for (ClockPeriod& period : periods) {
-        period = {.first = fields.next(8), .offset_ns = fields.next_signed()};
-    }
-    return periods;
-}
-
-LimitsRecord decode_limits(std::string_view bytes) {
-    Fields fields(bytes.substr(1));
-    return {.limits = {.data_bytes_max = fields.next(8),
-                       .versions_bytes_max = fields.next(8),
-                       .outcomes_max = fields.next(8),
-                       .outcome_bytes_max = fields.next(8)},
-            .versions_grace_bytes = fields.next(8)};
-}
-
-std::size_t decode_fields_head(std::string_view bytes) {
-    return Fields(bytes.substr(1)).next(2);
-}
-
-ExtrasHead decode_extras_head(std::string_view bytes) {
-    Fields fields(bytes.substr(1));
-    return {
-        .owner = fields.next(8), .lease_bytes = fields.next(2), .prev_lease_bytes = fields.next(2)};
-}
-
-std::optional<NotesHead> decode_notes_head(std::string_view bytes) {
-    Fields fields(bytes.substr(1));
-    const std::uint64_t flags = fields.next(1);
-    NotesHead head{.is_deletion = (flags & deletion_flag) != 0,
-                   .is_older = (flags & older_flag) != 0,
-                   .notes = {.time_ns = fields.next_signed(),
-                             .expired = (flags & expired_flag) != 0,
-                             .is_truncated = (flags & truncated_flag) != 0}};
-    head.by_bytes = fields.next(1);
-    head.lease_bytes = fields.next(2);
-    return flags < 2 * truncated_flag ? std::optional(head) : std::nullopt;
-}
-
-// The fields are initialized, and so read, in the order of the list.
-ValueHead decode_value_head(std::string_view bytes) {
-    Fields fields(bytes.substr(1));
-    return {.name_bytes = fields.next(2),
-            .bytes = fields.next(4),
-            .index = fields.next(8),
-            .deadline_ns = fields.next_signed()};
-}
-
-OutcomeHead decode_outcome_head(std::string_view bytes) {
-    Fields fields(bytes.substr(1));
-    return {.key_bytes = fields.next(1),
-            .bytes = fields.next(4),
-            .entry_index = fields.next(8),
-            .deadline_ns = fields.next_signed(),
-            .fingerprint = fields.next(8),
-            .status = fields.next_byte(),
-            .kind = fields.next_byte(),
-            .created = fields.next_byte(),
-            .index = fields.next(8),
-            .value_index = fields.next(8),
-            .value_deadline_ns = fields.next_signed()};
-}
-
-std::size_t decode_catalog_head(std::string_view bytes) {
-    return Fields(bytes.substr(1)).next(4);
-}
-
-std::size_t decode_tokens_head(std::string_view bytes) {
-    return Fields(bytes.substr(1)).next(4);
-}
-
-EventHead decode_event_head(std::string_view bytes) {
-    Fields fields(bytes.substr(1));
-    const std::uint64_t kind = fields.next(1);
-    const auto next_value = [&] {
-        return ValueHead{
-            .bytes = fields.next(4), .index = fields.next(8), .deadline_ns = fields.next_signed()};
-    };
-    return {.kind = static_cast<std::uint8_t>(kind & ~expired_event_flag),
-            .expired = (kind & expired_event_flag) != 0,
-            .at_index = fields.next(8),
-            .at_position = static_cast<std::uint32_t>(fields.next(4)),
-            .overdue_ns = fields.next_signed(),
-            .name_bytes = fields.next(2),
-            .value = next_value(),
-            .prev_value = next_value()};
-}
-
-Overdue decode_overdue(std::string_view bytes) {
-    Fields fields(bytes.substr(1));
-    return {.index = fields.next(8), .time_ns = fields.next_signed()};
-}
-
-Cursor decode_oldest(std::string_view bytes) {
-    Fields fields(bytes.substr(1));
-    return {.index = fields.next(8), .position = static_cast<std::uint32_t>(fields.next(4))};
-}
-
-Footer decode_footer(std::string_view bytes) {
-    Fields fields(bytes.substr(1));
-    return {.values = fields.next(8), .outcomes = fields.next(8), .digest = fields.next(8)};
 }
 
 const Value* value_of(const Output& output) {

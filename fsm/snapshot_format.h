@@ -29,21 +29,24 @@
 //
 // An outcome has at most one value: what was read, deleted or replaced, depending on its kind.
 // Without one, the three fields of the value are 0, like those of an event without a previous
-// value. Up to the tokens, the digest is that of the state and doesn't depend on this layout. The
-// decode_* functions take exactly the fixed bytes of a record and don't check them.
+// value. Up to the tokens, the digest is that of the state and doesn't depend on this layout.
 #pragma once
 
+#include <array>
+#include <bit>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <vector>
 
 #include "fsm/deleted_values.h"
 #include "fsm/history.h"
 #include "fsm/idempotency.h"
+#include "fsm/invariant.h"
 #include "fsm/limits.h"
 #include "fsm/stored.h"
 #include "fsm/types.h"
@@ -135,18 +138,13 @@ constexpr std::size_t overdue_bytes = 17;
 constexpr std::size_t oldest_bytes = 13;
 constexpr std::size_t footer_bytes = 25;
 
-struct Overdue {
-    Index index = 0;
-    std::int64_t time_ns = 0;
-};
-
-struct Header {
+struct [[gnu::packed]] Header {
+    Version version = 1;  // of the cluster, and so of this layout
     Index applied_index = 0;
     std::int64_t time_ns = 0;
     std::int64_t utc_offset_ns = 0;
     std::uint64_t values = 0;
     std::uint64_t outcomes = 0;
-    Version version = 1;  // of the cluster, and so of this layout
 };
 
 // What comes before the values, from version 14. The views point into the snapshot.
@@ -156,11 +154,6 @@ struct Head {
     std::string_view fields;              // only the message, like the next one
     std::string_view catalog;
     std::size_t bytes = 0;
-};
-
-struct LimitsRecord {
-    Limits limits;
-    std::uint64_t versions_grace_bytes = 0;
 };
 
 // A value, one of its earlier versions, or a deletion.
@@ -175,21 +168,6 @@ struct Record {
     std::string fields;  // see fields_of()
 };
 
-struct NotesHead {
-    bool is_deletion = false;
-    bool is_older = false;
-    ValueNotes notes;  // without `by`
-    std::size_t by_bytes = 0;
-    std::size_t lease_bytes = 0;
-};
-
-struct ValueHead {
-    std::size_t name_bytes = 0;
-    std::size_t bytes = 0;
-    Index index = 0;
-    std::int64_t deadline_ns = 0;
-};
-
 // What version 7 adds to an outcome or an event.
 struct Extras {
     std::uint64_t owner = 0;  // of an outcome
@@ -199,15 +177,39 @@ struct Extras {
     bool empty() const { return owner == 0 && !lease && !prev_lease; }
 };
 
-struct ExtrasHead {
-    std::uint64_t owner = 0;
-    std::size_t lease_bytes = 0;
-    std::size_t prev_lease_bytes = 0;
+// The next structs have the layout of a record's fixed bytes after its tag; see decode().
+
+struct LimitsRecord {
+    Limits limits;
+    std::uint64_t versions_grace_bytes = 0;
 };
 
-struct OutcomeHead {
-    std::size_t key_bytes = 0;
-    std::size_t bytes = 0;
+struct [[gnu::packed]] NotesHead {
+    enum Flag : std::uint8_t { deletion = 1, expired = 2, older = 4, truncated = 8 };
+    bool has(Flag flag) const { return (flags & flag) != 0; }
+
+    std::uint8_t flags = 0;
+    std::int64_t time_ns = 0;
+    std::uint8_t by_bytes = 0;
+    std::uint16_t lease_bytes = 0;
+};
+
+struct [[gnu::packed]] ValueHead {
+    std::uint16_t name_bytes = 0;
+    std::uint32_t bytes = 0;
+    Index index = 0;
+    std::int64_t deadline_ns = 0;
+};
+
+struct [[gnu::packed]] ExtrasHead {
+    std::uint64_t owner = 0;
+    std::uint16_t lease_bytes = 0;
+    std::uint16_t prev_lease_bytes = 0;
+};
+
+struct [[gnu::packed]] OutcomeHead {
+    std::uint8_t key_bytes = 0;
+    std::uint32_t bytes = 0;
     Index entry_index = 0;
     std::int64_t deadline_ns = 0;
     std::uint64_t fingerprint = 0;
@@ -219,15 +221,29 @@ struct OutcomeHead {
     std::int64_t value_deadline_ns = 0;
 };
 
-struct EventHead {
-    std::uint8_t kind = 0;
-    bool expired = false;
+struct [[gnu::packed]] EventValue {
+    std::uint32_t bytes = 0;
+    Index index = 0;
+    std::int64_t deadline_ns = 0;
+};
+
+struct [[gnu::packed]] EventHead {
+    static constexpr std::uint8_t expired_flag = 4;
+    Event::Kind kind() const { return static_cast<Event::Kind>(flagged_kind & ~expired_flag); }
+    bool is_expired() const { return (flagged_kind & expired_flag) != 0; }
+
+    std::uint8_t flagged_kind = 0;
     Index at_index = 0;
     std::uint32_t at_position = 0;
     std::int64_t overdue_ns = 0;  // of the last event of an entry: History::overdue_time_ns()
-    std::size_t name_bytes = 0;
-    ValueHead value;  // without name_bytes
-    ValueHead prev_value;
+    std::uint16_t name_bytes = 0;
+    EventValue value;
+    EventValue prev_value;
+};
+
+struct Overdue {
+    Index index = 0;
+    std::int64_t time_ns = 0;
 };
 
 struct Footer {
@@ -235,6 +251,17 @@ struct Footer {
     std::uint64_t outcomes = 0;
     std::uint64_t digest = 0;
 };
+
+// Reads a number or one of these structs from a record, by default right after its tag. The record
+// must be long enough. Its content isn't checked.
+template <class Fixed>
+Fixed decode(std::string_view record, std::size_t offset = 1) {
+    static_assert(std::has_unique_object_representations_v<Fixed>);
+    FSM_INVARIANT(record.size() >= offset + sizeof(Fixed));
+    std::array<char, sizeof(Fixed)> bytes;
+    record.copy(bytes.data(), bytes.size(), offset);
+    return std::bit_cast<Fixed>(bytes);
+}
 
 void append_header(const Header& header, std::string& out);
 void append_periods(std::span<const ClockPeriod> periods, std::string& out);
@@ -263,25 +290,10 @@ void append_overdue(const Overdue& overdue, std::string& out);
 void append_oldest(const Cursor& place, std::string& out);
 void append_footer(const Footer& footer, std::string& out);
 
-// False when it isn't a snapshot. Of a later version only `version` is filled in.
+// False when it isn't a snapshot. Of a later version only `version` is meaningful.
 bool decode_header(std::string_view bytes, Header& header);
 // Takes any bytes. Returns nullopt unless they begin with a whole Head.
 std::optional<Head> split_head(std::string_view bytes);
-std::size_t decode_periods_head(std::string_view bytes);
-// Of the whole record.
-std::vector<ClockPeriod> decode_periods(std::string_view bytes);
-LimitsRecord decode_limits(std::string_view bytes);
-std::size_t decode_fields_head(std::string_view bytes);
-ExtrasHead decode_extras_head(std::string_view bytes);
-std::optional<NotesHead> decode_notes_head(std::string_view bytes);
-ValueHead decode_value_head(std::string_view bytes);
-OutcomeHead decode_outcome_head(std::string_view bytes);
-std::size_t decode_tokens_head(std::string_view bytes);
-std::size_t decode_catalog_head(std::string_view bytes);
-EventHead decode_event_head(std::string_view bytes);
-Overdue decode_overdue(std::string_view bytes);
-Cursor decode_oldest(std::string_view bytes);
-Footer decode_footer(std::string_view bytes);
 
 // The value that an outcome comes with; null when there is none.
 const Value* value_of(const Output& output);

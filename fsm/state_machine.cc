@@ -413,8 +413,8 @@ std::int64_t StateMachine::next_deadline_ns() const {
 
 std::uint64_t StateMachine::digest() const {
     Digest digest;
-    snapshot::add_header({applied_index_, time_ns_, utc_offset_ns_, values_.size(),
-                          kept_.outcomes().size(), version_},
+    snapshot::add_header({version_, applied_index_, time_ns_, utc_offset_ns_, values_.size(),
+                          kept_.outcomes().size()},
                          digest);
     if (version_ >= attributes_version) {
         std::string periods;

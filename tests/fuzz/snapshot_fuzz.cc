@@ -151,13 +151,13 @@ std::size_t seal_newer(std::string_view rest, bool is_before_events, snapshot::E
     std::size_t size = 0;
     if (rest.front() == snapshot::periods_tag && rest.size() >= snapshot::periods_head_bytes) {
         size = snapshot::periods_head_bytes +
-               snapshot::decode_periods_head(rest) * snapshot::period_bytes;
+               snapshot::decode<std::uint32_t>(rest) * snapshot::period_bytes;
     } else if (rest.front() == snapshot::limits_tag) {
         size = snapshot::limits_bytes;
     } else if (rest.front() == snapshot::fields_tag && rest.size() >= snapshot::fields_head_bytes) {
-        size = snapshot::fields_head_bytes + snapshot::decode_fields_head(rest);
+        size = snapshot::fields_head_bytes + snapshot::decode<std::uint16_t>(rest);
     } else if (rest.front() == snapshot::extras_tag && rest.size() >= snapshot::extras_head_bytes) {
-        const snapshot::ExtrasHead head = snapshot::decode_extras_head(rest);
+        const auto head = snapshot::decode<snapshot::ExtrasHead>(rest);
         size = snapshot::extras_head_bytes + head.lease_bytes + head.prev_lease_bytes;
         extras = {head.owner,
                   fsm::Bytes::or_null(rest.substr(snapshot::extras_head_bytes, head.lease_bytes))};
@@ -169,6 +169,12 @@ std::size_t seal_newer(std::string_view rest, bool is_before_events, snapshot::E
         digest.add(rest.substr(0, size));
     }
     return size;
+}
+
+fsm::ValueNotes notes_in(const snapshot::NotesHead& head) {
+    return {.time_ns = head.time_ns,
+            .expired = head.has(snapshot::NotesHead::expired),
+            .is_truncated = head.has(snapshot::NotesHead::truncated)};
 }
 
 // The digest that a state's records have, put where it belongs, as far as they are records.
@@ -191,23 +197,22 @@ void seal(std::string& bytes) {
             at += taken;
         } else if (rest.front() == snapshot::notes_tag &&
                    rest.size() >= snapshot::notes_head_bytes) {
-            const auto head =
-                snapshot::decode_notes_head(rest.substr(0, snapshot::notes_head_bytes));
-            const std::size_t size =
-                head ? snapshot::notes_head_bytes + head->by_bytes + head->lease_bytes : 0;
-            if (!head || rest.size() < size) {
+            const auto head = snapshot::decode<snapshot::NotesHead>(rest);
+            const std::size_t size = snapshot::notes_head_bytes + head.by_bytes + head.lease_bytes;
+            if (head.flags >= 2 * snapshot::NotesHead::truncated || rest.size() < size) {
                 return;
             }
-            record = {.has_notes = true, .is_older = head->is_older, .notes = head->notes};
-            record.bytes = head->is_deletion ? nullptr : fsm::Bytes("");
-            record.notes.by = fsm::Bytes(rest.substr(snapshot::notes_head_bytes, head->by_bytes));
+            record = {.has_notes = true,
+                      .is_older = head.has(snapshot::NotesHead::older),
+                      .notes = notes_in(head)};
+            record.bytes = head.has(snapshot::NotesHead::deletion) ? nullptr : fsm::Bytes("");
+            record.notes.by = fsm::Bytes(rest.substr(snapshot::notes_head_bytes, head.by_bytes));
             record.lease = fsm::Bytes(
-                rest.substr(snapshot::notes_head_bytes + head->by_bytes, head->lease_bytes));
+                rest.substr(snapshot::notes_head_bytes + head.by_bytes, head.lease_bytes));
             at += size;
         } else if (rest.front() == snapshot::value_tag &&
                    rest.size() >= snapshot::value_head_bytes) {
-            const auto head =
-                snapshot::decode_value_head(rest.substr(0, snapshot::value_head_bytes));
+            const auto head = snapshot::decode<snapshot::ValueHead>(rest);
             const std::size_t size = snapshot::value_head_bytes + head.name_bytes + head.bytes;
             if (rest.size() < size) {
                 return;
@@ -225,8 +230,7 @@ void seal(std::string& bytes) {
             at += size;
         } else if (rest.front() == snapshot::outcome_tag &&
                    rest.size() >= snapshot::outcome_head_bytes) {
-            const auto head =
-                snapshot::decode_outcome_head(rest.substr(0, snapshot::outcome_head_bytes));
+            const auto head = snapshot::decode<snapshot::OutcomeHead>(rest);
             const std::size_t size = snapshot::outcome_head_bytes + head.key_bytes + head.bytes;
             if (rest.size() < size) {
                 return;
@@ -259,8 +263,7 @@ void seal(std::string& bytes) {
             at += size;
         } else if (rest.front() == snapshot::tokens_tag &&
                    rest.size() >= snapshot::tokens_head_bytes) {
-            const std::size_t size =
-                snapshot::decode_tokens_head(rest.substr(0, snapshot::tokens_head_bytes));
+            const std::size_t size = snapshot::decode<std::uint32_t>(rest);
             if (rest.size() - snapshot::tokens_head_bytes < size) {
                 return;
             }
@@ -269,8 +272,7 @@ void seal(std::string& bytes) {
             is_before_events = false;
         } else if (rest.front() == snapshot::event_tag &&
                    rest.size() >= snapshot::event_head_bytes) {
-            const auto head =
-                snapshot::decode_event_head(rest.substr(0, snapshot::event_head_bytes));
+            const auto head = snapshot::decode<snapshot::EventHead>(rest);
             const std::size_t value_at = snapshot::event_head_bytes + head.name_bytes;
             const std::size_t prev_at = value_at + head.value.bytes;
             const std::size_t size = prev_at + head.prev_value.bytes;
@@ -289,7 +291,7 @@ void seal(std::string& bytes) {
         }
     }
     if (bytes.size() - at == snapshot::footer_bytes && bytes[at] == snapshot::footer_tag) {
-        const snapshot::Footer given = snapshot::decode_footer(std::string_view(bytes).substr(at));
+        const auto given = snapshot::decode<snapshot::Footer>(std::string_view(bytes).substr(at));
         std::string footer;
         snapshot::append_footer({given.values, given.outcomes, digest.value()}, footer);
         bytes.replace(at, footer.size(), footer);

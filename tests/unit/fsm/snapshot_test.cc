@@ -131,7 +131,7 @@ std::string set(const std::string& name, const std::string& value,
 
 // A stream record by record, with the digest it must have.
 struct Stream {
-    explicit Stream(snapshot::Header with = {10, 1'000, 7, 0, 0}) : header(with) {
+    explicit Stream(snapshot::Header with = {1, 10, 1'000, 7, 0, 0}) : header(with) {
         snapshot::append_header(header, bytes);
         snapshot::add_header(header, digest);
     }
@@ -460,24 +460,24 @@ TEST_CASE("snapshot: a header that no state has") {
     CHECK(refusal(other_version) == "not a snapshot");
     other_version[8] = 99;
     CHECK(refusal(other_version) == newer_version_text(99));
-    CHECK(refusal(Stream({10, -1, 0, 0, 0}).end()) == "negative cluster time");
-    CHECK(refusal(Stream({0, 1, 0, 0, 0}).end()) == "cluster time without log entries");
-    CHECK(refusal(Stream({0, 0, 1, 0, 0}).end()) == "cluster time without log entries");
-    CHECK(refusal(Stream({10, 1, 0, 11, 0}).end()) ==
+    CHECK(refusal(Stream({1, 10, -1, 0, 0, 0}).end()) == "negative cluster time");
+    CHECK(refusal(Stream({1, 0, 1, 0, 0, 0}).end()) == "cluster time without log entries");
+    CHECK(refusal(Stream({1, 0, 0, 1, 0, 0}).end()) == "cluster time without log entries");
+    CHECK(refusal(Stream({1, 10, 1, 0, 11, 0}).end()) ==
           "more values or idempotency results than log entries");
-    CHECK(refusal(Stream({10, 1, 0, 0, 11}).end()) ==
+    CHECK(refusal(Stream({1, 10, 1, 0, 0, 11}).end()) ==
           "more values or idempotency results than log entries");
     // A lie about how many follow costs no memory.
-    CHECK(refusal(Stream({~Index{0}, 1, 0, ~Index{0}, ~Index{0}}).end()) ==
+    CHECK(refusal(Stream({1, ~Index{0}, 1, 0, ~Index{0}, ~Index{0}}).end()) ==
           "unexpected record type");
-    Stream counts({10, 1, 0, 0, 0});
+    Stream counts({1, 10, 1, 0, 0, 0});
     counts.header.values = 1;
     CHECK(refusal(counts.end()) == "the record counts in header and footer differ");
 }
 
 TEST_CASE("snapshot: a value that no state has") {
-    const snapshot::Header one{10, 1'000, 7, 1, 0};
-    const snapshot::Header two{10, 1'000, 7, 2, 0};
+    const snapshot::Header one{1, 10, 1'000, 7, 1, 0};
+    const snapshot::Header two{1, 10, 1'000, 7, 2, 0};
     constexpr std::int64_t last_ns = 1'000 + ttl_ns_max;
     CHECK(load(Stream(one).value("a", "", 10, last_ns).end()));
     CHECK(load(Stream(one).value(std::string(512, 'n'), "v", 1, 1).end()));
@@ -515,7 +515,7 @@ TEST_CASE("snapshot: a value that no state has") {
 
 TEST_CASE("snapshot: an outcome that no state has") {
     using Kind = Output::Kind;
-    const snapshot::Header one{10, 1'000, 7, 0, 1};
+    const snapshot::Header one{1, 10, 1'000, 7, 0, 1};
     const auto is_taken = [&](const KeptOutcome& outcome, Index index = 5) {
         return load(Stream(one).outcome(index, outcome).end()).has_value();
     };
@@ -563,8 +563,8 @@ TEST_CASE("snapshot: an outcome that no state has") {
 
 TEST_CASE("snapshot: outcomes out of order, doubled, missing or too large") {
     using Kind = Output::Kind;
-    const snapshot::Header one{10, 1'000, 7, 0, 1};
-    const snapshot::Header two{10, 1'000, 7, 0, 2};
+    const snapshot::Header one{1, 10, 1'000, 7, 0, 1};
+    const snapshot::Header two{1, 10, 1'000, 7, 0, 2};
     const KeptOutcome good = kept("k", Status::not_found, Kind::update, 0);
     const auto pair = [&](Index first, const KeptOutcome& a, Index second, const KeptOutcome& b) {
         return load(Stream(two).outcome(first, a).outcome(second, b).end()).has_value();
@@ -593,7 +593,7 @@ TEST_CASE("snapshot: outcomes out of order, doubled, missing or too large") {
 }
 
 TEST_CASE("snapshot: an earlier version has no expiry") {
-    Stream stream({10, 1'000, 7, 1, 0, transactions_version});
+    Stream stream({transactions_version, 10, 1'000, 7, 1, 0});
     snapshot::Record older{value_at(2).bytes, 2, 900, true, true, {}, {}, {}};
     snapshot::append_record("a", older, stream.bytes);
     CHECK(refusal(stream.bytes + "v") == "an earlier version that expires");
