@@ -18,10 +18,8 @@ constexpr std::size_t event_bytes_max = std::size_t{16} << 20;
 }  // namespace
 
 PinnedState::PinnedState(const StateMachine& machine)
-    : header_{machine.version_,       machine.applied_index_, machine.time_ns_,
-              machine.utc_offset_ns_, machine.values_.size(), machine.kept_.outcomes().size()},
-      limits_{machine.limits_, machine.earlier_.grace_bytes()},
-      fields_(snapshot::fields_of(machine)),
+    : header_(snapshot::header_of(machine)),
+      head_records_(snapshot::head_records(machine, machine.earlier_.grace_bytes())),
       catalog_(machine.catalog_),
       tokens_(machine.tokens_),
       event_{machine.applied_index_} {
@@ -52,7 +50,7 @@ bool PinnedState::read(const StateMachine& machine, std::size_t bytes_max, std::
     while (phase_ != Phase::done && part.bytes_left > 0) {
         switch (phase_) {
             case Phase::header:
-                read_header(machine, part);
+                read_header(part);
                 break;
             case Phase::values:
                 read_values(machine, part);
@@ -77,26 +75,14 @@ bool PinnedState::read(const StateMachine& machine, std::size_t bytes_max, std::
     return phase_ != Phase::done;
 }
 
-void PinnedState::read_header(const StateMachine& machine, Part& part) {
+void PinnedState::read_header(Part& part) {
     snapshot::append_header(header_, part.out);
     snapshot::add_header(header_, digest_);
     part.spend(snapshot::header_bytes);
-    if (header_.version >= attributes_version) {  // from then on the periods don't change
-        const std::size_t before = part.out.size();
-        snapshot::append_periods(machine.write_times_.periods(), part.out);
-        digest_.add(std::string_view(part.out).substr(before));
-        part.spend(part.out.size() - before);
-    }
-    if (header_.version >= limits_version) {
-        const std::size_t before = part.out.size();
-        snapshot::append_limits(limits_, part.out);
-        digest_.add(std::string_view(part.out).substr(before));
-        part.spend(snapshot::limits_bytes);
-    }
-    if (header_.version >= etcd_version) {
-        part.out += fields_;
-        digest_.add(fields_);
-        part.spend(fields_.size());
+    for (const std::string& record : head_records_) {
+        part.out += record;
+        digest_.add(record);
+        part.spend(record.size());
     }
     if (header_.version >= stores_version) {
         const std::string catalog = catalog_->encode();

@@ -65,7 +65,7 @@ class PinnedState {
         void spend(std::size_t bytes) { bytes_left -= std::min(bytes, bytes_left); }
     };
 
-    void read_header(const StateMachine& machine, Part& part);
+    void read_header(Part& part);
     void read_values(const StateMachine& machine, Part& part);
     void read_deletions(const StateMachine& machine, Part& part);
     void read_outcomes(const StateMachine& machine, Part& part);
@@ -82,8 +82,7 @@ class PinnedState {
     void write_bytes(Part& part);
 
     snapshot::Header header_;
-    snapshot::LimitsRecord limits_;
-    std::string fields_;  // of the state
+    std::vector<std::string> head_records_;
     SharedCatalog catalog_;
     Digest digest_;
     Phase phase_ = Phase::header;

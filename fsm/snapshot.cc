@@ -469,7 +469,7 @@ void SnapshotLoader::on_value() {
         return fail("invalid fields of a value");
     }
     snapshot::add_record(last_name_, record, digest_);
-    digest_.add_part(snapshot::bytes_in(record));
+    digest_.add_part(record.bytes.or_empty());
     // The oldest says whether there were older ones.
     const bool is_truncated = std::exchange(record.notes.is_truncated, false);
     if (is_truncated && past_.exists()) {

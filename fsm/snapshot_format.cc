@@ -75,24 +75,36 @@ void take_older(const Past& past, std::vector<Record>& records) {
 
 }  // namespace
 
+Header header_of(const StateMachine& machine) {
+    return {machine.version(),       machine.applied_index(), machine.time_ns(),
+            machine.utc_offset_ns(), machine.size(),          machine.kept().outcomes().size()};
+}
+
 void append_header(const Header& header, std::string& out) {
     out += magic;
     append<4, 8, 8, 8, 8, 8>(out, header.version, header.applied_index, header.time_ns,
                              header.utc_offset_ns, header.values, header.outcomes);
 }
 
-void append_periods(std::span<const ClockPeriod> periods, std::string& out) {
-    append<1, 4>(out, periods_tag, periods.size());
-    for (const ClockPeriod& period : periods) {
-        append<8, 8>(out, period.first, period.offset_ns);
+std::vector<std::string> head_records(const StateMachine& machine,
+                                      std::uint64_t versions_grace_bytes) {
+    std::vector<std::string> records;
+    if (machine.version() >= attributes_version) {
+        append<1, 4>(records.emplace_back(), periods_tag, machine.write_times().periods().size());
+        for (const ClockPeriod& period : machine.write_times().periods()) {
+            append<8, 8>(records.back(), period.first, period.offset_ns);
+        }
     }
-}
-
-void append_limits(const LimitsRecord& record, std::string& out) {
-    const Limits& limits = record.limits;
-    append<1, 8, 8, 8, 8, 8>(out, limits_tag, limits.data_bytes_max, limits.versions_bytes_max,
-                             limits.outcomes_max, limits.outcome_bytes_max,
-                             record.versions_grace_bytes);
+    if (machine.version() >= limits_version) {
+        const Limits& limits = machine.limits();
+        append<1, 8, 8, 8, 8, 8>(records.emplace_back(), limits_tag, limits.data_bytes_max,
+                                 limits.versions_bytes_max, limits.outcomes_max,
+                                 limits.outcome_bytes_max, versions_grace_bytes);
+    }
+    if (machine.version() >= etcd_version) {
+        records.push_back(fields_of(machine));
+    }
+    return records;
 }
 
 std::string fields_record(const server::v1::SnapshotFields& fields) {
@@ -164,7 +176,7 @@ void append_record(std::string_view name, const Record& record, std::string& out
         out += by;
         out += lease;
     }
-    append<1, 2, 4, 8, 8>(out, value_tag, name.size(), bytes_in(record).size(), record.index,
+    append<1, 2, 4, 8, 8>(out, value_tag, name.size(), record.bytes.or_empty().size(), record.index,
                           record.deadline_ns);
     out += name;
 }
@@ -276,7 +288,7 @@ void add_record(std::string_view name, const Record& record, Digest& digest) {
     digest.add(name);
     digest.add(record.index);
     digest.add(static_cast<std::uint64_t>(record.deadline_ns));
-    digest.add(bytes_in(record).size());
+    digest.add(record.bytes.or_empty().size());
 }
 
 void add_outcome_head(Index entry_index, const KeptOutcome& outcome, Digest& digest) {

@@ -37,7 +37,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
-#include <span>
 #include <string>
 #include <string_view>
 #include <type_traits>
@@ -50,7 +49,6 @@
 #include "fsm/limits.h"
 #include "fsm/stored.h"
 #include "fsm/types.h"
-#include "fsm/write_times.h"
 
 namespace cairn::server::v1 {
 class SnapshotFields;
@@ -263,9 +261,12 @@ Fixed decode(std::string_view record, std::size_t offset = 1) {
     return std::bit_cast<Fixed>(bytes);
 }
 
+Header header_of(const StateMachine& machine);
 void append_header(const Header& header, std::string& out);
-void append_periods(std::span<const ClockPeriod> periods, std::string& out);
-void append_limits(const LimitsRecord& record, std::string& out);
+// The periods, the limits and the fields of the state, as far as its version has them. Each goes
+// into the digest as one string.
+std::vector<std::string> head_records(const StateMachine& machine,
+                                      std::uint64_t versions_grace_bytes);
 // The whole 'f' record; empty if there is none. `prev_value` is that of an event, or null.
 std::string fields_record(const server::v1::SnapshotFields& fields);
 std::string fields_of(const StateMachine& machine);
@@ -275,9 +276,6 @@ void append_extras(const Extras& extras, std::string& out);
 // The records of a name, in reverse: the first is the last to write.
 void take_apart(const Stored& stored, Version version, std::vector<Record>& records);
 void take_apart(const DeletedValue& deleted, std::vector<Record>& records);
-inline std::string_view bytes_in(const Record& record) {
-    return record.bytes ? std::string_view(*record.bytes) : std::string_view();
-}
 // All of the record but the value's bytes.
 void append_record(std::string_view name, const Record& record, std::string& out);
 // With its extras.

@@ -413,21 +413,9 @@ std::int64_t StateMachine::next_deadline_ns() const {
 
 std::uint64_t StateMachine::digest() const {
     Digest digest;
-    snapshot::add_header({version_, applied_index_, time_ns_, utc_offset_ns_, values_.size(),
-                          kept_.outcomes().size()},
-                         digest);
-    if (version_ >= attributes_version) {
-        std::string periods;
-        snapshot::append_periods(write_times_.periods(), periods);
-        digest.add(periods);
-    }
-    if (version_ >= limits_version) {
-        std::string limits;
-        snapshot::append_limits({limits_, earlier_.grace_bytes()}, limits);
-        digest.add(limits);
-    }
-    if (version_ >= etcd_version) {
-        digest.add(snapshot::fields_of(*this));
+    snapshot::add_header(snapshot::header_of(*this), digest);
+    for (const std::string& record : snapshot::head_records(*this, earlier_.grace_bytes())) {
+        digest.add(record);
     }
     if (version_ >= stores_version) {
         digest.add(catalog_->without_labels().encode());
@@ -436,7 +424,7 @@ std::uint64_t StateMachine::digest() const {
     const auto add_all = [&](std::string_view name) {
         for (; !records.empty(); records.pop_back()) {
             snapshot::add_record(name, records.back(), digest);
-            digest.add_part(snapshot::bytes_in(records.back()));
+            digest.add_part(records.back().bytes.or_empty());
         }
     };
     for (const Stored& stored : values_) {

@@ -225,7 +225,7 @@ void seal(std::string& bytes) {
             record.deadline_ns = head.deadline_ns;
             snapshot::add_record(rest.substr(snapshot::value_head_bytes, head.name_bytes), record,
                                  digest);
-            digest.add_part(snapshot::bytes_in(record));
+            digest.add_part(record.bytes.or_empty());
             record = {};
             at += size;
         } else if (rest.front() == snapshot::outcome_tag &&
