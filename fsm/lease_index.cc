@@ -20,33 +20,21 @@ void LeaseIndex::untie(const Stored& stored) {
     }
 }
 
-std::size_t LeaseIndex::tied_count(std::string_view lease) const {
+const LeaseIndex::Tied& LeaseIndex::tied_to(std::string_view lease) const {
+    static const Tied none;
     const auto tied = tied_.find(lease);
-    return tied == tied_.end() ? 0 : tied->second.size();
-}
-
-std::vector<std::string> LeaseIndex::tied_names(std::string_view lease) const {
-    std::vector<std::string> names;
-    if (const auto tied = tied_.find(lease); tied != tied_.end()) {
-        for (const Stored* const stored : tied->second) {
-            names.emplace_back(stored->name());
-        }
-    }
-    return names;
+    return tied == tied_.end() ? none : tied->second;
 }
 
 bool LeaseIndex::may_write_tied(const Token& token, std::string_view lease) const {
-    const auto tied = tied_.find(lease);
-    if (tied == tied_.end()) {
-        return true;
-    }
-    for (auto next = tied->second.begin(); next != tied->second.end();) {
+    const Tied& tied = tied_to(lease);
+    for (auto next = tied.begin(); next != tied.end();) {
         const std::string_view name = (*next)->name();
         if (!token.allows({Access::write_only, name})) {
             return false;
         }
         const std::optional<std::string_view> end = token.rights->end_of_writable(name);
-        next = end ? tied->second.lower_bound(*end) : tied->second.end();
+        next = end ? tied.lower_bound(*end) : tied.end();
     }
     return true;
 }

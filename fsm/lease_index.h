@@ -24,12 +24,14 @@ class LeaseIndex {
         bool operator()(const Stored* a, const Stored* b) const { return a->name() < b->name(); }
         bool operator()(const Stored* a, std::string_view b) const { return a->name() < b; }
     };
+    using Tied = std::set<const Stored*, NameOrder>;
     // By the name of a lease, the values that end with it. No set is empty.
-    using Ties = std::map<std::string, std::set<const Stored*, NameOrder>, std::less<>>;
+    using Ties = std::map<std::string, Tied, std::less<>>;
 
     const Ties& ties() const { return tied_; }
-    std::size_t tied_count(std::string_view lease) const;
-    std::vector<std::string> tied_names(std::string_view lease) const;
+    // Empty if the name isn't a lease.
+    const Tied& tied_to(std::string_view lease) const;
+    std::size_t tied_count(std::string_view lease) const { return tied_to(lease).size(); }
     // The time depends on the token's grants, not on the number of values.
     bool may_write_tied(const Token& token, std::string_view lease) const;
     // The number of etcd leases that tokens with this name have granted.

@@ -139,14 +139,6 @@ Page list_selected(const StateMachine& machine, const ListQuery& query,
     return page;
 }
 
-Selection tied_to(const StateMachine& machine, std::string_view lease) {
-    const auto tied = machine.leases().ties().find(lease);
-    if (tied == machine.leases().ties().end()) {
-        return {};
-    }
-    return {{tied->second.begin(), tied->second.end()}};
-}
-
 // None if there are too many.
 std::optional<Selection> gather(const StateMachine& machine, const Kinds& kinds) {
     Selection::Pointers found;
@@ -204,7 +196,8 @@ Page list_kinds(const StateMachine& machine, const ListQuery& query) {
 
 Page list_present(const StateMachine& machine, const ListQuery& query) {
     if (!query.lease.empty()) {
-        return list_selected(machine, query, tied_to(machine, query.lease));
+        const LeaseIndex::Tied& tied = machine.leases().tied_to(query.lease);
+        return list_selected(machine, query, {{tied.begin(), tied.end()}});
     }
     if (query.only.any()) {
         return list_kinds(machine, query);

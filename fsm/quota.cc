@@ -56,10 +56,7 @@ std::uint64_t StateMachine::Quota::freed_bytes(std::string_view prefix) const {
     };
     const auto count_removed = [&](std::string_view name) {
         count(machine_.values_.find(name));
-        if (const auto tied = machine_.leases_.ties().find(name);
-            tied != machine_.leases_.ties().end()) {
-            std::ranges::for_each(tied->second, count);
-        }
+        std::ranges::for_each(machine_.leases_.tied_to(name), count);
     };
     for (const Write::Operation& operation : write_.operations) {
         if (operation.action == Write::Action::put) {

@@ -34,12 +34,10 @@ void read_ahead(fsm::TxnReader& reader, const fsm::StateMachine& state, std::siz
 void add_tied_names(const fsm::StateMachine& state, const GetLease& query,
                     GetLease::Answer& found) {
     const fsm::Token* const sender = state.tokens()->find(query.sender);
-    found.names = state.leases().tied_names(fsm::lease_name(query.id));
-    std::erase_if(found.names, [sender](const std::string& name) {
-        return sender != nullptr && !sender->allows({fsm::Access::read, name});
-    });
-    for (const std::string& name : found.names) {
-        found.name_bytes += name.size();
+    for (const fsm::Stored* const tied : state.leases().tied_to(fsm::lease_name(query.id))) {
+        if (sender == nullptr || sender->allows({fsm::Access::read, tied->name()})) {
+            found.name_bytes += found.names.emplace_back(tied->name()).size();
+        }
     }
 }
 
