@@ -89,9 +89,6 @@ class History {
     // to append. It skips those that streams don't send.
     bool replay(const Cursor& after, const NameRange& names, std::size_t events_max,
                 std::vector<Event>& out, std::size_t& work) const;
-    // The same for the value `name`, or with `prefix` for all names that start with it.
-    bool replay(Index after_index, std::uint32_t after_position, std::string_view name, bool prefix,
-                std::vector<Event>& out, std::size_t events_max = SIZE_MAX) const;
     bool has_event_after(const Cursor& place, const NameRange& names, std::size_t& work) const;
 
     // The matches among a limited number of events. Valid until the next change.

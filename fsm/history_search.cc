@@ -158,11 +158,4 @@ bool History::replay(const Cursor& after, const NameRange& names, std::size_t ev
     return true;
 }
 
-bool History::replay(Index after_index, std::uint32_t after_position, std::string_view name,
-                     bool prefix, std::vector<Event>& out, std::size_t events_max) const {
-    std::size_t work = 0;
-    return replay({after_index, after_position}, {name, prefix ? end_of_prefix(name) : ""},
-                  events_max, out, work);
-}
-
 }  // namespace cairn::fsm

@@ -19,8 +19,9 @@ namespace cairn::server {
 inline std::shared_ptr<EventBatch> late_batch(const fsm::StateMachine& data, fsm::StoreId store,
                                               const fsm::Cursor& place, std::size_t events_max) {
     auto batch = std::make_shared<EventBatch>();
-    batch->history_lost =
-        !data.history().replay(place.index, place.position, "", true, batch->events, events_max);
+    std::size_t work = 0;
+    batch->history_lost = !data.history().replay(place, {"", fsm::end_of_prefix("")}, events_max,
+                                                 batch->events, work);
     batch->is_late = true;
     batch->store = store;
     batch->utc_offset_ns = data.utc_offset_ns();

@@ -132,7 +132,8 @@ struct Machine {
     // "lease<previous lease" for each event of the name.
     std::string replayed_leases(const std::string& name) const {
         std::vector<Event> replay;
-        REQUIRE(state.history().replay(1, Cursor::whole_entry, name, false, replay));
+        std::size_t work = 0;
+        REQUIRE(state.history().replay({1}, {name}, SIZE_MAX, replay, work));
         std::string text;
         for (const Event& event : replay) {
             text.append(event.value.lease.or_empty()).append("<");

@@ -49,7 +49,9 @@ std::string places(const std::vector<Event>& events) {
 std::string replay(const History& history, Index index, std::uint32_t position,
                    std::string_view name = "", bool prefix = true) {
     std::vector<Event> out;
-    if (!history.replay(index, position, name, prefix, out)) {
+    std::size_t work = 0;
+    if (!history.replay({index, position}, {name, prefix ? end_of_prefix(name) : ""}, SIZE_MAX, out,
+                        work)) {
         CHECK(out.empty());
         return "gap";
     }
@@ -120,14 +122,15 @@ TEST_CASE("history: replays what follows a place") {
     CHECK(replay(history, 0, whole, "a/", true) == "5.0 ");
     CHECK(replay(history, 0, whole, "", false) == "");
     std::vector<Event> first;
-    REQUIRE(history.replay(3, 0, "a", true, first, 2));
+    std::size_t work = 0;
+    REQUIRE(history.replay({3, 0}, {"a", "b"}, 2, first, work));
     REQUIRE(first.size() == 2);
     CHECK(Cursor::after(first.back()) == Cursor{3, whole});
-    REQUIRE(history.replay(3, whole, "a", true, first, 2));
+    REQUIRE(history.replay({3, whole}, {"a", "b"}, 2, first, work));
     CHECK(first.size() == 3);
 
     std::vector<Event> out = {event(1, 0, true, "kept")};
-    REQUIRE(history.replay(4, whole, "a/x", false, out));
+    REQUIRE(history.replay({4, whole}, {"a/x"}, SIZE_MAX, out, work));
     CHECK(places(out) == "1.0 5.0 ");
 }
 

@@ -167,7 +167,9 @@ TEST_CASE("recent changes: large values of one name cut off only those who follo
     const Index end = teams.machine.applied_index();
     std::vector<Event> events;
     const auto replays = [&](Index after, std::string_view prefix) {
-        return teams.machine.history().replay(after, Cursor::whole_entry, prefix, true, events);
+        std::size_t work = 0;
+        return teams.machine.history().replay({after}, {prefix, end_of_prefix(prefix)}, SIZE_MAX,
+                                              events, work);
     };
     CHECK_FALSE(replays(start, ""));
     CHECK(events.empty());

@@ -586,8 +586,10 @@ TEST_CASE("history: snapshots have the latest events, but not too many large one
     CHECK(m.machine.history().size() > 20);
     CHECK(loaded.history().size() < 12);
     std::vector<Event> events;
-    CHECK_FALSE(loaded.history().replay(last - 20, Cursor::whole_entry, "", true, events));
-    REQUIRE(loaded.history().replay(last - 3, Cursor::whole_entry, "", true, events));
+    const std::string end = end_of_prefix("");
+    std::size_t work = 0;
+    CHECK_FALSE(loaded.history().replay({last - 20}, {"", end}, SIZE_MAX, events, work));
+    REQUIRE(loaded.history().replay({last - 3}, {"", end}, SIZE_MAX, events, work));
     CHECK(events.size() == 3);
 }
 
