@@ -4,9 +4,12 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string_view>
 
 #include <google/protobuf/io/coded_stream.h>
+
+#include "fsm/wire_format.h"
 
 namespace cairn::history {
 
@@ -28,17 +31,11 @@ class VarintReader {
     explicit VarintReader(std::string_view bytes) : rest_(bytes) {}
 
     std::uint64_t number() {
-        std::uint64_t number = 0;
-        for (std::size_t i = 0; i < varint_bytes_max && i < rest_.size(); ++i) {
-            const auto byte = static_cast<std::uint8_t>(rest_[i]);
-            number |= std::uint64_t{byte & 0x7fU} << (7 * i);
-            if (byte < 0x80) {
-                rest_.remove_prefix(i + 1);
-                return number;
-            }
+        const std::optional<std::uint64_t> number = fsm::take_varint(rest_);
+        if (!number) {
+            fail();
         }
-        fail();
-        return 0;
+        return number.value_or(0);
     }
     std::string_view text() {
         const std::uint64_t size = number();
