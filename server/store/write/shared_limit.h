@@ -7,7 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
-#include <utility>
+#include <memory>
 
 #include "fsm/tokens.h"
 #include "server/budget/fair_share.h"
@@ -26,34 +26,17 @@ struct Writer {
 class SharedLimit {
     using Holdings = std::map<fsm::TokenId, std::array<std::size_t, 2>>;  // by Writer::is_large
 
+    struct Release {
+        void operator()(SharedLimit* limit) const { limit->give_back(*this); }
+
+        Holdings::value_type* holder;  // null: charged to no writer
+        std::uint32_t amount;
+        bool is_large;
+    };
+
  public:
     // A share of the limit, released on reset or destruction. The SharedLimit must outlive it.
-    class Part {
-     public:
-        Part() = default;
-        Part(Part&& other) noexcept { *this = std::move(other); }
-        Part& operator=(Part&& other) noexcept {
-            reset();
-            budget_ = std::exchange(other.budget_, nullptr);
-            holder_ = other.holder_;
-            amount_ = other.amount_;
-            is_large_ = other.is_large_;
-            return *this;
-        }
-        ~Part() { reset(); }
-        void reset() {
-            if (budget_ != nullptr) {
-                std::exchange(budget_, nullptr)->give_back(*this);
-            }
-        }
-
-     private:
-        friend class SharedLimit;
-        SharedLimit* budget_ = nullptr;
-        Holdings::value_type* holder_ = nullptr;  // null: charged to no writer
-        std::uint32_t amount_ = 0;
-        bool is_large_ = false;
-    };
+    using Part = std::unique_ptr<SharedLimit, Release>;
 
     explicit SharedLimit(std::size_t max) : max_(max) {}
     SharedLimit(const SharedLimit&) = delete;
@@ -80,16 +63,13 @@ class SharedLimit {
 
     // Takes `amount` without checking admits(). It must fit in 32 bits.
     [[nodiscard]] Part take(const Writer& writer, std::size_t amount) {
-        Part part;
-        part.budget_ = this;
-        part.amount_ = static_cast<std::uint32_t>(amount);
-        part.is_large_ = writer.is_large;
+        Holdings::value_type* holder = nullptr;
         if (amount != 0 && !is_calm_with(amount)) {
-            part.holder_ = &*holdings_.try_emplace(writer.owner).first;
-            part.holder_->second[writer.is_large ? 1 : 0] += amount;
+            holder = &*holdings_.try_emplace(writer.owner).first;
+            holder->second[writer.is_large ? 1 : 0] += amount;
         }
         used_ += amount;
-        return part;
+        return Part(this, {holder, static_cast<std::uint32_t>(amount), writer.is_large});
     }
 
     // Existing parts stay, even if they exceed the new limit.
@@ -98,13 +78,13 @@ class SharedLimit {
 
  private:
     bool is_calm_with(std::size_t amount) const { return used_ + amount <= max_ / 8; }
-    void give_back(const Part& part) {
-        used_ -= part.amount_;
-        if (part.holder_ != nullptr) {
-            std::array<std::size_t, 2>& held = part.holder_->second;
-            held[part.is_large_ ? 1 : 0] -= part.amount_;
+    void give_back(const Release& part) {
+        used_ -= part.amount;
+        if (part.holder != nullptr) {
+            std::array<std::size_t, 2>& held = part.holder->second;
+            held[part.is_large ? 1 : 0] -= part.amount;
             if (held[0] + held[1] == 0) {
-                holdings_.erase(fsm::TokenId{part.holder_->first});
+                holdings_.erase(fsm::TokenId{part.holder->first});
             }
         }
     }
