@@ -4,6 +4,8 @@
 #include <string>
 #include <utility>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "fsm/command.h"
 #include "server/store/lineage.h"
 
@@ -15,57 +17,38 @@ namespace {
 constexpr std::int64_t version_wait_ns = 3'000'000'000;
 constexpr std::size_t version_waiters_max = 1024;
 
-constexpr std::string_view no_transactions_yet =
-    "Transactions and leases are not available yet: every member must run a version of Cairn that "
-    "supports them, and must have connected to the leader once.";
-constexpr std::string_view no_tokens_yet =
-    "Access tokens are not available yet: every member must run a version of Cairn that supports "
-    "them, and must have connected to the leader once.";
-constexpr std::string_view no_keep_expiry_yet =
-    "keep_expiry is not available yet: every member must run a version of Cairn that supports it, "
-    "and must have connected to the leader once.";
-constexpr std::string_view no_max_bytes_yet =
-    "max_bytes is not available yet: every member must run a version of Cairn that supports it, "
-    "and must have connected to the leader once.";
-constexpr std::string_view no_backup_access_yet =
-    "Tokens for backups are not available yet: every member must run a version of Cairn that "
-    "supports them, and must have connected to the leader once.";
 constexpr std::string_view no_revocation_yet =
     "This token is in --admin-token-file, and members that run an earlier version of Cairn would "
     "create it again. Upgrade all members first, or restart them with a new token in the file.";
-
-constexpr std::string_view no_forgetting_yet =
-    "Forgetting is not available yet: every member must run a version of Cairn that supports it, "
-    "and must have connected to the leader once.";
-
-constexpr std::string_view no_stores_yet =
-    "Stores are not available yet: every member must run a version of Cairn that supports them, "
-    "and must have connected to the leader once.";
-
-constexpr std::string_view no_cluster_backup_yet =
-    "Tokens for all stores and the age of backups are not available yet: every member must run a "
-    "version of Cairn that supports them, and must have connected to the leader once.";
-
-constexpr std::string_view no_large_txn_yet =
-    "Transactions of more than 128 operations are not available yet: every member must run a "
-    "version of Cairn that supports them, and must have connected to the leader once.";
 
 constexpr std::string_view upgrade_is_unfinished =
     "This feature is not available until the upgrade is finished. When every member runs the new "
     "release, wait for --upgrade-delay or run cairn upgrade finish.";
 
-std::string_view not_available_before(fsm::Version needed) {
-    return needed > fsm::last_undelayed_version    ? upgrade_is_unfinished
-           : needed >= fsm::large_txn_version      ? no_large_txn_yet
-           : needed >= fsm::cluster_backup_version ? no_cluster_backup_yet
-           : needed >= fsm::stores_version         ? no_stores_yet
-           : needed >= fsm::history_version        ? no_forgetting_yet
-           : needed >= fsm::etcd_version           ? no_etcd_yet
-           : needed == fsm::backup_access_version  ? no_backup_access_yet
-           : needed == fsm::limits_version         ? no_max_bytes_yet
-           : needed == fsm::attributes_version     ? no_keep_expiry_yet
-           : needed == fsm::tokens_version         ? no_tokens_yet
-                                                   : no_transactions_yet;
+// `features` is the subject and its verb, and `pronoun` refers to it.
+std::string not_available_yet(std::string_view features, std::string_view pronoun) {
+    return fmt::format(
+        "{} not available yet: every member must run a version of Cairn that supports {}, and must "
+        "have connected to the leader once.",
+        features, pronoun);
+}
+
+std::string not_available_before(fsm::Version needed) {
+    return needed > fsm::last_undelayed_version ? std::string(upgrade_is_unfinished)
+           : needed >= fsm::large_txn_version
+               ? not_available_yet("Transactions of more than 128 operations are", "them")
+           : needed >= fsm::cluster_backup_version
+               ? not_available_yet("Tokens for all stores and the age of backups are", "them")
+           : needed >= fsm::stores_version  ? not_available_yet("Stores are", "them")
+           : needed >= fsm::history_version ? not_available_yet("Forgetting is", "it")
+           : needed >= fsm::etcd_version    ? std::string(no_etcd_yet)
+           : needed == fsm::backup_access_version
+               ? not_available_yet("Tokens for backups are", "them")
+           : needed == fsm::limits_version     ? not_available_yet("max_bytes is", "it")
+           : needed == fsm::attributes_version ? not_available_yet("keep_expiry is", "it")
+           : needed == fsm::tokens_version
+               ? not_available_yet("Access tokens are", "them")
+               : not_available_yet("Transactions and leases are", "them");
 }
 
 }  // namespace
@@ -83,12 +66,12 @@ void VersionKeeper::submit(AskedPointer<Write> write, bool revokes_operator_toke
                            std::int64_t now_ns) {
     const fsm::Version needed =
         revokes_operator_token ? fsm::strict_access_version : write->query.needed_version;
-    const std::string_view refusal =
-        revokes_operator_token ? no_revocation_yet : not_available_before(needed);
     if (state_.summary().version() >= needed) {
         writes_.submit(std::move(write), now_ns);
         return;
     }
+    std::string refusal =
+        revokes_operator_token ? std::string(no_revocation_yet) : not_available_before(needed);
     const bool has_old_member =
         supported_ < needed ||
         std::ranges::any_of(
@@ -97,12 +80,12 @@ void VersionKeeper::submit(AskedPointer<Write> write, bool revokes_operator_toke
                 return peer.supported_version != 0 && peer.supported_version < needed;
             });
     if (has_old_member || waiting_.size() >= version_waiters_max) {
-        write->error = std::string(refusal);
+        write->error = std::move(refusal);
         answer(write, Failure::unsupported);
         return;
     }
     const std::int64_t until_ns = std::min(write->deadline_ns, now_ns + version_wait_ns);
-    waiting_.push_back({std::move(write), needed, refusal, until_ns});
+    waiting_.push_back({std::move(write), needed, std::move(refusal), until_ns});
 }
 
 std::int64_t VersionKeeper::next_turn_ns() const {
@@ -117,7 +100,7 @@ void VersionKeeper::turn(std::int64_t now_ns) {
         if (state_.summary().version() >= waiting.needed) {
             writes_.submit(std::move(waiting.write), now_ns);
         } else if (now_ns >= waiting.until_ns) {
-            waiting.write->error = std::string(waiting.refusal);
+            waiting.write->error = std::move(waiting.refusal);
             answer(waiting.write, Failure::unsupported);
         } else {
             waiting_.push_back(std::move(waiting));

@@ -7,7 +7,7 @@
 
 #include <cstdint>
 #include <memory>
-#include <string_view>
+#include <string>
 #include <vector>
 
 #include "raft/core/node.h"
@@ -50,7 +50,7 @@ class VersionKeeper {
     struct Waiting {
         AskedPointer<Write> write;
         fsm::Version needed = 0;
-        std::string_view refusal;
+        std::string refusal;
         std::int64_t until_ns = 0;
     };
 
