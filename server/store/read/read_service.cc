@@ -30,15 +30,6 @@ constexpr std::int64_t later_part_doubt_ns = 3000 * ns_per_ms;
 // A list may ask for an index that is about to be written.
 constexpr std::int64_t coming_index_wait_ns = 1000 * ns_per_ms;
 
-template <class Query>
-Read read_of(AskedPointer<Query> asked, const ReadOptions& options) {
-    asked->served.consistency = options.consistency;
-    return {.request = std::move(asked),
-            .needed_index = options.min_index,
-            .linearizable = options.consistency != Consistency::local,
-            .lease = options.consistency == Consistency::lease};
-}
-
 // Calls `function` with the pointer to the read's request, unless the read is a probe.
 template <class Function>
 void with_request(Read& read, const Function& function) {
@@ -122,8 +113,10 @@ void ReadService::submit(AskedPointer<Get> get) {
 
 void ReadService::submit(AskedPointer<List> list) {
     const List& query = list->query;
-    query.at ? queue_past(std::move(list))
-             : queue(read_of(std::move(list), raised_if_catching_up(query.read)));
+    if (query.at) {
+        return queue_past(std::move(list));
+    }
+    queue(read_of(std::move(list), raised_if_catching_up(query.read)));
 }
 
 template <class Query>
@@ -142,18 +135,6 @@ void ReadService::queue_past(AskedPointer<Query> asked) {
     } else {
         queue(std::move(read));
     }
-}
-
-void ReadService::submit(const AskedPointer<ListVersions>& list) {
-    queue(read_of(list, raised_if_catching_up(list->query.read)));
-}
-
-void ReadService::submit(const AskedPointer<GetUsage>& usage) {
-    queue(read_of(usage, raised_if_catching_up(usage->query.read)));
-}
-
-void ReadService::submit(const AskedPointer<ListChanges>& list) {
-    queue(read_of(list, raised_if_catching_up(list->query.read)));
 }
 
 void ReadService::submit(AskedPointer<ReadHistory> read) {
@@ -176,25 +157,9 @@ void ReadService::submit(const AskedPointer<ReadRanges>& ranges, fsm::Index answ
     queue(read_of(ranges, options));
 }
 
-void ReadService::submit(const AskedPointer<GetLease>& get) {
-    queue(read_of(get, {}));
-}
-
-void ReadService::submit(const AskedPointer<ListLeases>& list) {
-    queue(read_of(list, {}));
-}
-
-void ReadService::submit(const AskedPointer<ConfirmTokens>& confirm) {
-    queue(read_of(confirm, {}));
-}
-
 // A node that is catching up can say so.
 void ReadService::submit(const AskedPointer<GetStatus>& status) {
     queue(read_of(status, status->query.read));
-}
-
-void ReadService::submit(const AskedPointer<CreateBackup>& backup) {
-    queue(read_of(backup, raised_if_catching_up(backup->query.read)));
 }
 
 void ReadService::submit(std::shared_ptr<StreamOpen> open) {

@@ -11,11 +11,13 @@
 #pragma once
 
 #include <array>
+#include <concepts>
 #include <cstdint>
 #include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include <boost/multi_index/hashed_index.hpp>
@@ -51,20 +53,23 @@ class ReadService {
 
     void submit(AskedPointer<Get> get);
     void submit(AskedPointer<List> list);
-    void submit(const AskedPointer<ListVersions>& list);
-    void submit(const AskedPointer<GetUsage>& usage);
-    void submit(const AskedPointer<ListChanges>& list);
     void submit(AskedPointer<ReadHistory> read);
     // One with Write::only_reads.
     void submit(const AskedPointer<Write>& transaction);
     // `answered_index` is that of the latest write that this node has answered.
     void submit(const AskedPointer<ReadRanges>& ranges, fsm::Index answered_index);
-    void submit(const AskedPointer<GetLease>& get);
-    void submit(const AskedPointer<ListLeases>& list);
-    void submit(const AskedPointer<ConfirmTokens>& confirm);
     void submit(const AskedPointer<GetStatus>& status);
-    void submit(const AskedPointer<CreateBackup>& backup);
     void submit(std::shared_ptr<StreamOpen> open);
+    // The other kinds of ReadRequest. Those without ReadOptions are linearizable.
+    template <class Query>
+        requires std::constructible_from<ReadRequest, AskedPointer<Query>>
+    void submit(const AskedPointer<Query>& asked) {
+        if constexpr (requires { asked->query.read; }) {
+            queue(read_of(asked, raised_if_catching_up(asked->query.read)));
+        } else {
+            queue(read_of(asked, {}));
+        }
+    }
     // The gateway wants the answer of a long poll now. It may already be on its way.
     void end_wait(const EndWait& end);
     void end_streams(ReplyChannel& channel) { publisher_.remove(channel); }
@@ -117,6 +122,14 @@ class ReadService {
                   boost::multi_index::hashed_unique<boost::multi_index::identity<Poll>>>>;
     enum Index : std::uint8_t { by_name, by_deadline, by_poll };
 
+    template <class Query>
+    static Read read_of(AskedPointer<Query> asked, const ReadOptions& options) {
+        asked->served.consistency = options.consistency;
+        return {.request = std::move(asked),
+                .needed_index = options.min_index,
+                .linearizable = options.consistency != Consistency::local,
+                .lease = options.consistency == Consistency::lease};
+    }
     // What a read of the current state needs on this node, now.
     ReadOptions raised_if_catching_up(ReadOptions options) const;
     bool is_in_doubt(const Read& read, fsm::Index given, fsm::Index min_index) const;
