@@ -36,6 +36,7 @@
 #include <bit>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -89,10 +90,9 @@ class Digest {
 
  private:
     static std::uint64_t little_endian(const char* bytes, std::size_t count) {
+        static_assert(std::endian::native == std::endian::little);
         std::uint64_t word = 0;
-        for (std::size_t i = 0; i < count; ++i) {
-            word |= std::uint64_t{static_cast<unsigned char>(bytes[i])} << (8 * i);
-        }
+        std::memcpy(&word, bytes, count);
         return word;
     }
 

@@ -29,17 +29,12 @@ std::string lease_name(LeaseId id) {
 }
 
 LeaseId lease_id_of(std::string_view name) {
-    if (name.size() != reserved_prefix.size() + lease_digit_count || !is_reserved(name)) {
+    if (name.size() != reserved_prefix.size() + lease_digit_count || !is_reserved(name) ||
+        name.find_first_not_of(lease_digits, reserved_prefix.size()) != std::string_view::npos) {
         return 0;
     }
     std::uint64_t id = 0;
-    for (const char character : name.substr(reserved_prefix.size())) {
-        const std::size_t digit = lease_digits.find(character);
-        if (digit == std::string_view::npos) {
-            return 0;
-        }
-        id = id << 4U | digit;
-    }
+    std::from_chars(name.data() + reserved_prefix.size(), name.data() + name.size(), id, 16);
     return static_cast<LeaseId>(id);
 }
 
