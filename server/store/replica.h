@@ -55,7 +55,6 @@ struct ReplicaOptions {
     SnapshotLimits snapshots;
     // For a job that has freed much memory and is about to allocate as much.
     std::function<void()> release_free_memory = [] {};
-    BackupLimits backups;
     std::size_t token_bytes_max = std::size_t{64} << 20U;  // for the tokens of all stores
     // Limit for the log entries of one turn: an entry counts 1, an event 1, and every 4 KiB of its
     // command and result 1. A unit takes a few microseconds. The last entry may exceed it. A turn
@@ -179,7 +178,6 @@ class Replica final : public raft::NodeHandler {
     const HistoryKeeper& disk_history() const { return history_keeper_; }
     HistoryKeeper& disk_history() { return history_keeper_; }
     const HistoryReads& history_reads() const { return history_reads_; }
-    const BackupService& backups() const { return backups_; }
     const WriteQueue& writes() const { return writes_; }
     WriteQueue& writes() { return writes_; }
     const ReadService& reads() const { return reads_; }

@@ -9,20 +9,25 @@
 #include "server/base/duration.h"
 
 namespace cairn::server {
+namespace {
+
+constexpr std::size_t open_backups_max = 2;
+constexpr std::size_t pieces_per_check = 16;  // verified by one job
+constexpr std::int64_t piece_timeout_ns = 60 * ns_per_s;
+
+}  // namespace
 
 BackupService::BackupService(SnapshotService& snapshots, const SnapshotDependencies& dependencies,
-                             const BackupLimits& limits, std::uint64_t cluster_id,
-                             const NodePermits& permits)
+                             std::uint64_t cluster_id, const NodePermits& permits)
     : snapshots_(snapshots),
       procedures_(dependencies.procedures),
       runner_(dependencies.runner),
       files_(dependencies.files),
-      limits_(limits),
       cluster_id_(cluster_id),
       permits_(permits.backups) {}
 
 void BackupService::open(AskedPointer<CreateBackup> asked, raft::Index needed_index) {
-    if (backups_.size() >= limits_.backups_max) {
+    if (backups_.size() >= open_backups_max) {
         return answer(asked, Failure::overloaded);
     }
     const auto backup = backups_.insert(backups_.end(), {.creating = asked,
@@ -65,28 +70,27 @@ Procedure<std::optional<BackupService::Taken>> BackupService::next_snapshot(
 // Verifies the whole file, so that a damaged one is an error and not a partial download.
 Procedure<bool> BackupService::check(Backup& backup) {
     const std::shared_ptr<File> file = backup.file;
-    const std::uint64_t count = limits_.pieces_per_check;
     while (backup.creating && !(file->reader && file->reader->is_prepared())) {
         const fsm::Version version = backup.creating->query.version_max;
         co_await procedures_.offload(runner_,
-                                     [=, files = files_] { file->check(*files, version, count); });
+                                     [=, files = files_] { file->check(*files, version); });
         if (!file->error.empty()) {
             snapshots_.on_damaged(file->error);
             co_return false;
         }
-        backup.checked_pieces += count;
+        backup.checked_pieces += pieces_per_check;
     }
     co_return backup.creating != nullptr;
 }
 
-void BackupService::File::check(raft::SnapshotStore& store, fsm::Version version_max,
-                                std::size_t steps) {
+void BackupService::File::check(raft::SnapshotStore& store, fsm::Version version_max) {
     if (!reader) {
         raft::SnapshotFailure failure;
         reader = std::make_unique<BackupDownload>(store.open_latest(failure), version_max);
         error = failure.detail;
     }
-    for (; steps > 0 && error.empty() && !reader->is_prepared(); --steps) {
+    for (std::size_t steps = pieces_per_check; steps > 0 && error.empty() && !reader->is_prepared();
+         --steps) {
         error = reader->prepare();
     }
     if (!error.empty()) {
@@ -131,7 +135,7 @@ void BackupService::read(AskedPointer<ReadPiece> asked, std::int64_t now_ns) {
     if (found == backups_.end()) {
         return answer(asked, Failure::interrupted);
     }
-    found->deadline_ns = now_ns + limits_.piece_ns;
+    found->deadline_ns = now_ns + piece_timeout_ns;
     found->reading = std::move(asked);
 }
 

@@ -19,17 +19,10 @@
 
 namespace cairn::server {
 
-struct BackupLimits {
-    std::size_t backups_max = 2;
-    std::size_t pieces_per_check = 16;  // verified by one job
-    std::int64_t piece_ns = 60'000'000'000;
-};
-
 class BackupService {
  public:
     BackupService(SnapshotService& snapshots, const SnapshotDependencies& dependencies,
-                  const BackupLimits& limits, std::uint64_t cluster_id,
-                  const NodePermits& permits = {});
+                  std::uint64_t cluster_id, const NodePermits& permits = {});
 
     // Creates a backup that includes everything up to `needed_index`, which must be applied. The
     // timeout of the request limits how long there is no progress: a large state takes longer.
@@ -45,7 +38,7 @@ class BackupService {
  private:
     // While a job is running, this belongs to it.
     struct File {
-        void check(raft::SnapshotStore& store, fsm::Version version_max, std::size_t steps);
+        void check(raft::SnapshotStore& store, fsm::Version version_max);
 
         std::unique_ptr<BackupDownload> reader;  // null before the first check, and after an error
         std::string piece;
@@ -79,7 +72,6 @@ class BackupService {
     Procedures& procedures_;
     const JobRunner runner_;
     const std::shared_ptr<raft::SnapshotStore> files_;
-    const BackupLimits limits_;
     const std::uint64_t cluster_id_;
     Semaphore permits_;
     std::list<Backup> backups_;

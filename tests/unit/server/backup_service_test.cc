@@ -28,12 +28,12 @@ SnapshotLimits small_slices() {
 // The service behind a snapshot service, a state machine that applies what a leader commits, and a
 // store whose jobs run when the test says so.
 struct Rig {
-    explicit Rig(const BackupLimits& limits = {})
+    Rig()
         : store(raft::test::open_snapshots(files)),
           node({1}),
           snapshots(node.node, node.storage, state, dependencies, small_slices(), 77,
                     [](auto&&...) {}),
-          service(snapshots, dependencies, limits, 77) {
+          service(snapshots, dependencies, 77) {
         node.committed_hook = [this](const raft::Entry& entry) {
             std::vector<fsm::Event> events;
             state.data()->apply(entry.index, entry.stamp_ns, entry.payload.view(), events);
