@@ -62,39 +62,34 @@ void EtcdReads::continue_on_disk(RangeRead read) {
         }
         on_disk_.erase(range);
     };
-    history_->start({range->asked->user, range->asked->deadline_ns,
-                     [follow](HistoryReader& reader) { return reader.read_disk(follow); }, finish});
+    history_.start({range->asked->user, range->asked->deadline_ns,
+                    [follow](HistoryReader& reader) { return reader.read_disk(follow); }, finish});
 }
 
 std::shared_ptr<fsm::TxnReader> EtcdReads::reader_for(const fsm::StateMachine& data,
                                                       const ReadRanges& query) const {
-    return std::make_shared<fsm::TxnReader>(*query.txn, data, oldest_on_disk(), query.is_page);
-}
-
-std::optional<fsm::Index> EtcdReads::oldest_on_disk() const {
-    return history_ == nullptr ? std::nullopt : history_->oldest_on_disk();
+    return std::make_shared<fsm::TxnReader>(*query.txn, data, history_.oldest_on_disk(),
+                                            query.is_page);
 }
 
 bool EtcdReads::is_long(const fsm::StateMachine& data, const GetLease& query) const {
-    return lender_ != nullptr && query.with_names &&
-           lender_->is_long(data.leases().tied_count(fsm::lease_name(query.id)));
+    return query.with_names && lender_.is_long(data.leases().tied_count(fsm::lease_name(query.id)));
 }
 
 bool EtcdReads::has_long_compares(const fsm::StateMachine& data, const ReadRanges& query) const {
-    return lender_ != nullptr &&
-           lender_->is_long(fsm::work_of_compares(data, *query.txn, lender_->short_values_max()));
+    return lender_.is_long(fsm::work_of_compares(data, *query.txn, lender_.short_values_max()));
 }
 
 void EtcdReads::compare_in_job(RangeRead range) {
     const auto reader = std::make_shared<std::shared_ptr<fsm::TxnReader>>();
     const auto compare = [reader, query = range.asked->query, bytes_max = bytes_max_ / 16,
-                          oldest = oldest_on_disk()](const fsm::StateMachine& state) {
+                          oldest = history_.oldest_on_disk()](const fsm::StateMachine& state) {
         *reader = std::make_shared<fsm::TxnReader>(*query.txn, state, oldest, query.is_page);
         read_ahead(**reader, state, bytes_max);
     };
     comparing_ = std::move(range);
     // If the state was discarded, turn() starts the range over.
-    lender_->submit(compare, [this, reader](bool /*is_valid*/) {
+    lender_.submit(compare, [this, reader](bool /*is_valid*/) {
         if (comparing_) {
             comparing_->reader = std::move(*reader);
             reading_.push_back(std::move(*comparing_));
@@ -109,7 +104,7 @@ void EtcdReads::list_in_job(AskedPointer<GetLease> asked) {
         add_tied_names(state, query, *found);
     };
     listing_ = std::move(asked);
-    lender_->submit(list, [this, found](bool is_valid) {
+    lender_.submit(list, [this, found](bool is_valid) {
         if (AskedPointer<GetLease> listed = std::exchange(listing_, nullptr)) {
             listed->answer = std::move(*found);
             answer(listed, is_valid ? Failure::none : Failure::dropped);
@@ -203,7 +198,7 @@ void EtcdReads::start_waiting(std::int64_t now_ns) {
 
 void EtcdReads::start_first(const fsm::StateMachine& data, RangeQueue& queue, bool is_large) {
     const bool needs_job = has_long_compares(data, queue.front()->query);
-    if (needs_job && lender_->is_busy()) {
+    if (needs_job && lender_.is_busy()) {
         return;
     }
     std::shared_ptr<fsm::TxnReader> reader =

@@ -26,10 +26,8 @@ namespace cairn::server {
 
 class EtcdReads {
  public:
-    // Without `history`, only memory has the past.
-    explicit EtcdReads(const StoreState& state, std::size_t bytes_max = SIZE_MAX,
-                       HistoryReads* history = nullptr, NodePermits permits = {},
-                       StateLender* lender = nullptr)
+    EtcdReads(const StoreState& state, HistoryReads& history, StateLender& lender,
+              std::size_t bytes_max = SIZE_MAX, NodePermits permits = {})
         : state_(state),
           bytes_max_(bytes_max),
           history_(history),
@@ -38,7 +36,7 @@ class EtcdReads {
 
     // If not, the request has to wait for a later turn.
     bool can_serve(const fsm::StateMachine& data, const GetLease& query) const {
-        return !is_long(data, query) || !lender_->is_busy();
+        return !is_long(data, query) || !lender_.is_busy();
     }
     // These return their work, in units of the time for one value.
     std::size_t serve(const fsm::StateMachine& data, AskedPointer<ReadRanges> asked);
@@ -71,7 +69,6 @@ class EtcdReads {
     void compare_in_job(RangeRead range);
     void continue_on_disk(RangeRead read);
     void list_in_job(AskedPointer<GetLease> asked);
-    std::optional<fsm::Index> oldest_on_disk() const;
     std::shared_ptr<fsm::TxnReader> reader_for(const fsm::StateMachine& data,
                                                const ReadRanges& query) const;
     void start_waiting(std::int64_t now_ns);
@@ -81,8 +78,8 @@ class EtcdReads {
 
     const StoreState& state_;
     const std::size_t bytes_max_;
-    HistoryReads* const history_;
-    StateLender* const lender_;  // null: no read counts as long
+    HistoryReads& history_;
+    StateLender& lender_;
     NodePermits permits_;
     // A store has one request of each kind at a time, so that the stores take turns.
     Semaphore::Permit next_permit_;

@@ -73,7 +73,7 @@ ReadService::ReadService(raft::Node& node, const StoreState& state, StateLender&
       confirmed_(std::move(confirmed)),
       request_turn_(std::move(request_turn)),
       queue_(node, limits),
-      etcd_(state, limits.range_bytes_max, &history, permits, &lender),
+      etcd_(state, history, lender, limits.range_bytes_max, permits),
       is_catching_up_(node.core().needs_copy()),
       recovered_index_(node.core().has_more_committed() ? node.core().commit_index() : 0) {
     show_freshness();

@@ -55,7 +55,13 @@ struct EtcdReadsBench {
 
     FakePort port;
     StoreState state{Teams().machine};
-    EtcdReads reads{state};
+    // Without threads, only memory has the past, and no read counts as long.
+    FakeClock clock;
+    Procedures procedures{[] {}};
+    HistoryKeeper keeper{state, {}, clock, [] {}};
+    HistoryReads history{state, keeper, procedures};
+    StateLender lender{state, {}, [] {}};
+    EtcdReads reads{state, history, lender};
 };
 
 }  // namespace
@@ -122,8 +128,8 @@ TEST_CASE("etcd reads: the stores of a node share the room for long and for larg
     SUBCASE("large") {
         bytes_max = sizeof(fsm::RangeItem) * keys * 4;
     }
-    EtcdReads first(bench.state, bytes_max, nullptr, permits);
-    EtcdReads second(bench.state, bytes_max, nullptr, permits);
+    EtcdReads first(bench.state, bench.history, bench.lender, bytes_max, permits);
+    EtcdReads second(bench.state, bench.history, bench.lender, bytes_max, permits);
     for (EtcdReads* const reads : {&first, &second}) {
         const auto asked = make_asked(reading_of(range_op("k/", "k0")), 1000);
         asked->accept(bench.port, 0);
@@ -144,7 +150,8 @@ TEST_CASE("etcd reads: large ranges are read one after the other, and others pas
     constexpr int keys = 25'000;
     EtcdReadsBench bench;
     bench.fill(keys);
-    EtcdReads reads(bench.state, 16 * keys * sizeof(fsm::RangeItem) / 2);
+    EtcdReads reads(bench.state, bench.history, bench.lender,
+                    16 * keys * sizeof(fsm::RangeItem) / 2);
     std::vector<AskedPointer<ReadRanges>> all;
     for (const int limit : {0, 0, long_range_keys}) {
         all.push_back(make_asked(reading_of(range_op("k/", "k0", limit)), 1000));
@@ -166,7 +173,7 @@ TEST_CASE("etcd reads: large ranges are read one after the other, and others pas
 TEST_CASE("etcd reads: a range is refused only if the data leaves no room for it either") {
     EtcdReadsBench bench;
     bench.fill(15'000);
-    EtcdReads reads(bench.state, 100'000);
+    EtcdReads reads(bench.state, bench.history, bench.lender, 100'000);
     for (const std::uint64_t free_bytes : {2'000'000U, 500'000U}) {
         bench.change(
             [&](Teams& teams) { teams.limit({.data_bytes_max = teams.bytes() + free_bytes}); });
