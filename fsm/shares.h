@@ -57,7 +57,6 @@ class Shares {
         items.insert(std::move(node));
     }
 
-    bool empty() const { return shares_.empty(); }
     // The oldest item of the largest share. There is one.
     std::pair<Key, Item> first_to_go() const {
         const Key key = by_bytes_.rbegin()->second;

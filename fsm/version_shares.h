@@ -33,7 +33,6 @@ class VersionShares {
     void remove(Stored& stored);
     void remove(DeletedValue& deleted);
 
-    bool empty() const { return shares_.empty(); }
     // The name that is the first to lose something, unless postpone() says otherwise.
     std::string_view first() const { return shares_.first_to_go().second.name; }
     // Overwriting a value doesn't move it in the order, which would slow down every write. This
