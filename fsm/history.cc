@@ -96,9 +96,11 @@ void History::advance(Index index, std::int64_t utc_ns, std::int64_t overdue_ns)
 
 void History::drop_excess() {
     while (events_.size() > options_.events_max || bytes_ > options_.bytes_max) {
-        const bool is_for_large =
-            events_.size() <= options_.events_max && large_bytes_ > options_.bytes_max / 2;
-        is_for_large ? drop_oldest_large_values() : drop_oldest();
+        if (events_.size() <= options_.events_max && large_bytes_ > options_.bytes_max / 2) {
+            drop_oldest_large_values();
+        } else {
+            drop_oldest();
+        }
     }
 }
 

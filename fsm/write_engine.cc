@@ -84,7 +84,11 @@ Write::Outcome StateMachine::WriteEngine::run(const Token* sender, const OnResul
     }
     if (outcome_.failures.empty() && outcome_.refusal == Status::ok) {
         for (const Operation& operation : write_.operations) {
-            on_result ? on_result(apply(operation)) : outcome_.results.push_back(apply(operation));
+            if (on_result) {
+                on_result(apply(operation));
+            } else {
+                outcome_.results.push_back(apply(operation));
+            }
         }
     }
     return std::move(outcome_);

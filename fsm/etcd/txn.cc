@@ -120,8 +120,11 @@ bool has_duplicate(const TxnRequest& txn) {
         Written earlier;
         for (const RequestOp& operation : *branch) {
             const auto for_each_part = [&operation](const auto& use) {
-                operation.has_request_txn() ? for_each_request_op(operation.request_txn(), use)
-                                            : use(operation);
+                if (operation.has_request_txn()) {
+                    for_each_request_op(operation.request_txn(), use);
+                } else {
+                    use(operation);
+                }
             };
             bool collides = operation.has_request_txn() && has_duplicate(operation.request_txn());
             for_each_part(

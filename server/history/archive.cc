@@ -101,7 +101,11 @@ void Archive::truncate(const fsm::TimedCursor& state) {
     }
     while (!sealed_.empty() && sealed_.back().last.place > state.place) {
         const Span span = sealed_.back();
-        span.after.place < state.place ? cut(span, span.after.place, state) : remove(span);
+        if (span.after.place < state.place) {
+            cut(span, span.after.place, state);
+        } else {
+            remove(span);
+        }
     }
     if (end().place != state.place) {
         begin_newest(state);
@@ -374,8 +378,10 @@ void Archive::give_way() {
         return;
     }
     filler_.reset();
-    if (newest_->bytes() > limit) {
-        limit < small_file_bytes ? begin_newest(end()) : note_write(seal(newest_));
+    if (newest_->bytes() > limit && limit < small_file_bytes) {
+        begin_newest(end());
+    } else if (newest_->bytes() > limit) {
+        note_write(seal(newest_));
     }
     while (bytes() > limit && !sealed_.empty()) {
         // A file that was written under a higher limit can be most of the history.
@@ -428,7 +434,11 @@ void Archive::erase_until(const fsm::Cursor& place) {
     const bool erases = !sealed_.empty() && sealed_.front().after.place < place;
     while (!sealed_.empty() && sealed_.front().after.place < place) {
         const Span span = sealed_.front();
-        span.last.place > place ? cut(span, place, span.last) : remove(span);
+        if (span.last.place > place) {
+            cut(span, place, span.last);
+        } else {
+            remove(span);
+        }
     }
     if (erases) {
         note_write(options_.file.files->sync_directory(options_.file.directory));
@@ -565,7 +575,11 @@ IoResult<void> Archive::read(const Span& span,
         is_newest ? options_.file.directory + "/" + std::string(newest_name) : path_of(span);
     if (proves_loss(used.error())) {
         spdlog::warn("the history is shorter: {} is damaged: {}", path, used.error().message());
-        is_newest ? begin_newest(end()) : remove(span);
+        if (is_newest) {
+            begin_newest(end());
+        } else {
+            remove(span);
+        }
     } else if (std::exchange(warned_of_, span.after.place) != span.after.place) {
         spdlog::warn("can't read {}: {}", path, used.error().message());
     }

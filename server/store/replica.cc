@@ -192,7 +192,11 @@ void Replica::start(const AskedPointer<GetStatus>& asked) {
 // A node that the others reject never learns of the stores, so their clients get the reason here.
 void Replica::start(AskedPointer<ConfirmTokens> asked) {
     asked->error = lineage_.refusal();
-    asked->error.empty() ? reads_.submit(asked) : answer(asked, Failure::no_leader);
+    if (asked->error.empty()) {
+        reads_.submit(asked);
+    } else {
+        answer(asked, Failure::no_leader);
+    }
 }
 
 void Replica::start(AskedPointer<ReadPiece> asked) {

@@ -11,9 +11,9 @@ void StateLender::submit(Work work, Done done) {
 }
 
 void StateLender::turn() {
-    if (loan_ && !loan_->state) {
-        state_.is_discarded() ? end() : begin();
-    } else if (loan_ && loan_->has_ended) {
+    if (loan_ && !loan_->state && !state_.is_discarded()) {
+        begin();
+    } else if (loan_ && (!loan_->state || loan_->has_ended)) {
         end();
     }
     collect_garbage();

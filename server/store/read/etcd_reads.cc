@@ -206,7 +206,11 @@ void EtcdReads::start_first(const fsm::StateMachine& data, RangeQueue& queue, bo
     RangeRead range{std::move(queue.front()), std::move(reader), std::move(next_permit_),
                     is_large ? std::move(next_large_permit_) : nullptr};
     queue.pop_front();
-    needs_job ? compare_in_job(std::move(range)) : reading_.push_back(std::move(range));
+    if (needs_job) {
+        compare_in_job(std::move(range));
+    } else {
+        reading_.push_back(std::move(range));
+    }
 }
 
 void EtcdReads::step(const fsm::StateMachine& data, RangeRead range) {

@@ -203,7 +203,11 @@ Procedure<> SnapshotService::take_snapshot() {
     }
     taking_ = nullptr;
     permit_.reset();
-    taking->is_overtaken ? abandon_file() : finish_taking(*taking, began_ns);
+    if (taking->is_overtaken) {
+        abandon_file();
+    } else {
+        finish_taking(*taking, began_ns);
+    }
 }
 
 // A turn writes at most a few slices, so that it doesn't take long.
