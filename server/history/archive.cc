@@ -7,6 +7,8 @@
 
 #include <spdlog/spdlog.h>
 
+#include "raft/core/invariant.h"
+
 namespace cairn::history {
 namespace {
 
@@ -205,6 +207,7 @@ void Archive::remove_unreadable_before(const fsm::Cursor& place) {
 void Archive::unlist(const Span& span) {
     const auto found = std::ranges::partition_point(
         sealed_, [&](const Span& each) { return each.after.place < span.after.place; });
+    RAFT_ASSERT(found != sealed_.end() && found->after.place == span.after.place);
     sealed_bytes_ -= found->bytes;
     sealed_.erase(found);
 }

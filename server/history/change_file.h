@@ -28,6 +28,7 @@ using raft::IoResult;
 using SectionMask = std::uint64_t;
 
 inline constexpr int sections_max = 64;
+static_assert(sections_max == 8 * sizeof(SectionMask), "one bit for each section");
 inline constexpr SectionMask all_sections = UINT64_MAX;
 inline constexpr std::string_view file_magic = "CairnHS1";
 

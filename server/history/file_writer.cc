@@ -7,6 +7,7 @@
 
 #include "fsm/work_limit.h"
 #include "raft/base/crc32c.h"
+#include "raft/core/invariant.h"
 #include "raft/core/little_endian.h"
 #include "server/history/timeline.h"
 #include "server/history/varint.h"
@@ -109,6 +110,7 @@ void FileWriter::note(const Record& record) {
 }
 
 IoResult<void> FileWriter::add(const Record& record, const fsm::Event& event) {
+    RAFT_ASSERT(record.end > last_.place);
     note(record);
     append_record(event, buffer_);
     return write_buffer(write_buffer_bytes);

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "raft/core/invariant.h"
+
 namespace cairn::history {
 namespace {
 
@@ -94,6 +96,7 @@ ReadCache::File ReadCache::take(std::uint64_t id) {
 
 void ReadCache::put(File file, std::size_t bytes_max) {
     const std::uint64_t id = file.id;
+    RAFT_ASSERT(!by_id_.contains(id));
     bytes_ += cached_bytes_of(file);
     by_id_[id] = files_.insert(files_.end(), std::move(file));
     while (bytes_ > bytes_max) {

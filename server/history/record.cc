@@ -1,6 +1,7 @@
 #include "server/history/record.h"
 
 #include "raft/base/crc32c.h"
+#include "raft/core/invariant.h"
 #include "raft/core/little_endian.h"
 #include "server/history/varint.h"
 
@@ -11,6 +12,7 @@ constexpr std::size_t crc_bytes = 4;
 constexpr std::size_t fixed_bytes = record_prefix_bytes + 9;
 constexpr std::size_t numbers_bytes_max = fixed_bytes + 17 * varint_bytes_max;
 constexpr unsigned kind_mask = 3;
+static_assert(static_cast<unsigned>(Record::Kind::side_effects) <= kind_mask);
 constexpr unsigned expired_flag = 4;
 constexpr unsigned last_flag = 8;
 
@@ -29,6 +31,7 @@ void append_with_body(const Record& head, std::size_t body_bytes, const PutBody&
     next = put_varint(head.ended_index, put_varint(head.end.position, next));
     next = put_body(put_text(head.name, put_text(head.by, next)));
     const auto bytes = static_cast<std::size_t>(next - begin);
+    RAFT_ASSERT(offset + bytes <= out.size());
     raft::put_little_endian(begin + crc_bytes,
                             static_cast<std::uint32_t>(bytes - record_prefix_bytes));
     raft::put_little_endian(begin, raft::crc32c({begin + crc_bytes, bytes - crc_bytes}));

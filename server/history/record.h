@@ -27,6 +27,7 @@ namespace cairn::history {
 struct Record {
     // The first three are those of fsm::Event.
     enum class Kind : std::uint8_t { created, updated, deleted, side_effects };
+    static_assert(static_cast<int>(Kind::deleted) == static_cast<int>(fsm::Event::Kind::deleted));
 
     Kind kind = Kind::created;
     bool expired = false;
