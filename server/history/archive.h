@@ -47,7 +47,8 @@ struct Applied {
 struct Allowance {
     std::uint64_t disk_bytes = UINT64_MAX;
     std::uint64_t index_bytes = UINT64_MAX;  // in memory
-    // The disk has so much space that changes which gave way may be copied from other nodes again.
+    // Whether the archive may copy changes back from other nodes after it deleted them to free
+    // space. The node sets it only with much free space, or the copies would be deleted again.
     bool may_refill = false;
 };
 
