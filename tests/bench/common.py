@@ -32,18 +32,18 @@ def prepare(arguments):
         print(f"Something else is running here (load {busy:.1f}): the figures will say little", flush=True)
 
 
-def run_wrk(row, ports, connections, seconds, keys, value_bytes, scheme="http", headers=""):
+def run_wrk(row, ports, connections, seconds, keys, value_bytes, headers=""):
     """The result of requests.lua, as many threads as ports."""
     environment = {**os.environ, "BENCH_ROW": row, "BENCH_KEYS": str(keys), "BENCH_VALUE_BYTES": str(value_bytes),
                    "BENCH_PORTS": ",".join(map(str, ports)), "BENCH_HEADERS": headers}
     out = subprocess.run(
         ["wrk", "-t", str(len(ports)), "-c", str(connections), "-d", f"{seconds}s", "--timeout", "10s",
-         "-s", os.path.join(HERE, "requests.lua"), f"{scheme}://127.0.0.1:{ports[0]}/"],
+         "-s", os.path.join(HERE, "requests.lua"), f"http://127.0.0.1:{ports[0]}/"],
         env=environment, check=True, capture_output=True, text=True).stdout
     return json.loads([line for line in out.splitlines() if line.startswith("RESULT ")][0][7:])
 
 
-def time_syncs(goes_on, pause_seconds=0.01):
+def time_syncs(goes_on):
     """Overwrites and syncs 4 KiB on the nodes' disk while goes_on(). Returns [(began, ended)]."""
     syncs = []
     with tempfile.TemporaryFile() as file:
@@ -52,7 +52,6 @@ def time_syncs(goes_on, pause_seconds=0.01):
             os.pwrite(file.fileno(), b"x" * 4096, 0)
             os.fdatasync(file.fileno())
             syncs.append((began, time.monotonic()))
-            time.sleep(pause_seconds)
     return syncs[1:]  # the first one also allocates the block
 
 
@@ -63,12 +62,9 @@ def children_of(process):
 class Nginx:
     """Answers 200 to everything, with one worker."""
 
-    def __init__(self, directory, certs=None):
-        self.scheme = "https" if certs else "http"
-        self.headers = ""
+    def __init__(self, directory):
         self.port = harness.free_port()
-        tls = f"ssl_certificate {certs}/127.0.0.1.crt; ssl_certificate_key {certs}/127.0.0.1.key;" if certs else ""
-        path = os.path.join(directory, f"nginx-{self.scheme}")
+        path = os.path.join(directory, "nginx")
         os.makedirs(path)
         with open(f"{path}/nginx.conf", "w", encoding="ascii") as file:
             file.write(f"""daemon off; worker_processes 1; pid {path}/pid; error_log {path}/error;
@@ -76,12 +72,9 @@ class Nginx:
                 http {{ access_log off; keepalive_requests 100000000; client_body_temp_path {path}/body;
                   proxy_temp_path {path}/proxy; fastcgi_temp_path {path}/fcgi; uwsgi_temp_path {path}/uwsgi;
                   scgi_temp_path {path}/scgi;
-                  server {{ listen 127.0.0.1:{self.port} {"ssl" if certs else ""}; {tls} return 200 "{"x" * 64}"; }} }}""")
+                  server {{ listen 127.0.0.1:{self.port}; return 200 "{"x" * 64}"; }} }}""")
         # pylint: disable=consider-using-with
         self.process = subprocess.Popen(["nginx", "-c", f"{path}/nginx.conf"], preexec_fn=harness.die_with_parent)
-
-    def row(self, kind):
-        return None if kind == "put" else "cairn get"
 
     def ports(self):
         return [self.port]
