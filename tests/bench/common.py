@@ -16,11 +16,13 @@ def add_options(parser):
     parser.add_argument("--binary", help="the cairn to measure; without it, build/server/cairn is built")
     parser.add_argument("--directory", default=os.path.join(ROOT, "build"), help="where the data directories are made")
     parser.add_argument("--option", action="append", default=[], help="an option for cairn serve, as --option=--x=y")
+    parser.add_argument("--no-install", action="store_true", help="don't install missing packages")
 
 
 def prepare(arguments):
     """Installs wrk and etcd, builds the program unless there is one, and warns when the machine is busy."""
-    subprocess.run([os.path.join(ROOT, "deploy", "install-packages"), "bench"], check=True)
+    if not arguments.no_install:
+        subprocess.run([os.path.join(ROOT, "deploy", "install-packages"), "bench"], check=True)
     if not arguments.binary:
         subprocess.run([os.path.join(ROOT, "deploy", "build")], check=True)
     harness.varies_threads = False
