@@ -24,6 +24,7 @@ jobs:
           - --nightly kubernetes
           - --nightly etcd-programs
           - --nightly packages
+          - --nightly benchmarks
           - --sim 30m
           - --nemesis 30m
           - --fuzz 30m

@@ -1,0 +1,172 @@
+"""Each program in tests/bench still runs and prints its figures. The runs are too short for the figures to mean anything."""
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import cgroup
+import cluster as harness
+from program import MissingTool, needs
+
+BENCH = Path(harness.ROOT, "tests", "bench")
+RUN_ELSEWHERE = {"counts"}  # by tests/run --long
+PARTS = {"skeleton.cc", "slow_sync.cc", "small_calls.cc"}  # the benchmarks start or load these
+
+
+def benchmark(test):
+    test.deadline_seconds = 300
+    return harness.nightly("benchmarks")(test)
+
+
+def built(name):
+    path = Path(harness.binary).parents[1] / "tests" / name
+    if not path.exists():
+        raise MissingTool(f"{path} is not built; tests/run --nightly benchmarks builds it")
+    return path
+
+
+def output_of(name, arguments, *more):
+    """`arguments` are separated by spaces, so paths go into `more`."""
+    command = [sys.executable, "-B", BENCH / name, "--binary", harness.binary, *arguments.split(), *more]
+    result = subprocess.run(harness.dying_with_parent(command), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                            stderr=subprocess.STDOUT, text=True, env=harness.clean_environment(), check=False)
+    assert result.returncode == 0, f"{result.stdout}\n{name} exited with status {result.returncode}"
+    return result.stdout
+
+
+def run(name, directory, arguments, *more):
+    """For the programs with the options of common.py."""
+    return output_of(name, arguments, *more, "--no-install", "--directory", directory)
+
+
+def check_figures(output, *labels):
+    """Each label must be in the output, with a number as the next word."""
+    for label in labels:
+        assert re.search(re.escape(label) + r"[ :|*]+-?\d", output), f"{output}\nno figure after {label!r}"
+
+
+def test_every_benchmark_has_a_test():
+    programs = {path.name for path in BENCH.iterdir()
+                if path.is_file() and (path.suffix == ".cc" or os.access(path, os.X_OK))}
+    untested = {name for name in programs - RUN_ELSEWHERE - PARTS if f"test_{name}" not in globals()}
+    assert not untested, f"add a test to {__file__} for {', '.join(sorted(untested))}"
+
+
+@benchmark
+def test_backup():
+    output = output_of("backup", "--stores 3 --busy 1 --seconds 1")
+    check_figures(output, "writes: median", "peak memory", "new files of idle stores")
+
+
+@benchmark
+def test_compare(directory):
+    needs("wrk", "etcd", "nginx")
+    output = run("compare", directory, "--rounds 1 --keys 100 --rows put2,get1,rate100,failover --markdown",
+                 "--peers", "etcd,nginx,skeleton", "--skeleton", built("skeleton"))
+    check_figures(output, "etcd-grpc", "etcd-json", "nginx", "skeleton", "writes per second, 2 in flight",
+                  "single linearizable read", "p99 latency at 100 writes per second", "to the next write")
+
+
+@benchmark
+def test_etcd_api(directory):
+    needs("etcd")
+    output = run("etcd_api", directory, "--rounds 1 --seconds 0.2 --values 500 --stall-keys 1000",
+                 "--rows", "put-1,get,fanout,page,memory,stall", "--small-calls", built("small_calls"))
+    check_figures(output, "one at a time, per second", "one key, per second", "100 watchers, per second",
+                  "their count, per second", "without mapped files", "sorted by revision, which takes")
+
+
+@benchmark
+def test_etcd_snapshot(directory):
+    needs("etcd", "etcdctl")
+    output = run("etcd_snapshot", directory, "--rounds 1 --keys 1000")
+    check_figures(output, "restore Cairn's backup", "restore etcd's snapshot", "convert Cairn's backup")
+
+
+@benchmark
+def test_flags(directory):
+    needs("wrk")
+    check_figures(run("flags", directory, "--rounds 1"), "against local reads", "flags, against 100")
+
+
+@benchmark
+def test_log_costs(directory):
+    needs("etcd")
+    output = run("log_costs", directory, "overwrite --rounds 1 --megabytes 1")
+    assert len(re.findall(r"\d µs of CPU time for each write", output)) == 2, output
+    check_figures(output, "start: median")
+    other = Path(directory, "other-cairn")
+    other.symlink_to(harness.binary)
+    check_figures(run("log_costs", directory, "start --megabytes 1 --against", other), "start: median")
+    output = run("log_costs", directory, "catch-up --missed 100")
+    check_figures(output, "2 stores: the leaders read", "50 stores: the leaders read")
+
+
+def can_create_cgroups():
+    try:
+        cgroup.MemoryCgroup(1 << 30).remove()
+    except OSError:
+        return False
+    return True
+
+
+@benchmark
+def test_many_stores(directory):
+    """Leaves out the row `ttl`, which waits for half a minute."""
+    needs("wrk", "etcd")
+    rows = {"one": "other build: writes per second", "idle": "3 watched stores, against one: a node's CPU time",
+            "light": "until all take writes", "spread": "against one store: writes per second",
+            "tenants": "etcd clusters: updates per second", "flood": "gRPC get: p99 of a quiet store, against the flood",
+            "failover": "in the slowest round"}
+    if can_create_cgroups():
+        rows["capacity"] = "lost leases"
+    output = run("many_stores", directory, "--rounds 1 --seconds 1 --stores 3 --clients 3 --tenants 1 --capacity 1",
+                 "--rows", ",".join(rows), "--against", harness.binary)
+    check_figures(output, *rows.values())
+
+
+@benchmark
+def test_move():
+    check_figures(output_of("move", "--rounds 1 --megabytes 1"), "backup and restore", "pause of a move")
+
+
+@benchmark
+def test_nested_import(directory):
+    check_figures(run("nested_import", directory, "--rounds 1 --settings 100"), "import json", "sync yaml", "export toml")
+
+
+@benchmark
+def test_networks(directory):
+    needs("etcd")
+    output = run("networks", directory, "--rounds 1 --seconds 0.2 --loads 1x64 --round-trips 2",
+                 "--small-calls", built("small_calls"))
+    check_figures(output, "1, 64 bytes | 2 ms")
+
+
+@benchmark
+def test_past(directory):
+    needs("etcd")
+    check_figures(run("past", directory, "--rounds 1 --changes 100"), "watch prefixes", "read keys", "with connecting")
+
+
+@benchmark
+def test_polls(directory):
+    needs("wrk")
+    check_figures(run("polls", directory, "--rounds 1 --polls 10"), "10 polls, against none")
+
+
+@benchmark
+def test_python_client(directory):
+    check_figures(run("python_client", directory, "--rounds 2 --reads 5"), "cairn_client", "ratio")
+
+
+@benchmark
+def test_users(directory):
+    needs("wrk")
+    check_figures(run("users", directory, "--rounds 2"), "against a token's", "against probes")
+
+
+@benchmark
+def test_watches(directory):
+    check_figures(run("watches", directory, "--connections 1"), "over gRPC", "`/v1/stream`")
