@@ -286,22 +286,11 @@ foreach name, program : test_programs
   test(name + '_tests', linked, suite: program['tier'], timeout: 300)
 endforeach
 
-# The watchers of tests/bench/streams.
-executable('stream_load', 'bench/stream_load.cc', build_by_default: false)
-
 # The load of tests/bench/etcd_api.
 executable('small_calls', 'bench/small_calls.cc', build_by_default: false)
 
 # The upper bound in tests/bench/compare.
 executable('skeleton', 'bench/skeleton.cc', dependencies: threads, build_by_default: false)
-
-# The cost of TLS between members.
-executable(
-  'peer_tls',
-  files('bench/peer_tls.cc', 'support/test_ca.cc'),
-  dependencies: [raft_io, doctest],
-  build_by_default: false,
-)
 
 # For the nemesis, which changes the clocks of nodes.
 shared_library('shifted_clock', 'nemesis/shifted_clock.cc')

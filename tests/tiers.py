@@ -3,7 +3,7 @@ import argparse
 
 QUICK, REGULAR, LONG = "quick", "regular", "long"
 # Each nightly part is a tier of its own.
-NIGHTLY = ("all-loads", "each-load", "memory", "kubernetes", "etcd-programs", "packages")
+NIGHTLY = ("all-loads", "each-load", "memory", "kubernetes", "etcd-programs", "packages", "benchmarks")
 UPGRADE = "upgrade"  # these tests need the program of an earlier release
 ALL = (QUICK, REGULAR, LONG, *NIGHTLY, UPGRADE)
 
