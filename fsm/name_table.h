@@ -42,11 +42,10 @@ class NameTable {
 
     // Null if there is none.
     Item* find(std::string_view name) const {
-        return find(key_of(name), [name](const Item* item) { return NameOf()(*item) == name; });
-    }
-    // Doesn't read the object, so the result may have another name. For prefetching.
-    Item* guess(const Key& key) const {
-        return find(key, [](const Item*) { return true; });
+        const Key key = key_of(name);
+        const Part& part = parts_[key.part];
+        const auto has_name = [name](const Item* item) { return NameOf()(*item) == name; };
+        return part.size == 0 ? nullptr : part.slots[part.search(key.tag, has_name)].item;
     }
 
     // The name must be new.
@@ -137,11 +136,6 @@ class NameTable {
 
     // A fifth stays free.
     static std::size_t slots_for(std::size_t items) { return items + items / 4 + 1; }
-
-    Item* find(const Key& key, auto matches) const {
-        const Part& part = parts_[key.part];
-        return part.size == 0 ? nullptr : part.slots[part.search(key.tag, matches)].item;
-    }
 
     NameHash hash_;
     std::vector<Part> parts_{part_count};

@@ -1,7 +1,6 @@
 #include "fsm/state_machine.h"
 
 #include <algorithm>
-#include <array>
 #include <cstddef>
 #include <span>
 #include <utility>
@@ -102,17 +101,6 @@ void StateMachine::restart_leases(std::int64_t stamp_ns) {
                          std::max(next->deadline_ns(), now_ns + ttl_ns));
         }
     }
-}
-
-void StateMachine::prefetch(std::span<const std::string_view> commands) const {
-    std::array<std::string_view, prefetched_max> names;
-    std::size_t count = 0;
-    for (const std::string_view command : commands) {
-        if (const std::optional<PlainSet> set = read_plain_set(command)) {
-            names.at(count++) = set->name;
-        }
-    }
-    values_.prefetch(std::span(names).first(count));
 }
 
 void StateMachine::reduce_backlog(std::size_t count, std::vector<Event>& events) {

@@ -97,11 +97,6 @@ class StateMachine : public StateSummary {
     // on, it gives the holders of etcd's leases time to reach the new leader (etcd/leases.h).
     void restart_leases(std::int64_t stamp_ns);
 
-    // Makes apply() faster for these commands, at most prefetched_max, and changes nothing. Most of
-    // its time is waiting for memory, which this does for all of them at once.
-    static constexpr std::size_t prefetched_max = StoredValues::prefetched_max;
-    void prefetch(std::span<const std::string_view> commands) const;
-
     std::optional<Value> get(std::string_view name) const;
 
     // The versions of a name, newest first; the first can be a deletion. Their times are UTC.

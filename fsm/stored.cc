@@ -69,17 +69,9 @@ void Stored::prefetch(int step) const {
     if (step == 0) {
         __builtin_prefetch(this);
         __builtin_prefetch(&name_);
-    } else if (step == 1) {
+    } else {
         bytes_.prefetch();
         __builtin_prefetch(&details());
-    } else if (past().size() == Past::versions_max) {
-        const PastValue& oldest = past().at(Past::versions_max - 1);
-        if (step == 2) {
-            __builtin_prefetch(&oldest);
-            __builtin_prefetch(&oldest.notes.expired);
-        } else {
-            oldest.bytes.prefetch();
-        }
     }
 }
 

@@ -52,9 +52,7 @@ class Stored {
     StoredValue take();
     void put(StoredValue&& value);
 
-    // Starts to load what a write will change into the CPU's cache. Each step, from 0, follows the
-    // pointers that the step before has loaded.
-    static constexpr int prefetch_steps = 4;
+    // Starts to load it into the CPU's cache. Step 1 follows the pointers that step 0 has loaded.
     void prefetch(int step) const;
 
  private:

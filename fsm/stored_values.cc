@@ -1,7 +1,6 @@
 #include "fsm/stored_values.h"
 
 #include <algorithm>
-#include <array>
 #include <iterator>
 #include <string>
 #include <utility>
@@ -35,22 +34,6 @@ StoredValues& StoredValues::operator=(StoredValues&& other) noexcept {
 StoredValues::~StoredValues() {
     for (const Block& block : blocks_) {
         std::ranges::for_each(block, std::default_delete<Stored>());
-    }
-}
-
-void StoredValues::prefetch(std::span<const std::string_view> names) const {
-    FSM_INVARIANT(names.size() <= prefetched_max);
-    std::array<Table::Key, prefetched_max> keys;
-    std::ranges::transform(names, keys.begin(),
-                           [this](auto name) { return by_name_.key_of(name); });
-    std::array<const Stored*, prefetched_max> found{};
-    for (int step = 0; step < Stored::prefetch_steps; ++step) {
-        for (std::size_t i = 0; i < names.size(); ++i) {
-            found[i] = step == 0 ? by_name_.guess(keys[i]) : found[i];
-            if (found[i] != nullptr) {
-                found[i]->prefetch(step);
-            }
-        }
     }
 }
 

@@ -56,9 +56,6 @@ class StoredValues {
     // Null if there is none.
     Stored* find(std::string_view name) { return by_name_.find(name); }
     const Stored* find(std::string_view name) const { return by_name_.find(name); }
-    // Loads what writes to these names will change into the CPU's cache, all at the same time.
-    static constexpr std::size_t prefetched_max = 16;
-    void prefetch(std::span<const std::string_view> names) const;
     // Starts to load what find() or extract() needs first.
     void prefetch(std::string_view name) const { by_name_.key_of(name); }
 

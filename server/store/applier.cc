@@ -1,7 +1,6 @@
 #include "server/store/applier.h"
 
 #include <algorithm>
-#include <array>
 #include <utility>
 
 #include "fsm/command_cost.h"
@@ -57,9 +56,6 @@ bool Applier::prepare(const fsm::StateMachine& data, const raft::Entry& entry) {
 
 fsm::Output Applier::apply(fsm::StateMachine& data, const raft::Entry& entry, bool is_awaited) {
     began_ns_ = work_ == 0 ? clock_.steady_ns() : began_ns_;
-    if (entry.index > prefetched_index_) {
-        prefetch_from(data, entry.index);
-    }
     const std::shared_ptr<LongResult> result = std::move(long_result_);
     if (entry.index > (result ? result->previous_index : data.applied_index()) + 1) {
         history_.skip_to(entry.index - 1, 0);
@@ -114,27 +110,6 @@ raft::Index Applier::same_tokens_index(const fsm::TokenTable& tokens) {
         }
     }
     return index;
-}
-
-void Applier::prefetch(const fsm::StateMachine& data, std::span<const raft::Entry> entries) {
-    if (entries.front().index > prefetched_index_) {
-        std::array<std::string_view, fsm::StateMachine::prefetched_max> commands;
-        entries = entries.first(std::min(entries.size(), commands.size()));
-        std::ranges::transform(entries, commands.begin(),
-                               [](const raft::Entry& entry) { return entry.payload.view(); });
-        prefetched_index_ = entries.back().index;
-        data.prefetch(std::span(commands).first(entries.size()));
-    }
-}
-
-void Applier::prefetch_from(const fsm::StateMachine& data, raft::Index first) {
-    std::array<std::string_view, fsm::StateMachine::prefetched_max> commands;
-    prefetched_index_ = std::min(core_.commit_index(), first + commands.size() - 1);
-    std::size_t count = 0;
-    for (raft::Index index = first; index <= prefetched_index_; ++index) {
-        commands[count++] = core_.log().at(index).payload.view();
-    }
-    data.prefetch(std::span(commands).first(count));
 }
 
 }  // namespace cairn::server

@@ -37,8 +37,6 @@ class Applier {
     bool has_long_result() const { return long_result_ != nullptr; }
     // See StateMachine::apply().
     fsm::Output apply(fsm::StateMachine& data, const raft::Entry& entry, bool is_awaited);
-    // Speeds up apply() for the first of these entries, which the log in memory doesn't have.
-    void prefetch(const fsm::StateMachine& data, std::span<const raft::Entry> entries);
     // The events of the last entry.
     std::span<const fsm::Event> last_events() const {
         return std::span(events_).subspan(first_event_);
@@ -64,8 +62,6 @@ class Applier {
         std::int64_t began_ns = 0;
     };
 
-    void prefetch_from(const fsm::StateMachine& data, raft::Index first);
-
     const raft::Core& core_;
     HistoryKeeper& history_;
     StateLender& lender_;
@@ -79,7 +75,6 @@ class Applier {
     raft::Index same_tokens_index_ = 0;
     std::size_t work_ = 0;       // in this turn
     std::int64_t began_ns_ = 0;  // the steady time of its first entry
-    raft::Index prefetched_index_ = 0;
     Statistics statistics_;
 };
 

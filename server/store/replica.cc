@@ -98,7 +98,6 @@ void Replica::replay(raft::WalEntryReader& reader, std::span<const raft::EntryRa
     data_to_apply().limit_history({.events_max = 0});
     const auto read = reader.read_all(id(), stored, [this](std::span<const raft::Entry> rest) {
         for (; !rest.empty(); rest = rest.subspan(1)) {
-            applier_.prefetch(data_to_apply(), rest);
             if (!on_committed(rest.front()) || rest.size() == 1) {
                 publish_events();
             }
