@@ -59,9 +59,6 @@ Extras extras_of(const KeptOutcome& outcome) {
 
 void take_older(const Past& past, std::vector<Record>& records) {
     for (std::size_t age = 0; age < past.size(); ++age) {
-        past.at(age).bytes.prefetch();
-    }
-    for (std::size_t age = 0; age < past.size(); ++age) {
         const PastValue& older = past.at(age);
         records.push_back({.bytes = older.bytes,
                            .index = older.index,
