@@ -289,7 +289,6 @@ void StateMachine::replace(Stored& stored, StoredValue&& value, std::vector<Even
 }
 
 Value StateMachine::remove(const Stored& stored, bool expired, std::vector<Event>& events) {
-    earlier_.deleted().prefetch(stored.name());
     note_change(stored.name());
     if (pinned_) {
         pinned_->preserve(stored, PinnedState::Change::ends);
@@ -333,14 +332,8 @@ void StateMachine::reserve_events(std::size_t count, std::vector<Event>& events)
 void StateMachine::remove_tied(std::string_view lease, bool expired, std::vector<Event>& events) {
     const std::vector<const Stored*> ending = leases_.take_tied(lease);
     reserve_events(ending.size(), events);
-    for (std::size_t i = 0; i < ending.size(); ++i) {
-        if (i + 3 < ending.size()) {
-            ending[i + 3]->prefetch(0);
-            ending[i + 2]->prefetch(1);
-            ending[i + 1]->lease().prefetch();
-            values_.prefetch(ending[i + 1]->name());
-        }
-        remove(*ending[i], expired, events);
+    for (const Stored* const tied : ending) {
+        remove(*tied, expired, events);
     }
 }
 

@@ -123,7 +123,6 @@ void StoredValues::put_in_order(Stored* stored) {
 }
 
 std::unique_ptr<Stored> StoredValues::extract(const Stored& stored) {
-    const Table::Key key = by_name_.key_of(stored.name());
     changed_block_ = block_of(stored.name());
     FSM_INVARIANT(changed_block_ < blocks_.size());
     const auto block = blocks_.begin() + static_cast<std::ptrdiff_t>(changed_block_);
@@ -141,7 +140,7 @@ std::unique_ptr<Stored> StoredValues::extract(const Stored& stored) {
         block->data_bytes += next->data_bytes;
         blocks_.erase(next);
     }
-    by_name_.erase(key, stored);
+    by_name_.erase(stored);
     return extracted;
 }
 

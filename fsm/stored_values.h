@@ -56,8 +56,6 @@ class StoredValues {
     // Null if there is none.
     Stored* find(std::string_view name) { return by_name_.find(name); }
     const Stored* find(std::string_view name) const { return by_name_.find(name); }
-    // Starts to load what find() or extract() needs first.
-    void prefetch(std::string_view name) const { by_name_.key_of(name); }
 
     // The name must be new.
     Stored& insert(std::string_view name, StoredValue&& value);
@@ -88,7 +86,6 @@ class StoredValues {
     struct NameOf {
         std::string_view operator()(const Stored& stored) const { return stored.name(); }
     };
-    using Table = NameTable<Stored, NameOf>;
 
     // The first block whose last name isn't before `name`, or the number of blocks.
     std::size_t block_of(std::string_view name) const;
@@ -99,7 +96,7 @@ class StoredValues {
     Stored& create(std::string_view name, StoredValue&& value);
     void put_in_order(Stored* stored);
 
-    Table by_name_;
+    NameTable<Stored, NameOf> by_name_;
     std::vector<Block> blocks_;
     std::uint64_t data_bytes_ = 0;
     std::size_t changed_block_ = 0;  // a guess for block_of(): changes often come in name order
