@@ -43,9 +43,6 @@ class Bytes {
     explicit operator bool() const { return block_ != nullptr; }
     friend bool operator==(const Bytes& bytes, std::nullptr_t) { return bytes.block_ == nullptr; }
 
-    // Starts to load the size and the first bytes into the CPU's cache.
-    void prefetch() const { __builtin_prefetch(block_); }
-
     // Replaces them by a copy, unless that needs an allocation of more than `allocation_bytes_max`.
     // Returns how many bytes it has copied.
     std::size_t relocate(std::size_t allocation_bytes_max) {

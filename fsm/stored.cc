@@ -65,14 +65,4 @@ void Stored::put(StoredValue&& value) {
                  std::move(value.past), value.first_index,      value.overwrites};
 }
 
-void Stored::prefetch(int step) const {
-    if (step == 0) {
-        __builtin_prefetch(this);
-        __builtin_prefetch(&name_);
-    } else {
-        bytes_.prefetch();
-        __builtin_prefetch(&details());
-    }
-}
-
 }  // namespace cairn::fsm

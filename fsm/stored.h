@@ -52,9 +52,6 @@ class Stored {
     StoredValue take();
     void put(StoredValue&& value);
 
-    // Starts to load it into the CPU's cache. Step 1 follows the pointers that step 0 has loaded.
-    void prefetch(int step) const;
-
  private:
     struct Details {
         std::int64_t deadline_ns = 0;

@@ -10,14 +10,9 @@ namespace cairn::fsm {
 namespace {
 
 std::uint64_t data_bytes_of(std::span<Stored* const> values) {
-    constexpr std::size_t distance = 8;
     std::uint64_t bytes = 0;
-    for (std::size_t i = 0; i < values.size(); ++i) {
-        if (i + 2 * distance < values.size()) {
-            values[i + 2 * distance]->prefetch(0);
-            values[i + distance]->prefetch(1);
-        }
-        bytes += values[i]->data_bytes();
+    for (const Stored* const value : values) {
+        bytes += value->data_bytes();
     }
     return bytes;
 }
@@ -66,21 +61,9 @@ std::size_t StoredValues::block_of(std::string_view name) const {
                                     blocks_.begin());
 }
 
-// Loads eight names at a time. A binary search would wait for memory nine times, this three times.
 std::size_t StoredValues::place_in(const Block& block, std::string_view name) {
-    constexpr std::size_t ways = 8;
-    static_assert(block_size_max == ways * ways * ways);
-    std::size_t place = 0;
-    for (std::size_t step = block_size_max / ways; step > 0; step /= ways) {
-        const std::size_t end = std::min(block.size(), place + ways * step);
-        for (std::size_t next = place + step; next <= end; next += step) {
-            block[next - 1]->prefetch(0);
-        }
-        while (place + step <= end && block[place + step - 1]->name() < name) {
-            place += step;
-        }
-    }
-    return place;
+    return static_cast<std::size_t>(std::ranges::lower_bound(block, name, {}, &Stored::name) -
+                                    block.begin());
 }
 
 StoredValues::Iterator StoredValues::lower_bound(std::string_view name) const {

@@ -33,17 +33,12 @@ class StoredValues {
             if (++at_ == block_->size()) {
                 ++block_;
                 at_ = 0;
-            } else if (at_ + 2 * prefetch_distance < block_->size()) {
-                (*block_)[at_ + 2 * prefetch_distance]->prefetch(0);
-                (*block_)[at_ + prefetch_distance]->prefetch(1);
             }
             return *this;
         }
         friend bool operator==(const Iterator&, const Iterator&) = default;
 
      private:
-        // Neighbors by name are rarely neighbors in memory.
-        static constexpr std::size_t prefetch_distance = 8;
         const Block* block_;
         std::size_t at_;
     };
