@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstddef>
-#include <tuple>
 #include <utility>
 
 #include <google/protobuf/duration.pb.h>
@@ -47,25 +46,6 @@ void append_string(int field, std::string_view text, std::string& out) {
         append_header(field, text.size(), out);
         out += text;
     }
-}
-
-// Takes the header of a string or a message that is all that is left of `rest`, or with `more` at
-// least a part of it. None if there is another field.
-std::optional<std::size_t> take_header(int field, bool more, std::string_view& rest) {
-    if (rest.empty() || rest.front() != static_cast<char>(field << 3 | 2)) {
-        return std::nullopt;
-    }
-    std::size_t size = 0;
-    for (std::size_t at = 1; at < std::min<std::size_t>(rest.size(), 6); ++at) {
-        const auto part = static_cast<unsigned char>(rest[at]);
-        size |= std::size_t{part & 0x7fU} << 7 * (at - 1);
-        if (part < 0x80) {
-            rest.remove_prefix(at + 1);
-            const bool fits = more ? size <= rest.size() : size == rest.size();
-            return fits ? std::optional(size) : std::nullopt;
-        }
-    }
-    return std::nullopt;
 }
 
 // Appends a Command; append_input() appends the `input_bytes` of its AtomicValueInput. A value can
@@ -245,38 +225,6 @@ void encode_operator_token(const Token& token, std::string& out) {
     encode_token(token, *command.mutable_tokens()->add_create());
     command.mutable_tokens()->set_by_operator(true);
     append_serialized(command, out);
-}
-
-std::optional<PlainSet> read_plain_set(std::string_view command) {
-    using server::v1::Command;
-    using server::v1::ValueCommand;
-    PlainSet set;
-    const auto size = take_header(Command::kValueFieldNumber, true, command);
-    if (!size) {
-        return std::nullopt;
-    }
-    std::string_view rest = command.substr(0, *size);
-    command.remove_prefix(*size);
-    constexpr char sender_tag = Command::kSenderFieldNumber << 3 | 1;  // see append_sender()
-    if (command.size() == 1 + sizeof set.sender && command.front() == sender_tag) {
-        std::ignore = google::protobuf::io::CodedInputStream::ReadLittleEndian64FromArray(
-            reinterpret_cast<const std::uint8_t*>(command.data() + 1), &set.sender);
-    } else if (!command.empty()) {
-        return std::nullopt;
-    }
-    const auto name_size = take_header(ValueCommand::kNameFieldNumber, true, rest);
-    if (!name_size) {
-        return std::nullopt;
-    }
-    set.name = rest.substr(0, *name_size);
-    rest.remove_prefix(*name_size);
-    if (!take_header(ValueCommand::kInputFieldNumber, false, rest) ||
-        !take_header(seed::AtomicValueInput::kSetFieldNumber, false, rest) ||
-        (!rest.empty() && !take_header(seed::SetInput::kValueFieldNumber, false, rest))) {
-        return std::nullopt;
-    }
-    set.value = rest;
-    return set;
 }
 
 void append_sender(TokenId sender, std::string& command) {

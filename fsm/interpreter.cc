@@ -104,15 +104,6 @@ Status check_freeze(const Freeze& freeze, const server::v1::Command& command) {
 }  // namespace
 
 Output StateMachine::Interpreter::run(std::string_view bytes, bool is_awaited) {
-    // Protobuf's parser would add two thirds to the time of this most common command.
-    const std::optional<PlainSet> set = read_plain_set(bytes);
-    if (set && !machine_.freeze_.is_frozen() && !machine_.is_suspended() &&
-        is_storable_name(set->name, machine_.version_) && set->value.size() <= value_bytes_max) {
-        set_sender(set->sender, {});
-        return run(
-            single_write(Output::Kind::set,
-                         {.action = Write::Action::put, .name = set->name, .value = set->value}));
-    }
     Output invalid{.status = Status::invalid};
     ArenaMessage<server::v1::Command, 2048> parsed;
     server::v1::Command& command = parsed.get();
