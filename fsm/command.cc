@@ -5,7 +5,6 @@
 #include <utility>
 
 #include <google/protobuf/duration.pb.h>
-#include <google/protobuf/io/coded_stream.h>
 
 #include "cairn/server/v1/command.pb.h"
 #include "fsm/etcd/txn.h"
@@ -13,88 +12,42 @@
 #include "fsm/state_machine.h"
 #include "fsm/text.h"
 #include "fsm/user_command.h"
+#include "fsm/wire_format.h"
 
 namespace cairn::fsm {
 
 namespace {
 
 namespace seed = ::atomix::multiraft::atomic::value::v1;
-using google::protobuf::io::CodedOutputStream;
 
 constexpr std::int64_t nanoseconds_per_second = 1'000'000'000;
 
-// What protobuf writes before the `size` bytes of a string or a message, for fields 1 to 15.
-std::size_t header_bytes(std::size_t size) {
-    return 1 + CodedOutputStream::VarintSize64(size);
+// Appends a string or a message as protobuf writes it, for fields 1 to 15.
+void append_field(int number, std::string_view bytes, std::string& out) {
+    out += static_cast<char>(number << 3 | 2);
+    append_text(bytes, out);
 }
 
-void append_header(int field, std::size_t size, std::string& out) {
-    out += static_cast<char>(field << 3 | 2);
-    for (; size >= 0x80; size >>= 7) {
-        out += static_cast<char>(size | 0x80);
-    }
-    out += static_cast<char>(size);
+void set_idempotency(const Idempotency& idempotency, auto& message) {
+    message.set_idempotency_key(idempotency.key.data(), idempotency.key.size());
+    message.set_idempotency_fingerprint(idempotency.fingerprint);
 }
 
-// Protobuf leaves an empty string out.
-std::size_t string_bytes(std::string_view text) {
-    return text.empty() ? 0 : header_bytes(text.size()) + text.size();
+// The caller fills in its input.
+server::v1::Command value_command(std::string_view name, const Idempotency& idempotency) {
+    server::v1::Command command;
+    command.mutable_value()->set_name(name.data(), name.size());
+    set_idempotency(idempotency, *command.mutable_value());
+    return command;
 }
 
-void append_string(int field, std::string_view text, std::string& out) {
-    if (!text.empty()) {
-        append_header(field, text.size(), out);
-        out += text;
-    }
-}
-
-// Appends a Command; append_input() appends the `input_bytes` of its AtomicValueInput. A value can
-// be large and is copied only once, so the messages around it are put together by hand: protobuf
-// writes fields in the order of their numbers.
-void append_command(std::string_view name, bool create_only, const Idempotency& idempotency,
-                    std::size_t input_bytes, auto append_input, std::string& out) {
-    using server::v1::ValueCommand;
-    std::string tail;
-    if (create_only || !idempotency.key.empty() || idempotency.fingerprint != 0) {
-        ValueCommand last;
-        last.set_create_only(create_only);
-        last.set_idempotency_key(idempotency.key.data(), idempotency.key.size());
-        last.set_idempotency_fingerprint(idempotency.fingerprint);
-        append_serialized(last, tail);
-    }
-    const std::size_t size =
-        string_bytes(name) + header_bytes(input_bytes) + input_bytes + tail.size();
-    const std::size_t end = out.size() + header_bytes(size) + size;
-    if (out.capacity() < end) {
-        // At least twice, so that many commands appended to one string don't copy it each time.
-        out.reserve(std::max(end, out.capacity() * 2));
-    }
-    append_header(server::v1::Command::kValueFieldNumber, size, out);
-    append_string(ValueCommand::kNameFieldNumber, name, out);
-    append_header(ValueCommand::kInputFieldNumber, input_bytes, out);
-    append_input();
-    out += tail;
-}
-
-// `input` is a SetInput or an UpdateInput without its value, which is the first field of both.
-template <typename Input>
-void append_write(int field, std::string_view name, std::string_view value,
-                  std::optional<std::int64_t> ttl_ns, bool create_only,
-                  const Idempotency& idempotency, Input& input, std::string& out) {
+// `input` is a SetInput or an UpdateInput.
+void set_content(std::string_view value, std::optional<std::int64_t> ttl_ns, auto& input) {
+    input.set_value(value.data(), value.size());
     if (ttl_ns) {
         input.mutable_ttl()->set_seconds(*ttl_ns / nanoseconds_per_second);
         input.mutable_ttl()->set_nanos(static_cast<std::int32_t>(*ttl_ns % nanoseconds_per_second));
     }
-    const std::size_t rest_bytes = input.ByteSizeLong();
-    const std::size_t size = string_bytes(value) + rest_bytes;
-    const auto append_input = [&] {
-        append_header(field, size, out);
-        append_string(Input::kValueFieldNumber, value, out);
-        if (rest_bytes != 0) {
-            append_serialized(input, out);
-        }
-    };
-    append_command(name, create_only, idempotency, header_bytes(size) + size, append_input, out);
 }
 
 void encode_value(const Value& value, server::v1::StoredValue& message) {
@@ -124,18 +77,20 @@ void encode_seed_value(const Value& value, seed::Value& message) {
 
 void encode_set(std::string_view name, std::string_view value, std::optional<std::int64_t> ttl_ns,
                 bool create_only, std::string& out, const Idempotency& idempotency) {
-    seed::SetInput input;
-    append_write(seed::AtomicValueInput::kSetFieldNumber, name, value, ttl_ns, create_only,
-                 idempotency, input, out);
+    server::v1::Command command = value_command(name, idempotency);
+    command.mutable_value()->set_create_only(create_only);
+    set_content(value, ttl_ns, *command.mutable_value()->mutable_input()->mutable_set());
+    append_serialized(command, out);
 }
 
 void encode_update(std::string_view name, std::string_view value,
                    std::optional<std::int64_t> ttl_ns, Index prev_index, std::string& out,
                    const Idempotency& idempotency) {
-    seed::UpdateInput input;
-    input.set_prev_index(prev_index);
-    append_write(seed::AtomicValueInput::kUpdateFieldNumber, name, value, ttl_ns, false,
-                 idempotency, input, out);
+    server::v1::Command command = value_command(name, idempotency);
+    seed::UpdateInput& update = *command.mutable_value()->mutable_input()->mutable_update();
+    update.set_prev_index(prev_index);
+    set_content(value, ttl_ns, update);
+    append_serialized(command, out);
 }
 
 void encode_delete(std::string_view name, Index prev_index, std::string& out,
@@ -145,9 +100,17 @@ void encode_delete(std::string_view name, Index prev_index, std::string& out,
     encode_input(name, input.SerializeAsString(), out, idempotency);
 }
 
+// The input isn't parsed, so it is put between the other fields by hand.
 void encode_input(std::string_view name, std::string_view input, std::string& out,
                   const Idempotency& idempotency) {
-    append_command(name, false, idempotency, input.size(), [&] { out += input; }, out);
+    server::v1::ValueCommand before;
+    before.set_name(name.data(), name.size());
+    server::v1::ValueCommand after;
+    set_idempotency(idempotency, after);
+    std::string fields = before.SerializeAsString();
+    append_field(server::v1::ValueCommand::kInputFieldNumber, input, fields);
+    append_serialized(after, fields);
+    append_field(server::v1::Command::kValueFieldNumber, fields, out);
 }
 
 void encode_transaction(const server::v1::Transaction& transaction, std::string& out,
@@ -155,8 +118,7 @@ void encode_transaction(const server::v1::Transaction& transaction, std::string&
     server::v1::Command command;
     server::v1::TransactionCommand& message = *command.mutable_transaction();
     *message.mutable_transaction() = transaction;
-    message.set_idempotency_key(idempotency.key.data(), idempotency.key.size());
-    message.set_idempotency_fingerprint(idempotency.fingerprint);
+    set_idempotency(idempotency, message);
     append_serialized(command, out);
 }
 
@@ -234,7 +196,9 @@ void append_sender(TokenId sender, std::string& command) {
 }
 
 void append_administrator(std::string_view token_name, std::string& command) {
-    append_string(server::v1::Command::kAdministratorFieldNumber, token_name, command);
+    if (!token_name.empty()) {
+        append_field(server::v1::Command::kAdministratorFieldNumber, token_name, command);
+    }
 }
 
 void append_cluster_full(std::string& command) {

@@ -1,11 +1,12 @@
-// Finds fields in a serialized protobuf message, without parsing or copying the others. See
-// protobuf.dev/programming-guides/encoding.
+// Writes the parts of a serialized protobuf message, and finds fields in one without parsing or
+// copying the others. See protobuf.dev/programming-guides/encoding.
 //
 // Pure functions for any thread. Any bytes may come in; the results are views of them.
 #pragma once
 
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <string_view>
 
 namespace cairn::fsm {
@@ -15,6 +16,19 @@ struct Field {
     std::string_view bytes;  // empty for a varint
     std::uint64_t varint = 0;
 };
+
+inline void append_varint(std::uint64_t number, std::string& out) {
+    for (; number >= 0x80; number >>= 7U) {
+        out += static_cast<char>(number | 0x80U);
+    }
+    out += static_cast<char>(number);
+}
+
+// With its size in front.
+inline void append_text(std::string_view text, std::string& out) {
+    append_varint(text.size(), out);
+    out += text;
+}
 
 inline std::optional<std::uint64_t> take_varint(std::string_view& rest) {
     std::uint64_t number = 0;
