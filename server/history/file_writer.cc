@@ -91,15 +91,13 @@ void FileWriter::note(const Record& record) {
     if (record.by.empty()) {
         return;
     }
-    if (last_author_ == nullptr || last_author_->name() != record.by) {
-        const auto found = authors_.find(record.by);
-        last_author_ = found == authors_.end() ? footer_.add_authors() : found->second;
-        if (found == authors_.end()) {
-            last_author_->set_name(std::string(record.by));
-            authors_.emplace(last_author_->name(), last_author_);
-        }
+    auto author = authors_.find(record.by);
+    if (author == authors_.end()) {
+        server::v1::HistoryFooter::Author* const added = footer_.add_authors();
+        added->set_name(std::string(record.by));
+        author = authors_.emplace(added->name(), added).first;
     }
-    last_author_->set_sections(last_author_->sections() | bit);
+    author->second->set_sections(author->second->sections() | bit);
 }
 
 IoResult<void> FileWriter::add(const Record& record, const fsm::Event& event) {

@@ -76,7 +76,6 @@ class FileWriter final : public ChangeFile {
     // Views of the footer's names.
     boost::unordered_flat_map<std::string_view, server::v1::HistoryFooter::Author*, fsm::NameHash>
         authors_;
-    server::v1::HistoryFooter::Author* last_author_ = nullptr;
     bool is_created_ = false;
     bool is_sealed_ = false;
 };
