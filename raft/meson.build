@@ -42,7 +42,6 @@ raft_io_library = static_library(
     'disk/wal_entry_reader.cc',
     'disk/wal_format.cc',
     'disk/wal_reader.cc',
-    'disk/wal_record_writer.cc',
     'disk/wal_recovery.cc',
     'disk/wal_scrubber.cc',
     'peers/asio_source.cc',

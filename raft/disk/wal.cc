@@ -18,7 +18,6 @@
 #include "raft/core/random.h"
 #include "raft/disk/wal_batch.h"
 #include "raft/disk/wal_format.h"
-#include "raft/disk/wal_record_writer.h"
 #include "raft/disk/wal_recovery.h"
 #include "raft/disk/wal_scrubber.h"
 
@@ -45,8 +44,7 @@ class WalImpl final : public Wal {
           segment_bytes_(options.segment_bytes),
           salts_(options.salt + state.epoch),
           log_(std::move(state)),
-          scrubber_(files, directory_, options.sync),
-          batch_(options.record_bytes_max) {
+          scrubber_(files, directory_, options.sync) {
         if (log_.file != nullptr) {
             bypass_cache(*log_.file);
         }
@@ -76,21 +74,19 @@ class WalImpl final : public Wal {
         if (failed_ || !damage_.empty()) {
             return errc::make_error_code(errc::io_error);
         }
-        if (const IoResult<void> collected = batch_.collect(parts, log_.next_index, released_);
-            !collected) {
+        const auto records = collect_records(parts, log_, released_, options_.record_bytes_max);
+        if (!records) {
             failed_ = true;
-            return collected;
+            return records.error();
         }
         // A record must fit a segment of its own even when all groups' hard states precede it.
-        for (const WalPendingRecord& record : batch_.records()) {
+        for (const WalPendingRecord& record : *records) {
             const std::uint64_t size = wal_record_bytes(record.payload.size());
             if (size > empty_segment_bytes()) {
                 make_larger_segments(size);
             }
         }
-        const IoResult<void> written = write_batch();
-        batch_.clear();
-        return written;
+        return write_batch(*records);
     }
 
     IoResult<bool> release(GroupId group, Index first_needed, std::size_t segments_max) override {
@@ -227,8 +223,7 @@ class WalImpl final : public Wal {
 
     // ---- writing
 
-    IoResult<void> write_batch() {
-        std::span<const WalPendingRecord> rest = batch_.records();
+    IoResult<void> write_batch(std::span<const WalPendingRecord> rest) {
         while (!rest.empty()) {
             const std::size_t count = fitting_records(rest, free_bytes());
             // Not split if the next segment can take all of it.
@@ -254,7 +249,7 @@ class WalImpl final : public Wal {
         }
         const std::uint64_t bytes = bytes_of(head) + bytes_of(records);
         log_.remains_end = log_.position + bytes;
-        RAFT_RETURN_IF_FAILED(writer_.write(log_, head, records));
+        RAFT_RETURN_IF_FAILED(write_records(log_, head, records));
         RAFT_RETURN_IF_FAILED(sync_file(*log_.file));
         log_.position += bytes;
         log_.segments.back().end_offset = log_.position;
@@ -553,9 +548,6 @@ class WalImpl final : public Wal {
     bool owes_recycling_ = false;        // a full disk interrupted it
     std::uint64_t purge_number_ = 0;
     std::uint64_t last_purged_ = 0;  // segments up to this number are deleted, not recycled
-
-    WalBatch batch_;  // the current append
-    WalRecordWriter writer_;
 };
 
 }  // namespace

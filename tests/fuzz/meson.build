@@ -27,7 +27,6 @@ if compiler.get_id() == 'clang' and get_option('b_sanitize') == 'none'
     '../../raft/disk/wal_batch.cc',
     '../../raft/disk/wal_format.cc',
     '../../raft/disk/wal_reader.cc',
-    '../../raft/disk/wal_record_writer.cc',
     '../../raft/disk/wal_recovery.cc',
     '../../raft/disk/wal_scrubber.cc',
     '../support/memory_file_system.cc',
