@@ -4,8 +4,6 @@
 #include <array>
 #include <limits>
 
-#include <google/protobuf/arena.h>
-
 #include "cairn/raft/v1/wire.pb.h"
 #include "raft/base/crc32c.h"
 #include "raft/core/invariant.h"
@@ -398,13 +396,7 @@ FrameFault decode_message(const Frame& frame, NodeId from, NodeId to, Message& m
     if (message_bytes > body.size() || message_bytes > peer_message_bytes_max) {
         return FrameFault::malformed_message;
     }
-    // Room for every message as it is today, so that parsing makes no allocation.
-    alignas(8) std::array<char, 1024> first_block;
-    google::protobuf::ArenaOptions arena_options;
-    arena_options.initial_block = first_block.data();
-    arena_options.initial_block_size = first_block.size();
-    google::protobuf::Arena arena(arena_options);
-    auto& wire = *v1::PeerMessage::default_instance().New(&arena);
+    v1::PeerMessage wire;
     if (!wire.ParseFromArray(body.data(), static_cast<int>(message_bytes)) ||
         !from_wire(wire, message)) {
         return FrameFault::malformed_message;
@@ -433,23 +425,13 @@ FrameFault decode_message(const Frame& frame, NodeId from, NodeId to, Message& m
     return body.empty() ? FrameFault::none : FrameFault::malformed_message;
 }
 
-// One object per kind of message: a oneof that changes its member frees the old one.
-struct FrameEncoder::Messages {
-    std::array<v1::PeerMessage, std::variant_size_v<Message>> of_kind;
-};
-
-FrameEncoder::FrameEncoder(std::uint64_t frame_bytes_max)
-    : frame_bytes_max_(frame_bytes_max), messages_(std::make_unique<Messages>()) {}
-
-FrameEncoder::~FrameEncoder() = default;
-
 bool FrameEncoder::fits_frame(std::uint64_t body_bytes) const {
     return frame_header_bytes + body_bytes <= frame_bytes_max_ &&
            body_bytes <= std::numeric_limits<std::uint32_t>::max();
 }
 
 EncodeOutcome FrameEncoder::encode(const Message& message, Outbox& outbox) {
-    v1::PeerMessage& wire = messages_->of_kind[message.index()];
+    v1::PeerMessage wire;
     const Header& header = header_of(message);
     wire.set_group(header.group);
     wire.set_from(header.from);

@@ -79,21 +79,17 @@ enum class EncodeOutcome {
     too_large,  // larger than a frame may be
 };
 
-// Reuses its protobuf objects, so that encoding rarely allocates.
 class FrameEncoder {
  public:
-    explicit FrameEncoder(std::uint64_t frame_bytes_max);
-    ~FrameEncoder();
+    explicit FrameEncoder(std::uint64_t frame_bytes_max) : frame_bytes_max_(frame_bytes_max) {}
 
     EncodeOutcome encode(const Message& message, Outbox& outbox);
     EncodeOutcome encode_application(std::string_view bytes, Outbox& outbox);
 
  private:
-    struct Messages;
     bool fits_frame(std::uint64_t body_bytes) const;
 
     std::uint64_t frame_bytes_max_;
-    std::unique_ptr<Messages> messages_;
 };
 
 }  // namespace cairn::raft
