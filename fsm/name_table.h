@@ -8,7 +8,6 @@
 // Not thread-safe. Iterated nowhere: the order differs between nodes (name_hash.h).
 #pragma once
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <string_view>
@@ -55,22 +54,6 @@ class NameTable {
     }
 
     std::size_t size() const { return size_; }
-
-    // Fills an empty table faster: items are only collected, and then arranged one part at a time,
-    // within the CPU's cache. The names must differ. No lookups before finish_loading().
-    void load(Item& item) {
-        const Key key = key_of(NameOf()(item));
-        parts_[key.part].slots.push_back({&item, key.tag});
-        ++size_;
-    }
-    void finish_loading() {
-        // With room to spare, or the next few names would make all parts grow at once.
-        const std::size_t share = (size_ + size_ / 10) / part_count;
-        for (Part& part : parts_) {
-            part.size = part.slots.size();
-            part.resize(slots_for(std::max(part.size, share)));
-        }
-    }
 
  private:
     static constexpr std::size_t part_count = 256;

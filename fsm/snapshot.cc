@@ -495,11 +495,9 @@ void SnapshotLoader::on_value() {
     } else {
         value.bytes = std::move(version.bytes);
         value.lease = std::move(version.lease);
-        machine_.track(machine_.values_.load(
+        machine_.track(machine_.values_.insert(
             last_name_, {std::move(value), std::move(version.notes), std::exchange(past_, {})}));
-        if (++values_ == header_.values) {
-            machine_.values_.finish_loading();
-        }
+        ++values_;
     }
     wait_for_tag();
 }

@@ -33,21 +33,10 @@ StoredValues::~StoredValues() {
 }
 
 Stored& StoredValues::insert(std::string_view name, StoredValue&& value) {
-    Stored& stored = create(name, std::move(value));
+    Stored& stored = *Stored::create(name, std::move(value)).release();
+    put_in_order(&stored);
     by_name_.insert(stored);
     return stored;
-}
-
-Stored& StoredValues::load(std::string_view name, StoredValue&& value) {
-    Stored& stored = create(name, std::move(value));
-    by_name_.load(stored);
-    return stored;
-}
-
-Stored& StoredValues::create(std::string_view name, StoredValue&& value) {
-    std::unique_ptr<Stored> stored = Stored::create(name, std::move(value));
-    put_in_order(stored.get());
-    return *stored.release();
 }
 
 std::size_t StoredValues::block_of(std::string_view name) const {

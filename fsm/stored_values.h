@@ -54,9 +54,6 @@ class StoredValues {
 
     // The name must be new.
     Stored& insert(std::string_view name, StoredValue&& value);
-    // Fills an empty container faster. Nothing else may be called before finish_loading().
-    Stored& load(std::string_view name, StoredValue&& value);
-    void finish_loading() { by_name_.finish_loading(); }
     // `stored` must be in this container.
     std::unique_ptr<Stored> extract(const Stored& stored);
     // After `stored` was changed; its data_bytes() were `old_bytes`.
@@ -88,7 +85,6 @@ class StoredValues {
     static std::size_t place_in(const Block& block, std::string_view name);
     // Of the names in the block that are before `name`; nothing for the block after the last.
     Usage usage_before(std::size_t block, std::string_view name) const;
-    Stored& create(std::string_view name, StoredValue&& value);
     void put_in_order(Stored* stored);
 
     NameTable<Stored, NameOf> by_name_;
