@@ -41,11 +41,6 @@ Stored& StoredValues::insert(std::string_view name, StoredValue&& value) {
 
 std::size_t StoredValues::block_of(std::string_view name) const {
     const auto is_before = [name](const Block& block) { return block.back()->name() < name; };
-    const std::size_t guess = changed_block_;
-    if (guess < blocks_.size() && !is_before(blocks_[guess]) &&
-        (guess == 0 || is_before(blocks_[guess - 1]))) {
-        return guess;
-    }
     return static_cast<std::size_t>(std::ranges::partition_point(blocks_, is_before) -
                                     blocks_.begin());
 }
@@ -79,8 +74,7 @@ void StoredValues::put_in_order(Stored* stored) {
         blocks_.back().data_bytes += bytes;
         return;
     }
-    changed_block_ = block_of(name);
-    auto block = blocks_.begin() + static_cast<std::ptrdiff_t>(changed_block_);
+    auto block = blocks_.begin() + static_cast<std::ptrdiff_t>(block_of(name));
     if (block->size() == block_size_max) {
         Block upper;
         upper.assign(block->begin() + block_size_max / 2, block->end());
@@ -95,9 +89,8 @@ void StoredValues::put_in_order(Stored* stored) {
 }
 
 std::unique_ptr<Stored> StoredValues::extract(const Stored& stored) {
-    changed_block_ = block_of(stored.name());
-    FSM_INVARIANT(changed_block_ < blocks_.size());
-    const auto block = blocks_.begin() + static_cast<std::ptrdiff_t>(changed_block_);
+    const auto block = blocks_.begin() + static_cast<std::ptrdiff_t>(block_of(stored.name()));
+    FSM_INVARIANT(block != blocks_.end());
     const auto place = std::ranges::find(*block, &stored);  // faster than reading names
     FSM_INVARIANT(place != block->end());
     std::unique_ptr<Stored> extracted(*place);
@@ -119,8 +112,7 @@ std::unique_ptr<Stored> StoredValues::extract(const Stored& stored) {
 void StoredValues::note_change(const Stored& stored, std::uint64_t old_bytes) {
     const std::uint64_t bytes = stored.data_bytes();
     if (bytes != old_bytes) {
-        changed_block_ = block_of(stored.name());
-        blocks_[changed_block_].data_bytes += bytes - old_bytes;
+        blocks_[block_of(stored.name())].data_bytes += bytes - old_bytes;
         data_bytes_ += bytes - old_bytes;
     }
 }

@@ -90,7 +90,6 @@ class StoredValues {
     NameTable<Stored, NameOf> by_name_;
     std::vector<Block> blocks_;
     std::uint64_t data_bytes_ = 0;
-    std::size_t changed_block_ = 0;  // a guess for block_of(): changes often come in name order
 };
 
 }  // namespace cairn::fsm
