@@ -3,6 +3,9 @@
 #include <algorithm>
 #include <array>
 #include <limits>
+#include <string>
+#include <utility>
+#include <vector>
 
 #include "cairn/raft/v1/wire.pb.h"
 #include "raft/base/crc32c.h"
@@ -47,60 +50,62 @@ std::uint32_t header_sum(const char* header) {
     return crc32c({header + type_offset, frame_header_bytes - type_offset}, sum);
 }
 
-// Puts one frame of a known length into an outbox and sums it up on the way.
+// Collects the body of one frame, and then puts the header in front.
 class FrameWriter {
  public:
-    FrameWriter(Outbox& outbox, FrameType type, GroupId group, std::uint64_t body_bytes)
-        : outbox_(outbox),
-          start_(outbox.arena_position()),
-          application_bytes_(type == FrameType::application ? frame_header_bytes + body_bytes : 0),
-          body_bytes_left_(body_bytes) {
-        char* header = outbox_.extend(frame_header_bytes);
-        put_little_endian(header, static_cast<std::uint32_t>(body_bytes));
+    std::uint64_t bytes() const { return bytes_; }  // with the header
+    bool fits(std::uint64_t frame_bytes_max) const {
+        return bytes_ <= frame_bytes_max &&
+               bytes_ - frame_header_bytes <= std::numeric_limits<std::uint32_t>::max();
+    }
+
+    void append(std::string_view bytes) {
+        pieces_.back().copied += bytes;
+        bytes_ += bytes.size();
+    }
+    void append(const Payload& payload) {
+        // Up to this size, a copy costs less than a reference and a separate buffer.
+        constexpr std::size_t copied_bytes_max = 1024;
+        if (payload.size() <= copied_bytes_max) {
+            return append(payload.view());
+        }
+        pieces_.back().referenced = payload;
+        pieces_.emplace_back();
+        bytes_ += payload.size();
+    }
+
+    // Call it once, for a frame that fits.
+    std::vector<Payload> finish(FrameType type, GroupId group) {
+        char* const header = pieces_.front().copied.data();
+        put_little_endian(header, static_cast<std::uint32_t>(bytes_ - frame_header_bytes));
         put_little_endian(header + type_offset, static_cast<std::uint8_t>(type));
         put_little_endian(header + version_offset, frame_version);
         put_little_endian(header + group_offset, group);
         put_little_endian(header + header_check_offset, header_check(header));
-        checksum_ = header_sum(header);
-        summed_to_ = outbox_.arena_position();
-    }
-
-    char* extend(std::size_t size) {
-        body_bytes_left_ -= size;
-        return outbox_.extend(size);
-    }
-
-    void payload(const Payload& payload) {
-        body_bytes_left_ -= payload.size();
-        if (payload.size() <= Outbox::copied_payload_bytes_max) {
-            outbox_.append(payload.view());
-            return;
+        std::uint32_t sum = header_sum(header);
+        std::size_t skipped = frame_header_bytes;
+        for (const Piece& piece : pieces_) {
+            sum = crc32c(std::string_view(piece.copied).substr(std::exchange(skipped, 0)), sum);
+            sum = crc32c(piece.referenced.view(), sum);
         }
-        sum_arena();
-        checksum_ = crc32c(payload.view(), checksum_);
-        outbox_.append_reference(payload);
-    }
-
-    void finish() {
-        RAFT_ASSERT(body_bytes_left_ == 0);
-        sum_arena();
-        put_little_endian(outbox_.arena_from(start_).data() + checksum_offset, checksum_);
-        outbox_.end_frame(application_bytes_);
+        put_little_endian(header + checksum_offset, sum);
+        std::vector<Payload> parts;
+        for (Piece& piece : pieces_) {
+            parts.push_back(Payload::taken_from(std::move(piece.copied)));
+            parts.push_back(std::move(piece.referenced));
+        }
+        std::erase_if(parts, [](const Payload& part) { return part.size() == 0; });
+        return parts;
     }
 
  private:
-    void sum_arena() {
-        const std::span<char> bytes = outbox_.arena_from(summed_to_);
-        checksum_ = crc32c({bytes.data(), bytes.size()}, checksum_);
-        summed_to_ = outbox_.arena_position();
-    }
+    struct Piece {
+        std::string copied;
+        Payload referenced = {};  // follows the copied bytes
+    };
 
-    Outbox& outbox_;
-    std::uint64_t start_;
-    std::uint64_t application_bytes_;
-    std::uint64_t body_bytes_left_;
-    std::uint64_t summed_to_ = 0;
-    std::uint32_t checksum_ = 0;
+    std::vector<Piece> pieces_ = {{std::string(frame_header_bytes, '\0')}};
+    std::uint64_t bytes_ = frame_header_bytes;
 };
 
 void to_wire(const ClockReading& reading, v1::ClockReading& fields) {
@@ -425,11 +430,6 @@ FrameFault decode_message(const Frame& frame, NodeId from, NodeId to, Message& m
     return body.empty() ? FrameFault::none : FrameFault::malformed_message;
 }
 
-bool FrameEncoder::fits_frame(std::uint64_t body_bytes) const {
-    return frame_header_bytes + body_bytes <= frame_bytes_max_ &&
-           body_bytes <= std::numeric_limits<std::uint32_t>::max();
-}
-
 EncodeOutcome FrameEncoder::encode(const Message& message, Outbox& outbox) {
     v1::PeerMessage wire;
     const Header& header = header_of(message);
@@ -439,60 +439,40 @@ EncodeOutcome FrameEncoder::encode(const Message& message, Outbox& outbox) {
     wire.set_term(header.term);
     wire.set_founding_id(header.founding_id);
     std::visit([&wire](const auto& m) { to_wire(m, wire); }, message);
-    const std::size_t message_bytes = wire.ByteSizeLong();
-    std::uint64_t body_bytes = sizeof(std::uint32_t) + message_bytes;
-    const auto* append = std::get_if<AppendEntries>(&message);
-    if (append != nullptr) {
+    const std::string fields = wire.SerializeAsString();
+    FrameWriter writer;
+    writer.append(little_endian(static_cast<std::uint32_t>(fields.size())));
+    writer.append(fields);
+    if (const auto* append = std::get_if<AppendEntries>(&message)) {
         for (const Entry& entry : append->entries) {
-            body_bytes += entry_header_bytes + entry.payload.size();
+            writer.append(little_endian(EntryHeader{
+                static_cast<std::uint32_t>(entry.payload.size()),
+                static_cast<std::uint32_t>(entry.kind), entry.stamp_ns, entry.index, entry.term}));
+            writer.append(entry.payload);
         }
+    } else if (const auto* chunk = std::get_if<InstallSnapshot>(&message)) {
+        writer.append(chunk->data);
     }
-    const auto* chunk = std::get_if<InstallSnapshot>(&message);
-    if (chunk != nullptr) {
-        body_bytes += chunk->data.size();
-    }
-    if (!fits_frame(body_bytes)) {
+    if (!writer.fits(frame_bytes_max_)) {
         return EncodeOutcome::too_large;
     }
-    if (!outbox.fits(frame_header_bytes + body_bytes)) {
+    if (!outbox.fits(writer.bytes())) {
         return EncodeOutcome::full;
     }
-    FrameWriter writer(outbox, FrameType::raft, header.group, body_bytes);
-    put_little_endian(writer.extend(sizeof(std::uint32_t)),
-                      static_cast<std::uint32_t>(message_bytes));
-    auto* const begin = reinterpret_cast<std::uint8_t*>(writer.extend(message_bytes));
-    const std::uint8_t* const end = wire.SerializeWithCachedSizesToArray(begin);
-    RAFT_ASSERT(end == begin + message_bytes);
-    if (append != nullptr) {
-        for (const Entry& entry : append->entries) {
-            put_little_endian(writer.extend(entry_header_bytes),
-                              EntryHeader{static_cast<std::uint32_t>(entry.payload.size()),
-                                          static_cast<std::uint32_t>(entry.kind), entry.stamp_ns,
-                                          entry.index, entry.term});
-            writer.payload(entry.payload);
-        }
-    }
-    if (chunk != nullptr) {
-        writer.payload(chunk->data);
-    }
-    writer.finish();
+    outbox.push(writer.finish(FrameType::raft, header.group), 0);
     return EncodeOutcome::queued;
 }
 
 EncodeOutcome FrameEncoder::encode_application(std::string_view bytes, Outbox& outbox) {
-    if (!fits_frame(bytes.size())) {
+    FrameWriter writer;
+    writer.append(bytes);
+    if (!writer.fits(frame_bytes_max_)) {
         return EncodeOutcome::too_large;
     }
-    if (!outbox.fits_application(frame_header_bytes + bytes.size())) {
+    if (!outbox.fits_application(writer.bytes())) {
         return EncodeOutcome::full;
     }
-    FrameWriter writer(outbox, FrameType::application, 0, bytes.size());
-    if (bytes.size() > Outbox::copied_payload_bytes_max) {
-        writer.payload(Payload::copy_of(bytes));
-    } else {
-        bytes.copy(writer.extend(bytes.size()), bytes.size());
-    }
-    writer.finish();
+    outbox.push(writer.finish(FrameType::application, 0), writer.bytes());
     return EncodeOutcome::queued;
 }
 

@@ -87,8 +87,6 @@ class FrameEncoder {
     EncodeOutcome encode_application(std::string_view bytes, Outbox& outbox);
 
  private:
-    bool fits_frame(std::uint64_t body_bytes) const;
-
     std::uint64_t frame_bytes_max_;
 };
 

@@ -1,80 +1,32 @@
 #include "raft/peers/outbox.h"
 
 #include <algorithm>
+#include <string_view>
 #include <utility>
 
 #include "raft/core/invariant.h"
 
 namespace cairn::raft {
 
-namespace {
-
-// A frame counts as written when the run that it ends in is, so runs must not grow without limit.
-constexpr std::size_t merged_run_bytes_max = 16U << 10;
-constexpr std::size_t compact_bytes_min = 64U << 10;
-// Memory beyond this is freed when the outbox is empty.
-constexpr std::size_t kept_arena_bytes_max = 1U << 20;
-
-}  // namespace
-
-char* Outbox::extend(std::size_t size) {
-    const std::uint64_t position = arena_position();
-    const std::size_t old_size = arena_.size();
-    arena_.resize(old_size + size);
-    bytes_ += size;
-    const bool merges = !runs_.empty() && runs_.back().payload.size() == 0 &&
-                        runs_.back().bytes < merged_run_bytes_max;
-    if (merges) {
-        runs_.back().bytes += size;
-    } else if (size > 0) {
-        Run& run = runs_.emplace_back();
-        run.offset = position;
-        run.bytes = size;
+void Outbox::push(std::vector<Payload> parts, std::uint64_t application_bytes) {
+    RAFT_ASSERT(!parts.empty());
+    for (Payload& part : parts) {
+        bytes_ += part.size();
+        parts_.push_back({std::move(part)});
     }
-    return arena_.data() + old_size;
-}
-
-void Outbox::append(std::string_view bytes) {
-    char* space = extend(bytes.size());
-    std::copy(bytes.begin(), bytes.end(), space);
-}
-
-void Outbox::append_reference(const Payload& payload) {
-    if (payload.size() == 0) {
-        return;
-    }
-    Run& run = runs_.emplace_back();
-    run.payload = payload;
-    run.bytes = payload.size();
-    bytes_ += payload.size();
-}
-
-void Outbox::end_frame(std::uint64_t application_bytes) {
-    RAFT_ASSERT(!runs_.empty());
-    ++runs_.back().frames;
+    parts_.back().ends_frame = true;
+    parts_.back().application_bytes = application_bytes;
     ++frames_;
-    const auto size_class = application_bytes < large_frame_bytes_min ? &ApplicationBytes::small
-                                                                      : &ApplicationBytes::large;
-    runs_.back().application_bytes.*size_class += application_bytes;
-    application_bytes_.*size_class += application_bytes;
+    application_bytes_[size_class(application_bytes)] += application_bytes;
 }
 
-std::span<char> Outbox::arena_from(std::uint64_t position) {
-    RAFT_ASSERT(position >= arena_start_ && position <= arena_position());
-    return std::span<char>(arena_).subspan(position - arena_start_);
-}
-
-std::size_t Outbox::gather(std::span<iovec> buffers, std::uint64_t bytes_max) {
+std::size_t Outbox::gather(std::span<iovec> buffers, std::uint64_t bytes_max) const {
     std::size_t count = 0;
-    for (const Run& run : runs_) {
-        if (count == buffers.size() || bytes_max == 0) {
-            break;
-        }
-        const char* data = run.payload.size() == 0 ? arena_.data() + (run.offset - arena_start_)
-                                                   : run.payload.view().data() + run.offset;
-        const std::uint64_t bytes = std::min(run.bytes, bytes_max);
-        buffers[count++] = {const_cast<char*>(data), bytes};  // sendmsg only reads it
-        bytes_max -= bytes;
+    for (; count < std::min(parts_.size(), buffers.size()) && bytes_max > 0; ++count) {
+        const std::string_view bytes =
+            parts_[count].bytes.view().substr(count == 0 ? written_bytes_ : 0, bytes_max);
+        buffers[count] = {const_cast<char*>(bytes.data()), bytes.size()};  // sendmsg only reads it
+        bytes_max -= bytes.size();
     }
     return count;
 }
@@ -82,44 +34,17 @@ std::size_t Outbox::gather(std::span<iovec> buffers, std::uint64_t bytes_max) {
 void Outbox::consume(std::uint64_t bytes) {
     RAFT_ASSERT(bytes <= bytes_);
     bytes_ -= bytes;
-    while (bytes > 0) {
-        Run& run = runs_.front();
-        const std::uint64_t taken = std::min(bytes, run.bytes);
-        run.offset += taken;
-        run.bytes -= taken;
-        bytes -= taken;
-        if (run.bytes == 0) {
-            frames_ -= run.frames;
-            application_bytes_.small -= run.application_bytes.small;
-            application_bytes_.large -= run.application_bytes.large;
-            runs_.pop_front();
-        }
+    written_bytes_ += bytes;
+    for (; !parts_.empty() && written_bytes_ >= parts_.front().bytes.size(); parts_.pop_front()) {
+        const Part& part = parts_.front();
+        written_bytes_ -= part.bytes.size();
+        frames_ -= part.ends_frame ? 1 : 0;
+        application_bytes_[size_class(part.application_bytes)] -= part.application_bytes;
     }
-    free_written();
 }
 
 std::uint64_t Outbox::clear() {
-    bytes_ = 0;
-    application_bytes_ = {};
-    runs_.clear();
-    free_written();
-    return std::exchange(frames_, 0);
-}
-
-// Moves at most as many bytes as were written since, so that the cost per byte stays constant.
-void Outbox::free_written() {
-    const auto first =
-        std::ranges::find_if(runs_, [](const Run& run) { return run.payload.size() == 0; });
-    const std::uint64_t written =
-        first == runs_.end() ? arena_.size() : first->offset - arena_start_;
-    if (written == arena_.size() ||
-        (written >= compact_bytes_min && written * 2 >= arena_.size())) {
-        arena_.erase(0, written);
-        arena_start_ += written;
-    }
-    if (arena_.empty() && arena_.capacity() > kept_arena_bytes_max) {
-        arena_.shrink_to_fit();
-    }
+    return std::exchange(*this, Outbox(bytes_max_)).frames_;
 }
 
 }  // namespace cairn::raft
