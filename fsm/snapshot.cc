@@ -27,21 +27,13 @@ SnapshotLoader SnapshotLoader::scanner() {
 }
 
 bool SnapshotLoader::feed(std::string_view bytes) {
-    record_ = carried_;
     while (failure_.text.empty() && !scanned_) {
-        const std::size_t taken = std::min(bytes.size(), wanted_ - record_.size());
-        if (carried_.empty()) {
-            record_ = {bytes.data() - record_.size(), record_.size() + taken};
-        } else {
-            record_ = carried_.append(bytes.substr(0, taken));
-        }
+        const std::size_t taken = std::min(bytes.size(), wanted_ - buffer_.size());
+        buffer_.reserve(wanted_);
+        record_ = buffer_.append(bytes.substr(0, taken));
         bytes.remove_prefix(taken);
         bytes_taken_ += taken;
         if (record_.size() < wanted_) {
-            carried_.reserve(wanted_);
-            if (carried_.empty()) {
-                carried_ = record_;
-            }
             return true;
         }
         (this->*step_)();
@@ -68,7 +60,7 @@ void SnapshotLoader::expect(std::size_t bytes, Step step) {
 
 void SnapshotLoader::wait_for_tag() {
     record_ = {};
-    carried_.clear();
+    buffer_.clear();
     expect(1, &SnapshotLoader::on_tag);
 }
 
