@@ -8,40 +8,39 @@
 namespace cairn::fsm {
 
 std::optional<PastValue> Past::add(PastValue version) {
-    if (ring_.size() < versions_max) {
-        if (ring_.size() == ring_.capacity()) {
-            ring_.reserve(std::min(2 * ring_.size(), versions_max));
+    if (versions_.size() < versions_max) {
+        if (versions_.size() == versions_.capacity()) {
+            versions_.reserve(std::min(2 * versions_.size(), versions_max));
         }
-        ring_.push_back(std::move(version));
+        versions_.push_back(std::move(version));
         return std::nullopt;
     }
     is_truncated = true;
-    std::optional<PastValue> oldest(std::exchange(ring_[next_], std::move(version)));
-    next_ = static_cast<std::uint8_t>((next_ + 1U) % versions_max);
+    PastValue oldest = std::move(versions_.front());
+    versions_.erase(versions_.begin());
+    versions_.push_back(std::move(version));
     return oldest;
 }
 
 PastValue Past::take_oldest() {
-    std::rotate(ring_.begin(), ring_.begin() + std::exchange(next_, 0), ring_.end());
-    PastValue oldest = std::move(ring_.front());
-    ring_.erase(ring_.begin());
-    if (2 * ring_.size() < ring_.capacity()) {
-        ring_.shrink_to_fit();
+    PastValue oldest = std::move(versions_.front());
+    versions_.erase(versions_.begin());
+    if (2 * versions_.size() < versions_.capacity()) {
+        versions_.shrink_to_fit();
     }
     is_truncated = true;
     return oldest;
 }
 
 void Past::clear() {
-    is_truncated = is_truncated || !ring_.empty();
-    std::vector<PastValue>().swap(ring_);  // gives the memory back
-    next_ = 0;
+    is_truncated = is_truncated || !versions_.empty();
+    std::vector<PastValue>().swap(versions_);  // gives the memory back
 }
 
 std::size_t Past::relocate(std::size_t allocation_bytes_max) {
-    ring_ = std::vector<PastValue>(ring_);
+    versions_ = std::vector<PastValue>(versions_);
     std::size_t copied_bytes = 0;
-    for (PastValue& version : ring_) {
+    for (PastValue& version : versions_) {
         copied_bytes += version.bytes.relocate(allocation_bytes_max) +
                         version.lease.relocate(allocation_bytes_max);
     }

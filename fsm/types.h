@@ -141,24 +141,21 @@ class Past {
     void clear();
     // See StateMachine::relocate(). Returns how many bytes it has copied.
     std::size_t relocate(std::size_t allocation_bytes_max);
-    std::size_t size() const { return ring_.size(); }
+    std::size_t size() const { return versions_.size(); }
     // 0: the newest.
-    const PastValue& at(std::size_t age) const {
-        return ring_[(age < next_ ? next_ : next_ + ring_.size()) - 1 - age];
-    }
+    const PastValue& at(std::size_t age) const { return versions_[size() - 1 - age]; }
     // Whether the name had earlier versions, kept or not.
-    bool exists() const { return is_truncated || !ring_.empty(); }
+    bool exists() const { return is_truncated || !versions_.empty(); }
     // Whether there were older ones.
     bool is_truncated = false;
 
  private:
     friend class VersionShares;
 
-    std::uint8_t next_ = 0;  // where the next one goes once the ring is full
     // Where VersionShares has listed the name; since_ is 0 if it hasn't.
     std::uint32_t share_ = 0;
     Index since_ = 0;
-    std::vector<PastValue> ring_;
+    std::vector<PastValue> versions_;  // oldest first
 };
 
 struct StoredValue : Value {
