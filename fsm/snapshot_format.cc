@@ -1,6 +1,5 @@
 #include "fsm/snapshot_format.h"
 
-#include <array>
 #include <bit>
 #include <cstring>
 #include <utility>
@@ -27,14 +26,10 @@ static_assert(1 + sizeof(LimitsRecord) == limits_bytes && 1 + sizeof(Footer) == 
 template <std::size_t... sizes>
 void append(std::string& out, auto... numbers) {
     static_assert(std::endian::native == std::endian::little);
-    std::array<char, (sizes + ...)> bytes;
-    char* next = bytes.data();
-    const auto put = [&next](std::size_t size, std::uint64_t number) {
-        std::memcpy(next, &number, size);
-        next += size;
+    const auto put = [&out](std::size_t size, std::uint64_t number) {
+        out.append(reinterpret_cast<const char*>(&number), size);
     };
     (put(sizes, static_cast<std::uint64_t>(numbers)), ...);
-    out.append(bytes.data(), bytes.size());
 }
 
 // The size, index and deadline of a value; zeros if there is none.
