@@ -23,8 +23,7 @@ void log_request(Connection& connection, const ApiRequest& request, std::int64_t
     GatewayState& gateway = connection.gateway();
     const Context& context = request.context;
     const HttpRequest& http = request.http;
-    gateway.statistics->count_request(request.route_number, context.route, request.method,
-                                      response.status, duration_ns);
+    gateway.statistics->count_request(context.route, http.method, response.status, duration_ns);
     count_problem(gateway, response);
     // Changes of the cluster are always logged. A backup is confirmed every few seconds.
     const bool is_administration = request.is_write && context.route.starts_with("/v1/cluster/") &&
@@ -59,7 +58,7 @@ void log_request(Connection& connection, const ApiRequest& request, std::int64_t
 
 void log_refusal(Connection& connection, HttpResponse& response) {
     GatewayState& gateway = connection.gateway();
-    gateway.statistics->count_request(0, no_route, 0, response.status, 0);
+    gateway.statistics->count_request(no_route, other_method, response.status, 0);
     count_problem(gateway, response);
     if (gateway.options.access_log) {
         const std::string id = gateway.request_ids.next();

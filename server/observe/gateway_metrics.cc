@@ -1,4 +1,5 @@
 #include <array>
+#include <map>
 #include <string>
 #include <string_view>
 
@@ -8,9 +9,6 @@ namespace cairn::server {
 namespace {
 
 constexpr auto stream_kind_names = std::to_array<std::string_view>({"watch", "events"});
-constexpr auto status_classes =
-    std::to_array<std::string_view>({"1xx", "2xx", "3xx", "4xx", "5xx"});
-static_assert(status_classes.size() == status_class_count);
 
 template <typename Read>
 std::uint64_t sum(const GatewayStatisticsList& gateways, Read read) {
@@ -24,24 +22,14 @@ std::uint64_t sum(const GatewayStatisticsList& gateways, Read read) {
 void add_requests(const GatewayStatisticsList& gateways, MetricsBuilder& out) {
     out.histogram("cairn_http_request_duration_seconds",
                   "Time from receiving a whole request to sending the response.");
-    for (std::size_t route = 0; route < route_count_max; ++route) {
-        for (std::size_t method = 0; method < method_names.size(); ++method) {
-            for (std::size_t status = 0; status < status_class_count; ++status) {
-                raft::DurationFigures all;
-                std::string_view name;
-                for (const auto& gateway : gateways) {
-                    if (const auto* requests = gateway->requests(route, method, status)) {
-                        all.add(requests->durations.figures());
-                        name = requests->route_name;
-                    }
-                }
-                if (all.count() != 0) {
-                    out.add(all, {{"route", std::string(name)},
-                                  {"method", std::string(method_names[method])},
-                                  {"status", std::string(status_classes[status])}});
-                }
-            }
-        }
+    std::map<RequestLabels, raft::DurationFigures> sums;
+    for (const auto& gateway : gateways) {
+        gateway->add_requests_to(sums);
+    }
+    for (const auto& [labels, durations] : sums) {
+        out.add(durations, {{"route", std::string(labels.route)},
+                            {"method", std::string(labels.method)},
+                            {"status", std::to_string(labels.status_class) + "xx"}});
     }
 }
 

@@ -1,32 +1,29 @@
 #include "server/observe/gateway_statistics.h"
 
 #include <algorithm>
+#include <array>
 
 namespace cairn::server {
 
-std::size_t method_number(std::string_view method) {
-    const auto found = std::find(method_names.begin() + 1, method_names.end(), method);
-    return found == method_names.end() ? 0 : static_cast<std::size_t>(found - method_names.begin());
+std::string_view method_name(std::string_view method) {
+    constexpr auto names = std::to_array<std::string_view>(
+        {"GET", "HEAD", "PUT", "DELETE", "POST", "OPTIONS", "PATCH"});
+    const auto* const found = std::ranges::find(names, method);
+    return found == names.end() ? other_method : *found;
 }
 
-GatewayStatistics::~GatewayStatistics() {
-    for (const auto& histogram : requests_) {
-        delete histogram.load(std::memory_order_acquire);
-    }
+void GatewayStatistics::count_request(std::string_view route, std::string_view method, int status,
+                                      std::int64_t duration_ns) {
+    const std::lock_guard lock(requests_mutex_);
+    requests_[{route, method_name(method), std::clamp(status / 100, 1, 5)}].observe(duration_ns);
 }
 
-void GatewayStatistics::count_request(std::size_t route, std::string_view route_name,
-                                      std::size_t method, int status, std::int64_t duration_ns) {
-    const int status_class = std::clamp(status / 100, 1, static_cast<int>(status_class_count)) - 1;
-    auto& histogram = requests_[place(std::min(route, route_count_max - 1), method,
-                                      static_cast<std::size_t>(status_class))];
-    // Created by the first such request, and only by this thread.
-    Requests* known = histogram.load(std::memory_order_relaxed);
-    if (known == nullptr) {
-        known = new Requests{route_name, {}};
-        histogram.store(known, std::memory_order_release);
+void GatewayStatistics::add_requests_to(
+    std::map<RequestLabels, raft::DurationFigures>& sums) const {
+    const std::lock_guard lock(requests_mutex_);
+    for (const auto& [labels, durations] : requests_) {
+        sums[labels].add(durations.figures());
     }
-    known->durations.observe(duration_ns);
 }
 
 }  // namespace cairn::server

@@ -4,9 +4,11 @@
 #pragma once
 
 #include <array>
-#include <atomic>
+#include <compare>
 #include <cstddef>
 #include <cstdint>
+#include <map>
+#include <mutex>
 #include <string_view>
 
 #include "raft/base/statistics.h"
@@ -15,18 +17,14 @@
 
 namespace cairn::server {
 
-// Route 0 is for unknown paths and invalid requests.
-inline constexpr std::size_t route_count_max = 112;
-inline constexpr std::size_t first_etcd_route = 56;  // those before are of the HTTP API
 // The name of an unknown path in metrics and logs.
 inline constexpr std::string_view no_route = "none";
-inline constexpr auto method_names = std::to_array<std::string_view>(
-    {"other", "GET", "HEAD", "PUT", "DELETE", "POST", "OPTIONS", "PATCH"});
-inline constexpr std::size_t status_class_count = 5;  // 1xx to 5xx
+inline constexpr std::string_view other_method = "other";
 
 inline constexpr std::string_view metrics_content_type = "text/plain; version=0.0.4; charset=utf-8";
 
-std::size_t method_number(std::string_view method);
+// Returns the same name with static storage, or other_method if no route has this method.
+std::string_view method_name(std::string_view method);
 
 enum class StreamTransport : std::uint8_t {
     websocket,
@@ -50,28 +48,23 @@ struct StreamStatistics {
     raft::DurationHistogram lag;  // from applying the event to the socket
 };
 
+// The labels of a series of requests. The texts have static storage.
+struct RequestLabels {
+    std::string_view route;
+    std::string_view method;
+    int status_class = 0;  // 2 for 2xx
+
+    friend auto operator<=>(const RequestLabels&, const RequestLabels&) = default;
+};
+
 class GatewayStatistics {
  public:
-    GatewayStatistics() = default;
-    ~GatewayStatistics();
-    GatewayStatistics(const GatewayStatistics&) = delete;
-    GatewayStatistics& operator=(const GatewayStatistics&) = delete;
-
-    struct Requests {
-        std::string_view route_name;
-        raft::DurationHistogram durations;
-    };
-
-    // A route always has the same name, which has static storage.
-    void count_request(std::size_t route, std::string_view route_name, std::size_t method,
-                       int status, std::int64_t duration_ns);
+    // `route` has static storage.
+    void count_request(std::string_view route, std::string_view method, int status,
+                       std::int64_t duration_ns);
     void count_problem(Code code) { problems[static_cast<std::size_t>(code)].add(); }
 
-    // Null if there was no such request.
-    const Requests* requests(std::size_t route, std::size_t method,
-                             std::size_t status_class) const {
-        return requests_[place(route, method, status_class)].load(std::memory_order_acquire);
-    }
+    void add_requests_to(std::map<RequestLabels, raft::DurationFigures>& sums) const;
 
     raft::Counter connections;  // now
     raft::Counter connections_accepted;
@@ -93,12 +86,8 @@ class GatewayStatistics {
     StreamStatistics streams;
 
  private:
-    static std::size_t place(std::size_t route, std::size_t method, std::size_t status_class) {
-        return (route * method_names.size() + method) * status_class_count + status_class;
-    }
-
-    std::array<std::atomic<Requests*>, route_count_max * method_names.size() * status_class_count>
-        requests_{};
+    mutable std::mutex requests_mutex_;
+    std::map<RequestLabels, raft::DurationHistogram> requests_;
 };
 
 }  // namespace cairn::server

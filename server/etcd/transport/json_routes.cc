@@ -64,7 +64,7 @@ std::optional<GrpcCode> check_json_destination(const ApiOptions& api, const Http
 const Method* route_json(const HttpRequest& http, Context& context) {
     const std::string_view path = split_target(http.target).first;
     const Method* const method = find_json_method(path);
-    context.method = method_names[method_number(http.method)];
+    context.method = method_name(http.method);
     context.route = method != nullptr      ? method->grpc_path
                     : path == version_path ? version_path
                     : is_probe_path(path)  ? health_path

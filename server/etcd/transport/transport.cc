@@ -18,15 +18,6 @@ const Method* find_method_by(std::string_view Method::* member, std::string_view
     return found == all.end() || path.empty() ? nullptr : &*found;
 }
 
-// After the routes of the HTTP API.
-std::size_t route_number_of(std::string_view route) {
-    const std::size_t first = first_etcd_route;
-    if (const Method* const method = find_grpc_method(route)) {
-        return first + 2 + static_cast<std::size_t>(method - methods().data());
-    }
-    return route == version_path ? first : route == health_path ? first + 1 : 0;
-}
-
 struct CodeMeaning {
     GrpcCode code;
     int http_status;
@@ -149,8 +140,7 @@ void log_call(Connection& connection, const Context& context, const CallRecord& 
     GatewayState& gateway = connection.gateway();
     const std::int64_t duration_ns =
         record.received_ns == 0 ? 0 : system_clock().steady_ns() - record.received_ns;
-    gateway.statistics->count_request(route_number_of(context.route), context.route,
-                                      method_number(context.method), record.status, duration_ns);
+    gateway.statistics->count_request(context.route, context.method, record.status, duration_ns);
     if (record.code != GrpcCode::ok) {
         gateway.statistics->count_problem(meaning_of(record.code).problem_code);
     }

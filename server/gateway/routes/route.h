@@ -5,7 +5,6 @@
 // while nothing else uses the request.
 #pragma once
 
-#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <span>
@@ -110,8 +109,6 @@ struct ApiRequest {
     std::string_view query;
     std::span<const Route> routes;  // of the path
     const Route* route = nullptr;   // of the path and the method
-    std::size_t method = 0;         // its method_number()
-    std::size_t route_number = 0;   // the same for all routes of a path; 0: it is unknown
 
     std::string name;           // the variable of the path; name or prefix of the query
     bool is_name_valid = true;  // as far as its percent-encoding goes

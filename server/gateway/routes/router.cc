@@ -25,10 +25,6 @@ std::span<const Route> find_routes(std::string_view path) {
     return {first, std::find_if_not(first, routes.end(), matches)};
 }
 
-std::size_t route_number_of(std::span<const Route> found) {
-    return static_cast<std::size_t>(found.data() - all_routes().data()) + 1;
-}
-
 const Route* find_method(std::span<const Route> found, std::string_view method) {
     const auto route = std::ranges::find_if(found, [method](const Route& row) {
         return method == "HEAD" ? row.methods.ends_with("HEAD") : method == row.first_method;
@@ -57,7 +53,7 @@ std::optional<HttpResponse> check_destination(const ApiRequest& request) {
     if (const auto refusal = host_refusal(http, request.options.allowed_hosts)) {
         return HttpProblem(421, Code::forbidden, Reason::host_not_allowed, *refusal);
     }
-    if (request.route == nullptr && request.method == 0) {
+    if (request.route == nullptr && method_name(http.method) == other_method) {
         return wrong_method(501, "The method " + shown(http.method) + " is not supported.");
     }
     if (request.routes.empty()) {
@@ -134,7 +130,6 @@ void resolve_folder(ApiRequest& request) {
     } else if (request.route->fixed_path == "/v1/values/" && !request.is_write) {
         request.routes = find_routes("/v1/values");
         request.route = find_method(request.routes, request.http.method);
-        request.route_number = route_number_of(request.routes);
         request.context.route = request.route->path;
         request.parameters.prefix = request.name;
         request.parameters.is_prefix = true;
@@ -253,7 +248,6 @@ ApiRequest::ApiRequest(const HttpRequest& http_request, const ApiOptions& api_op
     route = find_method(routes, http.method);
     is_write = http.is_write() && (route == nullptr || !route->only_reads);
     if (!routes.empty()) {
-        route_number = route_number_of(routes);
         const std::string_view variable = path.substr(routes.front().fixed_path.size());
         if (routes.front().path.ends_with("{name}") || routes.front().path.ends_with("{key}")) {
             is_name_valid = percent_decode(variable, name);
@@ -263,8 +257,8 @@ ApiRequest::ApiRequest(const HttpRequest& http_request, const ApiOptions& api_op
     }
     const RequestTrace trace = trace_of(http);
     // A download needs the name of its method after the request is gone.
-    method = method_number(http.method);
-    context.method = method != 0 ? method_names[method] : http.method;
+    const std::string_view method = method_name(http.method);
+    context.method = method != other_method ? method : http.method;
     context.route = routes.empty() ? no_route : routes.front().path;
     context.request_id = trace.request_id;
     context.trace_id = trace.trace_id;

@@ -71,12 +71,11 @@ TEST_CASE("requests are counted by route, method and class of status, over all g
     constexpr const char* route = "/v1/values/{name}";
     const auto one = std::make_shared<GatewayStatistics>();
     const auto two = std::make_shared<GatewayStatistics>();
-    one->count_request(1, route, method_number("PUT"), 201, ms);
-    two->count_request(1, route, method_number("PUT"), 200, ms);
-    two->count_request(1, route, method_number("PUT"), 412, ms);
-    two->count_request(0, no_route, method_number("BREW"), 999, ms);
+    one->count_request(route, "PUT", 201, ms);
+    two->count_request(route, "PUT", 200, ms);
+    two->count_request(route, "PUT", 412, ms);
+    two->count_request(no_route, "BREW", 999, ms);
     two->count_problem(Code::conflict);
-    CHECK(one->requests(1, method_number("PUT"), 3) == nullptr);
     MetricsBuilder metrics;
     add_gateway_metrics({one, two}, metrics);
     const std::string text = metrics.text();
@@ -89,6 +88,7 @@ TEST_CASE("requests are counted by route, method and class of status, over all g
         CAPTURE(line);
         CHECK(text.find(line) != std::string::npos);
     }
+    CHECK(text.find("3xx") == std::string::npos);
 }
 
 TEST_CASE("metrics of the process have plausible values") {

@@ -1,6 +1,7 @@
 #include "server/gateway/routes/router.h"
 
 #include <cctype>
+#include <map>
 #include <set>
 #include <string>
 #include <tuple>
@@ -9,7 +10,6 @@
 #include <doctest/doctest.h>
 
 #include "server/base/version.h"
-#include "server/etcd/methods/methods.h"
 #include "tests/unit/server/api_harness.h"
 
 namespace {
@@ -454,21 +454,14 @@ TEST_CASE("router: metrics, and the names of routes and methods") {
     api.send("DELETE", "/v1/values/a/b?timeout=1s");
     api.send("BREW", "/v1/cluster/members/4");
     api.send("GET", "/nothing");
+    std::map<RequestLabels, raft::DurationFigures> requests;
+    api.statistics().add_requests_to(requests);
     std::set<std::string> counted;
-    for (std::size_t route = 0; route < route_count_max; ++route) {
-        for (std::size_t method = 0; method < method_names.size(); ++method) {
-            for (std::size_t status = 0; status < status_class_count; ++status) {
-                if (const auto* const requests = api.statistics().requests(route, method, status)) {
-                    counted.insert(std::string(method_names[method]) + " " +
-                                   std::string(requests->route_name));
-                }
-            }
-        }
+    for (const auto& [labels, durations] : requests) {
+        counted.insert(std::string(labels.method) + " " + std::string(labels.route));
     }
     CHECK(counted == std::set<std::string>{"GET /metrics", "DELETE /v1/values/{name}",
                                            "other /v1/cluster/members/{id}", "GET none"});
-    // The etcd API adds its methods, /version and /health.
-    CHECK(all_routes().size() + etcd::methods().size() + 2 < route_count_max);
 }
 
 TEST_CASE("router: body limit") {
