@@ -93,7 +93,7 @@ class Pool {
     std::size_t lasting_bytes_max() const {
         return limits().lasting_bytes_max() + state_->loan_bytes;
     }
-    Rejections& rejections(ClientLimit limit) {
+    Rejections& rejections(ClientLimit limit) const {
         return state_->rejections.at(static_cast<std::size_t>(limit));
     }
     bool is_overdrawn() const { return pooled_bytes() > limits().bytes_max + state_->freed_bytes; }

@@ -75,10 +75,6 @@ void ConnectionLimits::sweep() {
     for (std::size_t limit = 0; limit < client_limit_names.size(); ++limit) {
         report(static_cast<ClientLimit>(limit));
     }
-    GatewayStatistics& statistics = *gateway_.statistics;
-    statistics.connections_max.set(pool_.limits().connections_max);
-    statistics.connection_bytes.set(connected_bytes(pool_.balance()));
-    statistics.connection_bytes_max.set(pool_.lasting_bytes_max());
 }
 
 void ConnectionLimits::close_largest() {
@@ -134,7 +130,6 @@ void ConnectionLimits::report(ClientLimit limit) {
     const auto number = static_cast<std::size_t>(limit);
     Rejections& rejections = pool_.rejections(limit);
     const std::uint64_t count = rejections.count;
-    gateway_.statistics->rejections.at(number).set(count);
     const Period now = current_period();
     if (Period due = rejections.next_warning;
         count > rejections.logged_count && now >= due &&

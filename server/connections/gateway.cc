@@ -94,12 +94,6 @@ void Gateway::Sweeper::sweep() {
     state->handshakes.schedule();
     state->excess.expire(state->now - std::chrono::milliseconds(state->options.linger_timeout_ms));
     limits.sweep();
-    GatewayStatistics& statistics = *state->statistics;
-    statistics.pool_bytes.set(pool.pooled_bytes());
-    statistics.pool_bytes_max.set(pool.limits().bytes_max);
-    statistics.buffered_bytes.set(pool.balance().buffered());
-    statistics.events_bytes.set(pool.balance().of(Use::events));
-    statistics.events_bytes_max.set(pool.limits().events_bytes_max);
     if (is_over) {
         state->service->stop();  // calls in progress keep their connections
     }

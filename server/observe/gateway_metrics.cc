@@ -33,19 +33,19 @@ void add_requests(const GatewayStatisticsList& gateways, MetricsBuilder& out) {
     }
 }
 
-// All gateways report the node's pool alike.
-void add_client_limits(const GatewayStatistics& any, MetricsBuilder& out) {
+void add_client_limits(const Pool& pool, MetricsBuilder& out) {
     out.gauge("cairn_http_connections_limit", "Limit for client connections.",
-              any.connections_max.value());
+              pool.limits().connections_max);
     out.gauge("cairn_http_connection_bytes", "Memory used by client connections and watches.",
-              any.connection_bytes.value());
+              connected_bytes(pool.balance()));
     out.gauge("cairn_http_connection_limit_bytes",
               "Memory that the data leaves for client connections and watches.",
-              any.connection_bytes_max.value());
+              pool.lasting_bytes_max());
     out.counter("cairn_http_rejections_total",
                 "Connections and watches that a limit refused or ended.");
     for (std::size_t limit = 0; limit < client_limit_names.size(); ++limit) {
-        out.add(any.rejections[limit].value(), {{"limit", std::string(client_limit_names[limit])}});
+        out.add(pool.rejections(static_cast<ClientLimit>(limit)).count.load(),
+                {{"limit", std::string(client_limit_names[limit])}});
     }
 }
 
@@ -86,11 +86,10 @@ void add_stream_metrics(const GatewayStatisticsList& gateways, MetricsBuilder& o
 
 }  // namespace
 
-void add_gateway_metrics(const GatewayStatisticsList& gateways, MetricsBuilder& out) {
+void add_gateway_metrics(const GatewayStatisticsList& gateways, const Pool& pool,
+                         MetricsBuilder& out) {
     add_requests(gateways, out);
-    if (!gateways.empty()) {
-        add_client_limits(*gateways.front(), out);
-    }
+    add_client_limits(pool, out);
     out.counter("cairn_http_problems_total", "HTTP error responses, by error code.");
     for (std::size_t code = 0; code < code_count; ++code) {
         out.add(sum(gateways, [&](const auto& g) -> auto& { return g.problems[code]; }),
@@ -98,9 +97,6 @@ void add_gateway_metrics(const GatewayStatisticsList& gateways, MetricsBuilder& 
     }
     const auto total = [&](auto member) {
         return sum(gateways, [&](const auto& g) -> auto& { return g.*member; });
-    };
-    const auto of_pool = [&](auto member) {
-        return gateways.empty() ? 0 : ((*gateways.front()).*member).value();
     };
     out.gauge("cairn_http_connections", "Open client connections.",
               total(&GatewayStatistics::connections));
@@ -115,18 +111,18 @@ void add_gateway_metrics(const GatewayStatisticsList& gateways, MetricsBuilder& 
                 total(&GatewayStatistics::wrong_tokens));
     out.gauge("cairn_http_buffered_bytes",
               "Memory used by large requests in progress and by unread responses.",
-              of_pool(&GatewayStatistics::buffered_bytes));
+              pool.balance().buffered());
     out.counter("cairn_http_received_bytes_total",
                 "Bytes received from clients, without WebSocket messages.",
                 total(&GatewayStatistics::received_bytes));
     const MetricsBuilder::Labels events{{"queue", "stream_bytes"}};
-    const MetricsBuilder::Labels pool{{"queue", "client_bytes"}};
+    const MetricsBuilder::Labels clients{{"queue", "client_bytes"}};
     out.gauge("cairn_queue_depth", "");  // begun in node_metrics.cc
-    out.add(of_pool(&GatewayStatistics::events_bytes), events);
-    out.add(of_pool(&GatewayStatistics::pool_bytes), pool);
+    out.add(pool.balance().of(Use::events), events);
+    out.add(pool.pooled_bytes(), clients);
     out.gauge("cairn_queue_limit", "");
-    out.add(of_pool(&GatewayStatistics::events_bytes_max), events);
-    out.add(of_pool(&GatewayStatistics::pool_bytes_max), pool);
+    out.add(pool.limits().events_bytes_max, events);
+    out.add(pool.limits().bytes_max, clients);
     add_stream_metrics(gateways, out);
 }
 

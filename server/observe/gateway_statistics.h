@@ -12,7 +12,6 @@
 #include <string_view>
 
 #include "raft/base/statistics.h"
-#include "server/base/client_limit.h"
 #include "server/base/problem_code.h"
 
 namespace cairn::server {
@@ -71,16 +70,6 @@ class GatewayStatistics {
     raft::Counter connections_refused;
     raft::Counter handshakes_failed;  // of TLS
     raft::Counter wrong_tokens;
-    // The node's pool now, which all gateways report alike.
-    raft::Counter pool_bytes;
-    raft::Counter pool_bytes_max;
-    raft::Counter buffered_bytes;  // its large requests and responses
-    raft::Counter events_bytes;
-    raft::Counter events_bytes_max;
-    raft::Counter connections_max;
-    raft::Counter connection_bytes;  // with watches and the buffers of sockets
-    raft::Counter connection_bytes_max;
-    std::array<raft::Counter, client_limit_names.size()> rejections{};
     raft::Counter received_bytes;  // from clients, before a connection becomes a stream
     std::array<raft::Counter, code_count> problems{};
     StreamStatistics streams;

@@ -7,6 +7,7 @@
 #include "raft/core/transport.h"
 #include "raft/disk/disk_thread.h"
 #include "raft/peers/tls.h"
+#include "server/budget/pool.h"
 #include "server/node/node_host.h"
 #include "server/observe/gateway_statistics.h"
 #include "server/observe/metrics_builder.h"
@@ -28,7 +29,8 @@ void add_store_metrics(const NodeHost& node, std::optional<fsm::StoreId> only, M
 void add_store_summary(const NodeHost& node, MetricsBuilder& out);
 
 // On any thread.
-void add_gateway_metrics(const GatewayStatisticsList& gateways, MetricsBuilder& out);
+void add_gateway_metrics(const GatewayStatisticsList& gateways, const Pool& pool,
+                         MetricsBuilder& out);
 void add_process_metrics(MetricsBuilder& out);
 // An identity is null where TLS is off.
 void add_certificate_metrics(const std::vector<const raft::TlsIdentity*>& identities,

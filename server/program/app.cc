@@ -124,6 +124,7 @@ class App {
     std::string http_ip_;  // the address to listen on
     std::string etcd_ip_;
     std::string raft_ip_;
+    std::shared_ptr<Pool> pool_;
     NodeView view_;
     std::shared_ptr<AccessLog> access_log_;
     std::unique_ptr<RaftThread> raft_;
@@ -206,6 +207,7 @@ RaftThreadOptions App::raft_options() {
     raft.transport.listen_port = address.port;
     raft.transport.tls = security_.members();
     raft.transport.accepts_plaintext = options_.insecure;
+    raft.pool = pool_;
     raft.access_log = access_log_;
     raft.client_tls = security_.clients();
     raft.replica.cluster_id = identity.cluster_id;
@@ -228,6 +230,7 @@ ServiceOptions App::service_options() const {
     service.max_value_bytes = options_.max_value_bytes;
     service.default_timeout_ms = options_.default_timeout_ms;
     service.lease_reads = options_.lease_reads;
+    service.pool = pool_;
     service.audit_log = security_.audit_log();
     service.may_run_open =
         !security_.operator_token() && (options_.insecure || !options_.is_exposed());
@@ -346,6 +349,7 @@ std::optional<StartRefusal> App::start() {
     if (const auto warning = fit_to_files(options_, raise_file_limit(), limits_)) {
         spdlog::warn("{}", *warning);
     }
+    pool_ = std::make_shared<Pool>(limits_.pool);
     spdlog::info("{}", memory_summary(options_, plan_, limits_.pool));
     for (const std::string& warning : memory_warnings(options_, plan_)) {
         spdlog::warn("{}", warning);

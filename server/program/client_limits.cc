@@ -110,7 +110,6 @@ void set_client_limits(const ClientLimits& limits, ReadLimits& reads) {
 
 void set_client_limits(const ServeOptions& options, const ClientLimits& limits,
                        ServiceOptions& service) {
-    service.pool = std::make_shared<Pool>(limits.pool);
     service.charges.wait_max = std::chrono::milliseconds(options.client_timeout_ms / 2);
     service.etcd_progress_interval_ms = options.etcd_progress_interval_ms;
     service.max_txn_ops = options.max_txn_ops;

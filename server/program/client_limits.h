@@ -33,7 +33,7 @@ ClientLimits plan_client_limits(const ServeOptions& options, const MemoryPlan& p
 std::optional<std::string> fit_to_files(const ServeOptions& options, std::uint64_t files_max,
                                         ClientLimits& limits);
 
-// The last two are for each of the gateways. The service gets a new pool.
+// The last two are for each of the gateways.
 void set_client_limits(const ClientLimits& limits, ReadLimits& reads);
 void set_client_limits(const ServeOptions& options, const ClientLimits& limits,
                        ServiceOptions& service);

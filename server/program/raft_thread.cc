@@ -172,7 +172,7 @@ void RaftThread::make_metrics(AskedPointer<GetMetrics> asked) {
                     "Access log lines that were lost because the file or pipe was slow or failed.",
                     log == nullptr ? 0 : log->dropped_lines());
     const bool taken = metrics_thread_.submit([this, asked, all = std::move(metrics)]() mutable {
-        add_gateway_metrics(gateways_, all);
+        add_gateway_metrics(gateways_, *options_.pool, all);
         add_process_metrics(all);
         add_certificate_metrics({options_.client_tls.get(), options_.transport.tls.get()}, all);
         boost::asio::post(context_, [this, asked, text = all.text()]() mutable {

@@ -32,6 +32,7 @@ struct RaftThreadOptions {
     raft::TcpTransportOptions transport;
     NodeOptions replica;
     int tick_ms = 10;
+    std::shared_ptr<const Pool> pool;               // of the clients, for the metrics
     std::shared_ptr<AccessLog> access_log;          // null: none
     std::shared_ptr<raft::TlsIdentity> client_tls;  // for the metrics; null: no TLS
 };

@@ -61,18 +61,6 @@ def test_a_slow_event_reader_is_bounded(make_cluster, name):
     assert [slow.next(10.0 * harness.slowness)["index"] for _ in indexes] == indexes
 
 
-def fresh_metrics(node, name, idle):
-    """The node updates its gauges of memory on a timer. One more stream changes one of them, which shows that the
-    timer has fired. It stays open in the list `idle`, because its end could cancel out the next one."""
-    def client_bytes():
-        return metrics.of(node)["cairn_queue_depth"].value(queue="client_bytes")
-
-    before = client_bytes()
-    idle.append(node.stream(f"/v1/events/{name}-idle"))
-    wait_until(lambda: client_bytes() != before, 10, "the gauges are updated")
-    return metrics.of(node)
-
-
 def test_slow_readers_together_are_bounded(make_cluster, name):
     """Thirty that read nothing, each within its own bounds: those for whom the most waits fall back to the
     history. Who reads gets all, and so do they once they read."""
@@ -88,7 +76,7 @@ def test_slow_readers_together_are_bounded(make_cluster, name):
         assert slow[-1].receive()["type"] == "subscribed"
     quick = node.stream(f"/v1/events/{name}/?prefix=true")
     quick.receive()
-    most, indexes, idle = 0, [], []
+    most, indexes = 0, []
     for i in range(count):
         index = client.put(f"{name}/{i}", "x" * 50000).json["index"]
         indexes.append(index)
@@ -96,8 +84,6 @@ def test_slow_readers_together_are_bounded(make_cluster, name):
         assert event["index"] == index, event
         if i % 10 == 0:
             families = metrics.of(node)
-            if families["cairn_stream_overflows_total"].value() == 0:  # the queue still grows
-                families = fresh_metrics(node, name, idle)
             most = max(most, families["cairn_queue_depth"].value(queue="stream_bytes"))
             assert families["cairn_queue_limit"].value(queue="stream_bytes") == limit
     # Beside it there may be what each socket is being sent: 64 KiB and a message.
@@ -110,7 +96,7 @@ def test_slow_readers_together_are_bounded(make_cluster, name):
             if message["type"] not in ("progress", "synced", "subscribed"):
                 seen.append(message["index"])
         assert seen == indexes
-    for stream in (quick, *slow, *idle):
+    for stream in (quick, *slow):
         stream.close()
     wait_until(lambda: metrics.of(node)["cairn_queue_depth"].value(queue="stream_bytes") == 0, 10,
                "nothing is left of streams that were closed")

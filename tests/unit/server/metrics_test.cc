@@ -77,7 +77,7 @@ TEST_CASE("requests are counted by route, method and class of status, over all g
     two->count_request(no_route, "BREW", 999, ms);
     two->count_problem(Code::conflict);
     MetricsBuilder metrics;
-    add_gateway_metrics({one, two}, metrics);
+    add_gateway_metrics({one, two}, Pool(), metrics);
     const std::string text = metrics.text();
     const std::string name = "cairn_http_request_duration_seconds_count";
     for (const std::string& line :
