@@ -121,20 +121,34 @@ void take_first_slot(GatewayState& gateway, ClientSocket& socket) {
     }
 }
 
-void write_access_line(Connection& connection, AccessLine line, int status, const Caller& caller) {
-    const GatewayState& gateway = connection.gateway();
+void log_request(Connection& connection, const Context& context, AccessLine line,
+                 std::optional<Code> problem) {
+    GatewayState& gateway = connection.gateway();
+    gateway.statistics->count_request(context.route, context.method, line.status, line.duration_ns);
+    if (problem) {
+        gateway.statistics->count_problem(*problem);
+    }
+    if (!gateway.options.access_log) {
+        return;
+    }
     const NodeView& view = gateway.service->view();
     const std::string remote = connection.remote_text();
+    const std::string id =
+        line.request_id.empty() ? gateway.request_id_of(context) : std::string(line.request_id);
+    const fsm::Index index = context.receipt.served ? context.receipt.served->index : 0;
     line.time = std::chrono::system_clock::now();
     line.remote = remote;
-    line.status = status;
-    line.store = caller.store_name();
-    if (const fsm::Token* const token = caller.owner()) {
+    line.method = context.method;
+    line.route = context.route;
+    line.request_id = id;
+    line.trace_id = context.trace_id;
+    line.store = context.caller.store_name();
+    if (const fsm::Token* const token = context.caller.owner()) {
         line.token = token->id;
         line.token_name = token->name;
     }
     line.node = view.node;
-    line.index = line.index != 0 ? line.index : view.applied_index.load(std::memory_order_relaxed);
+    line.index = index != 0 ? index : view.applied_index.load(std::memory_order_relaxed);
     gateway.options.access_log->write(line);
 }
 

@@ -53,6 +53,10 @@ struct GatewayState : std::enable_shared_from_this<GatewayState> {
           excess(options.excess_places) {}
 
     bool is_draining() const { return draining || service->is_draining(); }
+    // The client's id for a request, or else a new one.
+    std::string request_id_of(const Context& context) {
+        return context.request_id.empty() ? request_ids.next() : context.request_id;
+    }
 
     Executor executor;
     const std::shared_ptr<Service> service;
@@ -169,8 +173,9 @@ class Connection {
 // without a token. If that is one too many, it has no slot.
 void take_first_slot(GatewayState& gateway, ClientSocket& socket);
 
-// If there is an access log. `line` has what only the request knows.
-void write_access_line(Connection& connection, AccessLine line, int status,
-                       const Caller& caller = {});
+// Counts a request for the metrics, and writes its line if there is an access log. `line` has the
+// target, the status, the bytes and the duration, and the id if the client has been told one.
+void log_request(Connection& connection, const Context& context, AccessLine line,
+                 std::optional<Code> problem);
 
 }  // namespace cairn::server

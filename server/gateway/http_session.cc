@@ -1,12 +1,15 @@
 #include "server/gateway/http_session.h"
 
 #include <array>
+#include <string>
 #include <utility>
 
+#include <spdlog/spdlog.h>
+
 #include "server/base/clock.h"
+#include "server/base/printable.h"
 #include "server/connections/http/credentials.h"
 #include "server/connections/streams/websocket_session.h"
-#include "server/gateway/request_log.h"
 #include "server/gateway/standard_headers.h"
 #include "server/gateway/streams/http_stream_session.h"
 #include "server/gateway/streams/single_stream.h"
@@ -251,7 +254,7 @@ void HttpSession::complete(const ApiRequest& request, std::int64_t received_ns,
     if (context_.receipt.timing) {
         add_server_timing(*context_.receipt.timing, received_ns, now_ns, response);
     }
-    log_request(*this, request, now_ns - received_ns, response);
+    log(request.http, context_, request.is_write, now_ns - received_ns, response);
     if ((response.status == 503 || response.status == 504) && is_event_source(request.http)) {
         make_retry_later(response, reader_.head().minor_version > 0);
     }
@@ -264,8 +267,35 @@ HttpResponse HttpSession::refuse(HttpProblem problem) {
     response.render_problem();
     add_node_headers(gateway_->service->view(), 0, response);
     add_cors_headers(reader_.head().request, gateway_->options.api.origins, response);
-    log_refusal(*this, response);
+    // The request may be invalid, so the log has no details.
+    log({}, {.route = no_route}, false, 0, response);
     return response;
+}
+
+void HttpSession::log(const HttpRequest& http, const Context& context, bool is_write,
+                      std::int64_t duration_ns, HttpResponse& response) {
+    // Changes of the cluster are always logged. A backup is confirmed every few seconds.
+    const bool is_administration = is_write && context.route.starts_with("/v1/cluster/") &&
+                                   context.route != "/v1/cluster/backup/confirm" &&
+                                   context.caller.is_admitted();
+    std::string id;
+    if (!context.request_id.empty() || gateway_->options.access_log || is_administration) {
+        id = gateway_->request_id_of(context);
+        response.add_header("X-Request-Id", id);
+    }
+    if (is_administration) {
+        spdlog::info("{} {} from {}: {} request_id={}{}{}", http.method, in_quotes(http.target),
+                     remote_text(), response.status, id,
+                     context.trace_id.empty() ? "" : " trace_id=", context.trace_id);
+    }
+    const std::uint64_t bytes = response.download ? response.download->bytes : response.body.size();
+    log_request(*this, context,
+                {.target = http.target,
+                 .status = response.status,
+                 .bytes = http.method == "HEAD" ? 0 : bytes,
+                 .duration_ns = duration_ns,
+                 .request_id = id},
+                response.problem ? std::optional(response.problem->code) : std::nullopt);
 }
 
 void HttpSession::become_stream(HttpResponse response) {

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <array>
 #include <charconv>
-#include <string>
 #include <utility>
 
 #include "server/base/clock.h"
@@ -21,11 +20,11 @@ const Method* find_method_by(std::string_view Method::* member, std::string_view
 struct CodeMeaning {
     GrpcCode code;
     int http_status;
-    Code problem_code;  // for metrics
+    std::optional<Code> problem_code;  // for metrics
 };
 
 constexpr auto code_meanings = std::to_array<CodeMeaning>({
-    {GrpcCode::ok, 200, Code::internal},  // it is never counted as a problem
+    {GrpcCode::ok, 200, std::nullopt},
     {GrpcCode::cancelled, 408, Code::invalid},
     {GrpcCode::unknown, 500, Code::conflict},  // the refusals of locks and elections
     {GrpcCode::invalid_argument, 400, Code::invalid},
@@ -137,27 +136,14 @@ int http_status_of(GrpcCode code) {
 }
 
 void log_call(Connection& connection, const Context& context, const CallRecord& record) {
-    GatewayState& gateway = connection.gateway();
     const std::int64_t duration_ns =
         record.received_ns == 0 ? 0 : system_clock().steady_ns() - record.received_ns;
-    gateway.statistics->count_request(context.route, context.method, record.status, duration_ns);
-    if (record.code != GrpcCode::ok) {
-        gateway.statistics->count_problem(meaning_of(record.code).problem_code);
-    }
-    if (gateway.options.access_log) {
-        const std::string id =
-            context.request_id.empty() ? gateway.request_ids.next() : context.request_id;
-        write_access_line(connection,
-                          {.method = context.method,
-                           .target = record.target,
-                           .route = context.route,
-                           .bytes = record.bytes,
-                           .duration_ns = duration_ns,
-                           .index = context.receipt.served ? context.receipt.served->index : 0,
-                           .request_id = id,
-                           .trace_id = context.trace_id},
-                          record.status, context.caller);
-    }
+    log_request(connection, context,
+                {.target = record.target,
+                 .status = record.status,
+                 .bytes = record.bytes,
+                 .duration_ns = duration_ns},
+                meaning_of(record.code).problem_code);
 }
 
 }  // namespace cairn::server::etcd
