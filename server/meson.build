@@ -270,7 +270,6 @@ openapi_source = custom_target(
 
 # the etcd API's port: gRPC and JSON
 etcd_transport_sources = files(
-  'etcd/transport/front_end.cc',
   'etcd/transport/grpc_call.cc',
   'etcd/transport/grpc_format.cc',
   'etcd/transport/grpc_session.cc',

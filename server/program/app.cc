@@ -24,7 +24,7 @@
 #include "server/base/machine.h"
 #include "server/base/random_number.h"
 #include "server/connections/gateway.h"
-#include "server/etcd/transport/front_end.h"
+#include "server/etcd/transport/json_session.h"
 #include "server/gateway/http_session.h"
 #include "server/observe/access_log.h"
 #include "server/observe/logging.h"
@@ -373,7 +373,8 @@ std::optional<StartRefusal> App::listen() {
     std::string etcd_url;
     std::string etcd_text;  // for the log
     if (error.empty() && options_.etcd) {
-        error = first.listen(etcd_ip_, options_.etcd->port, etcd::front_end());
+        error = first.listen(etcd_ip_, options_.etcd->port,
+                             {etcd::JsonSession::protocols, etcd::JsonSession::start});
         etcd_url = options_.advertised_etcd(own, first.port()).url();
         etcd_text = ", etcd API on " + Address{options_.etcd->host, first.port()}.text();
     }

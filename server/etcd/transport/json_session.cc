@@ -28,6 +28,7 @@ Status status_of_refusal(const HttpProblem& refusal) {
 }  // namespace
 
 void JsonSession::start(std::shared_ptr<GatewayState> gateway, ClientSocket socket) {
+    socket.keep_alive(gateway->options.websocket_idle_timeout_ms);
     const Executor executor = gateway->executor;
     auto session = std::make_shared<JsonSession>(std::move(gateway), std::move(socket));
     spawn(executor, run(std::move(session)), "etcd JSON session");

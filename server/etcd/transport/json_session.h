@@ -27,6 +27,10 @@ class JsonSession final : public HttpConnection,
                           private CallTransport,
                           public std::enable_shared_from_this<JsonSession> {
  public:
+    // For FrontEnd. Some gRPC clients also offer HTTP/1.1, so h2 comes first. Clients such as curl
+    // get JSON over it.
+    static constexpr std::string_view protocols = "\x02h2\x08http/1.1";
+
     static void start(std::shared_ptr<GatewayState> gateway, ClientSocket socket);
 
     JsonSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket);
