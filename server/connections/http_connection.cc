@@ -1,9 +1,13 @@
 #include "server/connections/http_connection.h"
 
+#include <algorithm>
 #include <array>
 #include <utility>
 
 #include <boost/asio/write.hpp>
+
+#include "server/connections/http/allowed_origins.h"
+#include "server/connections/http/credentials.h"
 
 namespace cairn::server {
 
@@ -11,7 +15,7 @@ HttpConnection::HttpConnection(std::shared_ptr<GatewayState> gateway, ClientSock
     : Connection(std::move(gateway), std::move(socket)),
       reader_(*this),
       response_charge_(gateway_->service->charges(), Use::response, account()),
-      certificate_(socket_.common_name()) {
+      common_name_(socket_.common_name()) {
     context_.address = remote().address().to_string();
     context_.address_key = address_key(remote().address());
     context_.account = account();
@@ -37,8 +41,16 @@ void HttpConnection::drain() {
 }
 
 void HttpConnection::identify(std::optional<std::string_view> credentials) {
-    certificate_.apply(reader_.head().request, context_.caller);
-    context_.caller.choose_store(store_of(reader_.head().request));
+    const HttpRequest& request = reader_.head().request;
+    if (!common_name_.empty()) {
+        // A browser presents its certificate for whatever page makes the request, like a cookie. So
+        // it counts only for requests of programs, and of this node's own pages.
+        context_.caller.set_certificate(origin_allowed(request, {}) ? common_name_
+                                                                    : std::string_view());
+        context_.caller.set_forwarded(std::ranges::any_of(
+            request.headers, [](const auto& header) { return is_proxy_header(header.first); }));
+    }
+    context_.caller.choose_store(store_of(request));
     context_.caller.identify(credentials, gateway_->service->view().tokens);
 }
 

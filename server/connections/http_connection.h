@@ -6,10 +6,10 @@
 
 #include <memory>
 #include <optional>
+#include <string>
 #include <string_view>
 
 #include "server/connections/connection.h"
-#include "server/connections/http/credentials.h"
 #include "server/connections/request_reader.h"
 
 namespace cairn::server {
@@ -39,7 +39,7 @@ class HttpConnection : public Connection {
     WaitingCharge response_charge_;
 
  private:
-    ClientCertificate certificate_;
+    const std::string common_name_;  // of its certificate; empty: none
 };
 
 }  // namespace cairn::server

@@ -40,10 +40,12 @@ class Caller {
         }
     }
     // The common name of the verified certificate of its connection. It counts for requests that
-    // are sent without a token. Before the first identify().
-    void set_certificate(std::string common_name) {
-        certificate_ = std::move(common_name);
-        version_ = 0;
+    // are sent without a token. Call it before identify().
+    void set_certificate(std::string_view common_name) {
+        if (common_name != certificate_) {
+            certificate_ = common_name;
+            version_ = 0;
+        }
     }
     // Whether the request of the next identify() says that a proxy has forwarded it. Then the
     // certificate is the proxy's, and names no user.

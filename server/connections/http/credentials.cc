@@ -4,7 +4,6 @@
 #include <array>
 
 #include "server/base/percent.h"
-#include "server/connections/http/allowed_origins.h"
 
 namespace cairn::server {
 
@@ -101,17 +100,6 @@ bool is_proxy_header(std::string_view name) {
                                          "x-forwarded-proto", "x-real-ip", "grpcgateway-accept"});
     return std::ranges::any_of(
         names, [name](std::string_view each) { return equal_ignoring_case(name, each); });
-}
-
-void ClientCertificate::apply(const HttpRequest& request, Caller& caller) {
-    if (!common_name_.empty()) {
-        caller.set_forwarded(std::ranges::any_of(
-            request.headers, [](const auto& header) { return is_proxy_header(header.first); }));
-    }
-    const bool counts = !common_name_.empty() && origin_allowed(request, {});
-    if (std::exchange(is_applied_, counts) != counts) {
-        caller.set_certificate(counts ? common_name_ : std::string());
-    }
 }
 
 }  // namespace cairn::server

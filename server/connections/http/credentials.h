@@ -6,7 +6,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <vector>
 
 #include "server/connections/http/http_types.h"
@@ -38,20 +37,5 @@ std::string login_cookie_name(const HttpRequest& request, const Caller& caller);
 
 // Whether proxies add a header with this name to the requests that they forward.
 bool is_proxy_header(std::string_view name);
-
-// The certificate of a connection. A browser presents it for whatever page makes the request, like
-// a cookie. So it counts only for requests of programs, and of this node's own pages.
-class ClientCertificate {
- public:
-    // Empty: the client has none.
-    explicit ClientCertificate(std::string common_name) : common_name_(std::move(common_name)) {}
-
-    // Before each Caller::identify(), always with the same caller.
-    void apply(const HttpRequest& request, Caller& caller);
-
- private:
-    std::string common_name_;
-    bool is_applied_ = false;
-};
 
 }  // namespace cairn::server

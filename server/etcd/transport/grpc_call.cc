@@ -57,7 +57,7 @@ void GrpcCall::begin() {
         finish(std::move(status));
         return;
     }
-    if (json_ && !origin_allowed(json_->request, {})) {  // see ClientCertificate
+    if (json_ && !origin_allowed(json_->request, {})) {  // see HttpConnection::identify()
         context_.caller.set_certificate({});
         context_.caller.identify(token_in(head_.token), gateway_.service->view().tokens);
     }
