@@ -2,19 +2,12 @@
 
 #include <algorithm>
 #include <charconv>
-
-#include <boost/container/small_vector.hpp>
+#include <utility>
 
 #include "server/base/optional_whitespace.h"
 
 namespace cairn::server {
 namespace {
-
-struct Tag {
-    fsm::Index index = never_index;
-    bool weak = false;
-};
-using TagList = boost::container::small_vector<Tag, 1>;
 
 // The index in a tag from set_entity_tag(); otherwise never_index.
 fsm::Index index_of(std::string_view opaque) {
@@ -27,7 +20,7 @@ fsm::Index index_of(std::string_view opaque) {
 }
 
 // Removes one entity tag, or an index without quotes, from the front of `text`.
-bool take_tag(std::string_view& text, Tag& tag) {
+bool take_tag(std::string_view& text, EntityTag& tag) {
     if (const auto digits = text.substr(0, text.find_first_not_of("0123456789")); !digits.empty()) {
         tag.index = index_of(digits);
         text.remove_prefix(digits.size());
@@ -56,58 +49,36 @@ bool take_tag(std::string_view& text, Tag& tag) {
     return true;
 }
 
-// Returns no tags if the list is invalid. RFC 9110 §5.6.1: it may have empty elements, but not only
-// those.
-TagList parse_tag_list(std::string_view field) {
-    TagList tags;
+}  // namespace
+
+Precondition parse_precondition(std::string_view field) {
+    using Kind = Precondition::Kind;
+    if (field.data() == nullptr || field == "*") {
+        return {field == "*" ? Kind::any : Kind::absent};
+    }
+    // RFC 9110 §5.6.1: the list may have empty elements, but not only those.
+    std::vector<EntityTag> tags;
     for (field = trim(field); !field.empty(); field = trim(field)) {
         if (field.starts_with(',')) {
             field.remove_prefix(1);
         } else if (!take_tag(field, tags.emplace_back()) ||
                    (!field.empty() && !trim(field).starts_with(','))) {
-            return {};
+            return {Kind::malformed};
         }
     }
-    return tags;
+    return {tags.empty() ? Kind::malformed : Kind::tags, std::move(tags)};
 }
 
-}  // namespace
-
-IfMatch parse_if_match(std::string_view field) {
-    if (field.data() == nullptr) {
-        return {};
-    }
-    if (field == "*") {
-        return {IfMatch::Kind::any, 0};
-    }
-    const TagList tags = parse_tag_list(field);
-    if (tags.size() != 1) {
-        return {tags.empty() ? IfMatch::Kind::malformed : IfMatch::Kind::several};
-    }
-    const Tag& tag = tags.front();
-    IfMatch match{.kind = IfMatch::Kind::index, .is_weak = tag.weak};
-    match.index = tag.weak ? never_index : tag.index;
-    return match;
+bool Precondition::names(fsm::Index index) const {
+    return kind == Kind::any ||
+           (index != never_index && std::ranges::count(tags, index, &EntityTag::index) > 0);
 }
 
-bool IfNoneMatch::names(fsm::Index index) const {
-    return kind == Kind::any || (kind == Kind::tags &&
-                                 std::find(indexes.begin(), indexes.end(), index) != indexes.end());
-}
-
-IfNoneMatch parse_if_none_match(std::string_view field) {
-    using Kind = IfNoneMatch::Kind;
-    if (field.data() == nullptr || field == "*") {
-        return {.kind = field == "*" ? Kind::any : Kind::absent};
+fsm::Index Precondition::required_index() const {
+    if (tags.empty()) {
+        return 0;
     }
-    const TagList tags = parse_tag_list(field);
-    IfNoneMatch match{.kind = tags.empty() ? Kind::malformed : Kind::tags};
-    for (const Tag& tag : tags) {
-        if (tag.index != never_index) {
-            match.indexes.push_back(tag.index);
-        }
-    }
-    return match;
+    return is_weak() ? never_index : tags.front().index;
 }
 
 }  // namespace cairn::server

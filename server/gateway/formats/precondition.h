@@ -15,31 +15,25 @@ namespace cairn::server {
 // No value has this index. (0 means any index to the state machine.)
 constexpr fsm::Index never_index = UINT64_MAX;
 
-struct IfMatch {
-    enum class Kind : std::uint8_t {
-        absent,
-        any,      // *
-        index,    // one tag; never_index if it can't match, as weak ones (W/"42") can't
-        several,  // a list of tags
-        malformed,
-    };
+struct EntityTag {
+    fsm::Index index = never_index;
+    bool weak = false;  // W/"42"
+};
+
+struct Precondition {
+    enum class Kind : std::uint8_t { absent, any, tags, malformed };
+
+    // For If-None-Match: whether it matches a value with this index.
+    bool names(fsm::Index index) const;
+    // For If-Match with at most one tag: the index that the value must have, or 0 for any.
+    fsm::Index required_index() const;
+    bool is_weak() const { return !tags.empty() && tags.front().weak; }
+
     Kind kind = Kind::absent;
-    fsm::Index index = 0;
-    bool is_weak = false;
+    std::vector<EntityTag> tags = {};
 };
 
 // `field` is the header's value; data() == nullptr without one.
-IfMatch parse_if_match(std::string_view field);
-
-struct IfNoneMatch {
-    enum class Kind : std::uint8_t { absent, any, tags, malformed };
-    Kind kind = Kind::absent;
-    std::vector<fsm::Index> indexes = {};  // of tags that can match
-
-    // Whether it matches a value with this index.
-    bool names(fsm::Index index) const;
-};
-
-IfNoneMatch parse_if_none_match(std::string_view field);
+Precondition parse_precondition(std::string_view field);
 
 }  // namespace cairn::server

@@ -82,10 +82,10 @@ HttpResponse flags_response(const ApiRequest& request, const fsm::Page& page,
     }
     body += "]}";
     // Results depend on the context, so the tag is a hash. It has the range of an index, which
-    // IfNoneMatch compares, and is the same on all nodes.
+    // Precondition compares, and is the same on all nodes.
     const std::uint64_t tag = (fsm::siphash({}, body) >> 1) + 1;
     // A malformed header matches nothing, which is better than an error here.
-    const IfNoneMatch known = parse_if_none_match(request.http.header("If-None-Match"));
+    const Precondition known = parse_precondition(request.http.header("If-None-Match"));
     HttpResponse response(known.names(tag) ? std::string() : std::move(body));
     response.status = known.names(tag) ? 304 : 200;
     response.set_entity_tag(tag);

@@ -115,8 +115,8 @@ struct ApiRequest {
     bool is_write = false;      // errors then say whether it was applied
     bool is_read = false;       // the response says with which consistency
     Parameters parameters;
-    IfMatch if_match;
-    IfNoneMatch if_none_match;
+    Precondition if_match;
+    Precondition if_none_match;
     std::optional<std::string> idempotency_key;
 };
 

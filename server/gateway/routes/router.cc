@@ -86,18 +86,16 @@ std::optional<std::string> read_conditions(ApiRequest& request) {
     const HttpRequest& http = request.http;
     const std::uint64_t inputs = request.route->inputs;
     if ((inputs & Input::if_match) != 0) {
-        request.if_match = parse_if_match(http.header("If-Match"));
-        const IfMatch::Kind kind = request.if_match.kind;
-        if (kind == IfMatch::Kind::several || kind == IfMatch::Kind::malformed ||
-            (kind != IfMatch::Kind::absent && http.count("If-Match") > 1)) {
+        request.if_match = parse_precondition(http.header("If-Match"));
+        if (request.if_match.kind == Precondition::Kind::malformed ||
+            request.if_match.tags.size() > 1 || http.count("If-Match") > 1) {
             return "If-Match must be one index, such as 42 or \"42\", or *.";
         }
     }
     if ((inputs & Input::if_none_match) != 0) {
-        request.if_none_match = parse_if_none_match(http.header("If-None-Match"));
-        const IfNoneMatch::Kind kind = request.if_none_match.kind;
-        if (kind == IfNoneMatch::Kind::malformed ||
-            (kind != IfNoneMatch::Kind::absent && http.count("If-None-Match") > 1)) {
+        request.if_none_match = parse_precondition(http.header("If-None-Match"));
+        if (request.if_none_match.kind == Precondition::Kind::malformed ||
+            http.count("If-None-Match") > 1) {
             return "If-None-Match must be * or indexes, such as 42 or \"42\".";
         }
     }
@@ -327,7 +325,7 @@ void explain_problem(const ApiRequest& request, int status, Problem& problem) {
     if (request.is_write && problem.outcome == Outcome::none) {
         problem.outcome = Outcome::not_applied;
     }
-    if (status == 412 && request.if_match.is_weak) {
+    if (status == 412 && request.if_match.is_weak()) {
         problem.detail +=
             " If-Match has a weak entity tag (W/), which never matches. Proxies that compress "
             "responses make tags weak; send the tag without W/.";

@@ -24,7 +24,7 @@ constexpr std::size_t list_bytes_max = std::size_t{2} << 20;
 constexpr std::size_t usual_members_bytes = 48;
 
 Guard guard_of(const ApiRequest& request) {
-    return {request.idempotency_key, request.if_match.kind != IfMatch::Kind::absent};
+    return {request.idempotency_key, request.if_match.kind != Precondition::Kind::absent};
 }
 
 void add_name_header(std::string_view field, const fsm::Bytes& name, HttpResponse& response) {
@@ -101,22 +101,22 @@ HttpResponse found_response(const ApiRequest& request, const Get::Answer& found)
     if (found.unchanged) {
         return not_modified(request.parameters.known_index.value_or(0));
     }
-    const IfMatch& match = request.if_match;
+    const Precondition& match = request.if_match;
     if (!found.value) {
         Problem problem = missing_value(request.name);
         // RFC 9110 §13.1.1: If-Match fails if there is no value.
         problem.cause =
-            match.kind == IfMatch::Kind::absent ? Cause::not_found : Cause::missing_for_guard;
+            match.kind == Precondition::Kind::absent ? Cause::not_found : Cause::missing_for_guard;
         return problem;
     }
     const fsm::Value& value = *found.value;
-    if (match.kind == IfMatch::Kind::index && match.index != value.index) {
+    if (match.kind == Precondition::Kind::tags && match.required_index() != value.index) {
         return wrong_index(value.index);
     }
     // PATCH changes the deadline without the index, so the client's copy may have an earlier one.
     // Tying a value doesn't change the index of its lease either.
     const bool may_be_stale = (value.deadline_ns != 0 || found.tied_count != 0) &&
-                              request.if_none_match.kind == IfNoneMatch::Kind::tags;
+                              request.if_none_match.kind == Precondition::Kind::tags;
     if (request.if_none_match.names(value.index) && !may_be_stale) {
         return not_modified(value.index);
     }
@@ -142,18 +142,18 @@ Result<Get> parse_get(const ApiRequest& request) {
 std::optional<Problem> add_conditions(const ApiRequest& request, Put& put) {
     put.name = request.name;
     put.guard = guard_of(request);
-    const bool must_be_new = request.if_none_match.kind != IfNoneMatch::Kind::absent;
+    const bool must_be_new = request.if_none_match.kind != Precondition::Kind::absent;
     if (int{put.guard.is_conditional} + int{must_be_new} + int{put.prev_index.has_value()} +
             int{put.create} >
         1) {
         return invalid("Use only one of If-Match, If-None-Match, \"prev_index\" and \"create\".");
     }
-    if (request.if_none_match.kind == IfNoneMatch::Kind::tags) {
+    if (request.if_none_match.kind == Precondition::Kind::tags) {
         return invalid(
             "Writes only support If-None-Match: *, for a value that must not exist yet.");
     }
     if (put.guard.is_conditional) {
-        put.prev_index = request.if_match.index;
+        put.prev_index = request.if_match.required_index();
     }
     put.create = put.create || must_be_new;
     return std::nullopt;
@@ -198,7 +198,7 @@ Result<Touch> parse_touch(const ApiRequest& request) {
     if (!ttl_ns) {
         return ttl_ns.error();
     }
-    return Touch{request.name, *ttl_ns, request.if_match.index, guard_of(request)};
+    return Touch{request.name, *ttl_ns, request.if_match.required_index(), guard_of(request)};
 }
 
 // ---- DELETE
@@ -220,7 +220,7 @@ Result<Delete> parse_delete(const ApiRequest& request) {
     if (request.http.count("If-None-Match") > 0) {
         return invalid("DELETE does not support If-None-Match; use If-Match.");
     }
-    return Delete{request.name, request.if_match.index, guard_of(request)};
+    return Delete{request.name, request.if_match.required_index(), guard_of(request)};
 }
 
 Result<DeletePrefix> parse_delete_prefix(const ApiRequest& request) {
