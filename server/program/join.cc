@@ -58,10 +58,6 @@ HttpReply get_cluster(HttpClient& client, const Endpoint& member) {
     return client.ask(member, {.target = "/v1/cluster"}, {.timeout = std::chrono::seconds(2)});
 }
 
-std::string hexadecimal_id(std::uint64_t id) {
-    return fmt::format("{:016x}", id);
-}
-
 AdmissionReply read_admission(const std::string& body, const LifeSettings& settings) {
     using Kind = AdmissionReply::Kind;
     raft::Identity identity{.node_id = settings.id, .disk_id = settings.disk_id, .joined = true};
@@ -72,7 +68,7 @@ AdmissionReply read_admission(const std::string& body, const LifeSettings& setti
     nlohmann::json cluster =
         error.empty() ? nlohmann::json::parse(body)["cluster"] : nlohmann::json();
     const auto is_self = [&](nlohmann::json member) {
-        return member["disk_id"] == hexadecimal_id(settings.disk_id);
+        return member["disk_id"] == hexadecimal(settings.disk_id);
     };
     if (std::none_of(cluster["members"].begin(), cluster["members"].end(), is_self)) {
         return {Kind::rejected,
@@ -159,14 +155,14 @@ AdmissionReply request_admission(HttpClient& client, const Endpoint& member, con
         if (reply.status != 200 || !json.is_object()) {
             return {AdmissionReply::Kind::no_response, problem_detail(reply)};
         }
-        if (json["cluster_id"] != hexadecimal_id(disk->cluster_id)) {
+        if (json["cluster_id"] != hexadecimal(disk->cluster_id)) {
             return {AdmissionReply::Kind::no_response, "It belongs to another cluster."};
         }
     }
     const LifeSettings& settings = life.settings();
     nlohmann::json request{{"id", settings.id}, {"raft", settings.raft_address}};
     if (settings.rejoins) {
-        request["disk_id"] = hexadecimal_id(settings.disk_id);
+        request["disk_id"] = hexadecimal(settings.disk_id);
     }
     const HttpReply reply =
         client.ask(member,

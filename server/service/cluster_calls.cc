@@ -50,11 +50,6 @@ Claim claim_of(const GetHomeStatus& call) {
     return {.store = call.store};
 }
 
-Result<ClusterStatus> result_of(const GetHomeStatus& /*call*/, ClusterStatus& answer,
-                                const Context& /*context*/) {
-    return std::move(answer);
-}
-
 Claim claim_of(const TransferLeadership& call) {
     return {.who = Claim::Who::cluster, .is_change = true, .name = std::to_string(call.member)};
 }

@@ -21,12 +21,12 @@ Claim claim_of(const CheckHealth& call);
 // log time of that store, whichever store the caller has chosen.
 struct GetHomeStatus {
     fsm::StoreId store = fsm::default_store_id;
+
+    using Answer = ClusterStatus;
 };
 
 Result<GetStatus> query_of(GetHomeStatus& call, const Terms& terms);
 Claim claim_of(const GetHomeStatus& call);
-Result<ClusterStatus> result_of(const GetHomeStatus& call, ClusterStatus& answer,
-                                const Context& context);
 
 // The service sets the `sender` of these two.
 Claim claim_of(const TransferLeadership& call);
