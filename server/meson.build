@@ -280,7 +280,6 @@ etcd_transport_sources = files(
   'etcd/transport/json_session.cc',
   'etcd/transport/json_stream.cc',
   'etcd/transport/json_websocket.cc',
-  'etcd/transport/probes.cc',
   'etcd/transport/serve_call.cc',
   'etcd/transport/transport.cc',
 )
