@@ -189,10 +189,7 @@ Awaitable<Reply> run_txn(Call& call, std::string_view bytes, std::shared_ptr<v1:
         return parse_write(bytes, bytes_max, request);
     };
     const bool is_large = bytes.size() > Worker::small_request_bytes_max;
-    Status status = is_large ? Status() : read();
-    if (is_large) {
-        status = co_await call.service.worker().run(true, read);
-    }
+    Status status = co_await call.service.worker().run(is_large, read);
     if (status.code != GrpcCode::ok) {
         co_return Reply{std::move(status)};
     }

@@ -24,19 +24,15 @@ Status status_for(const Problem& problem, const Caller& caller);
 Status parse(std::string_view bytes, std::size_t bytes_max, google::protobuf::MessageLite& request);
 void set_header(const StoreView& view, fsm::Index revision, etcdserverpb::ResponseHeader& header);
 
-Awaitable<Status> parse_on_worker(Call& call, std::string_view bytes,
-                                  google::protobuf::MessageLite& request);
+// Like parse(), with the limit for all requests. A large one is parsed on the worker.
+Awaitable<Status> parse_request(Call& call, std::string_view bytes,
+                                google::protobuf::MessageLite& request);
 
 // Parses a Request, and passes it to `serve`.
 template <class Request, auto serve>
 Awaitable<Reply> parse_and_serve(Call& call, std::string_view bytes) {
     Request request;
-    Status status;
-    if (bytes.size() > Worker::small_request_bytes_max) {
-        status = co_await parse_on_worker(call, bytes, request);
-    } else {
-        status = parse(bytes, request_bytes_max(call.service.options()), request);
-    }
+    Status status = co_await parse_request(call, bytes, request);
     if (status.code != GrpcCode::ok) {
         co_return Reply{std::move(status)};
     }
