@@ -131,11 +131,8 @@ Awaitable<Reply> change_auth(Call& call, Status parsed, AuthChange change) {
     if (parsed.code != GrpcCode::ok) {
         co_return Reply{std::move(parsed)};
     }
-    if (call.context.caller.needs_confirmation()) {
-        if (const std::optional<Problem> problem =
-                co_await confirm_caller(call.service, call.context)) {
-            co_return failure(call, *problem);
-        }
+    if (const auto problem = co_await confirm_caller(call.service, call.context)) {
+        co_return failure(call, *problem);
     }
     const Result<EtcdWritten> written = co_await change_users(
         call.service, call.context, std::move(change.command), std::move(change.password));

@@ -382,10 +382,8 @@ Contender::Step Contender::resolve_doubt() {
 }  // namespace
 
 Awaitable<Acquired> acquire(Call& call, Candidacy candidacy) {
-    if (call.context.caller.needs_confirmation()) {
-        if (const auto problem = co_await confirm_caller(call.service, call.context)) {
-            co_return Acquired{lock_status_for(*problem, call.context.caller)};
-        }
+    if (const auto problem = co_await confirm_caller(call.service, call.context)) {
+        co_return Acquired{lock_status_for(*problem, call.context.caller)};
     }
     const auto contender = std::make_shared<Contender>(call, std::move(candidacy));
     spawn(call.service.executor(), Contender::run(contender), "etcd lock");

@@ -57,24 +57,18 @@ Method unary_method(std::string_view grpc_path, std::string_view json_path,
 // Of a transaction that only reads, or of its only range.
 Consistency consistency_of(const Call& call, const etcdserverpb::TxnRequest& request);
 
-// For a caller whose token this node doesn't know, which may be new. None: the call can go on.
+// Asks the cluster if this node doesn't know the caller's token, which may be new. None: the call
+// can go on.
 Awaitable<std::optional<Problem>> confirm_caller(Service& service, Context& context);
 
+// Service::call(), for a caller in any state.
 template <class ServiceCall>
-Awaitable<ResultOf<ServiceCall>> confirm_and_call(Service& service, Context& context,
-                                                  ServiceCall call) {
+Awaitable<ResultOf<ServiceCall>> ask(Service& service, Context& context, ServiceCall call) {
     std::optional<Problem> problem = co_await confirm_caller(service, context);
     if (problem) {
         co_return std::move(*problem);
     }
     co_return co_await service.call(context, std::move(call));
-}
-
-// Service::call(), for a caller in any state.
-template <class ServiceCall>
-Awaitable<ResultOf<ServiceCall>> ask(Service& service, Context& context, ServiceCall call) {
-    return context.caller.needs_confirmation() ? confirm_and_call(service, context, std::move(call))
-                                               : service.call(context, std::move(call));
 }
 
 inline Reply failure(const Call& call, const Problem& problem) {

@@ -109,6 +109,9 @@ void set_header(const StoreView& view, fsm::Index revision, etcdserverpb::Respon
 }
 
 Awaitable<std::optional<Problem>> confirm_caller(Service& service, Context& context) {
+    if (!context.caller.needs_confirmation()) {
+        co_return std::nullopt;
+    }
     context.receipt = {};
     std::optional<Problem> problem = co_await service.confirm(context);
     if (problem) {

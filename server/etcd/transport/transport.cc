@@ -112,10 +112,7 @@ void add_waited(TimePoint began, Context& context) {
 }
 
 Awaitable<Status> require_token(Service& service, Context& context) {
-    std::optional<Problem> problem;
-    if (context.caller.needs_confirmation()) {
-        problem = co_await confirm_caller(service, context);
-    }
+    std::optional<Problem> problem = co_await confirm_caller(service, context);
     if (!problem && !context.caller.is_admitted()) {
         problem = context.caller.refusal();
         std::optional<Problem> unaudited =
