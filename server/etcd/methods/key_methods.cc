@@ -169,24 +169,14 @@ Reply reply_to_write(const Call& call, const Result<EtcdWritten>& written) {
     return reply;
 }
 
-// For any thread.
-template <class Request>
-Status parse_write(std::string_view bytes, std::size_t bytes_max, Request& request) {
-    Status status = parse(bytes, bytes_max, request);
-    // Asking is much faster than discarding, but doesn't look into nested messages.
-    if (std::is_same_v<Request, TxnRequest> ||
-        !Request::GetReflection()->GetUnknownFields(request).empty()) {
-        request.DiscardUnknownFields();
-    }
-    return status;
-}
-
 // Parses the bytes into `request`, which is a part of the command, and runs that.
 template <class Request>
 Awaitable<Reply> run_txn(Call& call, std::string_view bytes, std::shared_ptr<v1::Command> command,
                          Request& request) {
     const auto read = [&, bytes_max = request_bytes_max(call.service.options())] {
-        return parse_write(bytes, bytes_max, request);
+        Status parsed = parse(bytes, bytes_max, request);
+        request.DiscardUnknownFields();  // they would get into the log
+        return parsed;
     };
     const bool is_large = bytes.size() > Worker::small_request_bytes_max;
     Status status = co_await call.service.worker().run(is_large, read);
