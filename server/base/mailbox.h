@@ -21,23 +21,17 @@ class Mailbox {
         return items_.size() == 1;
     }
 
-    // All of `items` (left empty, with its memory); as put().
-    bool put_all(std::vector<Item>& items) {
+    // Like put().
+    bool put_all(std::vector<Item> items) {
         const std::lock_guard lock(mutex_);
         const bool was_empty = items_.empty();
-        if (was_empty) {
-            std::swap(items_, items);
-        } else {
-            std::move(items.begin(), items.end(), std::back_inserter(items_));
-        }
-        items.clear();
+        std::ranges::move(items, std::back_inserter(items_));
         return was_empty;
     }
 
-    // Swaps everything into `items`, which must be empty.
-    void take_all(std::vector<Item>& items) {
+    std::vector<Item> take_all() {
         const std::lock_guard lock(mutex_);
-        std::swap(items_, items);
+        return std::exchange(items_, {});
     }
 
  private:

@@ -129,11 +129,9 @@ void GatewayPort::start(AnyRequest request) {
 }
 
 void GatewayPort::take_questions() {
-    questions_.take_all(taken_questions_);
-    for (AnyRequest& question : taken_questions_) {
+    for (AnyRequest& question : questions_.take_all()) {
         node_.submit(std::move(question), *this);
     }
-    taken_questions_.clear();
 }
 
 void GatewayPort::finished(std::shared_ptr<Request> request) {
@@ -220,10 +218,10 @@ void GatewayPort::flush() {
     if (outgoing_.empty()) {
         return;
     }
-    if (same_thread_ && !is_delivering()) {
-        enqueue(outgoing_);
-        deliver_some();
-    } else if (answers_.put_all(outgoing_) && !same_thread_) {  // else deliver_some() takes them
+    const bool was_empty = answers_.put_all(std::exchange(outgoing_, {}));
+    if (same_thread_) {
+        take_answers();
+    } else if (was_empty) {
         boost::asio::post(gateway_context_, [this] { take_answers(); });
     }
 }
@@ -232,14 +230,6 @@ void GatewayPort::take_answers() {
     if (!is_delivering()) {  // otherwise deliver_some() takes them later
         deliver_some();
     }
-}
-
-void GatewayPort::enqueue(std::vector<Answer>& answers) {
-    for (Answer& answer : answers) {
-        const fsm::StoreId store = std::visit([](auto& some) { return some->store; }, answer);
-        ready_[store].push_back(std::move(answer));
-    }
-    answers.clear();
 }
 
 void GatewayPort::deliver_some() {
@@ -253,8 +243,10 @@ void GatewayPort::deliver_some() {
         }
     };
     deliver_bulk();
-    answers_.take_all(taken_answers_);
-    enqueue(taken_answers_);
+    for (Answer& answer : answers_.take_all()) {
+        const fsm::StoreId store = std::visit([](auto& some) { return some->store; }, answer);
+        ready_[store].push_back(std::move(answer));
+    }
     for (std::size_t bytes = 0; bytes < bytes_per_turn && !ready_.empty();) {
         std::deque<Answer>& queue = ready_.next();
         Answer next = std::move(queue.front());

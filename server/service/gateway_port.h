@@ -79,7 +79,6 @@ class GatewayPort final : public Backend, public ReplyChannel {
     void send(std::shared_ptr<const EventBatch> batch);
     void take_answers();
     bool is_delivering() { return !ready_.empty() || !bulk_.empty(); }
-    void enqueue(std::vector<Answer>& answers);
     void deliver_some();
     // Delivers an answer or a part of a batch, so that the gateway can do other work between the
     // parts. Returns its size.
@@ -96,13 +95,11 @@ class GatewayPort final : public Backend, public ReplyChannel {
     boost::asio::steady_timer tick_timer_;              // gateway thread: for windows_
     bool is_tick_scheduled_ = false;
     Mailbox<AnyRequest> questions_;
-    std::vector<AnyRequest> taken_questions_;  // raft thread
-    std::vector<Answer> outgoing_;             // raft thread: this turn's answers
-    std::map<fsm::StoreId, Behind> behind_;    // raft thread
-    fsm::StoreId last_resent_ = 0;             // raft thread: the stores take turns
+    std::vector<Answer> outgoing_;           // raft thread: this turn's answers
+    std::map<fsm::StoreId, Behind> behind_;  // raft thread
+    fsm::StoreId last_resent_ = 0;           // raft thread: the stores take turns
     std::atomic<std::size_t> untaken_bytes_{0};
     Mailbox<Answer> answers_;
-    std::vector<Answer> taken_answers_;                   // gateway thread
     RoundRobin<fsm::StoreId, std::deque<Answer>> ready_;  // gateway thread
     RoundRobin<fsm::StoreId, Bulk> bulk_;                 // gateway thread
 };
