@@ -433,20 +433,14 @@ void GrpcSession::count_output() {
 }
 
 void GrpcSession::take_turn() {
-    constexpr int writes_max = 2;
-    for (int i = 0; i < writes_max; ++i) {
-        serve();
-        const bool has_more = is_output_full();
-        if (is_closed() || is_blocked_) {
-            return;
-        }
-        write_output();
-        if (!has_more) {
-            break;
-        }
-        if (i + 1 == writes_max) {
-            wake();
-        }
+    serve();
+    const bool has_more = is_output_full();
+    if (is_closed() || is_blocked_) {
+        return;
+    }
+    write_output();
+    if (has_more) {
+        wake();
     }
     if (is_closed() || !output_.empty() || nghttp2_session_want_write(http2_.get()) != 0) {
         return;
