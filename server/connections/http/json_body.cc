@@ -12,7 +12,6 @@
 #include "server/base/base64.h"
 #include "server/base/compact_json.h"
 #include "server/base/duration.h"
-#include "server/base/find_byte.h"
 #include "server/connections/http/json_errors.h"
 
 namespace cairn::server {
@@ -212,7 +211,8 @@ bool parse_plain_body(std::string_view body, std::string& value) {
         return false;
     }
     body.remove_prefix(1);
-    const auto text = body.substr(0, find_byte(body, needs_json_escape));
+    const auto is_plain = [](unsigned char c) { return c >= 0x20 && c != '"' && c != '\\'; };
+    const std::string_view text(body.begin(), std::ranges::find_if_not(body, is_plain));
     body.remove_prefix(text.size());
     if (!take(body, "\"") || !take(body, "}") || !body.empty()) {
         return false;
