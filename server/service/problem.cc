@@ -9,7 +9,7 @@ namespace {
 struct CauseNames {
     Code code;
     int status;
-    Reason usual_reason;
+    Reason::Name usual_reason;
 };
 
 // In the order of Cause.
@@ -109,7 +109,7 @@ int status_of(Cause cause) {
     return cause_names[static_cast<std::size_t>(cause)].status;
 }
 
-Reason reason_of(const Problem& problem) {
+Reason::Name reason_of(const Problem& problem) {
     return problem.reason == Reason::none
                ? cause_names[static_cast<std::size_t>(problem.cause)].usual_reason
                : problem.reason;
@@ -123,11 +123,11 @@ std::string shown(std::string_view text) {
     return result;
 }
 
-Problem invalid(std::string_view detail, Reason reason) {
+Problem invalid(std::string_view detail, Reason::Name reason) {
     return {Cause::invalid, std::string(detail), reason};
 }
 
-Problem passing(Cause cause, std::string_view detail, Reason reason) {
+Problem passing(Cause cause, std::string_view detail, Reason::Name reason) {
     return {.cause = cause, .detail = std::string(detail), .reason = reason, .retry_after_s = 1};
 }
 

@@ -10,7 +10,7 @@
 namespace cairn::server {
 namespace {
 
-std::pair<Code, Reason> names_of_refusal(int status) {
+std::pair<Code, Reason::Name> names_of_refusal(int status) {
     switch (status) {
         case 408:
             return {Code::timeout, Reason::timeout};
@@ -41,7 +41,8 @@ HttpProblem::HttpProblem(Problem of_service)
       code(code_of(of_service.cause)),
       problem(std::move(of_service)) {}
 
-HttpProblem::HttpProblem(int http_status, Code problem_code, Reason reason, std::string_view detail)
+HttpProblem::HttpProblem(int http_status, Code problem_code, Reason::Name reason,
+                         std::string_view detail)
     : status(http_status), code(problem_code), problem(invalid(detail, reason)) {}
 
 HttpProblem refusal(int status, std::string_view detail) {
@@ -58,7 +59,7 @@ void append_problem_json(const HttpProblem& problem, std::string& out) {
     append_member("status", static_cast<std::uint64_t>(problem.status), out);
     append_member("detail", facts.detail, out);
     append_member("code", name_of(problem.code), out);
-    append_member("reason", name_of(reason_of(facts)), out);
+    append_member("reason", reason_of(facts), out);
     if (facts.outcome != Outcome::none) {
         append_member("outcome", name_of(facts.outcome), out);
     }

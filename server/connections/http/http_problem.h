@@ -15,7 +15,7 @@ struct HttpProblem {
     // Implicit, so that a route can return what the service returned.
     HttpProblem(Problem of_service);
     // One that only HTTP has.
-    HttpProblem(int http_status, Code problem_code, Reason reason, std::string_view detail);
+    HttpProblem(int http_status, Code problem_code, Reason::Name reason, std::string_view detail);
 
     int status;
     Code code;
