@@ -48,7 +48,7 @@ inline constexpr std::size_t call_charge_bytes = 4096;
 inline constexpr std::size_t long_poll_charge_bytes = 1024;
 
 // All clients without a valid token. They count as a store of their own.
-inline constexpr User unauthenticated_user = 0;
+inline constexpr UserId unauthenticated_user = 0;
 
 // Threads change the balances one after the other, so a part can be larger than its whole.
 constexpr std::size_t without(std::size_t whole, std::size_t part) {
@@ -157,7 +157,7 @@ struct HeldAmounts {
 
 class Account : public Holdings {
  public:
-    Account(std::shared_ptr<PoolState> of_pool, User of_user, fsm::StoreId store_id,
+    Account(std::shared_ptr<PoolState> of_pool, UserId of_user, fsm::StoreId store_id,
             std::shared_ptr<Holdings> holdings)
         : user(of_user), store(store_id), pool(std::move(of_pool)), of_store(std::move(holdings)) {}
 
@@ -187,7 +187,7 @@ class Account : public Holdings {
     // Records for metrics and the log that the node has refused or ended a connection or watch.
     void count_rejection(ClientLimit limit) const;
 
-    const User user;
+    const UserId user;
     const fsm::StoreId store;
     const std::shared_ptr<PoolState> pool;
     const std::shared_ptr<Holdings> of_store;

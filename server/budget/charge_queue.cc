@@ -62,7 +62,7 @@ void WaitingCharge::cancel() {
 
 bool ChargeQueue::serve(std::chrono::steady_clock::time_point now) {
     // By the user, too, so that the order doesn't depend on addresses.
-    std::vector<std::tuple<std::size_t, std::size_t, User, Key>> order;
+    std::vector<std::tuple<std::size_t, std::size_t, UserId, Key>> order;
     order.reserve(lines_.size());
     for (const auto& [key, line] : lines_) {
         // A write waits with its body, which must not put it behind several smaller ones.

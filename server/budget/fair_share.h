@@ -12,7 +12,7 @@
 namespace cairn::server {
 
 // Identifies a client that shares the limits with others; see Caller::user().
-using User = std::uint64_t;
+using UserId = std::uint64_t;
 
 // For what can't be taken back: a holder may grow while it has at most `factor` times what stays
 // free, so the others find capacity. That is the dynamic threshold of network switches (Choudhury

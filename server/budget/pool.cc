@@ -31,7 +31,7 @@ bool Ranking::is_large_in_tenant(const Account& account) const {
                                         found->second.bytes / found->second.count / 2;
 }
 
-SharedAccount Pool::account_of(User user, fsm::StoreId store) {
+SharedAccount Pool::account_of(UserId user, fsm::StoreId store) {
     const std::lock_guard lock(mutex_);
     if (accounts_.size() >= prune_at_size_) {
         prune();
@@ -69,15 +69,16 @@ void Pool::prune() {
     prune_at_size_ = accounts_.size() + accounts_.size() / 2 + 64;
 
     if (former_tokens_.size() > 2 * fsm::tokens_max) {
-        std::vector<std::pair<User, std::int64_t>> all(former_tokens_.begin(),
-                                                       former_tokens_.end());
+        std::vector<std::pair<UserId, std::int64_t>> all(former_tokens_.begin(),
+                                                         former_tokens_.end());
         const auto end = all.begin() + fsm::tokens_max;
-        std::ranges::nth_element(all, end, std::greater(), &std::pair<User, std::int64_t>::second);
-        former_tokens_ = std::map<User, std::int64_t>(all.begin(), end);
+        std::ranges::nth_element(all, end, std::greater(),
+                                 &std::pair<UserId, std::int64_t>::second);
+        former_tokens_ = std::map<UserId, std::int64_t>(all.begin(), end);
     }
 }
 
-std::map<User, std::int64_t> Pool::former_tokens() const {
+std::map<UserId, std::int64_t> Pool::former_tokens() const {
     const std::lock_guard lock(mutex_);
     return former_tokens_;
 }

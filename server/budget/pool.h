@@ -108,10 +108,10 @@ class Pool {
 
     // The same account for as long as anybody keeps it. Of the others, the heaviest of the last
     // minute stay.
-    SharedAccount account_of(User user, fsm::StoreId store = fsm::default_store_id);
+    SharedAccount account_of(UserId user, fsm::StoreId store = fsm::default_store_id);
     std::vector<SharedAccount> accounts() const;
     // Activity::last_used_s() of tokens whose account was dropped; at least the latest 10,000.
-    std::map<User, std::int64_t> former_tokens() const;
+    std::map<UserId, std::int64_t> former_tokens() const;
 
     // None unless a charge has found no room since the last call, or the pool is overdrawn.
     std::optional<Pressure> pressure(Seen& seen, std::chrono::steady_clock::time_point now) const;
@@ -121,7 +121,7 @@ class Pool {
     std::map<SharedAccount, std::size_t> connection_levels() const;
 
  private:
-    using Key = std::pair<User, fsm::StoreId>;
+    using Key = std::pair<UserId, fsm::StoreId>;
 
     void prune();
 
@@ -129,7 +129,7 @@ class Pool {
     mutable std::mutex mutex_;
     std::map<Key, SharedAccount> accounts_;
     std::map<fsm::StoreId, std::shared_ptr<Holdings>> stores_;  // 0: unauthenticated_user
-    std::map<User, std::int64_t> former_tokens_;
+    std::map<UserId, std::int64_t> former_tokens_;
     std::size_t prune_at_size_ = 0;
 };
 

@@ -55,7 +55,7 @@ struct AnswerRoom {
 // Who calls, and through what. The front end owns it and keeps it until the call is over. It serves
 // one call at a time.
 struct Context {
-    User user() const { return caller.user(address_key); }
+    UserId user() const { return caller.user(address_key); }
 
     Caller caller;
     SharedAccount account;          // see Service::open_account()
@@ -72,7 +72,7 @@ struct Context {
     bool is_client_gone = false;  // ends a sign-in that waits
 
     Receipt receipt;
-    std::optional<User> following;       // has a line in the audit log for its continuous backup
+    std::optional<UserId> following;     // has a line in the audit log for its continuous backup
     std::shared_ptr<Caller> subscriber;  // the service's copy of the caller, for subscriptions
     NodeWait* wait = nullptr;            // the service's, while the node works on the call
 };

@@ -201,10 +201,10 @@ const fsm::Token* Caller::owner() const {
     return token;
 }
 
-User Caller::user(std::uint64_t address_key) const {
+UserId Caller::user(std::uint64_t address_key) const {
     const fsm::Token* const token = owner();
-    const User by_address = address_key != 0 ? address_key : 1;  // the key of ::1 is 0
-    const User user = token != nullptr ? token->id : state_ == State::anyone ? by_address : 0;
+    const UserId by_address = address_key != 0 ? address_key : 1;  // the key of ::1 is 0
+    const UserId user = token != nullptr ? token->id : state_ == State::anyone ? by_address : 0;
     return is_visitor() ? user + store_id() : user;
 }
 

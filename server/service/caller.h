@@ -135,7 +135,7 @@ class Caller {
     // For whom it takes the node's limited resources: owner(), or without tokens the client's
     // address. All that lack a valid token are one user. A visitor adds the id of the store, so
     // that its load there spares the others.
-    User user(std::uint64_t address_key) const;
+    UserId user(std::uint64_t address_key) const;
     // The login with this secret, or null: see SignIn.
     const fsm::Token* find_login(std::string_view secret) const;
 

@@ -65,7 +65,7 @@ ClientReport make_client_report(const Pool& pool, const AllBusyNames& names, con
             report.store_names[store->view->id] = store->name;
         }
     }
-    const auto find_token = [&tokens](fsm::StoreId store, User id) {
+    const auto find_token = [&tokens](fsm::StoreId store, UserId id) {
         return tokens.contains(store) ? tokens[store]->find(id) : nullptr;
     };
     report.names = names.busiest(SIZE_MAX, report.period);
@@ -83,7 +83,7 @@ ClientReport make_client_report(const Pool& pool, const AllBusyNames& names, con
         }
         const bool is_visitor =
             token == nullptr && store != fsm::default_store_id;  // see Caller::user()
-        const User id = is_visitor ? account->user - store : account->user;
+        const UserId id = is_visitor ? account->user - store : account->user;
         token = is_visitor ? find_token(fsm::default_store_id, id) : token;
         if (token != nullptr && activity.last_used_s() != 0) {
             report.last_used_s[token->id] =

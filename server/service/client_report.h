@@ -23,7 +23,7 @@ struct ClientReport {
         SharedAccount account;
         std::uint64_t load = 0;  // Activity::load()
         std::optional<std::string> token_name = {};
-        User id = 0;  // of its token or address
+        UserId id = 0;  // of its token or address
     };
 
     Period period = 0;            // in which it was made

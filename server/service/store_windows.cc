@@ -102,7 +102,7 @@ void StoreWindows::tick() {
 }
 
 void StoreWindows::fill(Window& window, std::int64_t now_ns) {
-    window.waiting.serve([&](User /*user*/, QueuedRequest& next) {
+    window.waiting.serve([&](UserId /*user*/, QueuedRequest& next) {
         if (window.used >= window.slots) {
             return false;
         }

@@ -58,7 +58,7 @@ class StoreWindows {
         std::size_t used = 0;
         std::int64_t counts_since_ns = 0;  // requests that started earlier hold no slot
         std::int64_t last_start_ns = 0;
-        FairQueue<User, QueuedRequest> waiting;
+        FairQueue<UserId, QueuedRequest> waiting;
         double base_ns = 0;  // the lowest mean latency since the last probe; 0: none yet
         std::int64_t last_probe_number = -1;
         std::int64_t shrunk_ns = 0;  // requests that started earlier say nothing about this size

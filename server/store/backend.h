@@ -79,7 +79,7 @@ struct Request {
     virtual void clear_answer() = 0;
 
     fsm::StoreId store = fsm::default_store_id;
-    User user = 0;
+    UserId user = 0;
     // Set if the store doesn't know the client, which administers the cluster: its token, or 0 in
     // a cluster without tokens.
     std::optional<fsm::TokenId> administrator;

@@ -158,7 +158,7 @@ Watchers::Gateway::Gateway(SimNode& node, fsm::StoreId store, Trace& trace, Rand
 }
 
 std::unique_ptr<server::Subscription> Watchers::Gateway::subscribe(server::StreamRequest request,
-                                                                   server::User user) {
+                                                                   server::UserId user) {
     require(hub_.size() > 0 || pool_.balance().total() == 0, "streams that have ended still hold ",
             pool_.balance().total(), " bytes");
     auto stream = hub_.subscribe(std::move(request), std::make_shared<server::Caller>(),

@@ -49,7 +49,7 @@ class Watchers {
         void tick(std::chrono::steady_clock::time_point now);
         void on_events(const std::shared_ptr<const server::EventBatch>& batch);
         std::unique_ptr<server::Subscription> subscribe(server::StreamRequest request,
-                                                        server::User user);
+                                                        server::UserId user);
 
      private:
         // Notes the readers that have had to go back to the history since the last call.

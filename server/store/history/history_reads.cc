@@ -85,7 +85,7 @@ bool HistoryReads::DiskRunner::run(std::function<void(history::Archive&)> work,
 }
 
 void HistoryReads::start(HistoryRead read) {
-    const User user = read.user;
+    const UserId user = read.user;
     waiting_.push(user, std::move(read));
 }
 
@@ -140,7 +140,7 @@ void HistoryReads::admit() {
         return;
     }
     bool lacks_permit = false;
-    waiting_.serve([&](User user, HistoryRead& first) {
+    waiting_.serve([&](UserId user, HistoryRead& first) {
         const auto is_own = [user](const HistoryReader& active) {
             return active.read_.user == user;
         };

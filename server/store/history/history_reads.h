@@ -28,7 +28,7 @@ class HistoryReader;
 class HistoryReads;
 
 struct HistoryRead {
-    User user = 0;
+    UserId user = 0;
     std::int64_t deadline_ns = 0;  // steady time
     // If it results in too_old for history that is being copied, it runs again later.
     std::function<Procedure<Failure>(HistoryReader&)> run;
@@ -118,7 +118,7 @@ class HistoryReads {
     DiskRunner disk_{keeper_};
     Semaphore permits_;
     Semaphore::Permit next_permit_;  // one request at a time, so that the stores take turns
-    FairQueue<User, HistoryRead> waiting_;
+    FairQueue<UserId, HistoryRead> waiting_;
     std::list<HistoryReader> active_;
     std::vector<HistoryRead> parked_;  // reads that wait for history that is being copied
     fsm::Cursor parked_at_;            // the oldest place on the disk at the last turn

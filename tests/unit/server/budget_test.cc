@@ -18,7 +18,7 @@ namespace {
 
 constexpr std::chrono::steady_clock::time_point budget_epoch{};
 
-Charge held_charge(Pool& pool, User user, Use use, std::size_t bytes) {
+Charge held_charge(Pool& pool, UserId user, Use use, std::size_t bytes) {
     Charge charge(use, pool.account_of(user));
     charge.set(bytes);
     return charge;
@@ -52,7 +52,7 @@ struct WaitingBench {
         : queue(limits, [this] { ++wakes; }) {}
 
     // Its name goes to `ended`, with a plus if it has got its bytes.
-    void wait(const std::string& name, User user, std::size_t bytes) {
+    void wait(const std::string& name, UserId user, std::size_t bytes) {
         WaitingCharge& charge = charges.emplace_back(queue, Use::response, pool.account_of(user));
         REQUIRE_FALSE(charge.take_or_wait(
             bytes, [this, name, &charge] { ended += name + (charge.bytes() > 0 ? "+" : "-"); }));
@@ -94,7 +94,7 @@ TEST_CASE("budget: watches leave room for their user's connections, and both for
     std::deque<Charge> charges;
     CHECK(fill_account(pool.account_of(1), Use::watch, 100, charges) == 36'000);
     CHECK(fill_account(pool.account_of(1), Use::connection, 100, charges) == 6000);
-    for (User user = 2; user < 20; ++user) {
+    for (UserId user = 2; user < 20; ++user) {
         fill_account(pool.account_of(user), Use::connection, 100, charges);
     }
     CHECK(pool.balance().lasting() == 48'000);
@@ -214,7 +214,7 @@ TEST_CASE("budget: a charge counts for one account at a time, until it ends") {
 TEST_CASE("budget: the pool forgets only accounts that nobody keeps") {
     Pool pool;
     const Charge charge = held_charge(pool, 0, Use::watch, 1);
-    for (User user = 1; user < 10'000; ++user) {
+    for (UserId user = 1; user < 10'000; ++user) {
         pool.account_of(user);
     }
     CHECK(pool.accounts().size() < 100);
@@ -260,7 +260,7 @@ TEST_CASE("charge queue: a write with a large body doesn't wait behind all small
     Charge other = held_charge(bench.pool, 2, Use::write, 10);
     const Charge third = held_charge(bench.pool, 4, Use::write, 1);
     Charge busy = held_charge(bench.pool, 2, Use::write, 200);
-    for (const User user : {User{2}, User{1}}) {
+    for (const UserId user : {UserId{2}, UserId{1}}) {
         WaitingCharge& charge =
             bench.charges.emplace_back(bench.queue, Use::write, bench.pool.account_of(user));
         REQUIRE_FALSE(charge.take_or_wait(200, [&, user] { bench.ended += std::to_string(user); }));
@@ -385,7 +385,7 @@ TEST_CASE("budget: a store with many tokens gets what a store with one gets") {
         only->is_only_user = true;
         const std::size_t of_one = fill_account(only, use, 100, charges);
         charges.clear();
-        for (User user = 2; user < 50; ++user) {
+        for (UserId user = 2; user < 50; ++user) {
             const std::size_t bytes = fill_account(pool.account_of(user, 3), use, 100, charges);
             CHECK((bytes > 0 || user > 3));
         }
@@ -399,7 +399,7 @@ TEST_CASE("budget: the largest store waits longest and is cut, however small its
     bench.pool.set_store_count(2);
     bench.filler.set(1);
     std::deque<Charge> charges;
-    for (User user = 1; user <= 30; ++user) {
+    for (UserId user = 1; user <= 30; ++user) {
         charges.push_back(held_charge(bench.pool, user, Use::response, 50));
     }
     WaitingCharge other(bench.queue, Use::response, bench.pool.account_of(50, 2));
@@ -424,7 +424,7 @@ TEST_CASE("budget: connections borrow from the data, and the largest store gives
     pool.set_data_bytes(0);
     std::deque<Charge> charges;
     CHECK(charges.emplace_back(Use::connection, pool.account_of(50, 2)).try_set(14'000));
-    for (User user = 1; user <= 20; ++user) {
+    for (UserId user = 1; user <= 20; ++user) {
         CHECK(charges.emplace_back(Use::connection, pool.account_of(user)).try_set(9000));
     }
     CHECK(pool.pooled_bytes() == 0);

@@ -59,7 +59,7 @@ struct StreamBench {
         }
     }
 
-    std::shared_ptr<Subscription> subscribe_unread(const StreamRequest& request, User user = 0) {
+    std::shared_ptr<Subscription> subscribe_unread(const StreamRequest& request, UserId user = 0) {
         return hub.subscribe(request, std::make_shared<Caller>(anyone()), pool.account_of(user));
     }
 

@@ -108,7 +108,7 @@ TEST_CASE("stream queues: a slow reader gets a gap if the history is too short")
 TEST_CASE(
     "stream queues: the user who keeps the most loses events first, however they are spread") {
     StreamBench bench({.events_bytes_max = 100'000});
-    const auto subscribe = [&](const std::string& name, User user) {
+    const auto subscribe = [&](const std::string& name, UserId user) {
         auto subscription = bench.subscribe_unread(stream_request(Kind::events, name), user);
         take(*subscription);
         return subscription;

@@ -18,7 +18,7 @@ using namespace cairn::server::test;
 
 // 1,000 clients of a node that serves 20 requests in each millisecond, behind a network.
 struct WindowRig {
-    void submit(std::size_t count, fsm::StoreId store = 1, User user = 0) {
+    void submit(std::size_t count, fsm::StoreId store = 1, UserId user = 0) {
         while (count-- > 0) {
             const auto get = make_asked(Get{});
             get->store = store;
@@ -77,7 +77,7 @@ TEST_CASE_FIXTURE(WindowRig, "turns: a flood holds up no other store, user or lo
     for (std::size_t i = 0; i < 4; ++i) {
         windows.finish(*started[i]);
     }
-    CHECK(std::ranges::count(started, User{9}, &Request::user) == 1);
+    CHECK(std::ranges::count(started, UserId{9}, &Request::user) == 1);
 }
 
 TEST_CASE_FIXTURE(WindowRig, "turns: stuck requests lose their slots, and waiting counts as time") {
