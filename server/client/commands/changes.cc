@@ -12,6 +12,7 @@
 #include "server/base/printable.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/line_diff.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
@@ -54,10 +55,11 @@ class ChangeLog {
  public:
     explicit ChangeLog(const ChangeLogOptions& options) : options_(options) {}
 
-    // False: the limit is reached, or printing has failed.
+    // Returns false if the limit is reached.
     bool add(const Json& change) {
         if (const std::uint64_t index = number_of(change, "index"); index != index_) {
-            if (!flush() || (options_.limit != 0 && blocks_ == options_.limit)) {
+            flush();
+            if (options_.limit != 0 && blocks_ == options_.limit) {
                 return false;
             }
             index_ = index;
@@ -72,10 +74,10 @@ class ChangeLog {
         return true;
     }
 
-    // Ends the block. False: printing has failed, now or before.
-    bool flush() {
+    // Ends the block.
+    void flush() {
         if (lines_.empty()) {
-            return !has_failed_;
+            return;
         }
         std::string text;
         if (!options_.json) {
@@ -85,8 +87,7 @@ class ChangeLog {
         for (const std::string& line : std::exchange(lines_, {})) {
             text += line;
         }
-        has_failed_ = !print(text);
-        return !has_failed_;
+        print_or_throw(text);
     }
 
     bool is_empty() const { return blocks_ == 0; }
@@ -97,7 +98,6 @@ class ChangeLog {
     std::uint64_t index_ = 0;
     std::string heading_;
     std::vector<std::string> lines_;
-    bool has_failed_ = false;
 };
 
 class ChangesCommand final : public RequestCommand<ListChanges> {
@@ -142,24 +142,20 @@ class ChangesCommand final : public RequestCommand<ListChanges> {
 
     int run(Session& session) override {
         if (is_reversed()) {
-            complain("--since: is later than --until; swap them");
-            return exit_usage;
+            throw Failure("--since: is later than --until; swap them", exit_usage);
         }
         request_.age = Stopwatch();
         request_.limit +=
             request_.limit != 0 ? 1 : 0;  // the next change shows that a block is complete
         ChangeLog log(shown_);
         Json oldest;
-        const int status = for_each_change_page(request_, session, [&](const ChangePage& page) {
+        for_each_change_page(request_, session, [&](const ChangePage& page) {
             const bool goes_on = std::ranges::all_of(
                 page.changes, [&log](const Json& change) { return log.add(change); });
             oldest = goes_on ? page.oldest : Json();
             return goes_on;
         });
-        // After a failure, the last block may be incomplete.
-        if (status != exit_done || !log.flush()) {
-            return status != exit_done ? status : exit_refused;
-        }
+        log.flush();  // not after a failure, when the last block may be incomplete
         if (log.is_empty() && !request_.by.empty()) {
             complain("found no changes by a token named " + server::in_quotes(request_.by));
         }

@@ -11,7 +11,6 @@
 #include "server/client/api/cluster_requests.h"
 #include "server/client/api/expiry.h"
 #include "server/client/commands/connection_flags.h"
-#include "server/client/import/spool.h"
 #include "server/client/session/inherited.h"
 #include "server/client/session/sign_in.h"
 #include "server/client/terminal/output.h"
@@ -87,14 +86,7 @@ int ClusterCommand::execute() {
         complain(server::printable("context " + connection_.context + ", store " +
                                    written_store(session)));
     }
-    int status = exit_refused;
-    try {
-        status = run(session);
-    } catch (const RequestFailure& failure) {
-        status = fail(session, failure.asked);
-    } catch (const importing::Failure& failure) {
-        complain(failure.what());
-    }
+    const int status = report_failures(session, [&] { return run(session); });
     raise_deferred_signal();
     return status;
 }

@@ -18,7 +18,6 @@
 #include "server/client/session/connection.h"
 #include "server/client/session/curl.h"
 #include "server/client/session/session.h"
-#include "server/client/values/write_limits.h"
 #include "server/settings/environment.h"
 
 namespace cairn::client {
@@ -55,7 +54,7 @@ class ClusterCommand : public Command {
     virtual std::string written_store(Session& session) const;
     // Returns the exit status if the command can end before it reads its credentials.
     virtual std::optional<int> run_locally() const { return std::nullopt; }
-    // May throw RequestFailure and importing::Failure.
+    // May throw Failure and RequestFailure.
     virtual int run(Session& session) = 0;
 
     bool is_json() const { return is_json_; }
@@ -88,16 +87,6 @@ class ClusterCommand : public Command {
     std::int64_t now_ns_ = server::system_clock().utc_ns();
     std::map<std::string, std::string*> dateless_times_;  // by option
 };
-
-// Like call(), but a failure ends the command, and ClusterCommand reports it.
-template <class Request>
-Response<typename Request::Result> call_or_throw(Session& session, const Request& request) {
-    auto response = call(session.endpoints, request);
-    if (!response) {
-        throw RequestFailure{std::move(response.asked), {}};
-    }
-    return response;
-}
 
 // A command that --curl shows as its `request_`.
 template <class Request, class Base = ClusterCommand>

@@ -7,6 +7,7 @@
 #include "server/client/documents/nested_values.h"
 #include "server/client/files/export_folder.h"
 #include "server/client/files/folder_options.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 #include "server/client/values/listing.h"
@@ -86,27 +87,19 @@ class ExportCommand final : public ClusterCommand {
 
     int run(Session& session) override {
         if (!is_folder()) {
-            const int status = for_each_page(request_, session, [](const Json& values, bool) {
-                return print(json_lines(values));
-            });
-            if (status == exit_done) {
-                warn_if_leases_are_missing(session.endpoints);
-            }
-            return status;
+            for_each_page(request_, session,
+                          [](const Json& values, bool) { print_or_throw(json_lines(values)); });
+            warn_if_leases_are_missing(session.endpoints);
+            return exit_done;
         }
-        std::vector<StoredValues> folders;
-        if (const int status = read_folders(prefixes_, request_.at, session, folders);
-            status != exit_done) {
-            return status;
-        }
+        std::vector<StoredValues> folders = read_folders(prefixes_, request_.at, session);
         // The defaults would hide a misspelled prefix from the checks for an empty folder.
         std::error_code unknown;  // export_folder() reports a path that it can't use
         if (folders.size() > 1 && folders.front().empty() && !folder_.allow_empty &&
             (folder_.prune || std::filesystem::is_regular_file(output_, unknown)) &&
             !is_standard_output(output_)) {
-            complain("there are no values under " + server::in_quotes(folder_.prefix) +
-                     "; to keep only the defaults, add --allow-empty");
-            return exit_refused;
+            throw Failure("there are no values under " + server::in_quotes(folder_.prefix) +
+                          "; to keep only the defaults, add --allow-empty");
         }
         StoredValues values;
         for (std::size_t i = 0; i < folders.size(); ++i) {
@@ -120,26 +113,21 @@ class ExportCommand final : public ClusterCommand {
     }
 
     int export_document(StoredValues values, Syntax syntax, Session& session) {
-        server::Expected<std::string> text =
-            nested_text(bytes_of(std::move(values)), folder_.prefix, syntax, as_strings_);
-        if (!text) {
-            complain(text.error().text);
-            return exit_refused;
-        }
+        std::string text = value_or_throw(
+            nested_text(bytes_of(std::move(values)), folder_.prefix, syntax, as_strings_));
         if (output_.empty() || is_standard_output(output_)) {
-            return printed(*text);
+            return printed(text);
         }
         // The likely cause is a misspelled prefix, or a cluster without its data.
-        if (*text == "{}\n" && !folder_.allow_empty) {
-            complain("nothing was written; to write an empty document, add --allow-empty");
-            return exit_refused;
+        if (text == "{}\n" && !folder_.allow_empty) {
+            throw Failure("nothing was written; to write an empty document, add --allow-empty");
         }
         std::error_code unknown;  // export_folder() reports a path that it can't use
         folder_.choose_file(std::filesystem::is_symlink(output_, unknown)
                                 ? std::filesystem::weakly_canonical(output_, unknown)
                                 : std::filesystem::path(output_));
         StoredValues file;
-        file[std::filesystem::path(folder_.file).filename()].bytes = *std::move(text);
+        file[std::filesystem::path(folder_.file).filename()].bytes = std::move(text);
         folder_.prefix.clear();
         return export_folder(folder_, std::move(file), session);
     }

@@ -2,6 +2,7 @@
 #include "server/base/printable.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 #include "server/client/terminal/value_text.h"
@@ -33,11 +34,12 @@ class ListCommand final : public RequestCommand<ListValues> {
     }
 
     int run(Session& session) override {
-        return for_each_page(request_, session, [&](const Json& values, bool is_first) {
-            return print(session.json         ? json_lines(values)
-                         : request_.keys_only ? names_text(values)
-                                              : list_text(values, is_first));
+        for_each_page(request_, session, [&](const Json& values, bool is_first) {
+            print_or_throw(session.json         ? json_lines(values)
+                           : request_.keys_only ? names_text(values)
+                                                : list_text(values, is_first));
         });
+        return exit_done;
     }
 };
 

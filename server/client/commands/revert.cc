@@ -8,7 +8,7 @@
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
 #include "server/client/history/reversal.h"
-#include "server/client/terminal/output.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/values/listing.h"
 #include "server/client/values/plan_writer.h"
 
@@ -18,32 +18,16 @@ namespace {
 // The values of a list in order, with one page in memory.
 class ValueQueue {
  public:
-    ValueQueue(const ListValues& request, Session& session)
-        : prefix_(request.prefix),
-          endpoints_(session.endpoints),
-          reader_(request, session, false) {}
+    ValueQueue(const ListValues& request, Session& session) : reader_(request, session, false) {}
 
-    // Reads until there is a value, or the list ends. Returns the exit status.
-    int fill() {
+    // Reads until there is a value. Returns null at the end of the list.
+    const std::string* next_name() {
         while (values_.empty() && reader_.has_more()) {
-            ValuePage page;
-            if (const int status = reader_.read(page); status != exit_done) {
-                return status;
-            }
-            for (const Json& value : page.values) {
-                std::string name = name_of(value);
-                std::optional<StoredValue> stored = stored_value_of(value);
-                if (!stored || !name.starts_with(prefix_)) {
-                    return foreign_answer({.endpoint = endpoints_.current()});
-                }
-                values_.emplace_back(std::move(name), *std::move(stored));
+            const ValuePage page = reader_.read();
+            for (const Json& entry : page.values) {
+                values_.emplace_back(name_of(entry), reader_.value_of(entry));
             }
         }
-        return exit_done;
-    }
-
-    // Returns null at the end.
-    const std::string* next_name() const {
         return values_.empty() ? nullptr : &values_.front().first;
     }
 
@@ -58,8 +42,6 @@ class ValueQueue {
     }
 
  private:
-    std::string prefix_;
-    Endpoints& endpoints_;
     PageReader reader_;
     std::deque<std::pair<std::string, StoredValue>> values_;
 };
@@ -101,24 +83,12 @@ class RevertCommand final : public ClusterCommand {
         // The current values needn't come from one index, because each write has a condition. Only
         // a list of current values shows which of them are leases.
         ValueQueue now({.prefix = folder, .with_details = true}, session);
-        Difference own;
-        if (const int status = folder == name_ ? exit_done : read_own_value(session, own);
-            status != exit_done) {
-            return status;
-        }
-        if (const int status = then.fill(); status != exit_done) {
-            return status;
-        }
+        const Difference own = folder == name_ ? Difference() : read_own_value(session);
         // The name means what it was at that moment: a value, a folder, or both.
         const bool is_folder = !own.then || then.next_name() != nullptr;
         Reversal reversal(options_, session);
         bool has_names = false;
         while (is_folder) {
-            for (ValueQueue* const queue : {&then, &now}) {
-                if (const int status = queue->fill(); status != exit_done) {
-                    return status;
-                }
-            }
             const std::string* const past_name = then.next_name();
             const std::string* const present_name = now.next_name();
             if (past_name == nullptr && present_name == nullptr) {
@@ -138,16 +108,17 @@ class RevertCommand final : public ClusterCommand {
             return exit_refused;
         }
         if (!is_value && !has_names && !reverts_all_) {
-            complain("there are no values under " + server::in_quotes(name_) +
-                     ", now or at that moment");
-            return exit_not_found;
+            throw Failure(
+                "there are no values under " + server::in_quotes(name_) + ", now or at that moment",
+                exit_not_found);
         }
         return reversal.apply("run the command again for the rest, with --to " + moment_,
                               has_names);
     }
 
-    // Reads the value that has exactly this name. Returns the exit status.
-    int read_own_value(Session& session, Difference& own) const {
+    // Reads the value that has exactly this name.
+    Difference read_own_value(Session& session) const {
+        Difference own;
         for (const bool is_past : {true, false}) {
             auto found = call(
                 session.endpoints,
@@ -155,12 +126,13 @@ class RevertCommand final : public ClusterCommand {
             if (found) {
                 (is_past ? own.then : own.now) = std::move(found->value);
             } else if (is_past && found.asked.reply.status == 403) {
-                return exit_done;  // the token may read only the folder
+                return own;  // the token may read only the folder
             } else if (found.status() != exit_not_found) {
-                return fail(session, found.asked);
+                throw RequestFailure{found.asked, {}};
             }
         }
-        return find_ties(session, name_, own);
+        find_ties(session, name_, own);
+        return own;
     }
 
     std::string name_;

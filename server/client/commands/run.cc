@@ -36,15 +36,14 @@ using ValuesByFolder = std::vector<ValuesByRest>;
 
 // Returns nullopt after reporting a failure.
 std::optional<ValuesByFolder> read_values(const RunOptions& options, Session& session) {
-    std::vector<StoredValues> stored;
-    if (read_folders(options.prefixes, "", session, stored) != exit_done) {
-        return std::nullopt;
-    }
     ValuesByFolder folders;
-    for (StoredValues& values : stored) {
-        folders.push_back(bytes_of(std::move(values)));
-    }
-    return folders;
+    const int status = report_failures(session, [&] {
+        for (StoredValues& values : read_folders(options.prefixes, "", session)) {
+            folders.push_back(bytes_of(std::move(values)));
+        }
+        return exit_done;
+    });
+    return status == exit_done ? std::optional(std::move(folders)) : std::nullopt;
 }
 
 // None, after reporting the causes and `outcome`, if the values can't be variables.

@@ -14,6 +14,7 @@
 #include "server/client/commands/command.h"
 #include "server/client/session/members.h"
 #include "server/client/terminal/cluster_text.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 
@@ -145,8 +146,8 @@ class RevokeTokenCommand final : public RequestCommand<RevokeToken> {
     }
 
     int run(Session& session) override {
-        if (const int status = is_id() ? exit_done : look_up_name(session); status != exit_done) {
-            return status;
+        if (!is_id()) {
+            look_up_name(session);
         }
         const auto token = call(session.endpoints, request_);
         return report_response(session, token.asked,
@@ -158,8 +159,8 @@ class RevokeTokenCommand final : public RequestCommand<RevokeToken> {
                request_.id.find_first_not_of("0123456789abcdef") == std::string::npos;
     }
 
-    // Replaces the name in the request by the id. Returns the exit status.
-    int look_up_name(Session& session) {
+    // Replaces the name in the request by the id.
+    void look_up_name(Session& session) {
         const auto list = call_or_throw(session, ListTokens());
         Json ids = Json::array();
         for (const Json& token : list->tokens) {
@@ -168,17 +169,18 @@ class RevokeTokenCommand final : public RequestCommand<RevokeToken> {
             }
         }
         if (ids.empty()) {
-            complain("no token has the name or id " + server::in_quotes(request_.id) +
-                     "; see cairn token list");
-            return exit_not_found;
+            throw Failure("no token has the name or id " + server::in_quotes(request_.id) +
+                              "; see cairn token list",
+                          exit_not_found);
         }
         if (ids.size() > 1) {
-            complain(fmt::format("{} tokens are named {}, so none was revoked; use an id: {}",
-                                 ids.size(), server::in_quotes(request_.id), comma_list(ids)));
-            return exit_refused;
+            throw Failure(fmt::format("{} tokens are named {}, so none was revoked; use an id: {}",
+                                      ids.size(), server::in_quotes(request_.id), comma_list(ids)));
         }
         request_.id = ids.front();
-        return is_id() ? exit_done : foreign_answer(list.asked);
+        if (!is_id()) {
+            throw foreign_answer(list.asked);
+        }
     }
 };
 

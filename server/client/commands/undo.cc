@@ -12,6 +12,7 @@
 #include "server/base/rfc3339.h"
 #include "server/client/commands/command.h"
 #include "server/client/history/changes.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/values/plan_writer.h"
 #include "server/settings/cli_option.h"
@@ -107,13 +108,9 @@ class UndoCommand final : public ClusterCommand {
 
     int run(Session& session) override {
         if (is_last_) {
-            Json change;
-            if (const int status = find_last_write(operands_.front(), session, change);
-                status != exit_done) {
-                return status;
-            }
-            if (!session.json && !print("undo " + change_heading(change) + "\n")) {
-                return exit_refused;
+            const Json change = find_last_write(operands_.front(), session);
+            if (!session.json) {
+                print_or_throw("undo " + change_heading(change) + "\n");
             }
             warn_if_last_of_several(change, session);
             ranges_ = {{number_of(change, "index"), number_of(change, "index")}};

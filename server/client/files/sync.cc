@@ -246,11 +246,7 @@ int sync_folder(const FolderOptions& options, FolderFiles settings, const PlanOp
         faults.report("nothing was changed");
         return exit_refused;
     }
-    StoredValues values;
-    if (const int status = read_stored_values({options.prefix}, session, values);
-        status != exit_done) {
-        return status;
-    }
+    StoredValues values = read_stored_values({options.prefix}, session);
     if (!check_exclusions(options, rules, values, files)) {
         return exit_usage;
     }

@@ -11,8 +11,8 @@
 
 namespace cairn::client {
 
-int for_each_change_page(ListChanges request, Session& session,
-                         const std::function<bool(const ChangePage& page)>& sink) {
+void for_each_change_page(ListChanges request, Session& session,
+                          const std::function<bool(const ChangePage& page)>& sink) {
     while (true) {
         const auto page = call(session.endpoints, request);
         const std::optional<server::Moment> since = server::parse_moment(request.since, 0);
@@ -21,14 +21,14 @@ int for_each_change_page(ListChanges request, Session& session,
             continue;
         }
         if (!page) {
-            return fail(session, page.asked);
+            throw RequestFailure{page.asked, {}};
         }
         // A faulty server could keep this running forever.
         if (!page->next.empty() && page->next == request.after) {
-            return foreign_answer(page.asked);
+            throw foreign_answer(page.asked);
         }
         if (!sink(page.result) || page->next.empty()) {
-            return exit_done;
+            return;
         }
         request.after = page->next;
         request.limit *= 2;

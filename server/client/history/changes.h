@@ -9,12 +9,12 @@
 namespace cairn::client {
 
 // Passes on the pages until `sink` returns false. request.limit is only the size of the first page.
-// Returns the exit status, after reporting a request that has failed.
+// Throws Failure and RequestFailure.
 //
 // If request.since is a time before the history, the pages end where the history does, and the last
 // one has `oldest`. With --json that is an error, because a program would miss the message.
-int for_each_change_page(ListChanges request, Session& session,
-                         const std::function<bool(const ChangePage& page)>& sink);
+void for_each_change_page(ListChanges request, Session& session,
+                          const std::function<bool(const ChangePage& page)>& sink);
 
 // "index 57  2026-12-26 14:05:00 +0100  by deploy", printable.
 std::string change_heading(const Json& change);

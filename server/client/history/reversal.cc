@@ -76,21 +76,16 @@ std::string revert_line(const Session& session, std::string_view first, std::str
             : fmt::format("cairn revert {} {}", server::shell_word(folder), words));
 }
 
-int find_ties(Session& session, const std::string& name, Difference& difference) {
+void find_ties(Session& session, const std::string& name, Difference& difference) {
     // Only a deletion would take the tied values with it.
     if (!difference.now || difference.then || !left_out_reason(name, difference).empty()) {
-        return exit_done;
+        return;
     }
-    const auto page =
-        call(session.endpoints,
-             ListValues{.prefix = name, .limit = 1, .keys_only = true, .with_details = true});
-    if (!page) {
-        return fail(session, page.asked);
-    }
+    const auto page = call_or_throw(
+        session, ListValues{.prefix = name, .limit = 1, .keys_only = true, .with_details = true});
     for (const Json& value : page->values) {
         difference.now->is_lease = name_of(value) == name && value.contains("tied");
     }
-    return exit_done;
 }
 
 bool Reversal::add(const std::string& name, const Difference& difference) {

@@ -2,7 +2,7 @@
 // writes those again. Locks and leases are left out.
 //
 // For the main thread; blocks. The values wait in a temporary file, so a change takes 24 bytes of
-// memory. Throws importing::Failure if that file fails.
+// memory. Throws Failure and RequestFailure.
 #pragma once
 
 #include <cstdint>
@@ -34,8 +34,8 @@ std::string_view left_out_reason(std::string_view name, const Difference& differ
 std::string revert_line(const Session& session, std::string_view first, std::string_view last,
                         std::uint64_t index);
 
-// Sets difference.now->is_lease, which the history doesn't know. Returns the exit status.
-int find_ties(Session& session, const std::string& name, Difference& difference);
+// Sets difference.now->is_lease, which the history doesn't know.
+void find_ties(Session& session, const std::string& name, Difference& difference);
 
 class Reversal {
  public:

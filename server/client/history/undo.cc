@@ -15,6 +15,7 @@
 #include "server/client/api/value_requests.h"
 #include "server/client/history/changes.h"
 #include "server/client/history/reversal.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 #include "server/client/values/listing.h"
@@ -36,13 +37,12 @@ class Undo {
         bool has_lost_lock = false;  // a later lock with this name has ended
     };
 
-    // These return the exit status.
-    int read_ranges();
-    int read_entry(std::uint64_t index);
-    int find_leases();
+    void read_ranges();
+    void read_entry(std::uint64_t index);
+    void find_leases();
     // `names` are sorted. Both may stop at the first conflicts.
-    int find_conflicts_between(std::span<const std::string_view> names);
-    int find_later_conflicts(std::span<const std::string_view> names);
+    void find_conflicts_between(std::span<const std::string_view> names);
+    void find_later_conflicts(std::span<const std::string_view> names);
     int report_conflicts(const std::string& revert) const;
 
     // Returns false if the change lacks a value.
@@ -104,16 +104,15 @@ bool is_lock_or_gone(const Json& change, Session& session) {
            holder.substr(0, holder.find_last_not_of("0123456789") + 1).ends_with(" pid ");
 }
 
-int report_unclear_last(const Json& temporary, const Json& earlier, const Session& session) {
+Failure unclear_last_failure(const Json& temporary, const Json& earlier, const Session& session) {
     complain(
         fmt::format("the write of {} at index {} is temporary, and may be a lock or a setting; to "
                     "take it back, use cairn delete",
                     server::in_quotes(name_of(temporary)), number_of(temporary, "index")));
-    complain(
+    return Failure(
         fmt::format("nothing was changed; to take back the earlier write of {}: cairn undo {}{}",
                     server::in_quotes(name_of(earlier)), number_of(earlier, "index"),
                     server::printable(session.connection.words)));
-    return exit_refused;
 }
 
 ListChanges changes_after(std::uint64_t index, std::span<const std::string_view> names) {
@@ -124,7 +123,10 @@ ListChanges changes_after(std::uint64_t index, std::span<const std::string_view>
 }
 
 int Undo::run(const PlanOptions& options) {
-    int status = read_ranges();
+    const int status = report_failures(session_, [this] {
+        read_ranges();
+        return exit_done;
+    });
     // A node refuses an index in the future, at which no value was changed either.
     if (status == exit_refused && targets_.empty()) {
         const auto cluster = call(session_.endpoints, GetCluster());
@@ -144,15 +146,15 @@ int Undo::run(const PlanOptions& options) {
     std::string revert;
     if (!names.empty()) {
         revert = revert_line(session_, names.front(), names.back(), ranges_.front().first - 1);
-        status = find_later_conflicts(names);
-        status = status == exit_done && ranges_.size() > 1 ? find_conflicts_between(names) : status;
+        find_later_conflicts(names);
+        if (ranges_.size() > 1) {
+            find_conflicts_between(names);
+        }
     }
-    if (status != exit_done || !conflicts_.empty()) {
-        return status != exit_done ? status : report_conflicts(revert);
+    if (!conflicts_.empty()) {
+        return report_conflicts(revert);
     }
-    if (status = find_leases(); status != exit_done) {
-        return status;
-    }
+    find_leases();
     Reversal reversal(options, session_);
     for (const auto& [name, target] : targets_) {
         if (!reversal.add(name, target.difference)) {
@@ -164,53 +166,46 @@ int Undo::run(const PlanOptions& options) {
 
 // Reads one entry at a time, because only then does a node report changes that the
 // token can't read.
-int Undo::read_ranges() {
+void Undo::read_ranges() {
     for (auto range = ranges_.rbegin(); range != ranges_.rend(); ++range) {
         const std::uint64_t bytes_before = held_bytes_;
         for (std::uint64_t index = range->last; index >= range->first; --index) {
-            if (const int status = read_entry(index); status != exit_done) {
-                return status;
-            }
+            read_entry(index);
         }
         if (held_bytes_ == bytes_before) {
-            complain(fmt::format(
-                "no value was changed at index {}{}; cairn changes lists the indexes", range->first,
-                range->last > range->first ? fmt::format(" to {}", range->last) : ""));
-            return exit_not_found;
+            throw Failure(
+                fmt::format("no value was changed at index {}{}; cairn changes lists the indexes",
+                            range->first,
+                            range->last > range->first ? fmt::format(" to {}", range->last) : ""),
+                exit_not_found);
         }
     }
-    return exit_done;
 }
 
-int Undo::read_entry(std::uint64_t index) {
+void Undo::read_entry(std::uint64_t index) {
     const ListChanges entry{.since = std::to_string(index - 1), .until = std::to_string(index)};
     std::uint64_t hidden = 0;
-    bool is_valid = true;
-    const int status = for_each_change_page(entry, session_, [&](const ChangePage& page) {
+    for_each_change_page(entry, session_, [&](const ChangePage& page) {
         hidden = page.hidden;
-        is_valid = std::ranges::all_of(page.changes, [&](const Json& change) {
-            return number_of(change, "index") == index && add_change(change);
-        });
-        return is_valid && hidden == 0 && held_bytes_ <= held_bytes_max();
+        for (const Json& change : page.changes) {
+            if (number_of(change, "index") != index || !add_change(change)) {
+                throw foreign_answer({.endpoint = session_.endpoints.current()});
+            }
+        }
+        return hidden == 0 && held_bytes_ <= held_bytes_max();
     });
-    if (status != exit_done || !is_valid) {
-        return is_valid ? status : foreign_answer({.endpoint = session_.endpoints.current()});
-    }
     if (hidden != 0) {
-        complain(fmt::format(
+        throw Failure(fmt::format(
             "this token can't read {} of the changes at index {}, so it can't undo them all; use "
             "another token, or cairn revert for your own folder",
             hidden, index));
-        return exit_refused;
     }
     if (held_bytes_ > held_bytes_max()) {
-        complain(fmt::format(
+        throw Failure(fmt::format(
             "the changes at index {} are too large for the memory of this machine; use cairn "
             "revert PREFIX --to {}",
             index, ranges_.front().first - 1));
-        return exit_refused;
     }
-    return exit_done;
 }
 
 // Changes come newest first, and a name can have several in one entry.
@@ -260,10 +255,10 @@ void Undo::add_conflicts(const ChangePage& page, std::span<const std::string_vie
     }
 }
 
-int Undo::find_conflicts_between(std::span<const std::string_view> names) {
+void Undo::find_conflicts_between(std::span<const std::string_view> names) {
     ListChanges between = changes_after(ranges_.front().last, names);
     between.until = std::to_string(ranges_.back().first - 1);
-    return for_each_change_page(between, session_, [&](const ChangePage& page) {
+    for_each_change_page(between, session_, [&](const ChangePage& page) {
         add_conflicts(page, names);
         return conflicts_.empty();
     });
@@ -271,10 +266,10 @@ int Undo::find_conflicts_between(std::span<const std::string_view> names) {
 
 // The conditions of a write wouldn't do: they miss a name that was created and deleted again, and
 // those of a later step are checked too late.
-int Undo::find_later_conflicts(std::span<const std::string_view> names) {
+void Undo::find_later_conflicts(std::span<const std::string_view> names) {
     bool is_busy = false;
     const ListChanges later = changes_after(ranges_.back().last, names);
-    int status = for_each_change_page(later, session_, [&](const ChangePage& page) {
+    for_each_change_page(later, session_, [&](const ChangePage& page) {
         add_conflicts(page, names);
         is_busy = !page.next.empty() && names.size() > 1;
         return conflicts_.empty() && !is_busy;
@@ -282,11 +277,10 @@ int Undo::find_later_conflicts(std::span<const std::string_view> names) {
     // Other names have changed often under the common prefix. Each half may have a longer one.
     const std::size_t half = names.size() / 2;
     for (const auto part : {names.first(half), names.subspan(half)}) {
-        if (is_busy && status == exit_done && conflicts_.empty()) {
-            status = find_later_conflicts(part);
+        if (is_busy && conflicts_.empty()) {
+            find_later_conflicts(part);
         }
     }
-    return status;
 }
 
 int Undo::report_conflicts(const std::string& revert) const {
@@ -311,7 +305,7 @@ int Undo::report_conflicts(const std::string& revert) const {
 }
 
 // Asks which of the values to delete have others tied to them, because the history doesn't say.
-int Undo::find_leases() {
+void Undo::find_leases() {
     std::vector<std::string_view> names;
     for (const auto& [name, target] : targets_) {
         if (target.difference.now && !target.difference.then) {
@@ -319,17 +313,14 @@ int Undo::find_leases() {
         }
     }
     if (names.empty()) {
-        return exit_done;
+        return;
     }
     // A name takes two requests at most: one for itself, and one for the page after it, which
     // covers up to 1,000 more.
     std::optional<std::string> common = changes_after(0, names).prefix;
     for (auto next = names.begin(); next != names.end();) {
         const std::string name(*next++);
-        if (const int status = find_ties(session_, name, targets_.at(name).difference);
-            status != exit_done) {
-            return status;
-        }
+        find_ties(session_, name, targets_.at(name).difference);
         if (!common || names.end() - next < 10) {
             continue;
         }
@@ -341,7 +332,7 @@ int Undo::find_leases() {
             continue;
         }
         if (!page) {
-            return fail(session_, page.asked);
+            throw RequestFailure{page.asked, {}};
         }
         for (const Json& value : page->values) {
             if (const auto found = targets_.find(name_of(value));
@@ -351,7 +342,6 @@ int Undo::find_leases() {
         }
         next = page->next ? std::upper_bound(next, names.end(), *page->next) : names.end();
     }
-    return exit_done;
 }
 
 }  // namespace
@@ -360,13 +350,14 @@ int undo_writes(std::span<const IndexRange> ranges, const PlanOptions& options, 
     return Undo(ranges, session).run(options);
 }
 
-int find_last_write(const std::string& name, Session& session, Json& found) {
+Json find_last_write(const std::string& name, Session& session) {
     const std::string folder = name.empty() || name.ends_with('/') ? name : name + '/';
+    Json found;
     Json newest;
     Json unclear;  // the newest temporary value that still exists and may not be a lock
     std::set<std::string> gone;  // ended values whose creation the backward scan hasn't reached yet
     std::map<std::string, Json> releases;  // deletions of values whose creation is still to come
-    const int status = for_each_change_page(
+    for_each_change_page(
         {.prefix = name, .limit = 1, .keys_only = true}, session, [&](const ChangePage& page) {
             for (const Json& change : page.changes) {
                 const std::string changed = name_of(change);
@@ -402,18 +393,19 @@ int find_last_write(const std::string& name, Session& session, Json& found) {
             found = change;
         }
     }
-    if (status == exit_done && number_of(found, "index") < number_of(unclear, "index")) {
-        return report_unclear_last(unclear, found, session);
+    if (number_of(found, "index") < number_of(unclear, "index")) {
+        throw unclear_last_failure(unclear, found, session);
     }
     if (number_of(found, "index") < number_of(newest, "index")) {
         complain("passing over later writes of locks and other temporary values");
     }
-    if (status == exit_done && found.is_null()) {
-        complain("the history has no write" +
-                 (name.empty() ? "" : " under " + server::in_quotes(name)) + " that you may read");
-        return exit_not_found;
+    if (found.is_null()) {
+        throw Failure("the history has no write" +
+                          (name.empty() ? "" : " under " + server::in_quotes(name)) +
+                          " that you may read",
+                      exit_not_found);
     }
-    return status;
+    return found;
 }
 
 }  // namespace cairn::client

@@ -1,4 +1,4 @@
-// Takes back writes. For the main thread; blocks. Functions return the exit status.
+// Takes back writes. For the main thread; blocks. Throws Failure and RequestFailure.
 #pragma once
 
 #include <cstdint>
@@ -16,13 +16,13 @@ struct IndexRange {
 };
 
 // Takes back the writes at these indexes, unless another write has changed one of their names
-// since. `ranges` ascend, don't overlap and aren't empty. Throws importing::Failure, like Reversal.
+// since. `ranges` ascend, don't overlap and aren't empty. Returns the exit status.
 int undo_writes(std::span<const IndexRange> ranges, const PlanOptions& options, Session& session);
 
 // Finds the newest write of the value `name`, or in that folder; an empty name matches all values.
 // Expiries don't count, and changes of locks in the folder count only if there are no others. It
-// fails if it would pass over a temporary value that still exists and may not be a lock. `found`
-// must be null, and receives one change of that write.
-int find_last_write(const std::string& name, Session& session, Json& found);
+// fails if it would pass over a temporary value that still exists and may not be a lock. Returns
+// one change of that write.
+Json find_last_write(const std::string& name, Session& session);
 
 }  // namespace cairn::client

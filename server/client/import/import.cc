@@ -63,8 +63,7 @@ int Import::run() {
             apply(plan);
         }
     } catch (const Failure& failure) {
-        complain(failure.what());
-        exit_status = exit_refused;
+        exit_status = failure.report();
     } catch (const RequestFailure& failure) {
         exit_status = fail_request(failure);
     } catch (const std::bad_alloc&) {  // under a limit for the address space

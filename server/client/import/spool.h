@@ -2,18 +2,13 @@
 #pragma once
 
 #include <cstdint>
-#include <stdexcept>
 #include <string>
 #include <string_view>
 
 #include "raft/base/descriptor.h"
+#include "server/client/terminal/failure.h"
 
 namespace cairn::client::importing {
-
-// Ends the command. what() is one printable line.
-struct Failure : std::runtime_error {
-    using std::runtime_error::runtime_error;
-};
 
 // Keeps up to 1 MiB in memory, and the rest in a file in $TMPDIR that has no name and that only
 // this user can read. Throws Failure if that file fails.

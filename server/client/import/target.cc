@@ -9,6 +9,7 @@
 #include "server/base/duration.h"
 #include "server/base/json_text.h"
 #include "server/client/api/value_requests.h"
+#include "server/client/session/session.h"
 #include "server/client/values/write_limits.h"
 
 namespace cairn::client::importing {

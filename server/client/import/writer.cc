@@ -16,6 +16,7 @@
 #include "server/client/import/formats.h"
 #include "server/client/import/report.h"
 #include "server/client/import/spool.h"
+#include "server/client/session/session.h"
 #include "server/client/terminal/progress.h"
 #include "server/client/terminal/stop_signals.h"
 #include "server/client/values/batch_writer.h"

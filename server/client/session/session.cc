@@ -9,6 +9,7 @@
 #include "server/base/rfc3339.h"
 #include "server/base/shell_word.h"
 #include "server/client/api/call.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 
@@ -63,10 +64,19 @@ Asked with_folder_hint(Asked asked, std::string_view name, std::string_view comm
     return asked;
 }
 
-int foreign_answer(Asked asked) {
+Failure foreign_answer(Asked asked) {
     mark_malformed(asked);
-    complain(asked.verdict.reason);
-    return asked.verdict.exit_status;
+    return Failure(asked.verdict.reason);
+}
+
+int report_failures(const Session& session, const std::function<int()>& work) {
+    try {
+        return work();
+    } catch (const RequestFailure& failure) {
+        return fail(session, failure.asked);
+    } catch (const Failure& failure) {
+        return failure.report();
+    }
 }
 
 int report_response(const Session& session, const Asked& asked, std::string_view text) {

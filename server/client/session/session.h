@@ -2,11 +2,15 @@
 // result of type int is the exit status.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <string_view>
+#include <utility>
 
+#include "server/client/api/call.h"
 #include "server/client/api/endpoints.h"
 #include "server/client/session/connection.h"
+#include "server/client/terminal/failure.h"
 namespace cairn::client {
 
 struct Session {
@@ -14,6 +18,25 @@ struct Session {
     Endpoints endpoints;
     bool json = false;  // the output is for programs
 };
+
+// Ends a command because a request has failed.
+struct RequestFailure {
+    Asked asked;
+    std::string where;  // what the command was doing, as one printable line; may be empty
+};
+
+// Like call(), but a failure throws RequestFailure.
+template <class Request>
+Response<typename Request::Result> call_or_throw(Session& session, const Request& request) {
+    auto response = call(session.endpoints, request);
+    if (!response) {
+        throw RequestFailure{std::move(response.asked), {}};
+    }
+    return response;
+}
+
+// Returns the exit status of `work`, or reports the Failure or RequestFailure that it throws.
+int report_failures(const Session& session, const std::function<int()>& work);
 
 // Prints `reason` to standard error, and with --json the node's error to standard output.
 int fail(const Session& session, const Asked& asked, const std::string& reason);
@@ -25,8 +48,8 @@ int fail(const Session& session, const Asked& asked);
 // reason. Returns `asked`.
 Asked with_folder_hint(Asked asked, std::string_view name, std::string_view command);
 
-// Reports a successful response that makes no sense.
-int foreign_answer(Asked asked);
+// Describes a successful response that makes no sense.
+Failure foreign_answer(Asked asked);
 
 // Prints `text`, or with --json the response, or why the request has failed.
 int report_response(const Session& session, const Asked& asked, std::string_view text);

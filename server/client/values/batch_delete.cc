@@ -15,6 +15,7 @@
 #include "fsm/transaction.h"
 #include "server/base/printable.h"
 #include "server/client/api/value_requests.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/stop_signals.h"
 #include "server/client/terminal/text.h"
@@ -33,11 +34,20 @@ std::string_view common_start(std::string_view a, std::string_view b) {
     return same.substr(0, fsm::valid_utf8_prefix(same));
 }
 
-bool is_interrupted() {
-    if (is_stop_requested()) {
-        complain("interrupted; run the command again to delete the rest");
+void stop_if_interrupted() {
+    if (is_stop_requested()) {  // the deferred signal then ends the process
+        throw Failure("interrupted; run the command again to delete the rest", exit_done);
     }
-    return is_stop_requested();
+}
+
+// Throws, unless the request has only failed because it would delete too many values.
+void accept_only_too_many(const Asked& asked) {
+    if (asked.verdict.exit_status == exit_done) {
+        throw foreign_answer(asked);
+    }
+    if (!asked.reply.failure.empty() || (asked.reply.status != 409 && asked.reply.status != 413)) {
+        throw RequestFailure{asked, {}};
+    }
 }
 
 // Walks through the names in order, a page at a time. If a page's names have a longer prefix in
@@ -51,13 +61,12 @@ class BatchDelete {
     int run();
 
  private:
-    enum class Result : std::uint8_t { done, too_many, stopped };
-
-    bool walk();
-    bool delete_page(const std::vector<std::string>& names);
-    bool delete_names(std::span<const std::string> names);
-    Result delete_prefix(std::string_view prefix);
-    Result report_failure(const Asked& asked);
+    void delete_all();
+    void walk();
+    void delete_page(const std::vector<std::string>& names);
+    void delete_names(std::span<const std::string> names);
+    // Returns false if it has too many values.
+    bool delete_prefix(std::string_view prefix);
     // Returns false if the response is malformed.
     bool count_deleted(const CommitResult& committed);
     void show_progress();
@@ -73,73 +82,64 @@ class BatchDelete {
     std::uint64_t index_ = 0;             // of the last batch
     std::vector<std::uint64_t> indexes_;  // of the batches that have deleted something
     Endpoints::Clock::time_point progress_at_;
-    int exit_status_ = exit_done;
 };
 
 int BatchDelete::run() {
-    Result result = delete_prefix(prefix_);
-    if (result == Result::too_many) {
+    const int status = report_failures(session_, [this] {
+        delete_all();
+        return exit_done;
+    });
+    return print_undo_line(session_, indexes_, printed(summary(), status));
+}
+
+void BatchDelete::delete_all() {
+    if (!delete_prefix(prefix_)) {
+        walk();
         // The last request takes what others have written meanwhile.
-        result = walk() ? delete_prefix(prefix_) : Result::stopped;
+        if (!delete_prefix(prefix_)) {
+            throw Failure("other clients keep writing under " + server::in_quotes(prefix_) +
+                          "; stop them, and run the command again");
+        }
     }
-    if (result == Result::too_many) {
-        complain("other clients keep writing under " + server::in_quotes(prefix_) +
-                 "; stop them, and run the command again");
-        exit_status_ = exit_refused;
-    }
-    if (result == Result::done && deleted_ != shown_) {
+    if (deleted_ != shown_) {
         progress_at_ = {};
         show_progress();
     }
-    if (result == Result::done && deleted_ < total_) {
+    if (deleted_ < total_) {
         complain(
             fmt::format("{} more values ended with their lease, expired or were deleted by "
                         "other clients",
                         total_ - deleted_));
     }
-    return print_undo_line(session_, indexes_, printed(summary(), exit_status_));
 }
 
-// False: it has failed, or was interrupted.
-bool BatchDelete::walk() {
-    const auto usage = call(session_.endpoints, GetUsage{prefix_});
-    if (!usage) {
-        exit_status_ = fail(session_, usage.asked);
-        return false;
-    }
-    total_ = usage->values;
+void BatchDelete::walk() {
+    total_ = call_or_throw(session_, GetUsage{prefix_})->values;
     // Writers could stay ahead of it forever.
     const std::uint64_t pages_max = 2 * (total_ / batch_names_max) + 100;
     ListValues list{.prefix = prefix_, .limit = batch_names_max, .keys_only = true};
     for (std::uint64_t pages = 0; pages < pages_max; ++pages) {
-        const auto [asked, page] = call(session_.endpoints, list);
-        if (asked.verdict.exit_status != exit_done) {
-            exit_status_ = fail(session_, asked);
-            return false;
-        }
+        const auto [asked, page] = call_or_throw(session_, list);
         std::vector<std::string> names;
         for (const Json& value : page.values) {
             names.push_back(name_of(value));
         }
         const auto is_asked_for = [&](const auto& name) { return name.starts_with(prefix_); };
         if (!std::ranges::all_of(names, is_asked_for)) {
-            exit_status_ = foreign_answer(asked);
-            return false;
+            throw foreign_answer(asked);
         }
-        if (!delete_page(names)) {
-            return false;
-        }
+        delete_page(names);
         list.after = page.next.value_or("");
         if (list.after.empty()) {
             break;
         }
     }
-    return true;
 }
 
-bool BatchDelete::delete_page(const std::vector<std::string>& names) {
+void BatchDelete::delete_page(const std::vector<std::string>& names) {
     if (names.size() < 2) {
-        return delete_names(names);
+        delete_names(names);
+        return;
     }
     const std::string_view shared = common_start(names.front(), names.back());
     // The shortest prefix that may work is one character longer than what is known to be crowded.
@@ -149,43 +149,36 @@ bool BatchDelete::delete_page(const std::vector<std::string>& names) {
         if (!fsm::is_valid_utf8(prefix)) {
             continue;
         }
-        if (const Result result = delete_prefix(prefix); result != Result::too_many) {
-            return result == Result::done;
+        if (delete_prefix(prefix)) {
+            return;
         }
         crowded_ = prefix;
     }
-    return delete_names(names);
+    delete_names(names);
 }
 
-bool BatchDelete::delete_names(std::span<const std::string> names) {
+void BatchDelete::delete_names(std::span<const std::string> names) {
     const BatchSource source{names.size(),
                              [names](std::size_t at) { return BatchOperation{names[at]}; }};
     const auto outcome = writer_.write(source, [this](std::size_t, const CommitResult& committed) {
         return count_deleted(committed);
     });
     // If even a single name exceeds the limit, the last request reports that values remain.
-    return outcome.end == BatchWriter::Outcome::End::failed
-               ? report_failure(outcome.asked) == Result::too_many
-               : !is_interrupted();
+    if (outcome.end == BatchWriter::Outcome::End::failed) {
+        accept_only_too_many(outcome.asked);
+    } else {
+        stop_if_interrupted();
+    }
 }
 
-BatchDelete::Result BatchDelete::delete_prefix(std::string_view prefix) {
-    if (is_interrupted()) {
-        return Result::stopped;
-    }
+bool BatchDelete::delete_prefix(std::string_view prefix) {
+    stop_if_interrupted();
     const auto [asked, committed] = call(session_.endpoints, DeletePrefix{std::string(prefix)});
-    return asked.verdict.exit_status == exit_done && count_deleted(committed)
-               ? Result::done
-               : report_failure(asked);
-}
-
-BatchDelete::Result BatchDelete::report_failure(const Asked& asked) {
-    if (asked.reply.failure.empty() && (asked.reply.status == 409 || asked.reply.status == 413)) {
-        return Result::too_many;
+    if (asked.verdict.exit_status == exit_done && count_deleted(committed)) {
+        return true;
     }
-    exit_status_ =
-        asked.verdict.exit_status == exit_done ? foreign_answer(asked) : fail(session_, asked);
-    return Result::stopped;
+    accept_only_too_many(asked);
+    return false;
 }
 
 bool BatchDelete::count_deleted(const CommitResult& committed) {

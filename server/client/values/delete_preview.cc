@@ -13,6 +13,7 @@
 #include "fsm/write_engine.h"
 #include "server/base/printable.h"
 #include "server/client/api/value_requests.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 #include "server/client/values/listing.h"
@@ -41,26 +42,25 @@ struct DeletePreview {
 
 // A prefix needs the same rights as the name that equals it. No value has this index, so the
 // request deletes nothing.
-int check_right_to_delete(const std::string& prefix, Session& session) {
+void check_right_to_delete(const std::string& prefix, Session& session) {
     const DeleteValue probe{.name = prefix,
                             .if_match = std::to_string(std::numeric_limits<std::int64_t>::max())};
     const Asked asked = call(session.endpoints, probe, {.is_harmless = true}).asked;
     const int status = asked.verdict.exit_status;
-    if (status == exit_not_found || status == exit_condition) {
-        return exit_done;
+    if (status == exit_done) {
+        throw foreign_answer(asked);
     }
-    return status == exit_done ? foreign_answer(asked) : fail(session, asked);
+    if (status != exit_not_found && status != exit_condition) {
+        throw RequestFailure{asked, {}};
+    }
 }
 
 // Each page shows the present, because the past lacks "tied".
-int list_deletions(const std::string& prefix, bool is_atomic, Session& session,
-                   DeletePreview& preview) {
+DeletePreview list_deletions(const std::string& prefix, bool is_atomic, Session& session) {
+    DeletePreview preview;
     PageReader reader({.prefix = prefix, .keys_only = true, .with_details = true}, session, false);
     while (reader.has_more()) {
-        ValuePage page;
-        if (const int status = reader.read(page); status != exit_done) {
-            return status;
-        }
+        const ValuePage page = reader.read();
         for (const Json& value : page.values) {
             preview.add(session, prefix, value);
         }
@@ -69,30 +69,25 @@ int list_deletions(const std::string& prefix, bool is_atomic, Session& session,
                                          ? fsm::tied_values_max
                                          : fsm::etcd_keys_max(fsm::latest_version);
         if (is_atomic && (are_too_many || preview.tied > tied_max)) {
-            complain(fmt::format(
+            throw Failure(fmt::format(
                 "more than {} values {} {}; to delete them in several steps, add --batches",
                 are_too_many ? fsm::deleted_together_max : tied_max,
                 are_too_many ? "start with" : "are tied to the leases under",
                 server::in_quotes(prefix)));
-            return exit_refused;
         }
         // With `is_atomic`, a later page can still refuse all of it.
-        if ((!is_atomic || !reader.has_more()) && !print(std::exchange(preview.lines, {}))) {
-            return exit_refused;
+        if (!is_atomic || !reader.has_more()) {
+            print_or_throw(std::exchange(preview.lines, {}));
         }
     }
-    return exit_done;
+    return preview;
 }
 
 }  // namespace
 
 int preview_delete(const std::string& prefix, bool is_atomic, Session& session) {
-    DeletePreview preview;
-    int status = check_right_to_delete(prefix, session);
-    status = status == exit_done ? list_deletions(prefix, is_atomic, session, preview) : status;
-    if (status != exit_done) {
-        return status;
-    }
+    check_right_to_delete(prefix, session);
+    const DeletePreview preview = list_deletions(prefix, is_atomic, session);
     const std::uint64_t outside = preview.tied - std::min(preview.tied_inside, preview.tied);
     if (session.json) {
         return printed(json_line(Json{{"deleted", preview.values}, {"tied", outside}}.dump()));

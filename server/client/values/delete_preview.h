@@ -7,7 +7,8 @@
 
 namespace cairn::client {
 
-// Prints the names that would be deleted. Returns the exit status that the deletion would have.
+// Prints the names that would be deleted. Returns the exit status, or throws where the
+// deletion would fail.
 int preview_delete(const std::string& prefix, bool is_atomic, Session& session);
 
 }  // namespace cairn::client

@@ -1,6 +1,6 @@
 // Reads the values under a prefix, page by page, as they were at one moment.
 //
-// For the main thread; blocks. A failure is reported on standard error.
+// For the main thread; blocks. Throws Failure and RequestFailure.
 #pragma once
 
 #include <cstdint>
@@ -24,8 +24,10 @@ class PageReader {
         : request_(std::move(request)), session_(session), is_one_moment_(is_one_moment) {}
 
     bool has_more() const { return has_more_; }
-    // Reads the next page. Returns the exit status.
-    int read(ValuePage& page);
+    // Reads the next page.
+    ValuePage read();
+    // Decodes an entry of a page, unless the request is `keys_only`.
+    StoredValue value_of(const Json& entry) const;
 
  private:
     ListValues request_;
@@ -34,11 +36,9 @@ class PageReader {
     bool has_more_ = true;
 };
 
-// Gets the values of a page. False ends the list with exit_refused.
-using PageSink = std::function<bool(const Json& values, bool is_first)>;
+using PageSink = std::function<void(const Json& values, bool is_first)>;
 
-// Returns the exit status.
-int for_each_page(ListValues request, Session& session, const PageSink& sink);
+void for_each_page(ListValues request, Session& session, const PageSink& sink);
 
 // By the rest of the name after the prefix.
 using StoredValues = std::map<std::string, StoredValue>;
@@ -56,11 +56,11 @@ std::uint64_t held_bytes_max();
 std::uint64_t held_bytes(std::size_t name_bytes, std::uint64_t content_bytes);
 
 // Reads all values of the list into memory, except folder markers. Refuses more than
-// held_bytes_max(). Returns the exit status.
-int read_stored_values(const ListValues& request, Session& session, StoredValues& values);
+// held_bytes_max().
+StoredValues read_stored_values(const ListValues& request, Session& session);
 
 // Reads each folder like read_stored_values(), and all at one moment: `at`, or else the present.
-int read_folders(const std::vector<std::string>& prefixes, const std::string& at, Session& session,
-                 std::vector<StoredValues>& folders);
+std::vector<StoredValues> read_folders(const std::vector<std::string>& prefixes,
+                                       const std::string& at, Session& session);
 
 }  // namespace cairn::client

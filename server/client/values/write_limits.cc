@@ -9,6 +9,7 @@
 #include "server/base/printable.h"
 #include "server/client/api/cluster_requests.h"
 #include "server/client/api/reason.h"
+#include "server/client/session/session.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {

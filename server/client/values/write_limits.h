@@ -15,12 +15,6 @@
 
 namespace cairn::client {
 
-// Ends a command because a request has failed.
-struct RequestFailure {
-    Asked asked;
-    std::string where;  // what the command was doing, as one printable line; may be empty
-};
-
 // A value with at most this much time left may expire while a command writes.
 constexpr std::int64_t short_ttl_ns = 60'000'000'000;
 
