@@ -99,13 +99,11 @@ class RevertCommand final : public ClusterCommand {
                                      : present_name == nullptr
                                          ? *past_name
                                          : std::min(*past_name, *present_name);
-            if (!reversal.add(name, {now.take(name), then.take(name)})) {
-                return exit_refused;
-            }
+            reversal.add(name, {now.take(name), then.take(name)});
         }
         const bool is_value = own.then || (own.now && !has_names);
-        if (is_value && !reversal.add(name_, own)) {
-            return exit_refused;
+        if (is_value) {
+            reversal.add(name_, own);
         }
         if (!is_value && !has_names && !reverts_all_) {
             throw Failure(

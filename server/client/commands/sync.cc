@@ -4,7 +4,6 @@
 #include "server/client/commands/command.h"
 #include "server/client/files/folder_options.h"
 #include "server/client/import/input.h"
-#include "server/client/terminal/output.h"
 #include "server/client/values/plan_writer.h"
 #include "server/settings/options.h"
 
@@ -64,11 +63,7 @@ class SyncCommand final : public ClusterCommand {
                             : importing::read_settings_by_name(
                                   options_.file, format_,
                                   {.names = profiles_, .refuses_unknown = options_.prune});
-        if (!settings) {
-            complain(settings.error().text);
-            return exit_refused;
-        }
-        return sync_folder(options_, *std::move(settings), writing_, session);
+        return sync_folder(options_, std::move(settings), writing_, session);
     }
 
     std::string format_;

@@ -9,6 +9,7 @@
 #include "server/base/printable.h"
 #include "server/base/shell_word.h"
 #include "server/client/files/folder_writer.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {
@@ -128,10 +129,10 @@ std::string exclusion_fault(const std::string& directory, const std::string& pat
            (pattern_fault(as_path).empty() ? "; write " + exclude_options({as_path}) : "");
 }
 
-bool check_exclusions(const FolderOptions& options, IgnoreRules& rules, const StoredValues& values,
+void check_exclusions(const FolderOptions& options, IgnoreRules& rules, const StoredValues& values,
                       const FolderFiles& settings) {
     if (options.excluded.empty()) {
-        return true;
+        return;
     }
     const std::vector<std::string> paths = known_paths(options, rules, values, settings);
     const auto matches = [&paths](const std::string& pattern) {
@@ -159,7 +160,9 @@ bool check_exclusions(const FolderOptions& options, IgnoreRules& rules, const St
             complain("warning: " + start + exclude_options({as_path}));
         }
     }
-    return are_valid;
+    if (!are_valid) {
+        throw Failure::reported(exit_usage);
+    }
 }
 
 }  // namespace cairn::client

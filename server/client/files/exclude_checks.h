@@ -15,9 +15,9 @@ namespace cairn::client {
 // Why `pattern` can't match in any state of `directory`, and what to write; empty: it can.
 std::string exclusion_fault(const std::string& directory, const std::string& pattern);
 
-// False, after complain(), if a pattern matches no file or value but would as a path or as a list.
+// Throws Failure if a pattern matches no file or value but would as a path or as a list.
 // Call it before excluded names are removed from `values`, and from the `settings` of a file.
-bool check_exclusions(const FolderOptions& options, IgnoreRules& rules, const StoredValues& values,
+void check_exclusions(const FolderOptions& options, IgnoreRules& rules, const StoredValues& values,
                       const FolderFiles& settings = {});
 
 }  // namespace cairn::client

@@ -21,6 +21,7 @@
 #include "server/client/files/git_ignored.h"
 #include "server/client/files/ignore_rules.h"
 #include "server/client/files/write_checks.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/faults.h"
 #include "server/client/terminal/output.h"
 #include "server/client/values/change.h"
@@ -49,7 +50,7 @@ class FolderExport {
     std::map<std::string, Found> compare();
     bool is_served_by_link(const std::string& rest, const Found& found);
     void find_pruned();
-    int check_emptiness();
+    void check_emptiness();
     // Why `found` keeps the file from being written; empty: it doesn't.
     std::string obstacle(const std::string& rest, const Found& found) const;
     // These plan a change and return an empty string, or why it would fail.
@@ -60,9 +61,9 @@ class FolderExport {
     void warn_of_ignored_files() const;
 
     std::string write(const FileChange& change);
-    int write_all();
+    void write_all();
     void remove_emptied_folders() const;
-    int verify();
+    void verify();
 
     void check(const std::string& fault) {
         if (!fault.empty() && fault != last_fault_) {  // one folder can stop many files
@@ -184,21 +185,21 @@ void FolderExport::find_pruned() {
     }
 }
 
-// Refuses to delete every file, unless that is clearly meant. Returns the exit status of a request.
-int FolderExport::check_emptiness() {
+// Refuses to delete every file, unless that is clearly meant.
+void FolderExport::check_emptiness() {
     if (!values_.empty() || pruned_.empty()) {
-        return exit_done;
+        return;
     }
     const std::string cause = "there are no values under " + server::in_quotes(options_.prefix);
     if (!options_.allow_empty) {  // most likely a misspelled prefix, or a cluster without its data
         faults_.add(cause + ", so --prune would delete every file; if you want that, add " +
                     "--allow-empty");
-        return exit_done;
+        return;
     }
     // Under `watch --exec`, nobody has chosen this moment. The option then covers values that were
     // deleted, but not a cluster that has lost them, which also has no history of them.
     if (std::getenv("CAIRN_INDEX") == nullptr) {  // NOLINT(concurrency-mt-unsafe)
-        return exit_done;
+        return;
     }
     constexpr std::size_t asked_max = 20;
     auto rest = pruned_.begin();
@@ -206,16 +207,15 @@ int FolderExport::check_emptiness() {
         const auto [asked, history] =
             call(session_.endpoints, ListVersions{options_.prefix + *rest});
         if (asked.verdict.exit_status == exit_unavailable) {
-            return fail(session_, asked);
+            throw RequestFailure{asked, {}};
         }
         if (!history.versions.empty()) {
-            return exit_done;
+            return;
         }
     }
     faults_.add(cause +
                 ", and no history of their deletion; the cluster may have lost its data. To delete "
                 "the files, run this command outside of watch --exec");
-    return exit_done;
 }
 
 std::string FolderExport::obstacle(const std::string& rest, const Found& found) const {
@@ -356,27 +356,27 @@ void FolderExport::remove_emptied_folders() const {
     }
 }
 
-int FolderExport::write_all() {
+void FolderExport::write_all() {
     std::error_code error;
     std::filesystem::create_directories(options_.directory, error);
     if (error) {
-        complain(server::printable(options_.directory) + ": " + error.message());
-        return exit_refused;
+        throw Failure(server::printable(options_.directory) + ": " + error.message());
     }
     for (const FileChange& change : changes_) {
         if (const std::string fault = write(change); !fault.empty()) {
             complain(fault);
-            complain(std::to_string(&change - changes_.data()) + " of " +
-                     std::to_string(changes_.size()) + " files were changed");
-            return exit_refused;
+            throw Failure(std::to_string(&change - changes_.data()) + " of " +
+                          std::to_string(changes_.size()) + " files were changed");
         }
     }
     remove_emptied_folders();
-    return changes_.empty() ? exit_done : verify();
+    if (!changes_.empty()) {
+        verify();
+    }
 }
 
 // Whether two new names are one file shows only when they exist.
-int FolderExport::verify() {
+void FolderExport::verify() {
     for (const auto& [rest, value] : values_) {
         // A file that its owner may only write can't be compared.
         if (const auto found = folder_.look(rest, value.bytes); found && !found->is_equal) {
@@ -384,20 +384,14 @@ int FolderExport::verify() {
                         ": has changed again; another name or another program uses the same file");
         }
     }
-    if (!faults_.empty()) {
-        faults_.report("the folder differs from the values");
-    }
-    return faults_.empty() ? exit_done : exit_refused;
+    faults_.throw_if_any("the folder differs from the values");
 }
 
 int FolderExport::run() {
     if (const std::string fault = directory_fault(options_.directory); !fault.empty()) {
-        complain((options_.file.empty() ? "--dir: " : "--output: ") + fault);
-        return exit_refused;
+        throw Failure((options_.file.empty() ? "--dir: " : "--output: ") + fault);
     }
-    if (!check_exclusions(options_, rules_, values_)) {
-        return exit_usage;
-    }
+    check_exclusions(options_, rules_, values_);
     if (!options_.prune && values_.empty()) {
         complain("there are no values under " + server::in_quotes(options_.prefix));
     }
@@ -407,27 +401,19 @@ int FolderExport::run() {
     if (options_.prune) {
         find_pruned();
     }
-    if (const int status = check_emptiness(); status != exit_done) {
-        return status;
-    }
+    check_emptiness();
     plan(differing);
-    if (!faults_.empty()) {
-        faults_.report("no file was changed");
-        return exit_refused;
-    }
+    faults_.throw_if_any("no file was changed");
     if (options_.file.empty()) {
         warn_of_ignored_files();
     }
-    if (!print_changes(session_, options_.prefix, folder_.path_of(""), changes_, false)) {
-        return exit_refused;
+    print_changes(session_, options_.prefix, folder_.path_of(""), changes_, false);
+    if (!options_.dry_run) {
+        write_all();
     }
-    if (const int status = options_.dry_run ? exit_done : write_all(); status != exit_done) {
-        return status;
-    }
-    if (!print_summary(session_, options_.dry_run, counts_of(changes_), untouched_, {})) {
-        return exit_refused;
-    }
-    return options_.dry_run && !changes_.empty() ? exit_condition : exit_done;
+    const int status =
+        print_summary(session_, options_.dry_run, counts_of(changes_), untouched_, {});
+    return status == exit_done && options_.dry_run && !changes_.empty() ? exit_condition : status;
 }
 
 }  // namespace

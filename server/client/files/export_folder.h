@@ -1,6 +1,7 @@
 // `cairn export --dir`: makes the files of a folder equal to the values under a prefix.
 //
-// For the main thread; blocks. Checks all names before it writes a file. Returns the exit status.
+// For the main thread; blocks. Checks all names before it writes a file. Returns the exit status,
+// or throws Failure or RequestFailure.
 #pragma once
 
 #include "server/client/files/folder_options.h"

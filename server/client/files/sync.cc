@@ -19,12 +19,12 @@
 #include "server/client/files/folder_writer.h"
 #include "server/client/files/git_ignored.h"
 #include "server/client/files/ignore_rules.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/faults.h"
 #include "server/client/terminal/output.h"
 #include "server/client/values/change.h"
 #include "server/client/values/listing.h"
 #include "server/client/values/plan_writer.h"
-#include "server/client/values/undo_line.h"
 
 namespace cairn::client {
 namespace {
@@ -164,8 +164,7 @@ void match_settings(IgnoreRules& rules, const StoredValues& values, FolderFiles&
 }
 
 // Reports the kept TTLs that the plan doesn't show: those of unchanged values, or all with --json.
-// Returns false if printing has failed.
-bool print_kept_ttls(const std::string& prefix, const FolderFiles& files,
+void print_kept_ttls(const std::string& prefix, const FolderFiles& files,
                      const StoredValues& values, bool is_json) {
     std::set<std::string> expiring;
     for (const auto& [rest, value] : values) {
@@ -175,18 +174,19 @@ bool print_kept_ttls(const std::string& prefix, const FolderFiles& files,
         }
     }
     if (expiring.empty()) {
-        return true;
+        return;
     }
     const std::string text = "sync keeps the TTL of " + listed_paths(expiring) +
                              "; to make a value permanent, write it with cairn set";
     if (is_json) {
         complain(text);
+    } else {
+        print_or_throw(text + "\n");
     }
-    return is_json || print(text + "\n");
 }
 
-// Returns false if --validate refuses the folder. Without it, only changed files get a warning.
-bool check_folder_syntax(const FolderOptions& options, const FolderFiles& files,
+// Throws if --validate refuses the folder. Without it, only changed files get a warning.
+void check_folder_syntax(const FolderOptions& options, const FolderFiles& files,
                          const StoredValues& values) {
     Faults faults;
     for (const auto& [rest, bytes] : files) {
@@ -200,11 +200,11 @@ bool check_folder_syntax(const FolderOptions& options, const FolderFiles& files,
             faults.add((options.validates ? "" : "warning: ") + *error);
         }
     }
-    if (!faults.empty()) {
-        faults.report(options.validates ? "nothing was changed"
-                                        : "to refuse such files, add --validate");
+    if (options.validates) {
+        faults.throw_if_any("nothing was changed");
+    } else if (!faults.empty()) {
+        faults.report("to refuse such files, add --validate");
     }
-    return faults.empty() || !options.validates;
 }
 
 int apply_sync_plan(const SyncPlan& plan, const FolderFiles& files, const StoredValues& values,
@@ -212,18 +212,12 @@ int apply_sync_plan(const SyncPlan& plan, const FolderFiles& files, const Stored
     const auto operation_at = [&](std::size_t position) { return plan.operation_at(position); };
     PlanWriter writer(options, session, {plan.changes.size(), operation_at},
                       "run the command again for the rest");
-    if (!writer.announce() ||
-        !print_changes(session, options.prefix, options.prefix, plan.changes, !options.keys_only) ||
-        !print_kept_ttls(options.prefix, files, values, session.json)) {
-        return exit_refused;
-    }
-    int status = writer.apply();
-    if (status == exit_done && !print_summary(session, options.dry_run, counts_of(plan.changes),
-                                              plan.untouched, writer.indexes())) {
-        status = exit_refused;
-    }
+    writer.announce();
+    print_changes(session, options.prefix, options.prefix, plan.changes, !options.keys_only);
+    print_kept_ttls(options.prefix, files, values, session.json);
+    const int status = writer.apply(counts_of(plan.changes), plan.untouched);
     const bool has_drift = status == exit_done && options.dry_run && !plan.changes.empty();
-    return has_drift ? exit_condition : print_undo_line(session, writer.indexes(), status);
+    return has_drift ? exit_condition : status;
 }
 
 }  // namespace
@@ -242,33 +236,22 @@ int sync_folder(const FolderOptions& options, FolderFiles settings, const PlanOp
             faults.add(server::in_quotes(rest) + ": with the prefix, the name exceeds 4096 bytes");
         }
     }
-    if (!faults.empty()) {
-        faults.report("nothing was changed");
-        return exit_refused;
-    }
+    faults.throw_if_any("nothing was changed");
     StoredValues values = read_stored_values({options.prefix}, session);
-    if (!check_exclusions(options, rules, values, files)) {
-        return exit_usage;
-    }
+    check_exclusions(options, rules, values, files);
     std::erase_if(values, [&](const auto& value) { return rules.excludes(value.first, false); });
     if (!options.file.empty()) {
         match_settings(rules, values, files);
     }
-    if (!rule_faults.empty()) {
-        rule_faults.report("nothing was changed");
-        return exit_refused;
-    }
+    rule_faults.throw_if_any("nothing was changed");
     // The likely cause is a volume that isn't mounted, or a failed checkout.
     if (options.prune && files.empty() && !values.empty() && !options.allow_empty) {
-        complain(server::printable(options.root()) +
-                 (options.file.empty() ? " has no files" : " has no settings") +
-                 ", so --prune would delete every value; if you want that, add "
-                 "--allow-empty");
-        return exit_refused;
+        throw Failure(server::printable(options.root()) +
+                      (options.file.empty() ? " has no files" : " has no settings") +
+                      ", so --prune would delete every value; if you want that, add "
+                      "--allow-empty");
     }
-    if (!check_folder_syntax(options, files, values)) {
-        return exit_refused;
-    }
+    check_folder_syntax(options, files, values);
     SyncPlan plan(options, files, values);
     if (options.file.empty()) {
         hide_ignored_by_git(options, files, plan);

@@ -1,6 +1,6 @@
 // Makes the values under a prefix equal to the files of a folder.
 //
-// For the main thread; blocks. Returns the exit status.
+// For the main thread; blocks. Returns the exit status, or throws Failure or RequestFailure.
 #pragma once
 
 #include "server/client/files/folder_options.h"

@@ -9,10 +9,9 @@
 #include "fsm/name_range.h"
 #include "server/base/printable.h"
 #include "server/base/shell_word.h"
-#include "server/client/terminal/output.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/text.h"
 #include "server/client/values/plan_writer.h"
-#include "server/client/values/undo_line.h"
 
 namespace cairn::client {
 namespace {
@@ -88,26 +87,27 @@ void find_ties(Session& session, const std::string& name, Difference& difference
     }
 }
 
-bool Reversal::add(const std::string& name, const Difference& difference) {
+void Reversal::add(const std::string& name, const Difference& difference) {
     if (is_unchanged(difference)) {
         ++untouched_.equal;
-        return true;
+        return;
     }
     if (const std::string_view reason = left_out_reason(name, difference); !reason.empty()) {
         ++untouched_.left_out;
         Json line{{"change", "left_out"}};
         set_bytes(line, "name", name);
         line["reason"] = reason;
-        return print(session_.json
-                         ? json_line(line.dump())
-                         : fmt::format("left out {} ({})\n", server::printable(name), reason));
+        print_or_throw(session_.json
+                           ? json_line(line.dump())
+                           : fmt::format("left out {} ({})\n", server::printable(name), reason));
+        return;
     }
     const auto& [now, then] = difference;
     const FileChange change{name, bytes_if_any(now), bytes_if_any(then),
                             now && then && now->expires ? " (loses its expiry)" : ""};
     counts_.add(change);
     plan(planned_operation(name, now ? &*now : nullptr, change.after));
-    return print_changes(session_, "", "", {&change, 1}, !options_.keys_only);
+    print_changes(session_, "", "", {&change, 1}, !options_.keys_only);
 }
 
 void Reversal::plan(const BatchOperation& operation) {
@@ -140,29 +140,20 @@ int Reversal::apply(std::string rest_advice, bool is_folder) {
         if (session_.json) {
             print_summary(session_, options_.dry_run, counts_, untouched_, {});
         }
-        complain(
+        throw Failure(
             "nothing was changed, because every name that differs is left out; cairn changes "
             "--diff shows the earlier values, for cairn set; to remove a new value, use cairn "
             "delete");
-        return exit_refused;
     }
     PlanWriter writer(
         options_, session_,
         {offsets_.size(), [this](std::size_t position) { return operation_at(position); }},
         std::move(rest_advice));
     writer.free_space_first();
-    if (!writer.announce()) {
-        return exit_refused;
-    }
-    int status = writer.apply();
-    const std::vector<std::uint64_t>& indexes = writer.indexes();
-    if (status == exit_done &&
-        !print_summary(session_, options_.dry_run, counts_, untouched_, indexes)) {
-        status = exit_refused;
-    }
+    writer.announce();
+    const int status = writer.apply(counts_, untouched_);
     // exit_condition promises that nothing was changed.
-    return print_undo_line(session_, indexes,
-                           status == exit_condition && !indexes.empty() ? exit_refused : status);
+    return status == exit_condition && writer.has_written() ? exit_refused : status;
 }
 
 }  // namespace cairn::client

@@ -41,8 +41,8 @@ class Reversal {
  public:
     Reversal(const PlanOptions& options, Session& session) : options_(options), session_(session) {}
 
-    // Prints the difference, and plans its write. False, after complain(), if printing has failed.
-    bool add(const std::string& name, const Difference& difference);
+    // Prints the difference, and plans its write.
+    void add(const std::string& name, const Difference& difference);
 
     // Writes, unless it is a dry run, and prints the summary. `rest_advice` says what to do if only
     // a part is applied. Returns the exit status.

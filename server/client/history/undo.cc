@@ -157,9 +157,7 @@ int Undo::run(const PlanOptions& options) {
     find_leases();
     Reversal reversal(options, session_);
     for (const auto& [name, target] : targets_) {
-        if (!reversal.add(name, target.difference)) {
-            return exit_refused;
-        }
+        reversal.add(name, target.difference);
     }
     return reversal.apply("for the rest, see " + revert);
 }

@@ -78,8 +78,9 @@ std::uint64_t read_entries(Format format, const Spool& text, const Profiles& pro
     return 0;
 }
 
-server::Expected<std::map<std::string, std::string>> read_settings_by_name(
-    const std::string& path, const std::string& format, const Profiles& profiles) {
+std::map<std::string, std::string> read_settings_by_name(const std::string& path,
+                                                         const std::string& format,
+                                                         const Profiles& profiles) {
     InputReport report(path == "-" ? "" : path);
     std::map<std::string, std::string> values;
     std::uint64_t total_bytes = 0;
@@ -92,26 +93,22 @@ server::Expected<std::map<std::string, std::string>> read_settings_by_name(
             values[entry.name] = std::move(entry.value);
         }
     };
-    try {
-        const Spool text = read_input(report);
-        const Detected found = detect_format(
-            format.empty() && is_indented_json(text, report) ? "json" : format, text, report);
-        if (!found.note.empty()) {
-            complain(found.note);
-        }
-        const bool is_export = found.format == Format::cairn || found.format == Format::consul ||
-                               found.format == Format::etcd;
-        if (!is_export) {
-            read_entries(found.format, text, profiles, add, report);
-        } else if (!found.is_empty) {
-            throw Failure(report.source() +
-                          " looks like an export, which needs cairn import; if it has settings, "
-                          "add --format json");
-        }
-        print_report(report);
-    } catch (const Failure& failure) {
-        return server::Error::invalid(failure.what());
+    const Spool text = read_input(report);
+    const Detected found = detect_format(
+        format.empty() && is_indented_json(text, report) ? "json" : format, text, report);
+    if (!found.note.empty()) {
+        complain(found.note);
     }
+    const bool is_export = found.format == Format::cairn || found.format == Format::consul ||
+                           found.format == Format::etcd;
+    if (!is_export) {
+        read_entries(found.format, text, profiles, add, report);
+    } else if (!found.is_empty) {
+        throw Failure(report.source() +
+                      " looks like an export, which needs cairn import; if it has settings, "
+                      "add --format json");
+    }
+    print_report(report);
     return values;
 }
 

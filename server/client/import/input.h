@@ -5,7 +5,6 @@
 #include <map>
 #include <string>
 
-#include "server/base/expected.h"
 #include "server/client/import/formats.h"
 #include "server/client/import/profiles.h"
 
@@ -20,8 +19,9 @@ std::uint64_t read_entries(Format format, const Spool& text, const Profiles& pro
                            const EntrySink& sink, InputReport& report);
 
 // Returns the settings of a file by name, and prints its warnings and errors. The path "-" is
-// standard input. An empty `format` is detected.
-server::Expected<std::map<std::string, std::string>> read_settings_by_name(
-    const std::string& path, const std::string& format, const Profiles& profiles);
+// standard input. An empty `format` is detected. Throws Failure.
+std::map<std::string, std::string> read_settings_by_name(const std::string& path,
+                                                         const std::string& format,
+                                                         const Profiles& profiles);
 
 }  // namespace cairn::client::importing

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {
@@ -28,6 +29,14 @@ class Faults {
         }
         const std::size_t rest = count_ - first_.size();
         complain(rest == 0 ? outcome : std::to_string(rest) + " more errors; " + outcome);
+    }
+
+    // The same if there are any, and then throws Failure.
+    void throw_if_any(const std::string& outcome) const {
+        if (!empty()) {
+            report(outcome);
+            throw Failure::reported(exit_refused);
+        }
     }
 
  private:

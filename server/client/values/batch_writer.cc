@@ -99,7 +99,7 @@ void BatchWriter::fit_to(std::size_t max_value_bytes) {
 }
 
 BatchWriter::Outcome BatchWriter::write(const BatchSource& source, const CommitSink& sink,
-                                        const std::function<bool()>& may_split) {
+                                        const std::function<void()>& on_split) {
     // The loop ends, because each round applies a transaction or makes it smaller.
     for (std::size_t done = 0; done < source.count;) {
         if (is_stop_requested()) {
@@ -126,8 +126,8 @@ BatchWriter::Outcome BatchWriter::write(const BatchSource& source, const CommitS
         } else {
             return {Outcome::End::failed, done, batch.count, std::move(asked)};
         }
-        if (may_split && !may_split()) {
-            return {Outcome::End::not_split, done};
+        if (on_split) {
+            on_split();
         }
     }
     return {Outcome::End::complete, source.count};

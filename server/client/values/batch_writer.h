@@ -41,7 +41,7 @@ struct BatchSource {
 class BatchWriter {
  public:
     struct Outcome {
-        enum class End : std::uint8_t { complete, interrupted, not_split, failed };
+        enum class End : std::uint8_t { complete, interrupted, failed };
         End end = End::complete;
         std::size_t applied_count = 0;  // operations
         std::size_t failed_count = 0;   // operations of the transaction that has failed
@@ -59,10 +59,10 @@ class BatchWriter {
     void fit_to(std::size_t max_value_bytes);
 
     // Writes until a transaction fails or a deferred stop signal arrives. A retried transaction is
-    // applied only once. If a transaction is too large for the node, smaller ones follow, unless
-    // `may_split` returns false.
+    // applied only once. If a transaction is too large for the node, smaller ones follow, after a
+    // call of `on_split`.
     Outcome write(const BatchSource& source, const CommitSink& sink,
-                  const std::function<bool()>& may_split = {});
+                  const std::function<void()>& on_split = {});
 
  private:
     struct Batch {

@@ -1,11 +1,10 @@
 #include "server/client/values/change.h"
 
-#include <algorithm>
-
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/printable.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/line_diff.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
@@ -19,20 +18,22 @@ std::string_view kind_of(const FileChange& change) {
 
 }  // namespace
 
-bool print_changes(const Session& session, const std::string& prefix, const std::string& folder,
+void print_changes(const Session& session, const std::string& prefix, const std::string& folder,
                    std::span<const FileChange> changes, bool with_diff) {
-    return std::ranges::all_of(changes, [&](const FileChange& change) {
+    for (const FileChange& change : changes) {
         if (session.json) {
             Json line{{"change", kind_of(change)}};
             set_bytes(line, "name", prefix + change.rest);
-            return print(json_line(line.dump()));
+            print_or_throw(json_line(line.dump()));
+        } else {
+            print_or_throw(
+                fmt::format("{} {}{}\n{}", kind_of(change), server::printable(folder + change.rest),
+                            change.note,
+                            with_diff && !change.hides_content
+                                ? line_diff(change.before.value_or(""), change.after.value_or(""))
+                                : ""));
         }
-        return print(fmt::format(
-            "{} {}{}\n{}", kind_of(change), server::printable(folder + change.rest), change.note,
-            with_diff && !change.hides_content
-                ? line_diff(change.before.value_or(""), change.after.value_or(""))
-                : ""));
-    });
+    }
 }
 
 ChangeCounts counts_of(std::span<const FileChange> changes) {
@@ -43,8 +44,8 @@ ChangeCounts counts_of(std::span<const FileChange> changes) {
     return counts;
 }
 
-bool print_summary(const Session& session, bool is_dry_run, ChangeCounts changes,
-                   Untouched untouched, std::span<const std::uint64_t> indexes) {
+int print_summary(const Session& session, bool is_dry_run, ChangeCounts changes,
+                  Untouched untouched, std::span<const std::uint64_t> indexes) {
     const auto [created, updated, deleted] = changes;
     const bool has_changes = created + updated + deleted != 0;
     if (session.json) {
@@ -67,7 +68,7 @@ bool print_summary(const Session& session, bool is_dry_run, ChangeCounts changes
         if (indexes.size() > 1) {
             counts["indexes"] = indexes;
         }
-        return print(json_line(counts.dump()));
+        return printed(json_line(counts.dump()));
     }
     std::string text = "nothing to change";
     if (has_changes) {
@@ -83,7 +84,7 @@ bool print_summary(const Session& session, bool is_dry_run, ChangeCounts changes
         text +=
             fmt::format("; kept {} without a file, which --prune would delete", *untouched.extra);
     }
-    return print(text + "\n");
+    return printed(text + "\n");
 }
 
 }  // namespace cairn::client

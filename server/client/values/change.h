@@ -42,12 +42,12 @@ struct Untouched {
 };
 
 // Prints a line for each, with `folder` before its path, or in JSON `prefix`. With `with_diff`,
-// the changed lines follow. False, after complain(), if that failed.
-bool print_changes(const Session& session, const std::string& prefix, const std::string& folder,
+// the changed lines follow. Throws Failure if printing fails.
+void print_changes(const Session& session, const std::string& prefix, const std::string& folder,
                    std::span<const FileChange> changes, bool with_diff);
 
-// Prints the numbers, and the `indexes` of the writes. False, after complain(), if that failed.
-bool print_summary(const Session& session, bool is_dry_run, ChangeCounts changes,
-                   Untouched untouched, std::span<const std::uint64_t> indexes);
+// Prints the numbers, and the `indexes` of the writes. Returns the exit status.
+int print_summary(const Session& session, bool is_dry_run, ChangeCounts changes,
+                  Untouched untouched, std::span<const std::uint64_t> indexes);
 
 }  // namespace cairn::client

@@ -9,10 +9,12 @@
 
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/progress.h"
 #include "server/client/terminal/stop_signals.h"
 #include "server/client/terminal/text.h"
+#include "server/client/values/undo_line.h"
 #include "server/client/values/write_limits.h"
 
 namespace cairn::client {
@@ -62,7 +64,7 @@ void PlanWriter::free_space_first() {
     order_.insert(order_.end(), growing.begin(), growing.end());
 }
 
-bool PlanWriter::announce() {
+void PlanWriter::announce() {
     std::size_t count = 0;
     for (std::size_t at = done_; at < plan_.count; at += writer_.fitting(ordered(), at)) {
         ++count;
@@ -74,24 +76,31 @@ bool PlanWriter::announce() {
                 ? ", which --atomic requires; nothing was changed"
                 : fmt::format("; they take {}, and readers can see the steps in between", count)));
     }
-    return count <= 1 || !options_.atomic;
-}
-
-int PlanWriter::apply() {
-    try {
-        const int status = check();
-        return status != exit_done || options_.dry_run ? status : write();
-    } catch (const RequestFailure& failure) {
-        return report_progress(report_refusal(failure.asked, plan_.count), 0);
+    if (count > 1 && options_.atomic) {
+        throw Failure::reported(exit_refused);
     }
 }
 
-int PlanWriter::check() {
+int PlanWriter::apply(ChangeCounts counts, Untouched untouched) {
+    int status = exit_done;
+    try {
+        check();
+        status = options_.dry_run ? exit_done : write();
+    } catch (const RequestFailure& failure) {
+        status = report_progress(report_refusal(failure.asked, plan_.count), 0);
+    }
+    if (status == exit_done) {
+        status = print_summary(session_, options_.dry_run, counts, untouched, indexes_);
+    }
+    return print_undo_line(session_, indexes_, status);
+}
+
+void PlanWriter::check() {
     // Any node takes a small plan as one transaction, and refuses that as a whole.
     BatchWriter smallest(session_.endpoints);
     smallest.fit_to(0);
     if (plan_.count == 0 || (!options_.dry_run && smallest.fitting(plan_, 0) == plan_.count)) {
-        return exit_done;
+        return;
     }
     WriteLimits limits(session_.endpoints);
     std::string allowed;
@@ -107,7 +116,7 @@ int PlanWriter::check() {
     if (allowed.empty() && options_.dry_run) {
         // Read-only tokens are meant for previews and for detecting drift.
         complain("warning: this token may not write the values; the real run needs another");
-        return exit_done;
+        return;
     }
     if (!forbidden.empty()) {
         throw RequestFailure{forbidden_write(forbidden), {}};
@@ -120,13 +129,10 @@ int PlanWriter::check() {
         }
         writer_.fit_to(*max_bytes);
     }
-    if (!announce()) {
-        return exit_refused;
-    }
+    announce();
     if (options_.dry_run || transactions_ > 1) {
         check_quotas(limits);
     }
-    return exit_done;
 }
 
 void PlanWriter::check_quotas(WriteLimits& limits) {
@@ -174,7 +180,7 @@ int PlanWriter::write() {
     };
     using End = BatchWriter::Outcome::End;
     const auto [end, applied_count, failed_count, asked] =
-        writer_.write(ordered(), record, [this] { return announce(); });
+        writer_.write(ordered(), record, [this] { announce(); });
     if (end == End::interrupted) {
         complain("interrupted");
         return report_progress(exit_refused, 0);
@@ -183,7 +189,7 @@ int PlanWriter::write() {
         const bool is_unknown = asked.verdict.unknown || asked.reply.status == 200;
         return report_progress(report_refusal(asked, failed_count), is_unknown ? failed_count : 0);
     }
-    return end == End::complete ? exit_done : exit_refused;
+    return exit_done;
 }
 
 int PlanWriter::report_refusal(const Asked& asked, std::size_t count) const {

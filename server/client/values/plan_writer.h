@@ -14,6 +14,7 @@
 #include "server/client/api/value_requests.h"
 #include "server/client/session/session.h"
 #include "server/client/values/batch_writer.h"
+#include "server/client/values/change.h"
 #include "server/client/values/quota_forecast.h"
 
 namespace cairn::client {
@@ -39,21 +40,20 @@ class PlanWriter {
     // every step. apply() does that too, if the given order doesn't fit.
     void free_space_first();
 
-    // Prints a notice if the plan needs several transactions. Returns false if --atomic
+    // Prints a notice if the plan needs several transactions. Throws Failure if --atomic
     // forbids that.
-    bool announce();
+    void announce();
 
     // Call this after announce(). Checks rights, sizes and quotas, and writes unless it is a dry
-    // run. Returns the exit status.
-    int apply();
+    // run. Then prints the summary, and how to undo the writes. Returns the exit status.
+    int apply(ChangeCounts counts, Untouched untouched);
 
-    // The log indexes of the transactions that were applied.
-    const std::vector<std::uint64_t>& indexes() const { return indexes_; }
+    bool has_written() const { return !indexes_.empty(); }
 
  private:
     BatchSource ordered() const;
     // Functions that return an int return the exit status. The checks throw RequestFailure.
-    int check();
+    void check();
     void check_quotas(WriteLimits& limits);
     int write();
     // `count` operations from `done_` on were refused.
@@ -65,10 +65,10 @@ class PlanWriter {
     BatchWriter writer_;
     BatchSource plan_;
     std::string rest_advice_;
-    std::vector<std::size_t> order_;  // positions in `plan_`
-    std::size_t transactions_ = 0;    // the count that was last announced
-    std::size_t done_ = 0;            // number of applied operations
-    std::vector<std::uint64_t> indexes_;
+    std::vector<std::size_t> order_;      // positions in `plan_`
+    std::size_t transactions_ = 0;        // the count that was last announced
+    std::size_t done_ = 0;                // number of applied operations
+    std::vector<std::uint64_t> indexes_;  // of the transactions that were applied
 };
 
 }  // namespace cairn::client
