@@ -13,6 +13,7 @@
 #include "server/client/commands/connection_flags.h"
 #include "server/client/session/inherited.h"
 #include "server/client/session/sign_in.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/stop_signals.h"
 
@@ -76,19 +77,19 @@ int ClusterCommand::execute() {
     pass_on_connection(connection_);
     Session session{
         connection_, {connection_.endpoints, connection_.timeout, *std::move(access)}, is_json_};
-    if (const int status = sign_in(session); status != exit_done) {
-        return status;
-    }
-    if (const int status = read_cluster_time(session); status != exit_done) {
-        return status;
-    }
+    const int status = report_failures(session, [&] { return connect_and_run(session); });
+    raise_deferred_signal();
+    return status;
+}
+
+int ClusterCommand::connect_and_run(Session& session) {
+    sign_in(session);
+    read_cluster_time(session);
     if (writes() && !connection_.context.empty()) {
         complain(server::printable("context " + connection_.context + ", store " +
                                    written_store(session)));
     }
-    const int status = report_failures(session, [&] { return run(session); });
-    raise_deferred_signal();
-    return status;
+    return run(session);
 }
 
 std::string ClusterCommand::written_store(Session& session) const {
@@ -163,9 +164,9 @@ server::ParseResult<std::string> ClusterCommand::moment_text(const std::string& 
     return any_text(parsed->ago_ns ? text : parsed->text());
 }
 
-int ClusterCommand::read_cluster_time(Session& session) {
+void ClusterCommand::read_cluster_time(Session& session) {
     if (dateless_times_.empty() && !needs_time()) {
-        return exit_done;
+        return;
     }
     Asked asked = ask_for_time(session.endpoints, {});
     if (asked.reply.status == 403) {
@@ -173,20 +174,18 @@ int ClusterCommand::read_cluster_time(Session& session) {
         asked = ask_for_time(session.endpoints, member_of(identity->all, "token"));
     }
     if (asked.reply.status == 0) {
-        return fail(session, asked);
+        throw RequestFailure{asked, {}};
     }
     // The cluster's time can be half a second behind, which must not turn "now" into yesterday.
     now_ns_ = NodeClock(asked.reply).utc_ns() + (dateless_times_.empty() ? 0 : server::ns_per_s);
     for (const auto& [option, moment] : dateless_times_) {
         const server::ParseResult<std::string> text = moment_text(option, *moment);
         if (!text) {
-            complain(option + ": " + text.error().text);
-            return exit_usage;
+            throw Failure(option + ": " + text.error().text, exit_usage);
         }
         *moment = *text;
     }
     std::ranges::for_each(messages_, complain);
-    return exit_done;
 }
 
 }  // namespace cairn::client

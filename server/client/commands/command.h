@@ -76,7 +76,8 @@ class ClusterCommand : public Command {
     void decode_name(const CLI::App& app);
     server::ParseResult<std::string> moment_text(const std::string& option,
                                                  const std::string& text);
-    int read_cluster_time(Session& session);
+    int connect_and_run(Session& session);
+    void read_cluster_time(Session& session);
 
     Connection connection_;
     bool is_json_ = false;

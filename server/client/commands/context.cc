@@ -11,6 +11,7 @@
 #include "server/client/commands/command.h"
 #include "server/client/session/contexts.h"
 #include "server/client/session/inherited.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 #include "server/settings/cli_option.h"
@@ -43,30 +44,20 @@ class ContextCommand : public Command {
         path_ = contexts_path(environment);
     }
 
-    enum class Name : std::uint8_t { must_exist, must_be_new, any };
-
     // Prints `verb` and the name after a success. Returns the exit status.
-    int apply(const char* verb, Name rule, const std::function<void(Contexts&)>& change) const {
-        const bool must_exist = rule == Name::must_exist;
-        int status = exit_done;
-        const std::string error = change_contexts(path_, [&](Contexts& contexts) {
-            if (rule == Name::any || contexts.by_name.contains(name_) == must_exist) {
-                change(contexts);
-                return true;
-            }
-            complain(must_exist ? contexts.unknown_text(name_)
-                                : "the context " + server::in_quotes(name_) +
-                                      " exists; to replace it, add --replace");
-            status = must_exist ? exit_not_found : exit_refused;
-            return false;
-        });
-        if (!error.empty()) {
-            complain(error);
-            return exit_refused;
+    int apply(const char* verb, const std::function<void(Contexts&)>& change) const {
+        try {
+            change_contexts(path_, change);
+        } catch (const Failure& failure) {
+            return failure.report();
         }
-        return status == exit_done
-                   ? printed(fmt::format("{} context{}{}\n", verb, name_.empty() ? "" : " ", name_))
-                   : status;
+        return printed(fmt::format("{} context{}{}\n", verb, name_.empty() ? "" : " ", name_));
+    }
+
+    void require_existing(const Contexts& contexts) const {
+        if (!contexts.by_name.contains(name_)) {
+            throw Failure(contexts.unknown_text(name_), exit_not_found);
+        }
     }
 
     std::string name_;
@@ -113,8 +104,13 @@ class AddContextCommand final : public ContextCommand {
     }
 
     int execute() override {
-        return apply("saved", replaces_ ? Name::any : Name::must_be_new,
-                     [this](Contexts& contexts) { contexts.by_name[name_] = context_; });
+        return apply("saved", [this](Contexts& contexts) {
+            if (!replaces_ && contexts.by_name.contains(name_)) {
+                throw Failure("the context " + server::in_quotes(name_) +
+                              " exists; to replace it, add --replace");
+            }
+            contexts.by_name[name_] = context_;
+        });
     }
 
     Context context_;
@@ -140,9 +136,12 @@ class UseContextCommand final : public ContextCommand {
     }
 
     int execute() override {
-        const int status = apply(name_.empty() ? "using no" : "using",
-                                 name_.empty() ? Name::any : Name::must_exist,
-                                 [this](Contexts& contexts) { contexts.current = name_; });
+        const int status = apply(name_.empty() ? "using no" : "using", [this](Contexts& contexts) {
+            if (!name_.empty()) {
+                require_existing(contexts);
+            }
+            contexts.current = name_;
+        });
         if (status == exit_done && !overriding_variable_.empty() &&
             (!name_.empty() || overriding_variable_ != "CAIRN_ENDPOINT")) {
             complain("warning: " + overriding_variable_ + " overrides this choice; unset it");
@@ -155,7 +154,8 @@ class UseContextCommand final : public ContextCommand {
 
 class DeleteContextCommand final : public ContextCommand {
     int execute() override {
-        return apply("deleted", Name::must_exist, [this](Contexts& contexts) {
+        return apply("deleted", [this](Contexts& contexts) {
+            require_existing(contexts);
             contexts.by_name.erase(name_);
             if (contexts.current == name_) {
                 contexts.current.clear();

@@ -4,7 +4,7 @@
 #include "server/base/printable.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
-#include "server/client/terminal/output.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/text.h"
 #include "server/client/values/batch_delete.h"
 #include "server/client/values/delete_preview.h"
@@ -54,8 +54,7 @@ class DeleteCommand final : public ClusterCommand {
     int delete_prefix(Session& session) const {
         const char* const empty_text = "--prefix: the prefix is empty; name one, such as app/";
         if (request_.name.empty() && (is_dry_run_ || in_batches_)) {
-            complain(empty_text);
-            return exit_refused;
+            throw Failure(empty_text);
         }
         if (is_dry_run_) {
             return preview_delete(request_.name, !in_batches_, session);

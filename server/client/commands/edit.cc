@@ -10,7 +10,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "server/base/parse_result.h"
 #include "server/base/printable.h"
 #include "server/base/shell_word.h"
 #include "server/base/temporary_file.h"
@@ -18,6 +17,7 @@
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
 #include "server/client/documents/syntax_check.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 #include "server/client/terminal/value_text.h"
@@ -36,14 +36,14 @@ int run_editor(const std::string& path) {
 }
 
 // Runs the editor on `path`, and returns the edited content. `bytes` is the original content.
-server::ParseResult<std::string> edit_in_file(const std::string& bytes, const std::string& path) {
+std::string edit_in_file(const std::string& bytes, const std::string& path) {
     if (run_editor(path) != 0) {
-        return server::parse_error("the editor failed, so nothing was changed");
+        throw Failure("the editor failed, so nothing was changed");
     }
-    server::ParseResult<std::string> edited = read_file(path, sendable_bytes_max());
+    std::string edited = value_or_throw(read_file(path, sendable_bytes_max()));
     // Editors end the last line, also where it had no end.
-    if (edited && edited->ends_with('\n') && !bytes.ends_with('\n')) {
-        edited->pop_back();
+    if (edited.ends_with('\n') && !bytes.ends_with('\n')) {
+        edited.pop_back();
     }
     return edited;
 }
@@ -69,31 +69,31 @@ class EditCommand final : public ClusterCommand {
         const std::uint64_t index = before->value.index;
         std::string path;
         if (!server::create_temporary_file(path).is_open()) {
-            complain(system_error(path));
-            return exit_refused;
+            throw Failure(system_error(path));
         }
         const std::string kept = "; your text is in " + path;
         // A lost terminal ends the editor, and this process then removes the file or names it.
         if (std::signal(SIGHUP, [](int /*signal*/) {}) == SIG_IGN) {
             std::signal(SIGHUP, SIG_IGN);
         }
-        const server::ParseResult<std::string> edited = edit_and_check(before->value.bytes, path);
-        if (!edited) {
+        std::string edited;
+        try {
+            edited = edit_and_check(before->value.bytes, path);
+        } catch (const Failure& failure) {
             const auto left = read_file(path, sendable_bytes_max());
             const bool is_removed =
                 left && *left == before->value.bytes && ::unlink(path.c_str()) == 0;
-            complain(edited.error().text + (is_removed ? "" : kept));
-            return exit_refused;
+            throw Failure(failure.what() + (is_removed ? "" : kept));
         }
-        if (*edited == before->value.bytes) {
+        if (edited == before->value.bytes) {
             ::unlink(path.c_str());
             Json same = with_bytes("name", name_);
             same.update({{"index", index}, {"changed", false}});
             return printed(session.json ? json_line(same.dump()) : "not changed\n");
         }
-        const PutValue create{.name = name_, .bytes = *edited, .create = true};
+        const PutValue create{.name = name_, .bytes = edited, .create = true};
         const auto saved = is_new ? call(session.endpoints, create)
-                                  : rewrite_value(name_, index, *edited, session.endpoints);
+                                  : rewrite_value(name_, index, edited, session.endpoints);
         if (!saved) {
             std::string reason = saved.asked.verdict.reason;
             if (reason.ends_with('.')) {
@@ -110,15 +110,14 @@ class EditCommand final : public ClusterCommand {
         return report_response(session, saved.asked, put_text(saved, !is_new));
     }
 
-    server::ParseResult<std::string> edit_and_check(const std::string& bytes,
-                                                    const std::string& path) const {
-        if (std::string fault = write_file(path, bytes); !fault.empty()) {
-            return server::parse_error(std::move(fault));
+    std::string edit_and_check(const std::string& bytes, const std::string& path) const {
+        if (const std::string fault = write_file(path, bytes); !fault.empty()) {
+            throw Failure(fault);
         }
         while (true) {  // each round waits for the user's answer
-            server::ParseResult<std::string> edited = edit_in_file(bytes, path);
-            const auto error = edited && *edited != bytes ? find_syntax_error(name_, *edited, bytes)
-                                                          : std::nullopt;
+            std::string edited = edit_in_file(bytes, path);
+            const auto error =
+                edited != bytes ? find_syntax_error(name_, edited, bytes) : std::nullopt;
             if (!error) {
                 return edited;
             }
@@ -130,7 +129,7 @@ class EditCommand final : public ClusterCommand {
                     : "n";
             if (!reply || reply->starts_with('n') || reply->starts_with('N')) {
                 if (validates_ || !reply) {
-                    return server::parse_error("nothing was changed");
+                    throw Failure("nothing was changed");
                 }
                 return edited;
             }

@@ -5,6 +5,7 @@
 #include "server/base/printable.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 #include "server/settings/options.h"
@@ -76,11 +77,10 @@ class GetCommand final : public ClusterCommand {
 
     int deliver(std::string_view bytes) const {
         if (!output_.empty() && !is_standard_output(output_)) {
-            const std::string wrong = write_file(output_, bytes);
-            if (!wrong.empty()) {
-                complain(wrong);
+            if (const std::string wrong = write_file(output_, bytes); !wrong.empty()) {
+                throw Failure(wrong);
             }
-            return wrong.empty() ? exit_done : exit_refused;
+            return exit_done;
         }
         if (is_json() || !is_terminal()) {
             return printed(bytes);

@@ -8,6 +8,7 @@
 #include "server/client/api/expiry.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 #include "server/client/terminal/value_text.h"
@@ -71,8 +72,8 @@ class HistoryCommand final : public ClusterCommand {
             }
             replaced_at = number_of(version, "index");
         }
-        complain(fmt::format("there is no version with index {}", restored_index_));
-        return exit_not_found;
+        throw Failure(fmt::format("there is no version with index {}", restored_index_),
+                      exit_not_found);
     }
 
     // The list of versions has no expiry, so this reads the past: when the version was written, or
@@ -93,8 +94,8 @@ class HistoryCommand final : public ClusterCommand {
                 std::uint64_t replaced_at) const {
         const bool is_deleted = member_of(newest, "deleted") == true;
         if (is_deleted && keeps_expiry_) {
-            complain("--keep-expiry: " + server::in_quotes(name_) + " doesn't exist");
-            return exit_not_found;
+            throw Failure("--keep-expiry: " + server::in_quotes(name_) + " doesn't exist",
+                          exit_not_found);
         }
         const std::uint64_t index = number_of(newest, "index");
         const PutValue put{.name = name_,

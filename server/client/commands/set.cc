@@ -4,6 +4,7 @@
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
 #include "server/client/documents/syntax_check.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/value_text.h"
 
@@ -65,14 +66,11 @@ class SetCommand final : public ClusterCommand {
 
     int run(Session& session) override {
         if (!file_.empty()) {
-            if (const int status = read_value(file_, sendable_bytes_max(), value_);
-                status != exit_done) {
-                return status;
-            }
+            value_ = read_value(file_, sendable_bytes_max());
             request_.bytes = value_;
         }
-        if (const int status = validates_ ? validate(session) : exit_done; status != exit_done) {
-            return status;
+        if (validates_) {
+            validate(session);
         }
         const auto written = call(session.endpoints, request_);
         if (written && !validates_) {
@@ -81,21 +79,19 @@ class SetCommand final : public ClusterCommand {
         return report_response(session, written.asked, put_text(written, is_update_));
     }
 
-    int validate(Session& session) const {
+    void validate(Session& session) const {
         std::string previous;
         if (needs_previous_value(request_.name, value_)) {
             auto found = call(session.endpoints, GetBytes{request_.name});
             if (found) {
                 previous = std::move(found.asked.reply.body);
             } else if (found.status() != exit_not_found) {
-                return fail(session, found.asked);
+                throw RequestFailure{found.asked, {}};
             }
         }
-        const auto error = find_syntax_error(request_.name, value_, previous);
-        if (error) {
-            complain(*error + "; nothing was changed");
+        if (const auto error = find_syntax_error(request_.name, value_, previous)) {
+            throw Failure(*error + "; nothing was changed");
         }
-        return error ? exit_refused : exit_done;
     }
 
     // The check runs after the write, so that it can't delay the write or make it fail. A plain

@@ -11,6 +11,7 @@
 #include "server/client/commands/command.h"
 #include "server/client/commands/connection_flags.h"
 #include "server/client/terminal/cluster_text.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 #include "server/settings/options.h"
@@ -106,10 +107,9 @@ class ResumeStoreCommand final : public RequestCommand<UpdateStore, StoreCommand
         if (suspension.may_serve_elsewhere()) {
             warn_of_move(suspension.move);
             if (!request_.force) {
-                complain(
+                throw Failure(
                     "it stays suspended. If neither side serves it, run cairn store move again. "
                     "Add --force only if the other side is gone for good");
-                return exit_refused;
             }
         }
         // Older nodes neither need `force` nor accept it.
@@ -164,8 +164,7 @@ class MoveStoreCommand final : public StoreCommand {
     int run(Session& session) override {
         server::ParseResult<server::HttpAccess> access = target_.access();
         if (!access) {
-            complain("--to-context: " + access.error().text);
-            return exit_usage;
+            throw Failure("--to-context: " + access.error().text, exit_usage);
         }
         target_.timeout = connection().timeout;
         target_.has_timeout = connection().has_timeout;
@@ -198,9 +197,8 @@ class DeleteStoreCommand final : public StoreCommand {
         if (is_only_if_moved_) {
             const auto store = call_or_throw(session, GetStore{request_.name});
             if (!has_left(store.result)) {
-                complain("the store " + request_.name +
-                         " hasn't moved away from this cluster; nothing was deleted");
-                return exit_refused;
+                throw Failure("the store " + request_.name +
+                              " hasn't moved away from this cluster; nothing was deleted");
             }
         }
         Asked asked = call(session.endpoints, request_).asked;

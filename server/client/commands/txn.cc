@@ -27,11 +27,7 @@ class TxnCommand final : public ClusterCommand {
     bool writes() const override { return true; }
 
     int run(Session& session) override {
-        std::string body;
-        if (const int status = read_value(file_, transaction_bytes_max(), body);
-            status != exit_done) {
-            return status;
-        }
+        const std::string body = read_value(file_, transaction_bytes_max());
         const Asked asked = call(session.endpoints, Transaction{body, idempotency_key_}).asked;
         return report_response(session, asked, json_line(asked.reply.body));
     }

@@ -6,6 +6,7 @@
 #include "raft/disk/data_directory.h"
 #include "server/base/printable.h"
 #include "server/client/kubernetes/bootstrap.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/tools/restore_target.h"
 
@@ -16,7 +17,7 @@ using RestoreAction = RestoreDecision::Action;
 
 constexpr const char* restore_record_name = "restore-request";
 
-server::Expected<> read_pod_volume(const std::string& data_dir, RestoreEvidence& evidence) {
+void read_pod_volume(const std::string& data_dir, RestoreEvidence& evidence) {
     std::ifstream file(data_dir + "/" + restore_record_name);
     if (RestoreRequest request;
         std::getline(file, request.source) && std::getline(file, request.installation)) {
@@ -27,19 +28,17 @@ server::Expected<> read_pod_volume(const std::string& data_dir, RestoreEvidence&
     evidence.own_cluster_id = identity ? server::hexadecimal(identity->cluster_id) : "";
     if (!error.empty()) {
         // This removes the files of an interrupted restore, and fails for any other damage.
-        RAFT_RETURN_IF_FAILED(server::open_restore_target(raft::posix_file_system(), data_dir));
+        value_or_throw(server::open_restore_target(raft::posix_file_system(), data_dir));
     }
-    return {};
 }
 
-bool record_restore(const std::string& data_dir, const RestoreRequest& request) {
+void record_restore(const std::string& data_dir, const RestoreRequest& request) {
     const raft::IoResult<void> written =
         raft::write_file_atomically(raft::posix_file_system(), data_dir, restore_record_name,
                                     request.source + "\n" + request.installation + "\n");
     if (!written) {
-        complain(data_dir + ": " + written.error().message());
+        throw Failure(data_dir + ": " + written.error().message());
     }
-    return written.has_value();
 }
 
 // A restore needs two surveys in a row. As with `cairn init`, members outside of the release get
@@ -66,7 +65,7 @@ RestoreAction wait_for_decision(std::uint64_t own_id, Session& session, RestoreE
     return RestoreAction::wait;
 }
 
-int restore_volume(const PodRestoreOptions& options) {
+void restore_volume(const PodRestoreOptions& options) {
     server::RestoreOptions restore = options.restore;
     restore.keep_tokens = true;
     restore.founders = {{restore.id, options.raft}};
@@ -75,13 +74,11 @@ int restore_volume(const PodRestoreOptions& options) {
             restore.rejoining.push_back(member.id);
         }
     }
-    if (server::run_restore(restore) == 0) {
-        return exit_done;
+    if (server::run_restore(restore) != 0) {
+        throw Failure(
+            "nothing was restored; check bucket.existingSecret, bucket.remote, restore.to and "
+            "restore.skipStores, or set restore.enabled=false");
     }
-    complain(
-        "nothing was restored; check bucket.existingSecret, bucket.remote, restore.to and "
-        "restore.skipStores, or set restore.enabled=false");
-    return exit_refused;
 }
 
 }  // namespace
@@ -91,18 +88,18 @@ int restore_on_pod(const PodRestoreOptions& options, Session& session) {
     RestoreEvidence evidence;
     evidence.request = {options.restore.file + " " + options.moment, options.installation};
     evidence.created_cluster_id = server::hexadecimal(server::cluster_id_of(options.initial));
-    if (const server::Expected<> read = read_pod_volume(data_dir, evidence); !read) {
-        complain(read.error().text);
-        return exit_refused;
-    }
+    read_pod_volume(data_dir, evidence);
     const RestoreAction action = wait_for_decision(options.restore.id, session, evidence);
     if (action == RestoreAction::wait || action == RestoreAction::refuse) {
         return action == RestoreAction::wait ? exit_unavailable : exit_refused;
     }
-    if (evidence.own_cluster_id.empty() && !record_restore(data_dir, evidence.request)) {
-        return exit_refused;
+    if (evidence.own_cluster_id.empty()) {
+        record_restore(data_dir, evidence.request);
     }
-    return action == RestoreAction::restore ? restore_volume(options) : exit_done;
+    if (action == RestoreAction::restore) {
+        restore_volume(options);
+    }
+    return exit_done;
 }
 
 }  // namespace cairn::client

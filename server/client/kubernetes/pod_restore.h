@@ -18,7 +18,8 @@ struct PodRestoreOptions {
     std::string installation;
 };
 
-// The session's endpoints are all pods, and end with this one. Returns the exit status.
+// The session's endpoints are all pods, and end with this one. Returns the exit status, or
+// throws Failure.
 int restore_on_pod(const PodRestoreOptions& options, Session& session);
 
 }  // namespace cairn::client

@@ -6,6 +6,7 @@
 
 #include "server/base/printable.h"
 #include "server/client/api/json.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {
@@ -124,8 +125,7 @@ int create_cluster(Session& session, std::function<std::string()> objection) {
         }
         if (found.empty() && objection) {  // this can take long, so another survey follows
             if (const std::string reason = std::exchange(objection, {})(); !reason.empty()) {
-                complain(reason);
-                return exit_refused;
+                throw Failure(reason);
             }
         } else if (found.empty() && survey.creator) {
             const Asked asked =

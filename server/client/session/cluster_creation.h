@@ -33,7 +33,8 @@ NodeSurvey survey_nodes(Session& session, const std::vector<server::Endpoint>& n
                         Endpoints::Clock::time_point end_at = Endpoints::Clock::time_point::max());
 
 // Does the work of `cairn init` on the session's endpoints, and returns the exit status. Once all
-// nodes are empty, `objection` can return a reason not to create the cluster.
+// nodes are empty, `objection` can return a reason not to create the cluster, which is thrown as
+// Failure.
 int create_cluster(Session& session, std::function<std::string()> objection = {});
 
 }  // namespace cairn::client

@@ -17,6 +17,7 @@
 #include "server/base/endpoint.h"
 #include "server/base/printable.h"
 #include "server/base/toml.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {
@@ -167,9 +168,9 @@ server::ParseResult<Contexts> read_contexts(const std::string& path) {
     return contexts;
 }
 
-std::string change_contexts(const std::string& path, const std::function<bool(Contexts&)>& change) {
+void change_contexts(const std::string& path, const std::function<void(Contexts&)>& change) {
     if (path.empty()) {
-        return "there is no folder for contexts; set HOME or XDG_CONFIG_HOME";
+        throw Failure("there is no folder for contexts; set HOME or XDG_CONFIG_HOME");
     }
     // The file may be a link into a repository of dotfiles, and must stay one.
     std::error_code error;
@@ -178,22 +179,20 @@ std::string change_contexts(const std::string& path, const std::function<bool(Co
         std::filesystem::create_directories(target.parent_path(), error);
     }
     if (error) {
-        return server::printable(path) + ": " + error.message();
+        throw Failure(server::printable(path) + ": " + error.message());
     }
     // NFS locks only files that are open for writing.
     const std::string lock_path = path + ".lock";
     const Descriptor lock(::open(lock_path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
     if (!lock.is_open() || ::flock(lock.get(), LOCK_EX) != 0) {
-        return system_error(lock_path);
+        throw Failure(system_error(lock_path));
     }
-    server::ParseResult<Contexts> contexts = read_contexts(path);
-    if (!contexts || !change(*contexts)) {
-        return contexts ? "" : contexts.error().text;
-    }
+    Contexts contexts = value_or_throw(read_contexts(path));
+    change(contexts);
     server::AtomicFile file(target, target.string() + ".new");
-    const bool is_written =
-        file.open() && write_whole(file.descriptor(), toml_of(*contexts)) && file.publish();
-    return is_written ? "" : system_error(file.temporary_path());
+    if (!file.open() || !write_whole(file.descriptor(), toml_of(contexts)) || !file.publish()) {
+        throw Failure(system_error(file.temporary_path()));
+    }
 }
 
 }  // namespace cairn::client

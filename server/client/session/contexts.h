@@ -38,8 +38,8 @@ Context with_absolute_paths(Context context, const server::Environment& environm
 // A file that doesn't exist has no contexts.
 server::ParseResult<Contexts> read_contexts(const std::string& path);
 
-// Replaces the file atomically if `change` returns true. Other writers wait meanwhile. Returns an
-// empty string, or what has failed.
-std::string change_contexts(const std::string& path, const std::function<bool(Contexts&)>& change);
+// Replaces the file atomically, unless `change` throws. Other writers wait meanwhile. Throws
+// Failure.
+void change_contexts(const std::string& path, const std::function<void(Contexts&)>& change);
 
 }  // namespace cairn::client

@@ -15,6 +15,7 @@
 #include "server/client/api/cluster_requests.h"
 #include "server/client/api/reason.h"
 #include "server/client/session/inherited.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {
@@ -55,22 +56,22 @@ server::HttpClient::SignIn late_sign_in(Session& session, const Authenticate& re
 
 }  // namespace
 
-int sign_in(Session& session) {
+void sign_in(Session& session) {
     const Connection& connection = session.connection;
     if (connection.user.empty()) {
-        return exit_done;
+        return;
     }
     if (!connection.user_token.empty()) {
         session.endpoints.client().set_token(connection.user_token);
-        return exit_done;
+        return;
     }
     const Authenticate request{connection.user, connection.password.empty()
                                                     ? ask_for_password(connection.user)
                                                     : connection.password};
     if (request.password.empty() || !fsm::is_valid_utf8(request.password)) {
-        complain(request.password.empty() ? "--user: needs a password; set CAIRN_PASSWORD"
-                                          : "--user: the password is not UTF-8");
-        return exit_usage;
+        throw Failure(request.password.empty() ? "--user: needs a password; set CAIRN_PASSWORD"
+                                               : "--user: the password is not UTF-8",
+                      exit_usage);
     }
     // Retries would only prolong the wait after too many wrong passwords.
     const auto is_throttled = [](const Asked& asked) { return asked.reply.status == 429; };
@@ -79,28 +80,28 @@ int sign_in(Session& session) {
     if (found) {
         pass_on_user_token(found->token);
         session.endpoints.client().set_token(std::move(found->token));
-        return exit_done;
+        return;
     }
     if (problem_reason(found.asked.reply) == Reason::invalid_password) {
-        return fail(session, found.asked,
-                    "the user name or the password is wrong for the store " +
-                        (connection.store.empty() ? "default" : connection.store));
+        throw Failure::reported(
+            fail(session, found.asked,
+                 "the user name or the password is wrong for the store " +
+                     (connection.store.empty() ? "default" : connection.store)));
     }
     if (problem_reason(found.asked.reply) != Reason::wrong_state) {
-        return fail(session, found.asked);
+        throw RequestFailure{found.asked, {}};
     }
     // Like etcdctl, the command continues if the cluster needs no credentials. So do its children.
     // They can sign in later only if they inherit the password.
     if (server::variable_text(server::process_environment(), "CAIRN_PASSWORD") ==
         request.password) {
         pass_on_user_token("");
-        return exit_done;
+        return;
     }
     Connection anonymous = connection;
     anonymous.user.clear();
     anonymous.token.clear();
     pass_on_connection(anonymous);
-    return exit_done;
 }
 
 }  // namespace cairn::client

@@ -6,7 +6,7 @@
 namespace cairn::client {
 
 // Gives the session's endpoints the token, if its connection has a user. It may ask for the
-// password at the terminal. Returns exit_done, or prints an error and returns the exit status.
-int sign_in(Session& session);
+// password at the terminal. Throws Failure and RequestFailure.
+void sign_in(Session& session);
 
 }  // namespace cairn::client

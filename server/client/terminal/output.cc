@@ -19,6 +19,7 @@
 #include "server/base/byte_size.h"
 #include "server/base/machine.h"
 #include "server/base/printable.h"
+#include "server/client/terminal/failure.h"
 
 namespace cairn::client {
 namespace {
@@ -171,7 +172,7 @@ std::size_t transaction_bytes_max() {
     return std::min(7 * fsm::value_bytes_max, request_memory_bytes());
 }
 
-Exit read_value(const std::string& path, std::size_t bytes_max, std::string& value) {
+std::string read_value(const std::string& path, std::size_t bytes_max) {
     const bool is_file = path != "-";
     const std::string what = is_file ? path : "standard input";
     const Descriptor file(is_file ? ::open(what.c_str(), O_RDONLY | O_NOCTTY | O_CLOEXEC) : -1);
@@ -180,11 +181,9 @@ Exit read_value(const std::string& path, std::size_t bytes_max, std::string& val
                                    : read_whole(is_file ? file.get() : STDIN_FILENO, bytes_max);
     if (!bytes) {
         const Exit status = errno == EFBIG ? exit_refused : exit_usage;
-        complain(read_failure_text(what, bytes_max));
-        return status;
+        throw Failure(read_failure_text(what, bytes_max), status);
     }
-    value = *std::move(bytes);
-    return exit_done;
+    return *std::move(bytes);
 }
 
 bool can_prompt() {

@@ -63,8 +63,8 @@ std::size_t transaction_bytes_max();
 server::ParseResult<std::string> read_file(const std::string& path, std::size_t bytes_max);
 
 // Reads the value of set and update, or the body of a transaction. The file "-" is standard input.
-// After an error, which it prints, it returns exit_usage, or exit_refused for too large an input.
-Exit read_value(const std::string& path, std::size_t bytes_max, std::string& value);
+// Throws Failure with exit_usage, or with exit_refused for too large an input.
+std::string read_value(const std::string& path, std::size_t bytes_max);
 
 // Whether standard input and standard error are terminals.
 bool can_prompt();
