@@ -19,6 +19,7 @@
 #include "server/client/backup/confirmation.h"
 #include "server/client/backup/http_source.h"
 #include "server/client/backup/local_disk.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 #include "server/tools/rclone.h"
@@ -118,9 +119,9 @@ server::Expected<server::FollowResult> run_real_follower(const FollowOptions& op
 
 int follow_backup(const FollowOptions& options, Session& session) {
     if (options.directory == "-") {
-        complain(fmt::format("{}: needs a directory, not standard output",
-                             options.follows ? "--follow" : "--all-stores"));
-        return exit_usage;
+        throw Failure(fmt::format("{}: needs a directory, not standard output",
+                                  options.follows ? "--follow" : "--all-stores"),
+                      exit_usage);
     }
     if (!options.copy_to.empty() && options.copy_to.find_first_of(":/") == std::string::npos) {
         complain(
@@ -151,8 +152,7 @@ int follow_backup(const FollowOptions& options, Session& session) {
     session.endpoints = session.endpoints.copy(session.connection.timeout, stop.get_token());
     const server::Expected<server::FollowResult> ended = run_real_follower(options, session);
     if (!ended) {
-        complain(server::printable(ended.error().text));
-        return exit_refused;
+        throw Failure(server::printable(ended.error().text));
     }
     const server::FollowResult& result = *ended;
     if (!options.follows && !result.failures.empty()) {

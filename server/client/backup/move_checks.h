@@ -25,8 +25,8 @@ struct MoveSide {
     StoreInfo store = {};   // its name is empty if this side has none
 };
 
-// Checks that the target can hold the source's store, and serve its clients. Returns the exit
-// status, after a report if it isn't exit_done. `is_forced` accepts a target with other settings.
-int check_move_target(const MoveSide& source, const MoveSide& target, bool is_forced);
+// Checks that the target can hold the source's store, and serve its clients. Throws Failure if
+// it can't. `is_forced` accepts a target with other settings.
+void check_move_target(const MoveSide& source, const MoveSide& target, bool is_forced);
 
 }  // namespace cairn::client

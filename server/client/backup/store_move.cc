@@ -182,7 +182,10 @@ class StoreMover {
 
     bool check_target() {
         show_progress("checking the target");
-        const int status = check_move_target(source_, target_, is_forced_);
+        const int status = report_failures(source_.session, [this] {
+            check_move_target(source_, target_, is_forced_);
+            return exit_done;
+        });
         exit_status_ = status == exit_done ? exit_status_ : status;
         return status == exit_done;
     }

@@ -25,6 +25,7 @@
 #include "server/client/backup/backup.h"
 #include "server/client/backup/etcd_source.h"
 #include "server/client/session/connection.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/tools/restore_source.h"
 
@@ -196,22 +197,21 @@ Response<StoreInfo> restore_on_node(CreateStore request, raft::File& file, std::
     return store;
 }
 
-// Warns before a store is replaced with the backup of another. Returns exit_done to go on.
-int check_origin(const StoreRestoreOptions& options, const server::BackupOrigin& origin,
-                 Session& session) {
-    const auto cluster = call(session.endpoints, GetCluster());
-    if (!cluster) {
-        return fail(session, cluster.asked);
-    }
+// Warns before a store is replaced with the backup of another, and throws if the user declines.
+void check_origin(const StoreRestoreOptions& options, const server::BackupOrigin& origin,
+                  Session& session) {
+    const auto cluster = call_or_throw(session, GetCluster());
     const std::string cluster_id = string_of(cluster->all, "cluster_id");
     const bool is_meant =
         !options.from_store.empty() || origin.store.empty() || origin.store == options.request.name;
     if (is_meant && cluster_id == server::hexadecimal(origin.cluster_id)) {
-        return exit_done;
+        return;
     }
     complain(fmt::format("warning: the backup has {}, but replaces the store {} of cluster {}",
                          origin.text(), options.request.name, server::printable(cluster_id)));
-    return confirm_at_terminal("Replace it?") ? exit_done : exit_refused;
+    if (!confirm_at_terminal("Replace it?")) {
+        throw Failure::reported(exit_refused);
+    }
 }
 
 std::string restored_text(const Response<StoreInfo>& store) {
@@ -242,32 +242,24 @@ void report_store_access(const CreateStore& request, const PlainBackup& backup, 
 }  // namespace
 
 int restore_store(const StoreRestoreOptions& options, Session& session) {
-    Endpoints& endpoints = session.endpoints;
     const CreateStore& request = options.request;
     // This finds a working node, and most mistakes, before the long steps.
-    const auto list = call(endpoints, ListStores());
-    if (!list) {
-        return fail(session, list.asked);
-    }
+    const auto list = call_or_throw(session, ListStores());
     const bool exists =
         std::any_of(list->stores.begin(), list->stores.end(),
                     [&](const Json& store) { return string_of(store, "name") == request.name; });
     if (exists && !request.replace) {
-        complain("the store " + request.name + " exists; choose another name, or add --replace");
-        return exit_refused;
+        throw Failure("the store " + request.name +
+                      " exists; choose another name, or add --replace");
     }
     const server::Expected<PlainBackup> backup = read_plain_backup(options, session.connection);
     if (!backup) {
-        complain(server::printable(backup.error().text));
-        return exit_refused;
+        throw Failure(server::printable(backup.error().text));
     }
     if (exists && backup->origin) {
-        if (const int status = check_origin(options, *backup->origin, session);
-            status != exit_done) {
-            return status;
-        }
+        check_origin(options, *backup->origin, session);
     }
-    const auto store = restore_from_file(request, *backup->file, backup->bytes, endpoints);
+    const auto store = restore_from_file(request, *backup->file, backup->bytes, session.endpoints);
     if (store) {
         report_store_access(request, *backup, exists && !store->has_lost_tokens);
     }

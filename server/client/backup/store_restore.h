@@ -22,7 +22,7 @@ struct StoreRestoreOptions {
     std::optional<server::Endpoint> from_etcd;
 };
 
-// Returns the exit status.
+// Returns the exit status, or throws Failure or RequestFailure.
 int restore_store(const StoreRestoreOptions& options, Session& session);
 
 // Uploads the first `bytes` of the file for the request. Tries each node at most once.

@@ -9,6 +9,7 @@
 #include "server/base/byte_size.h"
 #include "server/base/temporary_file.h"
 #include "server/client/backup/backup.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {
@@ -31,19 +32,19 @@ Response<TemporaryBackup> reopen_backup(const Descriptor& file, const Downloaded
 
 }  // namespace
 
-server::Expected<> check_temporary_space(std::uint64_t bytes) {
+void check_temporary_space(std::uint64_t bytes) {
     const Descriptor file = server::create_unnamed_file();
     struct statvfs space{};
     if (!file.is_open() || ::fstatvfs(file.get(), &space) != 0) {
-        return system_failure(temporary_file_failure);
+        throw Failure(system_error(temporary_file_failure));
     }
     // Some file systems report no size at all.
-    return space.f_blocks == 0 || space.f_bavail * space.f_frsize >= bytes
-               ? server::Expected<>()
-               : server::Error::refused("this machine needs " + server::byte_size_text(bytes) +
-                                        " for a temporary file, but has " +
-                                        server::byte_size_text(space.f_bavail * space.f_frsize) +
-                                        "; set TMPDIR to a larger disk");
+    if (space.f_blocks != 0 && space.f_bavail * space.f_frsize < bytes) {
+        throw Failure("this machine needs " + server::byte_size_text(bytes) +
+                      " for a temporary file, but has " +
+                      server::byte_size_text(space.f_bavail * space.f_frsize) +
+                      "; set TMPDIR to a larger disk");
+    }
 }
 
 Response<TemporaryBackup> download_temporary_backup(const std::string& store, Session session,

@@ -17,8 +17,8 @@ struct TemporaryBackup {
     std::uint64_t file_bytes = 0;
 };
 
-// Fails if this machine can't hold a temporary file of this size.
-server::Expected<> check_temporary_space(std::uint64_t bytes);
+// Throws Failure if this machine can't hold a temporary file of this size.
+void check_temporary_space(std::uint64_t bytes);
 
 // Tries other nodes until the timeout.
 Response<TemporaryBackup> download_temporary_backup(const std::string& store, Session session,
