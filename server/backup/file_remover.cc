@@ -31,7 +31,8 @@ Expected<> FileRemover::give_up_before(std::int64_t utc_ns) {
     // The file is empty, so that a full disk can still be pruned.
     RAFT_RETURN_IF_FAILED(disk_.publish(since_path_, ""));
     const std::string earlier = std::exchange(written_path_, since_path_);
-    return earlier.empty() ? Expected<>() : remove(earlier, since_path_);
+    // The paths are equal if somebody deleted the file, and it was just written again.
+    return earlier.empty() || earlier == since_path_ ? Expected<>() : remove(earlier, since_path_);
 }
 
 }  // namespace cairn::server

@@ -7,6 +7,7 @@
 #include <doctest/doctest.h>
 
 #include "server/backup/backup_reader.h"
+#include "server/backup/file_remover.h"
 #include "tests/sim/backup/run.h"
 
 namespace cairn::sim {
@@ -185,6 +186,22 @@ TEST_CASE(
     follow_writes(run, 4 * hour_ns);
     run.cluster.restore(other.restore(), false);
     CHECK(run.follow(day_ns).find("neither restored nor recovered") != std::string::npos);
+}
+
+TEST_CASE("backup: a .since file that somebody deleted is written again, and stays") {
+    const BackupClock clock;
+    SimBackupDisk disk(clock);
+    const server::FollowOptions options{
+        .directory = "/backup", .all_stores = true, .copy_to = "remote:"};
+    disk.files().create_directories(options.directory).value();
+    server::FileRemover remover(options, disk);
+    REQUIRE(remover.give_up_before(hour_ns).has_value());
+    const std::string path = remover.since_path();
+    REQUIRE(disk.remove(path).has_value());
+
+    REQUIRE(remover.give_up_before(hour_ns).has_value());
+    CHECK(disk.status(path).has_value());
+    CHECK(!remover.has_retired());
 }
 
 TEST_CASE("backup: an emptied remote is filled again, with a warning") {
