@@ -1,7 +1,6 @@
 #include <algorithm>
 #include <deque>
 #include <functional>
-#include <future>
 #include <map>
 #include <optional>
 #include <unordered_set>
@@ -221,10 +220,9 @@ bool is_etcd_snapshot(raft::FileSystem& files, const std::string& path) {
 Expected<ReadEtcdSnapshot> read_etcd_snapshot(raft::FileSystem& files, const std::string& path,
                                               std::string_view prefix) {
     const auto file = files.open(path, raft::FileSystem::OpenMode::read);
-    const auto hashed = files.open(path, raft::FileSystem::OpenMode::read);
     const raft::IoResult<std::uint64_t> size = file ? (*file)->size() : file.error();
-    if (!size || !hashed) {
-        return Error::refused("can't be read: " + (size ? hashed.error() : size.error()).message());
+    if (!size) {
+        return Error::refused("can't be read: " + size.error().message());
     }
     constexpr std::uint64_t sector_bytes = 512;  // etcdutl recognizes the hash in the same way
     const bool has_checksum = *size % sector_bytes == Sha256::digest_bytes;
@@ -234,15 +232,10 @@ Expected<ReadEtcdSnapshot> read_etcd_snapshot(raft::FileSystem& files, const std
     result.summary.has_checksum = has_checksum;
     BoltReader database(**file);
     RAFT_RETURN_IF_FAILED(database.open(database_bytes));
-    std::future<Expected<>> hash;
     if (has_checksum) {
-        hash = std::async([&] { return check_appended_sha256(**hashed, database_bytes); });
+        RAFT_RETURN_IF_FAILED(check_appended_sha256(**file, database_bytes));
     }
-    const Expected<> read = EtcdSnapshotReader(prefix, result).read(database);
-    if (has_checksum) {
-        RAFT_RETURN_IF_FAILED(hash.get());  // a wrong hash explains any other error
-    }
-    RAFT_RETURN_IF_FAILED(read);
+    RAFT_RETURN_IF_FAILED(EtcdSnapshotReader(prefix, result).read(database));
     return result;
 }
 
