@@ -35,6 +35,7 @@
 #include "server/client/backup/confirmation.h"
 #include "server/client/backup/etcd_source.h"
 #include "server/client/session/members.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 #include "server/store/snapshot/new_cluster.h"
@@ -204,37 +205,26 @@ int report_backup(const BackupOptions& options, const Session& session, std::uin
 }
 
 // Returns the size of the backup in bytes.
-server::Expected<std::uint64_t> write_etcd_backup(const server::Endpoint& etcd,
-                                                  const Session& session, BackupTarget& target) {
-    server::Expected<EtcdState> state = read_etcd(etcd, session.connection);
-    RAFT_RETURN_IF_FAILED(state);
+std::uint64_t write_etcd_backup(const server::Endpoint& etcd, const Session& session,
+                                BackupTarget& target) {
+    EtcdState state = read_etcd(etcd, session.connection);
     const auto file =
-        make_backup(state->machine, state->cluster_id, target.is_stream() ? "" : target.path());
-    RAFT_RETURN_IF_FAILED(file);
+        make_backup(state.machine, state.cluster_id, target.is_stream() ? "" : target.path());
     constexpr std::size_t piece_bytes = std::size_t{1} << 20U;
     std::uint64_t bytes = 0;
     std::string piece;
     do {
-        RAFT_RETURN_IF_FAILED(server::with_path("can't read the temporary file",
-                                                (*file)->read_at(bytes, piece_bytes, piece)));
+        value_or_throw(server::with_path("can't read the temporary file",
+                                         file->read_at(bytes, piece_bytes, piece)));
         if (!write_whole(target.descriptor(), piece)) {
-            return system_failure(target.path());
+            throw Failure(system_error(target.path()));
         }
         bytes += piece.size();
     } while (!piece.empty());
     if (!target.finish()) {
-        return system_failure(target.path());
+        throw Failure(system_error(target.path()));
     }
     return bytes;
-}
-
-int save_etcd_backup(const BackupOptions& options, const Session& session, BackupTarget& target) {
-    const auto bytes = write_etcd_backup(*options.from_etcd, session, target);
-    if (!bytes) {
-        complain(server::printable(bytes.error().text));
-        return exit_refused;
-    }
-    return report_backup(options, session, *bytes, target.is_stream());
 }
 
 // Returns the exit status. `got` is the last attempt.
@@ -252,7 +242,8 @@ int save_one_store(const BackupOptions& options, Session& session, Downloaded& g
         return exit_usage;
     }
     if (options.from_etcd) {
-        return save_etcd_backup(options, session, target);
+        const std::uint64_t bytes = write_etcd_backup(*options.from_etcd, session, target);
+        return report_backup(options, session, bytes, target.is_stream());
     }
     session.endpoints.begin();
     while (true) {
@@ -408,13 +399,11 @@ Downloaded download_backup(const GetBackup& request, int file, Session& session,
 }
 
 // A backup is a snapshot, and the snapshot writer needs a directory.
-server::ParseResult<std::unique_ptr<raft::File>> make_backup(fsm::StateMachine& state,
-                                                             std::uint64_t cluster_id,
-                                                             const std::string& beside) {
-    const auto temporary = server::PrivateDirectory::create(
-        beside.empty() ? "" : (std::filesystem::path(beside).parent_path() / ".").string());
-    RAFT_RETURN_IF_FAILED(temporary);
-    const std::string& directory = (*temporary)->path();
+std::unique_ptr<raft::File> make_backup(fsm::StateMachine& state, std::uint64_t cluster_id,
+                                        const std::string& beside) {
+    const auto temporary = value_or_throw(server::PrivateDirectory::create(
+        beside.empty() ? "" : (std::filesystem::path(beside).parent_path() / ".").string()));
+    const std::string& directory = temporary->path();
     server::ClusterBeginning beginning{.cluster_id = cluster_id,
                                        .last = {state.applied_index(), 1, state.time_ns()},
                                        .snapshot_salt = server::random_number()};
@@ -425,8 +414,8 @@ server::ParseResult<std::unique_ptr<raft::File>> make_backup(fsm::StateMachine& 
     auto file = files.open(directory + "/" + raft::snapshot_name({last.index, last.term}),
                            raft::FileSystem::OpenMode::read);
     if (!error.empty() || !file) {
-        return error.empty() ? server::Error::at(directory, file.error())
-                             : server::Error::unavailable(error);
+        throw Failure(
+            server::printable(error.empty() ? directory + ": " + file.error().message() : error));
     }
     return *std::move(file);
 }

@@ -12,7 +12,6 @@
 #include "fsm/state_machine.h"
 #include "raft/disk/file_system.h"
 #include "server/base/endpoint.h"
-#include "server/base/parse_result.h"
 #include "server/client/api/cluster_requests.h"
 #include "server/client/api/endpoints.h"
 #include "server/client/session/session.h"
@@ -40,10 +39,9 @@ Downloaded download_backup(
     const std::function<void()>& on_progress = [] {});
 
 // A backup of `state`, in a file that is already deleted. `beside` is a path near which there is
-// room for it; empty: the directory for temporary files.
-server::ParseResult<std::unique_ptr<raft::File>> make_backup(fsm::StateMachine& state,
-                                                             std::uint64_t cluster_id,
-                                                             const std::string& beside);
+// room for it; empty: the directory for temporary files. Throws Failure.
+std::unique_ptr<raft::File> make_backup(fsm::StateMachine& state, std::uint64_t cluster_id,
+                                        const std::string& beside);
 
 // A regular file is replaced only by a complete backup; nothing else is ever replaced. For the main
 // thread; blocks. Returns the exit status.

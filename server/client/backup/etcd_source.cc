@@ -11,9 +11,11 @@
 
 #include "etcdserverpb/rpc.pb.h"
 #include "fsm/text.h"
+#include "server/base/expected.h"
 #include "server/base/printable.h"
 #include "server/client/api/call.h"
 #include "server/client/api/http_client.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/tools/etcd_users.h"
 
@@ -28,17 +30,25 @@ class EtcdSource {
               {.ca = connection.ca, .certificate = connection.certificate, .key = connection.key}),
           timeout_(connection.has_timeout ? connection.timeout : std::chrono::seconds(60)) {}
 
-    // Returns etcd's revision after everything was read. An error can contain any bytes.
-    server::Expected<fsm::Index> read(EtcdState& state);
+    // Returns etcd's revision after everything was read. Throws Failure.
+    fsm::Index read(EtcdState& state);
     void warn_of_users();
 
  private:
+    Failure failure(const std::string& reason) const {
+        return Failure(endpoint_.url() + ": " + server::printable(reason));
+    }
+    void require(const server::Expected<>& result) const {
+        if (!result) {
+            throw failure(result.error().text);
+        }
+    }
     server::HttpQuestion question_for(const std::string& path) const;
-    server::Expected<> call(const std::string& path, const google::protobuf::Message& request,
-                            google::protobuf::Message& response);
-    server::Expected<> sign_in();
-    server::Expected<> read_leases(EtcdState& state);
-    server::Expected<> read_keys(EtcdState& state);
+    void call(const std::string& path, const google::protobuf::Message& request,
+              google::protobuf::Message& response);
+    void sign_in();
+    void read_leases(EtcdState& state);
+    void read_keys(EtcdState& state);
 
     server::Endpoint endpoint_;
     server::HttpClient client_;
@@ -55,64 +65,62 @@ server::HttpQuestion EtcdSource::question_for(const std::string& path) const {
     return question;
 }
 
-server::Expected<> EtcdSource::call(const std::string& path,
-                                    const google::protobuf::Message& request,
-                                    google::protobuf::Message& response) {
+void EtcdSource::call(const std::string& path, const google::protobuf::Message& request,
+                      google::protobuf::Message& response) {
     namespace util = google::protobuf::util;
     server::HttpQuestion question = question_for(path);
     util::JsonPrintOptions printing;
     printing.preserve_proto_field_names = true;
     if (!util::MessageToJsonString(request, &question.body, printing).ok()) {
-        return server::parse_error("can't encode a request for " + question.target);
+        throw failure("can't encode a request for " + question.target);
     }
     const server::HttpReply reply =
         client_.ask(endpoint_, question, {.timeout = timeout_, .answer_bytes_max = INT32_MAX});
     if (!reply.failure.empty()) {
-        return server::parse_error(reply.failure);
+        throw failure(reply.failure);
     }
     const std::string message =
         reply.status == 200 ? "" : string_of(parse_json(reply.body), "message");
     if (message.find("user name is empty") != std::string::npos) {
-        return server::parse_error("etcd needs a user; set ETCDCTL_USER=NAME:PASSWORD");
+        throw failure("etcd needs a user; set ETCDCTL_USER=NAME:PASSWORD");
     }
     if (!message.empty()) {
-        return server::parse_error(message);
+        throw failure(message);
     }
     util::JsonParseOptions parsing;
     parsing.ignore_unknown_fields = true;
     last_bytes_ = reply.body.size();
     response.Clear();
     if (reply.status != 200 || !util::JsonStringToMessage(reply.body, &response, parsing).ok()) {
-        return server::parse_error(
+        throw failure(
             fmt::format("{} answered with status {}, but not like etcd 3.4 or later; check "
                         "http:// or https://, and --enable-grpc-gateway",
                         question.target, reply.status));
     }
-    return {};
 }
 
-server::Expected<> EtcdSource::sign_in() {
+void EtcdSource::sign_in() {
     const char* const variable = std::getenv("ETCDCTL_USER");
     std::string user = variable == nullptr ? "" : variable;
     if (user.empty()) {
-        return {};
+        return;
     }
     if (const char* const password = std::getenv("ETCDCTL_PASSWORD")) {
         user += std::string(":") + password;
     }
     const std::size_t colon = user.find(':');
     if (colon == std::string::npos || !fsm::is_valid_utf8(user)) {
-        return server::parse_error("ETCDCTL_USER must be NAME:PASSWORD");
+        throw failure("ETCDCTL_USER must be NAME:PASSWORD");
     }
     etcdserverpb::AuthenticateRequest request;
     request.set_name(user.substr(0, colon));
     request.set_password(user.substr(colon + 1));
     etcdserverpb::AuthenticateResponse response;
-    RAFT_RETURN_IF_FAILED(call("/auth/authenticate", request, response));
+    call("/auth/authenticate", request, response);
     token_ = response.token();
-    return std::ranges::all_of(token_, [](char c) { return c > ' ' && c < '\x7f'; })
-               ? server::Expected<>()
-               : server::parse_error("the token that it gave out can't be sent");
+    if (!std::ranges::all_of(token_, [](char c) { return c > ' ' && c < '\x7f'; })) {
+        throw failure("the token that it gave out can't be sent");
+    }
 }
 
 void EtcdSource::warn_of_users() {
@@ -130,39 +138,38 @@ void EtcdSource::warn_of_users() {
     }
 }
 
-server::Expected<fsm::Index> EtcdSource::read(EtcdState& state) {
-    RAFT_RETURN_IF_FAILED(sign_in());
+fsm::Index EtcdSource::read(EtcdState& state) {
+    sign_in();
     etcdserverpb::RangeRequest probe;  // only the header of its response matters
     probe.set_key(std::string(1, '\0'));
     probe.set_count_only(true);
     etcdserverpb::RangeResponse response;
-    RAFT_RETURN_IF_FAILED(call("/kv/range", probe, response));
+    call("/kv/range", probe, response);
     state.cluster_id = std::max<std::uint64_t>(response.header().cluster_id(), 1);
-    RAFT_RETURN_IF_FAILED(state.begin(response.header().revision()));
-    RAFT_RETURN_IF_FAILED(read_leases(state));
-    RAFT_RETURN_IF_FAILED(read_keys(state));
-    RAFT_RETURN_IF_FAILED(call("/kv/range", probe, response));
+    require(state.begin(response.header().revision()));
+    read_leases(state);
+    read_keys(state);
+    call("/kv/range", probe, response);
     return static_cast<fsm::Index>(response.header().revision());
 }
 
 // Call this after the revision is chosen, so that a key's lease is either found or has ended.
-server::Expected<> EtcdSource::read_leases(EtcdState& state) {
+void EtcdSource::read_leases(EtcdState& state) {
     etcdserverpb::LeaseLeasesResponse all;
-    RAFT_RETURN_IF_FAILED(call("/lease/leases", etcdserverpb::LeaseLeasesRequest(), all));
+    call("/lease/leases", etcdserverpb::LeaseLeasesRequest(), all);
     for (const etcdserverpb::LeaseStatus& lease : all.leases()) {
         etcdserverpb::LeaseTimeToLiveRequest request;
         request.set_id(lease.id());
         etcdserverpb::LeaseTimeToLiveResponse response;
-        RAFT_RETURN_IF_FAILED(call("/lease/timetolive", request, response));
+        call("/lease/timetolive", request, response);
         if (response.grantedttl() > 0) {
             state.add_lease(lease.id(), response.grantedttl());
         }
     }
-    return {};
 }
 
 // etcd counts the rest of the range for each page, so pages are as large as their values allow.
-server::Expected<> EtcdSource::read_keys(EtcdState& state) {
+void EtcdSource::read_keys(EtcdState& state) {
     constexpr std::size_t page_bytes = std::size_t{8} << 20;
     constexpr std::int64_t page_keys_max = 10'000;
     etcdserverpb::RangeRequest request;
@@ -171,22 +178,22 @@ server::Expected<> EtcdSource::read_keys(EtcdState& state) {
     request.set_revision(static_cast<std::int64_t>(state.machine.applied_index()));
     request.set_limit(16);
     for (etcdserverpb::RangeResponse page;;) {
-        RAFT_RETURN_IF_FAILED(call("/kv/range", request, page));
+        call("/kv/range", request, page);
         for (const mvccpb::KeyValue& found : page.kvs()) {
             if (found.key() < request.key()) {
-                return server::parse_error("its keys are not in order");
+                throw failure("its keys are not in order");
             }
             // A key without its lease was just deleted with it.
             if (found.lease() == 0 || state.has_lease(found.lease())) {
-                RAFT_RETURN_IF_FAILED(state.add_key(found));
+                require(state.add_key(found));
             }
             request.set_key(found.key() + '\0');
         }
         if (!page.more()) {
-            return {};
+            return;
         }
         if (page.kvs().empty()) {
-            return server::parse_error("it says that there are more keys, but sends none");
+            throw failure("it says that there are more keys, but sends none");
         }
         request.set_limit(last_bytes_ < page_bytes ? std::min(2 * request.limit(), page_keys_max)
                                                    : (request.limit() + 1) / 2);
@@ -195,26 +202,21 @@ server::Expected<> EtcdSource::read_keys(EtcdState& state) {
 
 }  // namespace
 
-server::ParseResult<EtcdState> read_etcd(const server::Endpoint& etcd,
-                                         const Connection& connection) {
+EtcdState read_etcd(const server::Endpoint& etcd, const Connection& connection) {
     EtcdSource source(etcd, connection);
     EtcdState state;
-    const server::Expected<fsm::Index> later_revision = source.read(state);
-    if (!later_revision) {
-        return server::parse_error(etcd.url() + ": " +
-                                   server::printable(later_revision.error().text));
-    }
+    const fsm::Index later_revision = source.read(state);
     const fsm::Index revision = state.machine.applied_index();
     std::fputs(fmt::format("read {} keys and {} leases at revision {}\n", state.keys, state.leases,
                            revision)
                    .c_str(),
                stderr);
     source.warn_of_users();
-    if (*later_revision != revision) {
+    if (later_revision != revision) {
         complain(
             fmt::format("warning: etcd has gone on to revision {}; the backup lacks those "
                         "changes. Stop its clients first if they matter",
-                        *later_revision));
+                        later_revision));
     }
     return state;
 }

@@ -7,7 +7,6 @@
 #include <cstdint>
 
 #include "server/base/endpoint.h"
-#include "server/base/parse_result.h"
 #include "server/client/session/connection.h"
 #include "server/tools/etcd_import.h"
 
@@ -17,9 +16,8 @@ struct EtcdState : server::EtcdImport {
     std::uint64_t cluster_id = 0;
 };
 
-// Uses the TLS files and the timeout of `connection`, and the user in ETCDCTL_USER. The error is
-// one printable line. Says on standard error what it has read.
-server::ParseResult<EtcdState> read_etcd(const server::Endpoint& etcd,
-                                         const Connection& connection);
+// Uses the TLS files and the timeout of `connection`, and the user in ETCDCTL_USER. Says on
+// standard error what it has read. Throws Failure.
+EtcdState read_etcd(const server::Endpoint& etcd, const Connection& connection);
 
 }  // namespace cairn::client

@@ -94,25 +94,24 @@ server::CopyRunner::Job after_command_job(const FollowOptions& options) {
     };
 }
 
-server::Expected<server::FollowResult> run_real_follower(const FollowOptions& options,
-                                                         Session& session) {
+server::FollowResult run_real_follower(const FollowOptions& options, Session& session) {
     const std::string& path = options.directory;
     LocalDisk disk;
-    RAFT_RETURN_IF_FAILED(disk.create_folder(path));
+    value_or_throw(disk.create_folder(path));
     const Descriptor lock(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     if (!lock.is_open() || ::flock(lock.get(), LOCK_EX | LOCK_NB) != 0) {
-        return errno == EWOULDBLOCK
-                   ? server::Error::refused(path +
-                                            ": another cairn backup --follow uses this directory")
-                   : system_failure(path);
+        throw Failure(server::printable(
+            errno == EWOULDBLOCK ? path + ": another cairn backup --follow uses this directory"
+                                 : system_error(path)));
     }
     HttpSource source(session);
     CopyThread runner;
     PrintedBackupLog log(options, session.json);
     server::Rclone remote(options.copy_to, server::copy_state_path(options.directory),
                           server::slow_copy_time(options));
-    return server::run_follower(options, {disk, server::system_clock(), source, runner, log, remote,
-                                          after_command_job(options), server::show_progress_line});
+    return value_or_throw(
+        server::run_follower(options, {disk, server::system_clock(), source, runner, log, remote,
+                                       after_command_job(options), server::show_progress_line}));
 }
 
 }  // namespace
@@ -150,11 +149,7 @@ int follow_backup(const FollowOptions& options, Session& session) {
         }
     });
     session.endpoints = session.endpoints.copy(session.connection.timeout, stop.get_token());
-    const server::Expected<server::FollowResult> ended = run_real_follower(options, session);
-    if (!ended) {
-        throw Failure(server::printable(ended.error().text));
-    }
-    const server::FollowResult& result = *ended;
+    const server::FollowResult result = run_real_follower(options, session);
     if (!options.follows && !result.failures.empty()) {
         complain(fmt::format("the backup is incomplete: {}", fmt::join(result.failures, "; ")));
         return exit_unavailable;

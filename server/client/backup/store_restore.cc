@@ -17,7 +17,6 @@
 #include "fsm/state_editor.h"
 #include "fsm/state_machine.h"
 #include "server/backup/stores.h"
-#include "server/base/parse_result.h"
 #include "server/base/printable.h"
 #include "server/base/random_number.h"
 #include "server/client/api/call.h"
@@ -42,26 +41,23 @@ struct PlainBackup {
     std::map<std::string, fsm::TokenTable> newest;  // as in RestoreSource; at most one
 };
 
-server::ParseResult<std::unique_ptr<raft::File>> open_backup(const StoreRestoreOptions& options,
-                                                             const Connection& connection,
-                                                             PlainBackup& backup) {
+std::unique_ptr<raft::File> open_backup(const StoreRestoreOptions& options,
+                                        const Connection& connection, PlainBackup& backup) {
     if (options.from_etcd) {
-        server::ParseResult<EtcdState> state = read_etcd(*options.from_etcd, connection);
-        return state ? make_backup(state->machine, state->cluster_id, "") : state.error();
+        EtcdState state = read_etcd(*options.from_etcd, connection);
+        return make_backup(state.machine, state.cluster_id, "");
     }
-    server::Expected<server::RestoreSource> read = server::read_restore_source(
+    server::RestoreSource source = value_or_throw(server::read_restore_source(
         {.file = options.backup_file,
          .to = options.at,
          .store = options.from_store.empty() ? options.request.name : options.from_store,
          .prefix = options.prefix,
-         .compares_access = options.request.keep_tokens});
-    RAFT_RETURN_IF_FAILED(read);
-    server::RestoreSource& source = *read;
+         .compares_access = options.request.keep_tokens}));
     if (source.etcd) {
         if (!options.from_store.empty()) {
-            return server::parse_error("--from: a snapshot of etcd has no stores; use --prefix");
+            throw Failure("--from: a snapshot of etcd has no stores; use --prefix");
         }
-        RAFT_RETURN_IF_FAILED(
+        value_or_throw(
             server::take_etcd_users(source, options.request.keep_tokens, options.prefix));
         backup.tokens = *source.backup.state.tokens();
         std::fputs(source.text.c_str(), stderr);
@@ -70,7 +66,7 @@ server::ParseResult<std::unique_ptr<raft::File>> open_backup(const StoreRestoreO
     server::BackupOrigin& origin = backup.origin.emplace(server::BackupOrigin::of(source.backup));
     if (!options.from_store.empty() && !origin.store.empty() &&
         origin.store != options.from_store) {
-        return server::parse_error("--from: the backup has only " + origin.text());
+        throw Failure("--from: the backup has only " + server::printable(origin.text()));
     }
     if (origin.store.empty() && !source.has_all_stores &&
         (options.request.replace || !options.from_store.empty())) {
@@ -98,20 +94,17 @@ server::ParseResult<std::unique_ptr<raft::File>> open_backup(const StoreRestoreO
     auto file = (backup.files ? *backup.files : raft::posix_file_system())
                     .open(source.path, raft::FileSystem::OpenMode::read);
     if (!file) {
-        return server::Error::at(source.path, file.error());
+        throw Failure(server::printable(source.path + ": " + file.error().message()));
     }
     return *std::move(file);
 }
 
-server::Expected<PlainBackup> read_plain_backup(const StoreRestoreOptions& options,
-                                                const Connection& connection) {
+PlainBackup read_plain_backup(const StoreRestoreOptions& options, const Connection& connection) {
     PlainBackup backup;
-    auto file = open_backup(options, connection, backup);
-    RAFT_RETURN_IF_FAILED(file);
-    backup.file = *std::move(file);
+    backup.file = open_backup(options, connection, backup);
     const raft::IoResult<std::uint64_t> size = backup.file->size();
     if (!size) {
-        return server::Error::at("can't read the backup", size.error());
+        throw Failure("can't read the backup: " + size.error().message());
     }
     backup.bytes = server::bytes_before_trailer(*backup.file).value_or(*size);
     return backup;
@@ -252,16 +245,13 @@ int restore_store(const StoreRestoreOptions& options, Session& session) {
         throw Failure("the store " + request.name +
                       " exists; choose another name, or add --replace");
     }
-    const server::Expected<PlainBackup> backup = read_plain_backup(options, session.connection);
-    if (!backup) {
-        throw Failure(server::printable(backup.error().text));
+    const PlainBackup backup = read_plain_backup(options, session.connection);
+    if (exists && backup.origin) {
+        check_origin(options, *backup.origin, session);
     }
-    if (exists && backup->origin) {
-        check_origin(options, *backup->origin, session);
-    }
-    const auto store = restore_from_file(request, *backup->file, backup->bytes, session.endpoints);
+    const auto store = restore_from_file(request, *backup.file, backup.bytes, session.endpoints);
     if (store) {
-        report_store_access(request, *backup, exists && !store->has_lost_tokens);
+        report_store_access(request, backup, exists && !store->has_lost_tokens);
     }
     return report_response(session, store.asked, restored_text(store));
 }

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "server/base/expected.h"
+#include "server/base/printable.h"
 #include "server/client/api/exit_status.h"
 #include "server/client/terminal/output.h"
 
@@ -39,11 +40,10 @@ inline void print_or_throw(std::string_view text) {
     }
 }
 
-// The text of the error must be printable.
 template <class T>
-T value_or_throw(server::Expected<T> result, int exit_status = exit_refused) {
+T value_or_throw(server::Expected<T> result) {
     if (!result) {
-        throw Failure(result.error().text, exit_status);
+        throw Failure(server::printable(result.error().text));
     }
     return std::move(result).value();
 }
