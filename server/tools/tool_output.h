@@ -21,9 +21,9 @@ inline int print_refusal(const std::string& reason, int status = 2) {
     return status;
 }
 
-// Prints the error, and returns the exit status of an offline tool.
-inline int print_error(const Error& error) {
-    return print_refusal(error.text, exit_status_for(error));
+// Prints the error, if any.
+inline int exit_status_of(const Expected<int>& result) {
+    return result ? *result : print_refusal(result.error().text, exit_status_for(result.error()));
 }
 
 inline void print_warning(const std::string& text) {

@@ -34,7 +34,8 @@
 namespace cairn::server {
 namespace {
 
-int verify_backup(const VerifyOptions& options, const std::shared_ptr<RemoteBackup>& remote) {
+Expected<int> verify_backup(const VerifyOptions& options,
+                            const std::shared_ptr<RemoteBackup>& remote) {
     const Expected<RestoreSource> source = read_single_file(options.file, "", remote);
     if (!source && options.json && source.error().kind == Error::Kind::damaged) {
         print_output(
@@ -43,9 +44,7 @@ int verify_backup(const VerifyOptions& options, const std::shared_ptr<RemoteBack
             "\n");
         return finish_output(1);
     }
-    if (!source) {
-        return print_error(source.error());
-    }
+    RAFT_RETURN_IF_FAILED(source);
     const LoadedSnapshot& backup = source->backup;
     const std::vector<std::string> others = store_names(*backup.state.catalog());
     const EtcdUsers& etcd_users = source->etcd_users;
@@ -82,24 +81,21 @@ int verify_backup(const VerifyOptions& options, const std::shared_ptr<RemoteBack
     return finish_output(0);
 }
 
-int verify_continuous_backup(const std::string& path, const VerifyOptions& options,
-                             RemoteBackup* remote) {
+Expected<int> verify_continuous_backup(const std::string& path, const VerifyOptions& options,
+                                       RemoteBackup* remote) {
     const bool is_quick = options.is_quick || options.to || !options.skipped_stores.empty();
     if (remote != nullptr && !is_quick) {
         remote->files().fetch_all();
     }
     BackupListing listing = remote != nullptr ? BackupListing(remote->files())
                                               : BackupListing(raft::posix_file_system());
-    if (const Expected<> opened =
-            listing.open(path, {options.skipped_stores.begin(), options.skipped_stores.end()});
-        !opened) {
-        return print_error(opened.error());
-    }
+    RAFT_RETURN_IF_FAILED(
+        listing.open(path, {options.skipped_stores.begin(), options.skipped_stores.end()}));
     const BackupReport report = is_quick
                                     ? verify_one_moment(listing, options.to, show_progress_line)
                                     : verify_all_files(listing, show_progress_line);
     if (remote != nullptr && !remote->status()) {
-        return print_error(remote->status().error());
+        return remote->status().error();
     }
     print_output(options.json ? json_text(report.json) + "\n" : report.text);
     return finish_output(report.result ? 0 : exit_status_for(report.result.error()));
@@ -203,13 +199,10 @@ std::vector<raft::NodeId> rejoining_ids(const RestoreOptions& options,
     return {ids.begin(), ids.end()};
 }
 
-int request_join(const raft::DataDirectory& directory, const Endpoint& member) {
-    const Expected<> written = with_path(
+Expected<int> request_join(const raft::DataDirectory& directory, const Endpoint& member) {
+    RAFT_RETURN_IF_FAILED(with_path(
         directory.path(), raft::write_file_atomically(directory.files(), directory.path(),
-                                                      join_request_name, member.url() + "\n"));
-    if (!written) {
-        return print_error(written.error());
-    }
+                                                      join_request_name, member.url() + "\n")));
     print_output("When this node starts, it joins the cluster at " + member.url() + ".\n");
     return finish_output(0);
 }
@@ -250,11 +243,9 @@ raft::IoResult<EtcdSnapshotSummary> save_etcd_snapshot(const fsm::StateMachine& 
 
 }  // namespace
 
-int run_verify(VerifyOptions options) {
+Expected<int> run_verify(VerifyOptions options) {
     const Expected<std::shared_ptr<RemoteBackup>> opened = open_if_remote(options.file);
-    if (!opened) {
-        return print_error(opened.error());
-    }
+    RAFT_RETURN_IF_FAILED(opened);
     const std::shared_ptr<RemoteBackup>& remote = *opened;
     const std::string& directory = options.file.empty() ? options.data_dir : options.file;
     if (remote ? !remote->is_single_file()
@@ -264,8 +255,8 @@ int run_verify(VerifyOptions options) {
         return verify_continuous_backup(directory, options, remote.get());
     }
     if (options.to) {
-        return print_refusal("--to: needs the directory of cairn backup --follow, but " +
-                             in_quotes(directory, 1000) + " is not one");
+        return Error::refused("--to: needs the directory of cairn backup --follow, but " +
+                              in_quotes(directory, 1000) + " is not one");
     }
     std::error_code unknown;  // verify_backup() reports a path that it can't use
     if (!options.file.empty() && !std::filesystem::is_directory(options.file, unknown)) {
@@ -274,49 +265,47 @@ int run_verify(VerifyOptions options) {
     std::string refusal;
     const std::unique_ptr<raft::SharedLock> lock = raft::SharedLock::acquire(directory, refusal);
     if (!lock) {
-        return print_refusal(refusal);
+        return Error::refused(refusal);
     }
     Expected<VerifyResult> result = verify_data_directory(raft::posix_file_system(), directory);
-    if (!result) {
-        return print_error(result.error());
-    }
+    RAFT_RETURN_IF_FAILED(result);
     verify_history(raft::posix_file_system(), directory, result->report);
     print_output(options.json ? json_text(result->report) + "\n" : verify_text(result->report));
     return finish_output(result->is_sound() ? 0 : 1);
 }
 
-int run_dump(const DumpOptions& options) {
+Expected<int> run_dump(const DumpOptions& options) {
     std::string refusal;
     const std::unique_ptr<raft::SharedLock> lock =
         raft::SharedLock::acquire(options.data_dir, refusal);
     if (!lock) {
-        return print_refusal(refusal);
+        return Error::refused(refusal);
     }
     const auto is_intact = dump_data_directory(raft::posix_file_system(), options, print_output);
-    return is_intact ? finish_output(*is_intact ? 0 : 1) : print_error(is_intact.error());
+    RAFT_RETURN_IF_FAILED(is_intact);
+    return finish_output(*is_intact ? 0 : 1);
 }
 
-int run_recover(const RecoverOptions& options) {
+Expected<int> run_recover(const RecoverOptions& options) {
     raft::FileSystem& files = raft::posix_file_system();
     // This check comes first, because locking the directory creates a file in it.
-    if (const Expected<> found = require_data_directory(files, options.data_dir); !found) {
-        return print_error(found.error());
-    }
+    RAFT_RETURN_IF_FAILED(require_data_directory(files, options.data_dir));
     std::string error;
     const std::unique_ptr<raft::DataDirectory> directory =
         raft::DataDirectory::open(files, options.data_dir, error);
     if (!directory) {
-        return print_refusal(error);
+        return Error::refused(error);
     }
     const RecoverResult result = recover_data_directory(
         files, options, {random_number(), random_number(), random_number(), random_number()});
     print_output(result.text);
     std::fflush(stdout);
     if (!result.reason.empty()) {
-        return print_refusal(result.reason, result.outcome == RecoverOutcome::damaged ? 1 : 2);
+        return result.outcome == RecoverOutcome::damaged ? Error::damaged(result.reason)
+                                                         : Error::refused(result.reason);
     }
     if (result.outcome == RecoverOutcome::planned) {
-        return print_refusal("nothing was changed; to do this, add --yes");
+        return Error::refused("nothing was changed; to do this, add --yes");
     }
     print_output(
         fmt::format("Done. Start the node with its old options, or with:\n"
@@ -328,30 +317,23 @@ int run_recover(const RecoverOptions& options) {
     return 0;
 }
 
-int run_restore(const RestoreOptions& options) {
+Expected<int> run_restore(const RestoreOptions& options) {
     raft::FileSystem& files = raft::posix_file_system();
     const auto directory = open_restore_target(files, options.data_dir);
-    if (!directory) {
-        return print_error(directory.error());
-    }
+    RAFT_RETURN_IF_FAILED(directory);
     if (options.join) {
         return request_join(**directory, *options.join);
     }
     Expected<RestoreSource> read =
         read_restore_source({options.file, options.to, "", options.skipped_stores, options.prefix,
                              options.keep_tokens});
-    if (!read) {
-        return print_error(read.error());
-    }
+    RAFT_RETURN_IF_FAILED(read);
     RestoreSource& source = *read;
     LoadedSnapshot& backup = source.backup;
     source.files.reset();
-    if (const Expected<> taken = take_etcd_users(source, options.keep_tokens, options.prefix);
-        !taken) {
-        return print_error(taken.error());
-    }
+    RAFT_RETURN_IF_FAILED(take_etcd_users(source, options.keep_tokens, options.prefix));
     if (options.keep_tokens && backup.state.tokens()->is_of_store()) {
-        return print_refusal(
+        return Error::refused(
             "--keep-tokens: this is the backup of a store, whose tokens can't be those of a "
             "cluster; restore without this option, or use cairn store restore");
     }
@@ -386,34 +368,30 @@ int run_restore(const RestoreOptions& options) {
         return error.empty() ? Expected<>() : Error::unavailable(error);
     });
     if (!filled) {
-        return print_refusal(filled.error().text + "; the restore is incomplete, so run it again");
+        return Error::refused(filled.error().text + "; the restore is incomplete, so run it again");
     }
     print_output(text);
     return 0;
 }
 
-int run_convert(const ConvertOptions& options) {
-    if (const Expected<> checked = check_convert_output(options); !checked) {
-        return print_error(checked.error());
-    }
+Expected<int> run_convert(const ConvertOptions& options) {
+    RAFT_RETURN_IF_FAILED(check_convert_output(options));
     const Expected<RestoreSource> read = read_restore_source(
         {options.backup, options.to, options.store.empty() ? saved_default_store : options.store});
-    if (!read) {
-        return print_error(read.error());
-    }
+    RAFT_RETURN_IF_FAILED(read);
     const RestoreSource& source = *read;
     if (source.etcd) {
-        return print_refusal(backup_name(source.path) + " is already a snapshot of etcd");
+        return Error::refused(backup_name(source.path) + " is already a snapshot of etcd");
     }
     const BackupOrigin origin = BackupOrigin::of(source.backup);
     if (!options.store.empty() && !origin.store.empty() && origin.store != options.store) {
-        return print_refusal("--from: the backup has only " + origin.text());
+        return Error::refused("--from: the backup has only " + origin.text());
     }
     const fsm::StateMachine& state = source.backup.state;
     auto summary = save_etcd_snapshot(state, options.output);
     if (!summary) {
-        return print_refusal("can't write " + in_quotes(options.output, 1000) + ": " +
-                             summary.error().message());
+        return Error::refused("can't write " + in_quotes(options.output, 1000) + ": " +
+                              summary.error().message());
     }
     if (!options.store.empty() && origin.store.empty() && !source.has_all_stores) {
         summary->warnings.emplace_back(
@@ -441,11 +419,11 @@ int run_convert(const ConvertOptions& options) {
     return finish_output(0);
 }
 
-int run_certs(const CertsOptions& options) {
+Expected<int> run_certs(const CertsOptions& options) {
     std::string text;
     const std::string error = make_certs(options, text);
     if (!error.empty()) {
-        return print_refusal(error);
+        return Error::refused(error);
     }
     print_output(text);
     return finish_output(0);

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "server/base/endpoint.h"
+#include "server/base/expected.h"
 #include "server/base/moment.h"
 #include "server/settings/initial_cluster.h"
 #include "server/tools/certs.h"
@@ -51,11 +52,12 @@ struct ConvertOptions {
     std::optional<Moment> to;
 };
 
-int run_verify(VerifyOptions options);
-int run_dump(const DumpOptions& options);
-int run_recover(const RecoverOptions& options);
-int run_restore(const RestoreOptions& options);
-int run_convert(const ConvertOptions& options);
-int run_certs(const CertsOptions& options);
+// exit_status_of() reports their errors.
+Expected<int> run_verify(VerifyOptions options);
+Expected<int> run_dump(const DumpOptions& options);
+Expected<int> run_recover(const RecoverOptions& options);
+Expected<int> run_restore(const RestoreOptions& options);
+Expected<int> run_convert(const ConvertOptions& options);
+Expected<int> run_certs(const CertsOptions& options);
 
 }  // namespace cairn::server

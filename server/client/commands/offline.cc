@@ -19,6 +19,7 @@
 #include "server/settings/options.h"
 #include "server/settings/settings_file.h"
 #include "server/tools/restore_source.h"
+#include "server/tools/tool_output.h"
 #include "server/tools/tools.h"
 
 namespace cairn::client {
@@ -100,7 +101,7 @@ class VerifyCommand final : public OfflineCommand<server::VerifyOptions> {
         app.add_flag("--json", options_.json, "Print JSON");
     }
 
-    int execute() override { return server::run_verify(options_); }
+    int execute() override { return server::exit_status_of(server::run_verify(options_)); }
 
  private:
     void check(const CLI::App& app) override {
@@ -133,7 +134,7 @@ class DumpCommand final : public OfflineCommand<server::DumpOptions> {
         app.add_flag("--json", options_.json, "Print JSON, one object per line");
     }
 
-    int execute() override { return server::run_dump(options_); }
+    int execute() override { return server::exit_status_of(server::run_dump(options_)); }
 
  private:
     void check(const CLI::App& /*app*/) override {
@@ -156,7 +157,7 @@ class RecoverCommand final : public OfflineCommand<server::RecoverOptions> {
         app.add_flag("--yes", options_.confirmed, "Do it");
     }
 
-    int execute() override { return server::run_recover(options_); }
+    int execute() override { return server::exit_status_of(server::run_recover(options_)); }
 };
 
 class RestoreCommand final : public OfflineCommand<server::RestoreOptions> {
@@ -206,7 +207,7 @@ class RestoreCommand final : public OfflineCommand<server::RestoreOptions> {
                       "--keep-tokens");
     }
 
-    int execute() override { return server::run_restore(options_); }
+    int execute() override { return server::exit_status_of(server::run_restore(options_)); }
 
  private:
     // Flags override the file, as they do for the node.
@@ -292,7 +293,7 @@ class ConvertCommand final : public OfflineCommand<server::ConvertOptions> {
                    "such as 10m\n[default the newest]");
     }
 
-    int execute() override { return server::run_convert(options_); }
+    int execute() override { return server::exit_status_of(server::run_convert(options_)); }
 };
 
 class CertsCommand final : public OfflineCommand<server::CertsOptions> {
@@ -321,7 +322,7 @@ class CertsCommand final : public OfflineCommand<server::CertsOptions> {
                    "DIR/clients/COMMON_NAME.crt");
     }
 
-    int execute() override { return server::run_certs(options_); }
+    int execute() override { return server::exit_status_of(server::run_certs(options_)); }
 
  private:
     void check(const CLI::App& /*app*/) override {

@@ -9,6 +9,7 @@
 #include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/tools/restore_target.h"
+#include "server/tools/tool_output.h"
 
 namespace cairn::client {
 namespace {
@@ -74,7 +75,7 @@ void restore_volume(const PodRestoreOptions& options) {
             restore.rejoining.push_back(member.id);
         }
     }
-    if (server::run_restore(restore) != 0) {
+    if (server::exit_status_of(server::run_restore(restore)) != 0) {
         throw Failure(
             "nothing was restored; check bucket.existingSecret, bucket.remote, restore.to and "
             "restore.skipStores, or set restore.enabled=false");

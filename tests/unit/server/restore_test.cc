@@ -140,7 +140,7 @@ TEST_CASE("restore: access tokens stay behind without --keep-tokens") {
     for (const bool keep : {false, true}) {
         options.keep_tokens = keep;
         options.data_dir = directory + (keep ? "/with" : "/without");
-        REQUIRE(run_restore(options) == 0);
+        REQUIRE(run_restore(options).value() == 0);
         const auto verified = verify_data_directory(raft::posix_file_system(), options.data_dir);
         REQUIRE(verified.has_value());
         CHECK(verified->is_sound());
