@@ -131,7 +131,7 @@ void add_raft_metrics(const Replica& replica, const ClusterStatus& status,
 
 // If each store has the whole limit of a queue, the fullest one counts.
 void add_queue_metrics(const Replica& replica, const StoreGauges& gauges, MetricsBuilder& out) {
-    const WriteLimits& limits = replica.writes().limits();
+    const WriteQueueLimits& limits = replica.writes().limits();
     struct Queue {
         std::string name;
         std::size_t depth;

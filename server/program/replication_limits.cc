@@ -16,7 +16,7 @@ void lower(auto& limit, std::uint64_t at_most) {
 // Uncommitted entries are a part of the log, and appends share their memory.
 void fit_log(std::uint64_t log_bytes, RaftThreadOptions& raft) {
     raft.replica.snapshots.log_memory_bytes_max = log_bytes;
-    lower(raft.replica.writes.work_max, log_bytes / 8 / WriteLimits::work_unit_bytes);
+    lower(raft.replica.writes.work_max, log_bytes / 8 / WriteQueueLimits::work_unit_bytes);
 }
 
 // The parts add up to more than the whole: a leader holds replies and sends entries, a follower
@@ -25,7 +25,7 @@ void fit_transit(std::uint64_t transit_bytes, std::uint64_t value_bytes_max,
                  RaftThreadOptions& raft) {
     // A write needs about half a KiB besides its command.
     constexpr std::uint64_t bytes_per_place = 4096;
-    WriteLimits& writes = raft.replica.writes;
+    WriteQueueLimits& writes = raft.replica.writes;
     lower(writes.held_max, transit_bytes / bytes_per_place);
     lower(writes.forwarded_max, 2 * transit_bytes / bytes_per_place);
     lower(writes.held_bytes_max, std::max(transit_bytes / 2, 4 * value_bytes_max));

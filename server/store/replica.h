@@ -47,7 +47,7 @@ inline constexpr std::string_view store_is_damaged =
 
 struct ReplicaOptions {
     std::uint64_t cluster_id = 0;
-    WriteLimits writes;
+    WriteQueueLimits writes;
     ReadLimits reads;
     fsm::HistoryOptions history;
     DiskHistoryOptions disk_history;

@@ -291,7 +291,7 @@ void Observer::on_send(raft::NodeId id, const raft::Core& core, const raft::Mess
     }
 }
 
-// Everything that waits has a bound (WriteLimits, ReadLimits, HistoryOptions, CoreOptions).
+// Everything that waits has a bound (WriteQueueLimits, ReadLimits, HistoryOptions, CoreOptions).
 void Observer::check_bounds(const server::Replica& replica) {
     const raft::Core& core = replica.node().core();
     const server::WriteQueue& writes = replica.writes();

@@ -42,7 +42,7 @@ std::size_t log_memory_bytes(const raft::Log& log, raft::Index after, raft::Inde
 }
 
 Admission::Admission(const raft::Core& core, raft::Transport& transport, const StoreState& state,
-                     const WriteLimits& limits, std::size_t log_bytes_max)
+                     const WriteQueueLimits& limits, std::size_t log_bytes_max)
     : core_(core),
       transport_(transport),
       state_(state),
@@ -84,7 +84,7 @@ Admission::Cost Admission::cost_of(fsm::TokenId owner, std::string_view command)
             .bytes = bytes,
             .returned_bytes = cost.returned_bytes,
             .work = cost.operations +
-                    (limits_.is_large(bytes) ? 0 : bytes / WriteLimits::work_unit_bytes)};
+                    (limits_.is_large(bytes) ? 0 : bytes / WriteQueueLimits::work_unit_bytes)};
 }
 
 bool Admission::admits(const Cost& cost, std::string_view command) {

@@ -53,7 +53,7 @@ class Admission {
         Writer writer;          // large also if only the result is
         std::size_t bytes = 0;  // of command and result
         std::size_t returned_bytes = 0;
-        std::size_t work = 0;  // see WriteLimits::work_max
+        std::size_t work = 0;  // see WriteQueueLimits::work_max
     };
     // One write's share of the queue's limits or, once it is proposed, of the log's limits.
     struct Ticket {
@@ -64,7 +64,7 @@ class Admission {
     // Arguments passed by reference must outlive this object, except `limits`. `log_bytes_max` is
     // for all stores.
     Admission(const raft::Core& core, raft::Transport& transport, const StoreState& state,
-              const WriteLimits& limits, std::size_t log_bytes_max);
+              const WriteQueueLimits& limits, std::size_t log_bytes_max);
 
     // Call this before anything is proposed in a turn. `own` is this store's part of `node.used`.
     void start_turn(std::int64_t now_ns, const NodeState& node, const MemoryUse& own);
@@ -116,7 +116,7 @@ class Admission {
     const raft::Core& core_;
     raft::Transport& transport_;
     const StoreState& state_;
-    const WriteLimits limits_;
+    const WriteQueueLimits limits_;
     const std::size_t log_bytes_max_;
     fsm::CostEstimator estimator_;
     SharedLimit queued_;

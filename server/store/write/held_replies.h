@@ -19,7 +19,7 @@ namespace cairn::server {
 
 class HeldReplies {
  public:
-    HeldReplies(raft::Transport& transport, const WriteLimits& limits)
+    HeldReplies(raft::Transport& transport, const WriteQueueLimits& limits)
         : transport_(transport), limits_(limits) {}
 
     // Whether a write that returns this much may be proposed now. A short reply always has room.
@@ -50,7 +50,7 @@ class HeldReplies {
     void send_to(raft::NodeId id, Peer& peer, std::int64_t now_ns);
 
     raft::Transport& transport_;
-    const WriteLimits limits_;
+    const WriteQueueLimits limits_;
     std::map<raft::NodeId, Peer> peers_;
     std::size_t bytes_ = 0;
 };

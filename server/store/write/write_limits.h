@@ -6,7 +6,7 @@
 
 namespace cairn::server {
 
-struct WriteLimits {
+struct WriteQueueLimits {
     // Writes that wait for a leader or for their turn. Users share this limit, the next one and
     // work_max as server/store/write/admission.h describes.
     std::size_t held_max = 16384;

@@ -43,7 +43,7 @@ Failure failure_of(v1::ForwardReply::Outcome outcome) {
 }  // namespace
 
 WriteQueue::WriteQueue(raft::Node& node, raft::Transport& transport, const StoreState& state,
-                       Admission& admission, const WriteLimits& limits,
+                       Admission& admission, const WriteQueueLimits& limits,
                        std::uint64_t first_forward_id)
     : node_(node),
       transport_(transport),

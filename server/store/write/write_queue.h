@@ -39,7 +39,8 @@ class WriteQueue {
     // `first_forward_id` must differ between runs of the program, so that a late answer to an
     // earlier run isn't taken for one to this run.
     WriteQueue(raft::Node& node, raft::Transport& transport, const StoreState& state,
-               Admission& admission, const WriteLimits& limits, std::uint64_t first_forward_id);
+               Admission& admission, const WriteQueueLimits& limits,
+               std::uint64_t first_forward_id);
 
     void submit(AskedPointer<Write> asked, std::int64_t now_ns);
     // Proposes a command of the replica itself now, ahead of the queued writes. It has no answer.
@@ -81,7 +82,7 @@ class WriteQueue {
         return held_bytes() + reply_bytes() + 512 * admission_.queued_count();
     }
     std::size_t reply_bytes() const { return replies_.bytes(); }
-    const WriteLimits& limits() const { return limits_; }
+    const WriteQueueLimits& limits() const { return limits_; }
 
     struct Statistics {
         std::array<std::uint64_t, failure_count> finished{};  // of this node's clients, by Failure
@@ -157,7 +158,7 @@ class WriteQueue {
     raft::Node& node_;
     raft::Transport& transport_;
     const StoreState& state_;
-    const WriteLimits limits_;
+    const WriteQueueLimits limits_;
     Admission& admission_;
     HeldReplies replies_;
     std::pair<fsm::TokenId, fsm::TokenId> last_owner_;  // a sender and its owner

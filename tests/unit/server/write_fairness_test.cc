@@ -53,7 +53,7 @@ std::string reads_of(const std::string& name, int count, std::size_t put_bytes =
 
 // Node 1 of three, with a real state that has both tokens and the large value "big".
 struct Rig : WriteRig {
-    explicit Rig(const WriteLimits& limits = {}, std::size_t log_bytes_max = SIZE_MAX)
+    explicit Rig(const WriteQueueLimits& limits = {}, std::size_t log_bytes_max = SIZE_MAX)
         : WriteRig({1, 2, 3}, limits, core_options(), log_bytes_max) {
         node.committed_hook = [this](const raft::Entry& entry) {
             std::vector<fsm::Event> events;
@@ -121,7 +121,7 @@ struct Rig : WriteRig {
     std::int64_t time_ns = now;
 };
 
-WriteLimits small_limits() {
+WriteQueueLimits small_limits() {
     return {.held_max = 200, .held_bytes_max = 8U << 20U, .work_max = 1024};
 }
 

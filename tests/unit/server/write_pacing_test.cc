@@ -43,12 +43,12 @@ struct Leader : Rig {
         return false;
     }
 
-    const WriteLimits limits;
+    const WriteQueueLimits limits;
     std::int64_t time_ns = now;
 };
 
 TEST_CASE("writes: small ones pass large ones, which wait for each other") {
-    WriteLimits limits;
+    WriteQueueLimits limits;
     limits.large_bytes_min = 10;
     limits.large_bytes_max = 25;
     Rig rig({1}, limits);
@@ -107,7 +107,7 @@ TEST_CASE("writes: a proposal doesn't wait for the previous one") {
 }
 
 TEST_CASE("writes: a follower forwards those of one turn in batches, in order") {
-    WriteLimits limits;
+    WriteQueueLimits limits;
     limits.forwarded_max = 5;
     Rig rig({1, 2, 3}, limits);
     rig.queue.allow_batches(true);

@@ -178,7 +178,7 @@ TEST_CASE("writes: the queues of other stores lower the limit, but leave this st
 }
 
 TEST_CASE("writes: without a leader they are bounded in bytes; each end gives room again") {
-    WriteLimits limits;
+    WriteQueueLimits limits;
     limits.held_bytes_max = 10;
     Rig rig({1, 2, 3}, limits);
     rig.submit(std::string(11, 'a'));  // nothing else waits
@@ -209,7 +209,7 @@ TEST_CASE("writes: without a leader they are bounded in bytes; each end gives ro
 }
 
 TEST_CASE("writes: what was passed on counts until it is answered, however that goes") {
-    WriteLimits limits;
+    WriteQueueLimits limits;
     limits.held_bytes_max = 13;
     Rig rig({1, 2, 3}, limits);
     rig.node.follow(1);
@@ -234,7 +234,7 @@ TEST_CASE("writes: what was passed on counts until it is answered, however that 
 }
 
 TEST_CASE("writes: peers' count as well, and are told when there is no room") {
-    WriteLimits limits;
+    WriteQueueLimits limits;
     limits.held_bytes_max = 10;
     Rig rig({1}, limits);
     rig.node.lead();
@@ -259,7 +259,7 @@ TEST_CASE("writes: peers' count as well, and are told when there is no room") {
 }
 
 TEST_CASE("writes: without a leader they are held, bounded in number and time") {
-    WriteLimits limits;
+    WriteQueueLimits limits;
     limits.held_max = 3;  // the last is for another user
     Rig rig({1, 2, 3}, limits);
     rig.submit("a");
@@ -284,7 +284,7 @@ TEST_CASE("writes: a leader that lost everybody leaves open what is in its log")
     rig.node.lead();
     rig.submit("a");
     rig.queue.start_turn(now);
-    rig.queue.sweep(now + 1, WriteLimits{}.hold_ns + 1);
+    rig.queue.sweep(now + 1, WriteQueueLimits{}.hold_ns + 1);
     CHECK(rig.port.only_failure() == Failure::interrupted);
 }
 
@@ -346,9 +346,9 @@ TEST_CASE("writes: refused by one that doesn't lead, they are passed on again un
     rig.reply(2, id, v1::ForwardReply::NOT_LEADER);
     CHECK(rig.port.done.empty());
     rig.submit("b");
-    rig.queue.start_turn(now + WriteLimits{}.pause_ns - 1);
+    rig.queue.start_turn(now + WriteQueueLimits{}.pause_ns - 1);
     CHECK(rig.node.transport.notes.size() == 1);  // not as often as the network carries
-    rig.queue.start_turn(now + WriteLimits{}.pause_ns);
+    rig.queue.start_turn(now + WriteQueueLimits{}.pause_ns);
     REQUIRE(rig.node.transport.notes.size() == 3);
     CHECK(rig.node.transport.notes[1].note.forward_requests(0).command() == "a");
     CHECK(rig.node.transport.notes[1].note.forward_requests(0).id() != id);
@@ -383,7 +383,7 @@ TEST_CASE("writes: one that was passed to a leader whose time is over doesn't wa
     // It may still know, and say, what became of it.
     rig.queue.sweep(now + 1000 * ms, 0);
     CHECK(rig.port.done.empty());
-    rig.queue.sweep(now + 1000 * ms + WriteLimits{}.outlived_ns, 0);
+    rig.queue.sweep(now + 1000 * ms + WriteQueueLimits{}.outlived_ns, 0);
     CHECK(rig.port.only_failure() == Failure::interrupted);
     CHECK(rig.queue.idle());
 }
@@ -395,12 +395,12 @@ TEST_CASE("writes: what can't be sent waits its time and is certainly not applie
     rig.submit("a");
     rig.queue.start_turn(now);
     CHECK(rig.queue.queued() > 0);
-    rig.queue.sweep(now + WriteLimits{}.hold_ns + 1, 0);
+    rig.queue.sweep(now + WriteQueueLimits{}.hold_ns + 1, 0);
     CHECK(rig.port.only_failure() == Failure::no_leader);
 }
 
 TEST_CASE("writes: small ones overtake large ones on the way to the leader") {
-    WriteLimits limits;
+    WriteQueueLimits limits;
     limits.large_bytes_min = 100;
     Rig rig({1, 2, 3}, limits);
     rig.node.follow(2);
@@ -461,7 +461,7 @@ TEST_CASE("writes: replies that can't be sent are dropped with the connection or
 }
 
 TEST_CASE("writes: replies that are larger than expected are limited, and keep no write out") {
-    WriteLimits limits;
+    WriteQueueLimits limits;
     limits.reply_bytes_max = 250'000;
     Rig rig({1}, limits);
     rig.node.lead();

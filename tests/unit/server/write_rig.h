@@ -16,7 +16,7 @@ inline constexpr std::int64_t now = 1000 * ms;
 
 // A queue over a node whose committed entries it hears of.
 struct WriteRig {
-    explicit WriteRig(std::vector<raft::NodeId> voters, WriteLimits limits = {},
+    explicit WriteRig(std::vector<raft::NodeId> voters, WriteQueueLimits limits = {},
                       raft::CoreOptions options = core_options(),
                       std::size_t log_bytes_max = SIZE_MAX)
         : node(std::move(voters), options),
