@@ -108,6 +108,17 @@ Index StateMachine::WriteEngine::index_of(std::string_view name) const {
     return value == nullptr ? 0 : value->index();
 }
 
+std::vector<std::string_view> StateMachine::WriteEngine::names_with(std::string_view prefix) const {
+    std::vector<std::string_view> names;
+    auto next = machine_.values_.lower_bound(prefix);
+    while (next != machine_.values_.end() && next->name().starts_with(prefix) &&
+           names.size() <= deleted_together_max) {
+        names.emplace_back(next->name());
+        ++next;
+    }
+    return names;
+}
+
 // ---- conditions and limits
 
 bool StateMachine::WriteEngine::returns_too_much(const StateMachine& machine, const Write& write) {
@@ -208,14 +219,8 @@ bool StateMachine::WriteEngine::deletes_too_many(const Operation& operation, boo
                ending_values_ > etcd_keys_max(machine_.version_);
     };
     if (operation.action == Action::remove_prefix) {
-        std::size_t count = 0;
-        for (auto next = machine_.values_.lower_bound(operation.name);
-             next != machine_.values_.end() && next->name().starts_with(operation.name); ++next) {
-            if (++count > deleted_together_max || ends_too_many(next->name())) {
-                return true;
-            }
-        }
-        return false;
+        const std::vector<std::string_view> names = names_with(operation.name);
+        return names.size() > deleted_together_max || std::ranges::any_of(names, ends_too_many);
     }
     // A put first removes an overdue value of its name, which may be a lease.
     const bool removes =
@@ -247,7 +252,7 @@ Write::Result StateMachine::WriteEngine::apply(const Operation& operation) {
         case Action::remove:
             return {.found = remove(operation.name)};
         case Action::remove_prefix:
-            return {.deleted = remove_range({operation.name, end_of_prefix(operation.name), true})};
+            return {.deleted = remove_prefix(operation.name)};
         case Action::remove_range:
             return {.deleted = remove_range({operation.name, operation.range_end})};
         case Action::check:
@@ -280,6 +285,17 @@ std::optional<Value> StateMachine::WriteEngine::remove(std::string_view name) {
     return found == nullptr ? std::nullopt : std::optional(machine_.remove(*found, false, events_));
 }
 
+std::size_t StateMachine::WriteEngine::remove_prefix(std::string_view prefix) {
+    const auto first_event = std::ssize(events_);
+    const std::vector<std::string_view> names = names_with(prefix);
+    for (const std::string& name : std::vector<std::string>(names.begin(), names.end())) {
+        remove(name);  // and what is tied to it
+    }
+    return std::count_if(events_.begin() + first_event, events_.end(), [&](const Event& event) {
+        return !event.expired && event.name.starts_with(prefix);
+    });
+}
+
 std::size_t StateMachine::WriteEngine::remove_range(const NameRange& names) {
     const auto first_event = std::ssize(events_);
     reserve_events(usage_of(machine_.values_, names).values, events_);
@@ -288,9 +304,8 @@ std::size_t StateMachine::WriteEngine::remove_range(const NameRange& names) {
         name = next->name();
         remove(*name);  // and what is tied to it
     }
-    return std::count_if(events_.begin() + first_event, events_.end(), [&](const Event& event) {
-        return !event.expired && names.contains(event.name);
-    });
+    return std::count_if(events_.begin() + first_event, events_.end(),
+                         [&](const Event& event) { return names.contains(event.name); });
 }
 
 }  // namespace cairn::fsm

@@ -148,6 +148,8 @@ class StateMachine::WriteEngine {
     const Stored* find(std::string_view name) const;
     Stored* find_to_change(std::string_view name);
     Index index_of(std::string_view name) const;
+    // At most deleted_together_max and one more. Valid until a value is removed.
+    std::vector<std::string_view> names_with(std::string_view prefix) const;
 
     void check(const Operation& operation);
     void count_new_ties();
@@ -159,6 +161,7 @@ class StateMachine::WriteEngine {
     Write::Result apply(const Operation& operation);
     std::optional<Value> put(const Operation& operation, std::int64_t deadline_ns);
     std::optional<Value> remove(std::string_view name);
+    std::size_t remove_prefix(std::string_view prefix);
     std::size_t remove_range(const NameRange& names);
 
     StateMachine& machine_;
