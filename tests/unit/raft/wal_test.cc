@@ -179,10 +179,10 @@ TEST_CASE("wal: an append of many small records is written in pieces and synced 
     options.segment_bytes = 4U << 20;
     Logged log(files, options);
     const std::uint64_t before = files.operations();
-    log.append({{.group = 1, .entries = entries_of(1, 1500, 1, 501)},
+    log.append({{.group = 1, .entries = entries_of(1, 5000, 1, 101)},
                 {.group = 2, .entries = entries_of(1, 3, 1, 2001)},
-                {.group = 1, .entries = entries_of(1501, 1000, 1, 512)}});
-    CHECK(files.operations() == before + 4);
+                {.group = 1, .entries = entries_of(5001, 4000, 1, 112)}});
+    CHECK(files.operations() == before + 4);  // a write has at most 4,096 records
     files.crash(MemoryFileSystem::Crash::drop, 0);
     log.reopen();
 }
