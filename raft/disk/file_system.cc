@@ -92,6 +92,7 @@ class PosixFile final : public File {
                                static_cast<off_t>(offset + filled));
             });
             if (count < 0) {
+                out.clear();
                 return last_error();
             }
             if (count == 0) {

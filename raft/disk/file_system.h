@@ -36,7 +36,8 @@ class File {
     // Writes all parts one after the other at `offset`; a short write is continued.
     virtual IoResult<void> write_at(std::uint64_t offset,
                                     std::span<const std::string_view> parts) = 0;
-    // Reads `size` bytes at `offset` into `out`; fewer only at the end of the file.
+    // Reads `size` bytes at `offset` into `out`; fewer only at the end of the file, and none after
+    // an error.
     virtual IoResult<void> read_at(std::uint64_t offset, std::size_t size, std::string& out) = 0;
     // Makes data, and the size when it changed, durable (fdatasync).
     virtual IoResult<void> sync() = 0;

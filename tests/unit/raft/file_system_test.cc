@@ -173,6 +173,14 @@ TEST_CASE("file system: a disk that is full in the middle of a write is told of"
     CHECK(is_disk_full(written.error()));
 }
 
+TEST_CASE("file system: a read that fails returns no bytes") {
+    const auto folder = posix_file_system().open("/", FileSystem::OpenMode::read);
+    REQUIRE(folder.has_value());
+    std::string bytes;
+    CHECK((*folder)->read_at(0, 100, bytes).has_error());
+    CHECK(bytes.empty());
+}
+
 TEST_CASE("file system: a write that gets nowhere ends") {
     TemporaryFile file;
     Limits nothing;
