@@ -278,7 +278,7 @@ Error refuse_backup_moment(const BackupDirectory& directory, const std::optional
     std::string error = fmt::format(
         "{}: can't restore {}: {}", directory.path(),
         !moment          ? "the newest moment"
-        : moment->utc_ns ? local_time_text(*moment->utc_ns)
+        : moment->utc_ns ? local_time_text(*moment->utc_ns, !moment->is_whole_second)
                          : "index " + moment->text(),
         is_outside ? "the backup doesn't reach that far" : "the backup has a hole there");
     if (!directory.damage().empty()) {

@@ -202,10 +202,13 @@ std::optional<Moment> parse_local_moment(std::string_view text, std::int64_t now
     return std::nullopt;
 }
 
-std::string local_time_text(std::int64_t utc_ns) {
+std::string local_time_text(std::int64_t utc_ns, bool with_ms) {
     const std::tm local = local_calendar_time(utc_ns / ns_per_s);
     std::string text(64, '\0');
     text.resize(std::strftime(text.data(), text.size(), "%Y-%m-%d %H:%M:%S %z", &local));
+    if (with_ms) {
+        text.insert(text.rfind(' '), fmt::format(".{:03}", utc_ns % ns_per_s / ns_per_ms));
+    }
     return text;
 }
 

@@ -37,7 +37,7 @@ bool is_duration_moment(std::string_view text);
 std::optional<Moment> parse_local_moment(std::string_view text, std::int64_t now_utc_ns,
                                          std::string* cause = nullptr);
 
-// "2026-12-26 14:05:00 +0100"
-std::string local_time_text(std::int64_t utc_ns);
+// "2026-12-26 14:05:00 +0100", or "2026-12-26 14:05:00.250 +0100" with milliseconds.
+std::string local_time_text(std::int64_t utc_ns, bool with_ms = false);
 
 }  // namespace cairn::server

@@ -140,6 +140,8 @@ def test_a_quick_check_fetches_what_the_restore_does(make_cluster, directory):
         assert set(bucket.logged("fetched")) == needed < set(files_in(bucket.local))
         assert "store red: current" in output and "the whole cluster has files" in output and "were not checked" in output
     assert "doesn't reach that far" in bucket.run("verify", "offsite:", "--to", "1h", status=2).stdout
+    # Without its fraction, a time could look like the last one that the backup has.
+    assert ":05.250 " in bucket.run("verify", "offsite:", "--to", "2020-01-02T03:04:05.250Z", status=2).stdout
     assert "the store: current" in bucket.run("verify", bucket.local / "stores/red", "--quick").stdout
 
 
