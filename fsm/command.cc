@@ -7,11 +7,11 @@
 #include <google/protobuf/duration.pb.h>
 
 #include "cairn/server/v1/command.pb.h"
+#include "fsm/access/user_command.h"
 #include "fsm/etcd/txn.h"
 #include "fsm/serialize.h"
 #include "fsm/state_machine.h"
 #include "fsm/text.h"
-#include "fsm/user_command.h"
 #include "fsm/wire_format.h"
 
 namespace cairn::fsm {

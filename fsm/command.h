@@ -11,8 +11,8 @@
 #include <string>
 #include <string_view>
 
+#include "fsm/access/tokens.h"
 #include "fsm/limits.h"
-#include "fsm/tokens.h"
 #include "fsm/types.h"
 
 namespace google::protobuf {

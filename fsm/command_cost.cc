@@ -12,8 +12,8 @@
 #include "fsm/command.h"
 #include "fsm/etcd/leases.h"
 #include "fsm/etcd/txn.h"
-#include "fsm/name_range.h"
 #include "fsm/transaction.h"
+#include "fsm/values/name_range.h"
 #include "fsm/wire_format.h"
 
 namespace cairn::fsm {

@@ -8,7 +8,7 @@
 
 #include "cairn/server/v1/command.pb.h"
 #include "fsm/invariant.h"
-#include "fsm/name_hash.h"
+#include "fsm/values/name_hash.h"
 
 namespace cairn::fsm {
 

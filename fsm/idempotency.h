@@ -14,10 +14,10 @@
 #include <string_view>
 
 #include "fsm/limits.h"
-#include "fsm/name_table.h"
 #include "fsm/shares.h"
-#include "fsm/stored_values.h"
 #include "fsm/types.h"
+#include "fsm/values/name_table.h"
+#include "fsm/values/stored_values.h"
 
 namespace cairn::fsm {
 

@@ -6,12 +6,12 @@
 #include <string>
 #include <utility>
 
+#include "fsm/access/token_command.h"
+#include "fsm/access/user_command.h"
 #include "fsm/arena_message.h"
 #include "fsm/etcd/commands.h"
 #include "fsm/text.h"
-#include "fsm/token_command.h"
 #include "fsm/transaction.h"
-#include "fsm/user_command.h"
 
 namespace cairn::fsm {
 

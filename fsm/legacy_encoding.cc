@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "fsm/catalog.h"
+#include "fsm/stores/catalog.h"
 
 namespace cairn::fsm::legacy {
 namespace {

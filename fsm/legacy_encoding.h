@@ -11,7 +11,7 @@
 #include <string_view>
 #include <vector>
 
-#include "fsm/suspension.h"
+#include "fsm/stores/suspension.h"
 #include "fsm/types.h"
 
 namespace cairn::fsm::legacy {

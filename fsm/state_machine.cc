@@ -9,9 +9,9 @@
 #include "fsm/etcd/leases.h"
 #include "fsm/interpreter.h"
 #include "fsm/invariant.h"
-#include "fsm/name_range.h"
-#include "fsm/pinned_state.h"
-#include "fsm/snapshot_format.h"
+#include "fsm/snapshot/pinned_state.h"
+#include "fsm/snapshot/snapshot_format.h"
+#include "fsm/values/name_range.h"
 
 namespace cairn::fsm {
 

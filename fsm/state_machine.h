@@ -20,8 +20,8 @@
 // A value can have a lease, which is another value: it is removed at the same index. So it can't be
 // read any more once the lease is overdue.
 //
-// Once there are access tokens (fsm/tokens.h), a command for a value needs one that allows it,
-// also when its idempotency key is known. Tokens expire before the command of an entry.
+// Once there are access tokens (fsm/access/tokens.h), a command for a value needs one that allows
+// it, also when its idempotency key is known. Tokens expire before the command of an entry.
 //
 // A write that would grow the data beyond a limit (fsm/quota.h) changes nothing, and its output
 // isn't kept: a retry with the same idempotency key works once there is room.
@@ -43,13 +43,13 @@
 #include <utility>
 #include <vector>
 
-#include "fsm/earlier_versions.h"
-#include "fsm/history.h"
+#include "fsm/history/earlier_versions.h"
+#include "fsm/history/history.h"
 #include "fsm/idempotency.h"
-#include "fsm/lease_index.h"
 #include "fsm/state_summary.h"
-#include "fsm/stored_values.h"
 #include "fsm/types.h"
+#include "fsm/values/lease_index.h"
+#include "fsm/values/stored_values.h"
 
 namespace cairn::fsm {
 
@@ -152,9 +152,9 @@ class StateMachine : public StateSummary {
     // Hash of the whole state. O(n).
     std::uint64_t digest() const;
 
-    // Writes the state at this moment as bytes (fsm/snapshot_format.h), one snapshot at a time.
-    // apply() can go on between the parts. Nothing is copied at the beginning; a value that changes
-    // before it is read is kept until then.
+    // Writes the state at this moment as bytes (fsm/snapshot/snapshot_format.h), one snapshot at a
+    // time. apply() can go on between the parts. Nothing is copied at the beginning; a value that
+    // changes before it is read is kept until then.
     void begin_snapshot();
     // Appends the next part, of up to about `bytes_max` bytes, to `out`. False if it was the last.
     // The time it takes depends only on `bytes_max`.

@@ -8,12 +8,12 @@
 #include <memory>
 #include <string>
 
-#include "fsm/catalog.h"
-#include "fsm/freeze.h"
+#include "fsm/access/tokens.h"
+#include "fsm/history/write_times.h"
 #include "fsm/limits.h"
-#include "fsm/tokens.h"
+#include "fsm/stores/catalog.h"
+#include "fsm/stores/freeze.h"
 #include "fsm/types.h"
-#include "fsm/write_times.h"
 
 namespace cairn::fsm {
 

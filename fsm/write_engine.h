@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "fsm/command.h"
-#include "fsm/name_range.h"
 #include "fsm/state_machine.h"
+#include "fsm/values/name_range.h"
 
 namespace cairn::fsm {
 

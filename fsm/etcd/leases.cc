@@ -4,8 +4,8 @@
 #include <charconv>
 #include <cstddef>
 
-#include "fsm/name_range.h"
 #include "fsm/state_machine.h"
+#include "fsm/values/name_range.h"
 
 namespace cairn::fsm {
 

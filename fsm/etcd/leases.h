@@ -8,8 +8,8 @@
 #include <string>
 #include <string_view>
 
-#include "fsm/stored.h"
-#include "fsm/tokens.h"
+#include "fsm/access/tokens.h"
+#include "fsm/values/stored.h"
 
 namespace cairn::fsm {
 

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "etcdserverpb/keys.pb.h"
-#include "fsm/past_scan.h"
+#include "fsm/history/past_scan.h"
 
 namespace cairn::fsm {
 

@@ -7,8 +7,8 @@
 #include <string_view>
 
 #include "fsm/etcd/leases.h"
-#include "fsm/name_range.h"
 #include "fsm/text.h"
+#include "fsm/values/name_range.h"
 
 namespace cairn::fsm {
 

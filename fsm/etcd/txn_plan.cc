@@ -7,7 +7,7 @@
 
 #include "fsm/etcd/leases.h"
 #include "fsm/etcd/txn_reader.h"
-#include "fsm/name_range.h"
+#include "fsm/values/name_range.h"
 
 namespace cairn::fsm {
 

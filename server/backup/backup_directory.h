@@ -19,7 +19,7 @@
 #include <vector>
 
 #include "cairn/server/v1/history.pb.h"
-#include "fsm/history.h"
+#include "fsm/history/history.h"
 #include "server/backup/full_backup.h"
 #include "server/history/timeline.h"
 

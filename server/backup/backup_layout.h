@@ -17,8 +17,8 @@
 #include <string>
 #include <vector>
 
-#include "fsm/catalog.h"
-#include "fsm/history.h"
+#include "fsm/history/history.h"
+#include "fsm/stores/catalog.h"
 #include "raft/disk/file_system.h"
 #include "server/base/duration.h"
 

@@ -5,7 +5,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
-#include "fsm/snapshot.h"
+#include "fsm/snapshot/snapshot.h"
 #include "server/backup/cluster_periods.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"

@@ -7,8 +7,8 @@
 
 #include <spdlog/fmt/fmt.h>
 
-#include "fsm/redo.h"
-#include "fsm/snapshot.h"
+#include "fsm/history/redo.h"
+#include "fsm/snapshot/snapshot.h"
 #include "server/backup/stores.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "fsm/snapshot_format.h"
+#include "fsm/snapshot/snapshot_format.h"
 #include "raft/disk/snapshot_format.h"
 
 namespace cairn::server {

@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "fsm/catalog.h"
+#include "fsm/stores/catalog.h"
 #include "raft/disk/file_system.h"
 
 namespace cairn::server {

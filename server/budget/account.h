@@ -17,7 +17,7 @@
 #include <optional>
 #include <utility>
 
-#include "fsm/catalog.h"
+#include "fsm/stores/catalog.h"
 #include "raft/core/invariant.h"
 #include "server/base/client_limit.h"
 #include "server/budget/activity.h"

@@ -15,7 +15,7 @@
 #include <string_view>
 #include <vector>
 
-#include "fsm/catalog.h"
+#include "fsm/stores/catalog.h"
 #include "server/budget/minute_counter.h"
 
 namespace cairn::server {

@@ -4,7 +4,7 @@
 #include <functional>
 #include <utility>
 
-#include "fsm/tokens.h"
+#include "fsm/access/tokens.h"
 
 namespace cairn::server {
 

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "fsm/change_scan.h"
-#include "fsm/past_scan.h"
+#include "fsm/history/change_scan.h"
+#include "fsm/history/past_scan.h"
 #include "server/history/archive.h"
 
 namespace cairn::history {

@@ -18,7 +18,7 @@
 #include <string_view>
 #include <vector>
 
-#include "fsm/name_range.h"
+#include "fsm/values/name_range.h"
 #include "raft/disk/file_system.h"
 #include "server/history/record.h"
 

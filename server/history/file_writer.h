@@ -13,7 +13,7 @@
 
 #include <boost/unordered/unordered_flat_map.hpp>
 
-#include "fsm/name_hash.h"
+#include "fsm/values/name_hash.h"
 #include "server/history/change_file.h"
 
 namespace cairn::history {

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "cairn/server/v1/command.pb.h"
-#include "fsm/redo.h"
+#include "fsm/history/redo.h"
 #include "server/history/record.h"
 
 namespace cairn::history {

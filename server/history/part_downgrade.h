@@ -1,9 +1,9 @@
 // Rewrites changes for the continuous backup of an older client, which replays them on a full
-// backup of its own version (fsm/snapshot_downgrade.h). For any thread.
+// backup of its own version (fsm/snapshot/snapshot_downgrade.h). For any thread.
 #pragma once
 
 #include "cairn/server/v1/history.pb.h"
-#include "fsm/tokens.h"
+#include "fsm/access/tokens.h"
 
 namespace cairn::history {
 

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "fsm/name_index.h"
+#include "fsm/history/name_index.h"
 #include "server/history/change_file.h"
 
 namespace cairn::history {

@@ -1,6 +1,6 @@
-// One record of the history: an event, or the side effects of an entry (fsm/redo.h). Files, the
-// messages between nodes and continuous backups all have the same bytes. Plain functions, for any
-// thread.
+// One record of the history: an event, or the side effects of an entry (fsm/history/redo.h). Files,
+// the messages between nodes and continuous backups all have the same bytes. Plain functions, for
+// any thread.
 //
 //   crc:4 size:4 flags:1 time_ns:8 index position ended_index by name body
 //
@@ -19,7 +19,7 @@
 #include <string_view>
 
 #include "cairn/server/v1/history.pb.h"
-#include "fsm/history.h"
+#include "fsm/history/history.h"
 
 namespace cairn::history {
 

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "fsm/name_hash.h"
+#include "fsm/values/name_hash.h"
 #include "server/base/machine.h"
 #include "server/base/random_number.h"
 #include "server/program/allocator.h"

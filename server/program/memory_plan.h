@@ -8,7 +8,7 @@
 
 #include <cstdint>
 
-#include "fsm/history.h"
+#include "fsm/history/history.h"
 #include "fsm/limits.h"
 
 namespace cairn::server {

@@ -7,7 +7,7 @@
 #include <optional>
 #include <string>
 
-#include "fsm/catalog.h"
+#include "fsm/stores/catalog.h"
 #include "raft/disk/data_directory.h"
 #include "server/program/raft_thread.h"
 #include "server/settings/options.h"

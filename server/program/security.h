@@ -8,7 +8,7 @@
 #include <optional>
 #include <string>
 
-#include "fsm/tokens.h"
+#include "fsm/access/tokens.h"
 #include "raft/peers/tls.h"
 #include "server/program/certificate_keeper.h"
 #include "server/program/node_data.h"

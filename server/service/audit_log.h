@@ -18,8 +18,8 @@
 #include <thread>
 #include <vector>
 
+#include "fsm/access/tokens.h"
 #include "fsm/text.h"
-#include "fsm/tokens.h"
 #include "server/service/rate_limit.h"
 
 namespace cairn::server {

@@ -22,7 +22,7 @@
 
 #include <boost/container/small_vector.hpp>
 
-#include "fsm/tokens.h"
+#include "fsm/access/tokens.h"
 #include "server/base/coroutine.h"
 #include "server/budget/charge_queue.h"
 #include "server/service/audit_log.h"

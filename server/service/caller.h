@@ -10,7 +10,7 @@
 #include <string_view>
 #include <utility>
 
-#include "fsm/tokens.h"
+#include "fsm/access/tokens.h"
 #include "server/service/problem.h"
 #include "server/store/backend.h"
 

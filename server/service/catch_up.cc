@@ -5,7 +5,7 @@
 #include <unordered_map>
 #include <utility>
 
-#include "fsm/name_hash.h"
+#include "fsm/values/name_hash.h"
 #include "raft/core/invariant.h"
 #include "server/service/stream_hub.h"
 

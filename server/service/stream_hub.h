@@ -21,7 +21,7 @@
 #include <utility>
 #include <vector>
 
-#include "fsm/name_hash.h"
+#include "fsm/values/name_hash.h"
 #include "server/base/clock.h"
 #include "server/budget/pool.h"
 #include "server/service/subscription.h"

@@ -6,8 +6,8 @@
 #include <optional>
 #include <string>
 
-#include "fsm/history.h"
-#include "fsm/rights.h"
+#include "fsm/access/rights.h"
+#include "fsm/history/history.h"
 #include "server/observe/gateway_statistics.h"
 
 namespace cairn::server {

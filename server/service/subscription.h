@@ -22,7 +22,7 @@
 #include <optional>
 #include <span>
 
-#include "fsm/history.h"
+#include "fsm/history/history.h"
 #include "server/base/auto_unlink_hook.h"
 #include "server/service/caller.h"
 #include "server/service/catch_up.h"

@@ -12,8 +12,8 @@
 #include <string_view>
 #include <unordered_map>
 
-#include "fsm/history.h"
-#include "fsm/name_hash.h"
+#include "fsm/history/history.h"
+#include "fsm/values/name_hash.h"
 #include "server/service/backlog.h"
 #include "server/service/queued_event.h"
 

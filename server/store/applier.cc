@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "fsm/command_cost.h"
-#include "fsm/name_range.h"
 #include "fsm/state_editor.h"
+#include "fsm/values/name_range.h"
 #include "server/store/apply_entry.h"
 
 namespace cairn::server {

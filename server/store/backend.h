@@ -16,7 +16,7 @@
 #include <variant>
 #include <vector>
 
-#include "fsm/history.h"
+#include "fsm/history/history.h"
 #include "fsm/state_machine.h"
 #include "server/store/catalog_queries.h"
 #include "server/store/etcd_queries.h"
@@ -44,13 +44,13 @@ enum class Failure : std::uint8_t {
     disk_error,
     too_old,    // the history doesn't have that moment
     invalid,    // the request can't use that moment
-    suspended,  // the store serves no clients (fsm/suspension.h)
+    suspended,  // the store serves no clients (fsm/stores/suspension.h)
 };
 
 // Of those that a write can have in the log's queue, and that other nodes can report.
 inline constexpr std::size_t failure_count = 9;
 
-// The Request::error of Failure::dropped in a frozen store (fsm/freeze.h).
+// The Request::error of Failure::dropped in a frozen store (fsm/stores/freeze.h).
 inline constexpr std::string_view store_is_frozen =
     "The store is being replaced, deleted or changed; retry in a moment.";
 

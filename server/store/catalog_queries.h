@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "fsm/suspension.h"
+#include "fsm/stores/suspension.h"
 #include "server/store/queries.h"
 
 namespace cairn::server {

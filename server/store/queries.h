@@ -9,10 +9,10 @@
 #include <string>
 #include <vector>
 
-#include "fsm/list.h"
-#include "fsm/name_range.h"
-#include "fsm/tokens.h"
+#include "fsm/access/tokens.h"
 #include "fsm/types.h"
+#include "fsm/values/list.h"
+#include "fsm/values/name_range.h"
 #include "server/base/moment.h"
 #include "server/budget/fair_share.h"
 

@@ -9,7 +9,7 @@
 #include <spdlog/spdlog.h>
 
 #include "fsm/command.h"
-#include "fsm/snapshot.h"
+#include "fsm/snapshot/snapshot.h"
 #include "raft/core/invariant.h"
 #include "server/base/duration.h"
 

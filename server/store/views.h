@@ -13,8 +13,8 @@
 #include <utility>
 #include <vector>
 
-#include "fsm/catalog.h"
-#include "fsm/tokens.h"
+#include "fsm/access/tokens.h"
+#include "fsm/stores/catalog.h"
 
 namespace cairn::server {
 

@@ -9,11 +9,11 @@
 #include <nlohmann/json.hpp>
 
 #include "cairn/server/v1/command.pb.h"
+#include "fsm/access/tokens.h"
 #include "fsm/command.h"
-#include "fsm/freeze.h"
 #include "fsm/state_machine.h"
+#include "fsm/stores/freeze.h"
 #include "fsm/text.h"
-#include "fsm/tokens.h"
 #include "fsm/transaction.h"
 #include "server/base/base64.h"
 #include "server/base/duration.h"

@@ -13,7 +13,7 @@
 
 #include <nlohmann/json_fwd.hpp>
 
-#include "fsm/tokens.h"
+#include "fsm/access/tokens.h"
 #include "raft/core/configuration.h"
 #include "raft/core/types.h"
 #include "raft/disk/file_system.h"

@@ -8,9 +8,9 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "fsm/command.h"
-#include "fsm/name_range.h"
 #include "fsm/state_editor.h"
 #include "fsm/text.h"
+#include "fsm/values/name_range.h"
 #include "fsm/write_engine.h"
 #include "mvccpb/kv.pb.h"
 

@@ -11,7 +11,7 @@
 #include <google/protobuf/unknown_field_set.h>
 #include <spdlog/fmt/fmt.h>
 
-#include "fsm/name_hash.h"
+#include "fsm/values/name_hash.h"
 #include "mvccpb/kv.pb.h"
 #include "server/backup/file_sha256.h"
 #include "server/base/backup_trailer.h"

@@ -5,8 +5,8 @@
 #include <google/protobuf/unknown_field_set.h>
 #include <spdlog/fmt/fmt.h>
 
-#include "fsm/name_range.h"
 #include "fsm/serialize.h"
+#include "fsm/values/name_range.h"
 #include "mvccpb/kv.pb.h"
 #include "server/backup/file_sha256.h"
 #include "server/base/backup_trailer.h"

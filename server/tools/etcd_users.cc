@@ -8,7 +8,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "authpb/auth.pb.h"
-#include "fsm/tokens.h"
+#include "fsm/access/tokens.h"
 #include "server/base/printable.h"
 #include "server/base/token_text.h"
 

@@ -11,7 +11,7 @@
 #include <string_view>
 #include <vector>
 
-#include "fsm/users.h"
+#include "fsm/access/users.h"
 #include "server/tools/bolt_file.h"
 
 namespace cairn::server {

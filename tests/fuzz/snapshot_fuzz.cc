@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "fsm/command.h"
-#include "fsm/snapshot.h"
-#include "fsm/snapshot_format.h"
+#include "fsm/snapshot/snapshot.h"
+#include "fsm/snapshot/snapshot_format.h"
 #include "raft/disk/snapshot_reader.h"
 #include "raft/disk/snapshot_store.h"
 #include "tests/fuzz/fuzz.h"

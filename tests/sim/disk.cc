@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "fsm/catalog.h"
+#include "fsm/stores/catalog.h"
 
 namespace cairn::sim {
 

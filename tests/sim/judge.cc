@@ -4,7 +4,7 @@
 #include <set>
 #include <utility>
 
-#include "fsm/history.h"
+#include "fsm/history/history.h"
 
 namespace cairn::sim {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "fsm/catalog.h"
+#include "fsm/stores/catalog.h"
 #include "raft/core/read_lease.h"
 #include "tests/sim/administrator.h"
 

@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "cairn/server/v1/command.pb.h"
-#include "fsm/history.h"
+#include "fsm/history/history.h"
 #include "fsm/state_machine.h"
 #include "raft/core/configuration.h"
 #include "raft/core/types.h"

@@ -1,7 +1,7 @@
 // Reference: the first state of a store besides the default one, and the leap that may follow it.
-#include "fsm/catalog.h"
 #include "fsm/command.h"
 #include "fsm/state_editor.h"
+#include "fsm/stores/catalog.h"
 #include "tests/sim/reference.h"
 
 namespace cairn::sim {

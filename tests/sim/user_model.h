@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "cairn/server/v1/command.pb.h"
-#include "fsm/tokens.h"
+#include "fsm/access/tokens.h"
 #include "raft/core/types.h"
 
 namespace cairn::sim {

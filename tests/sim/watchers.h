@@ -11,7 +11,7 @@
 #include <optional>
 #include <vector>
 
-#include "fsm/history.h"
+#include "fsm/history/history.h"
 #include "server/budget/charge_queue.h"
 #include "server/budget/pool.h"
 #include "server/service/stream_hub.h"

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "fsm/name_hash.h"
+#include "fsm/values/name_hash.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/judge.h"
 #include "tests/sim/store.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "fsm/name_hash.h"
+#include "fsm/values/name_hash.h"
 
 namespace cairn::fsm::test {
 

@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "fsm/command.h"
-#include "fsm/list.h"
 #include "fsm/transaction.h"
+#include "fsm/values/list.h"
 #include "tests/support/past_list.h"
 
 namespace cairn::server {

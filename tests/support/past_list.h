@@ -5,7 +5,7 @@
 #include <optional>
 #include <utility>
 
-#include "fsm/list.h"
+#include "fsm/values/list.h"
 
 namespace cairn::fsm {
 

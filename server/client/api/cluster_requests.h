@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "fsm/suspension.h"
+#include "fsm/stores/suspension.h"
 #include "fsm/types.h"
 #include "server/client/api/encoding.h"
 #include "server/client/api/endpoints.h"

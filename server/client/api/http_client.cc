@@ -13,7 +13,7 @@
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
-#include "fsm/catalog.h"
+#include "fsm/stores/catalog.h"
 #include "raft/peers/dialer.h"
 #include "server/base/coroutine.h"
 

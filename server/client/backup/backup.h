@@ -8,8 +8,8 @@
 #include <optional>
 #include <string>
 
-#include "fsm/catalog.h"
 #include "fsm/state_machine.h"
+#include "fsm/stores/catalog.h"
 #include "raft/disk/file_system.h"
 #include "server/base/endpoint.h"
 #include "server/client/api/cluster_requests.h"

@@ -8,7 +8,7 @@
 #include <spdlog/fmt/fmt.h>
 #include <spdlog/fmt/ranges.h>
 
-#include "fsm/catalog.h"
+#include "fsm/stores/catalog.h"
 #include "server/base/printable.h"
 #include "server/client/api/reason.h"
 #include "server/client/backup/temporary_backup.h"

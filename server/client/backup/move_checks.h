@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "fsm/suspension.h"
+#include "fsm/stores/suspension.h"
 #include "server/client/api/cluster_requests.h"
 #include "server/client/session/session.h"
 

@@ -12,7 +12,7 @@
 #include <spdlog/fmt/fmt.h>
 #include <spdlog/fmt/ranges.h>
 
-#include "fsm/catalog.h"
+#include "fsm/stores/catalog.h"
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
 #include "server/base/random_number.h"

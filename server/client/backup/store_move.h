@@ -1,10 +1,10 @@
-// `cairn store move`, with the steps of fsm/suspension.h. It keeps no state of its own: the two
-// clusters say where to continue. For the main thread; blocks.
+// `cairn store move`, with the steps of fsm/stores/suspension.h. It keeps no state of its own: the
+// two clusters say where to continue. For the main thread; blocks.
 #pragma once
 
 #include <string>
 
-#include "fsm/suspension.h"
+#include "fsm/stores/suspension.h"
 #include "server/client/session/session.h"
 
 namespace cairn::client {

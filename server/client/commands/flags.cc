@@ -4,7 +4,7 @@
 #include <optional>
 #include <utility>
 
-#include "fsm/catalog.h"
+#include "fsm/stores/catalog.h"
 #include "fsm/text.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"

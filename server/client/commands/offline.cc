@@ -9,7 +9,7 @@
 #include <CLI/CLI.hpp>
 #include <spdlog/fmt/fmt.h>
 
-#include "fsm/catalog.h"
+#include "fsm/stores/catalog.h"
 #include "server/base/clock.h"
 #include "server/base/nearest_word.h"
 #include "server/base/printable.h"

@@ -4,8 +4,8 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "fsm/access/tokens.h"
 #include "fsm/text.h"
-#include "fsm/tokens.h"
 #include "server/base/byte_size.h"
 #include "server/base/parse_result.h"
 #include "server/base/printable.h"

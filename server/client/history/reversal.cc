@@ -6,7 +6,7 @@
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 
-#include "fsm/name_range.h"
+#include "fsm/values/name_range.h"
 #include "server/base/printable.h"
 #include "server/base/shell_word.h"
 #include "server/client/terminal/failure.h"

@@ -9,7 +9,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
-#include "fsm/name_range.h"
+#include "fsm/values/name_range.h"
 #include "server/base/printable.h"
 #include "server/client/api/cluster_requests.h"
 #include "server/client/api/value_requests.h"

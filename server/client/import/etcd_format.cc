@@ -2,7 +2,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
-#include "fsm/name_range.h"
+#include "fsm/values/name_range.h"
 #include "server/base/base64.h"
 #include "server/base/printable.h"
 #include "server/client/import/formats.h"

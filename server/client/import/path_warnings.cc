@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "fsm/name_range.h"
+#include "fsm/values/name_range.h"
 #include "server/client/files/folder_writer.h"
 
 namespace cairn::client::importing {

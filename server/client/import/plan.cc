@@ -5,8 +5,8 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "fsm/limits.h"
-#include "fsm/name_range.h"
 #include "fsm/text.h"
+#include "fsm/values/name_range.h"
 #include "server/base/printable.h"
 #include "server/client/import/entry_file.h"
 #include "server/client/terminal/progress.h"

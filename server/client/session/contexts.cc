@@ -11,7 +11,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "fsm/catalog.h"
+#include "fsm/stores/catalog.h"
 #include "raft/base/descriptor.h"
 #include "server/base/atomic_file.h"
 #include "server/base/endpoint.h"

@@ -10,7 +10,7 @@
 #include <functional>
 #include <utility>
 
-#include "fsm/catalog.h"
+#include "fsm/stores/catalog.h"
 #include "server/base/auto_unlink_hook.h"
 #include "server/base/clock.h"
 #include "server/base/round_robin.h"

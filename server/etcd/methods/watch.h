@@ -17,7 +17,7 @@
 #include <string>
 
 #include "etcdserverpb/rpc.pb.h"
-#include "fsm/name_range.h"
+#include "fsm/values/name_range.h"
 #include "server/service/service.h"
 
 namespace cairn::server::etcd {

@@ -7,7 +7,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "fsm/tokens.h"
+#include "fsm/access/tokens.h"
 
 namespace cairn::server {
 

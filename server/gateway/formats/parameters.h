@@ -10,7 +10,7 @@
 #include <string>
 #include <string_view>
 
-#include "fsm/history.h"
+#include "fsm/history/history.h"
 #include "server/base/percent.h"
 #include "server/service/stream_request.h"
 #include "server/store/queries.h"

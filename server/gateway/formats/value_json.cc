@@ -2,8 +2,8 @@
 
 #include <utility>
 
+#include "fsm/history/write_times.h"
 #include "fsm/text.h"
-#include "fsm/write_times.h"
 #include "server/base/append.h"
 #include "server/base/base64.h"
 #include "server/base/json_text.h"

@@ -3,7 +3,7 @@
 #include <string>
 #include <utility>
 
-#include "fsm/name_hash.h"
+#include "fsm/values/name_hash.h"
 #include "fsm/write_engine.h"
 #include "server/base/flag_text.h"
 #include "server/gateway/formats/flag_json.h"

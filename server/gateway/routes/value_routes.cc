@@ -3,7 +3,7 @@
 #include <string>
 #include <utility>
 
-#include "fsm/write_times.h"
+#include "fsm/history/write_times.h"
 #include "server/base/append.h"
 #include "server/base/duration.h"
 #include "server/base/percent.h"

@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include "fsm/history.h"
+#include "fsm/history/history.h"
 #include "server/connections/http/http_response.h"
 #include "server/connections/http/http_types.h"
 #include "server/gateway/formats/stream_message.h"

@@ -1,7 +1,7 @@
 // The rules about tokens that span stores.
 //
-// A certificate leads to one store, so binding it takes a reservation (fsm/catalog.h). The catalog
-// also records the name for good, so that it never falls back to a user.
+// A certificate leads to one store, so binding it takes a reservation (fsm/stores/catalog.h). The
+// catalog also records the name for good, so that it never falls back to a user.
 //
 // Stores don't know the cluster's administrators. A node lets them into a store only if it has
 // confirmed the metadata within the last lease_ns. In return, a change that locks one out succeeds

@@ -6,7 +6,7 @@
 
 #include <spdlog/spdlog.h>
 
-#include "fsm/content_digest.h"
+#include "fsm/stores/content_digest.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
 

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "cairn/server/v1/command.pb.h"
-#include "fsm/catalog.h"
+#include "fsm/stores/catalog.h"
 #include "raft/core/types.h"
 
 namespace cairn::server {

@@ -11,7 +11,7 @@
 #include <optional>
 #include <string>
 
-#include "fsm/catalog.h"
+#include "fsm/stores/catalog.h"
 #include "raft/disk/data_directory.h"
 #include "server/node/members/member_disks.h"
 #include "server/node/resources/stall_detector.h"

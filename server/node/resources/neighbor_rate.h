@@ -6,7 +6,7 @@
 #include <map>
 #include <utility>
 
-#include "fsm/catalog.h"
+#include "fsm/stores/catalog.h"
 #include "server/base/duration.h"
 
 namespace cairn::server {

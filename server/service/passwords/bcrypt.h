@@ -18,7 +18,7 @@ constexpr int bcrypt_default_cost = 10;         // as in etcd
 
 // Returns a new random salt, in the form that bcrypt() takes.
 std::optional<std::string> bcrypt_salt(int cost);
-// `salt` is a valid salt or a whole hash (fsm/users.h). The password has no NUL.
+// `salt` is a valid salt or a whole hash (fsm/access/users.h). The password has no NUL.
 std::optional<std::string> bcrypt(std::string_view password, const std::string& salt);
 
 // Takes a valid salt or hash.

@@ -6,7 +6,7 @@
 #include <openssl/crypto.h>
 #include <spdlog/fmt/fmt.h>
 
-#include "fsm/tokens.h"
+#include "fsm/access/tokens.h"
 #include "server/base/token_text.h"
 #include "server/service/passwords/bcrypt.h"
 

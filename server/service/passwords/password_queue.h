@@ -18,7 +18,7 @@
 #include <utility>
 #include <vector>
 
-#include "fsm/catalog.h"
+#include "fsm/stores/catalog.h"
 #include "fsm/types.h"
 
 namespace cairn::server {

@@ -7,7 +7,7 @@
 #include <spdlog/spdlog.h>
 
 #include "cairn/server/v1/command.pb.h"
-#include "fsm/redo.h"
+#include "fsm/history/redo.h"
 #include "server/base/duration.h"
 
 namespace cairn::server {

@@ -6,7 +6,7 @@
 #include <string>
 #include <utility>
 
-#include "fsm/list.h"
+#include "fsm/values/list.h"
 #include "server/base/rfc3339.h"
 #include "server/history/part_downgrade.h"
 #include "server/store/history/moment_search.h"

@@ -7,8 +7,8 @@
 #include <utility>
 #include <variant>
 
-#include "fsm/list.h"
 #include "fsm/transaction.h"
+#include "fsm/values/list.h"
 #include "server/base/duration.h"
 #include "server/store/history/past_reads.h"
 #include "server/store/read/stream_part.h"

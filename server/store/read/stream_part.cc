@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <optional>
 
-#include "fsm/list.h"
+#include "fsm/values/list.h"
 #include "server/store/snapshot/new_cluster.h"
 
 namespace cairn::server {

@@ -1,6 +1,6 @@
 // The file that a client downloads as a backup: a snapshot file as it is, or in the format of an
-// earlier cluster version (fsm/snapshot_downgrade.h). A downgraded file is computed piece by piece,
-// so it needs no disk space.
+// earlier cluster version (fsm/snapshot/snapshot_downgrade.h). A downgraded file is computed piece
+// by piece, so it needs no disk space.
 //
 // For the snapshot thread; it blocks. Functions that return a string return an empty one, or why
 // the snapshot can't be read.
@@ -10,7 +10,7 @@
 #include <memory>
 #include <string>
 
-#include "fsm/snapshot_downgrade.h"
+#include "fsm/snapshot/snapshot_downgrade.h"
 #include "raft/disk/snapshot_reader.h"
 
 namespace cairn::server {

@@ -14,8 +14,8 @@
 #include <span>
 #include <string>
 
-#include "fsm/catalog.h"
 #include "fsm/state_machine.h"
+#include "fsm/stores/catalog.h"
 #include "raft/core/configuration.h"
 #include "raft/core/types.h"
 #include "raft/disk/file_system.h"

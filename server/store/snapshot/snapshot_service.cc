@@ -5,7 +5,7 @@
 
 #include <spdlog/spdlog.h>
 
-#include "fsm/snapshot.h"
+#include "fsm/snapshot/snapshot.h"
 
 namespace cairn::server {
 

@@ -21,7 +21,7 @@
 #include <string>
 #include <vector>
 
-#include "fsm/snapshot.h"
+#include "fsm/snapshot/snapshot.h"
 #include "raft/core/node.h"
 #include "raft/core/storage.h"
 #include "raft/disk/snapshot_store.h"

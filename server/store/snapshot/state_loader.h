@@ -6,7 +6,7 @@
 #include <cstdint>
 #include <optional>
 
-#include "fsm/snapshot.h"
+#include "fsm/snapshot/snapshot.h"
 #include "raft/disk/snapshot_store.h"
 
 namespace cairn::server {

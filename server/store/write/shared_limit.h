@@ -9,7 +9,7 @@
 #include <map>
 #include <memory>
 
-#include "fsm/tokens.h"
+#include "fsm/access/tokens.h"
 #include "server/budget/fair_share.h"
 
 namespace cairn::server {

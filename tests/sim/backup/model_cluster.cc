@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "fsm/command.h"
-#include "fsm/redo.h"
+#include "fsm/history/redo.h"
 #include "fsm/state_editor.h"
 #include "raft/disk/snapshot_store.h"
 #include "server/store/snapshot/new_cluster.h"

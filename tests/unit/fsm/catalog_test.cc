@@ -1,4 +1,4 @@
-#include "fsm/catalog.h"
+#include "fsm/stores/catalog.h"
 
 #include <string>
 

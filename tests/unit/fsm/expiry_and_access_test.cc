@@ -7,10 +7,10 @@
 #include <doctest/doctest.h>
 
 #include "fsm/command.h"
-#include "fsm/list.h"
-#include "fsm/snapshot.h"
+#include "fsm/snapshot/snapshot.h"
 #include "fsm/state_editor.h"
 #include "fsm/transaction.h"
+#include "fsm/values/list.h"
 #include "tests/support/past_list.h"
 
 namespace {

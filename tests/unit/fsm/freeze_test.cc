@@ -1,4 +1,4 @@
-#include "fsm/freeze.h"
+#include "fsm/stores/freeze.h"
 
 #include <string>
 

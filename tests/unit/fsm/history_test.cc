@@ -1,4 +1,4 @@
-#include "fsm/history.h"
+#include "fsm/history/history.h"
 
 #include <algorithm>
 #include <cstdint>

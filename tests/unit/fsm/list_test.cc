@@ -1,4 +1,4 @@
-#include "fsm/list.h"
+#include "fsm/values/list.h"
 
 #include <map>
 #include <random>

@@ -1,4 +1,4 @@
-#include "fsm/name_hash.h"
+#include "fsm/values/name_hash.h"
 
 #include <algorithm>
 #include <string>

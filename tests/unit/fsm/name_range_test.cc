@@ -1,4 +1,4 @@
-#include "fsm/name_range.h"
+#include "fsm/values/name_range.h"
 
 #include <algorithm>
 #include <cstddef>

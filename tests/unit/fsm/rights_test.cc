@@ -1,5 +1,5 @@
 // Compares Rights with a model that asks, for every name of a request, whether some grant has it.
-#include "fsm/rights.h"
+#include "fsm/access/rights.h"
 
 #include <algorithm>
 #include <array>

@@ -4,7 +4,7 @@
 #include <doctest/doctest.h>
 
 #include "fsm/command.h"
-#include "fsm/list.h"
+#include "fsm/values/list.h"
 
 namespace cairn::fsm {
 namespace {

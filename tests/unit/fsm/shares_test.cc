@@ -4,8 +4,8 @@
 #include <set>
 #include <string>
 
-#include "fsm/list.h"
 #include "fsm/shared_set.h"
+#include "fsm/values/list.h"
 #include "tests/support/past_list.h"
 #include "tests/unit/fsm/teams.h"
 

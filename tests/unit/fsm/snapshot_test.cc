@@ -1,4 +1,4 @@
-#include "fsm/snapshot.h"
+#include "fsm/snapshot/snapshot.h"
 
 #include <algorithm>
 #include <cstdint>
@@ -13,7 +13,7 @@
 #include <doctest/doctest.h>
 
 #include "fsm/command.h"
-#include "fsm/snapshot_format.h"
+#include "fsm/snapshot/snapshot_format.h"
 
 namespace {
 

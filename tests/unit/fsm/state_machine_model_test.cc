@@ -16,10 +16,10 @@
 #include "atomix/multiraft/atomic/value/v1/fsm.pb.h"
 #include "cairn/server/v1/transaction.pb.h"
 #include "fsm/command.h"
-#include "fsm/list.h"
-#include "fsm/snapshot.h"
+#include "fsm/snapshot/snapshot.h"
 #include "fsm/state_editor.h"
 #include "fsm/state_machine.h"
+#include "fsm/values/list.h"
 #include "tests/support/value_model.h"
 
 namespace {

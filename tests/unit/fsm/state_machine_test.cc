@@ -14,7 +14,7 @@
 #include "atomix/multiraft/atomic/value/v1/fsm.pb.h"
 #include "cairn/server/v1/command.pb.h"
 #include "fsm/command.h"
-#include "fsm/list.h"
+#include "fsm/values/list.h"
 
 namespace {
 

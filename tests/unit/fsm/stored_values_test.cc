@@ -1,4 +1,4 @@
-#include "fsm/stored_values.h"
+#include "fsm/values/stored_values.h"
 
 #include <cstdint>
 #include <map>

@@ -10,7 +10,7 @@
 #include <doctest/doctest.h>
 
 #include "fsm/command.h"
-#include "fsm/snapshot.h"
+#include "fsm/snapshot/snapshot.h"
 #include "fsm/transaction.h"
 
 namespace cairn::fsm::test {

@@ -1,4 +1,4 @@
-#include "fsm/tokens.h"
+#include "fsm/access/tokens.h"
 
 #include <algorithm>
 #include <cstdint>
@@ -13,7 +13,7 @@
 
 #include "cairn/server/v1/command.pb.h"
 #include "fsm/command.h"
-#include "fsm/snapshot.h"
+#include "fsm/snapshot/snapshot.h"
 #include "fsm/state_machine.h"
 
 namespace {

@@ -9,8 +9,8 @@
 #include <doctest/doctest.h>
 
 #include "fsm/command.h"
-#include "fsm/list.h"
-#include "fsm/snapshot.h"
+#include "fsm/snapshot/snapshot.h"
+#include "fsm/values/list.h"
 
 namespace {
 

@@ -1,5 +1,5 @@
 // The commands for users and roles, and how their results are kept.
-#include "fsm/users.h"
+#include "fsm/access/users.h"
 
 #include <optional>
 #include <string>
@@ -8,8 +8,8 @@
 
 #include <doctest/doctest.h>
 
-#include "fsm/redo.h"
-#include "fsm/snapshot.h"
+#include "fsm/history/redo.h"
+#include "fsm/snapshot/snapshot.h"
 #include "tests/unit/fsm/user_store.h"
 
 namespace {

@@ -16,7 +16,7 @@
 
 #include "etcdserverpb/rpc.pb.h"
 #include "fsm/command.h"
-#include "fsm/name_range.h"
+#include "fsm/values/name_range.h"
 #include "server/etcd/methods/methods.h"
 #include "server/store/read/stream_part.h"
 #include "tests/support/etcd_requests.h"

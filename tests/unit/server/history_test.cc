@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "fsm/etcd/range_scan.h"
-#include "fsm/list.h"
-#include "fsm/redo.h"
-#include "fsm/snapshot_downgrade.h"
+#include "fsm/history/redo.h"
+#include "fsm/snapshot/snapshot_downgrade.h"
+#include "fsm/values/list.h"
 #include "server/history/archive_reads.h"
 #include "server/history/part_downgrade.h"
 #include "server/history/record.h"

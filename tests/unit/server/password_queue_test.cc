@@ -10,7 +10,7 @@
 
 #include <doctest/doctest.h>
 
-#include "fsm/users.h"
+#include "fsm/access/users.h"
 #include "server/base/token_text.h"
 #include "server/service/passwords/bcrypt.h"
 

@@ -9,7 +9,7 @@
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 
-#include "fsm/snapshot_format.h"
+#include "fsm/snapshot/snapshot_format.h"
 #include "tests/support/sample_data.h"
 
 namespace cairn::server {

@@ -1,0 +1,462 @@
+#include "fsm/access/tokens.h"
+
+#include <algorithm>
+#include <iterator>
+#include <limits>
+#include <utility>
+
+#include "cairn/server/v1/command.pb.h"
+#include "fsm/text.h"
+
+namespace cairn::fsm {
+
+namespace {
+
+bool is_valid_grant(const Grant& grant) {
+    return grant.access >= Access::read && grant.access <= Access::backup_all_stores &&
+           (takes_prefix(grant.access) || grant.prefix.empty()) &&
+           (grant.access == Access::write || grant.max_bytes == 0) &&
+           is_storable_prefix(grant.prefix);
+}
+
+bool is_user_record(const Token& token) {
+    return token.kind == Token::Kind::user || token.kind == Token::Kind::password;
+}
+
+bool is_login_or_session(const Token& token) {
+    return token.kind == Token::Kind::login || token.kind == Token::Kind::session;
+}
+
+// Whether the token guarantees that an administrator can always sign in. Sessions and sign-ins
+// don't, because they expire. Users other than root can lose their rights.
+bool keeps_the_way_in(const Token& token) {
+    return token.kind == Token::Kind::user
+               ? token.user->name == root_name
+               : token.kind == Token::Kind::token && token.is_permanent_admin();
+}
+
+// User records count as 0 here, because UserTable::memory_bytes() includes them.
+std::size_t memory_of(const Token& token) {
+    constexpr std::size_t index_bytes = 256;
+    if (is_user_record(token)) {
+        return 0;
+    }
+    return sizeof token + index_bytes + token.name.size() + 2 * token.certificate.size() +
+           sizeof(Grant) * token.grants.size() + prefix_bytes(token.grants) +
+           (token.parent == 0 ? token.rights->memory_bytes() : 0);
+}
+
+}  // namespace
+
+bool Token::is_permanent_admin() const {
+    return deadline_ns == 0 && kind != Kind::login &&
+           std::ranges::count(grants, Access::admin, &Grant::access) > 0;
+}
+
+bool RevokedTokens::contains(TokenId id) const {
+    return std::ranges::find(*ids_, id) != ids_->end();
+}
+
+void RevokedTokens::add(TokenId id) {
+    auto ids = std::make_shared<Ids>(ids_->begin() + (ids_->size() == revoked_tokens_max ? 1 : 0),
+                                     ids_->end());
+    ids->push_back(id);
+    ids_ = std::move(ids);
+}
+
+void RevokedTokens::remove(TokenId id) {
+    if (contains(id)) {
+        auto ids = std::make_shared<Ids>(*ids_);
+        std::erase(*ids, id);
+        ids_ = std::move(ids);
+    }
+}
+
+bool TokenTable::is_revoked(TokenId id) const {
+    return revoked_from_files_.contains(id) || revoked_others_.contains(id);
+}
+
+void TokenTable::remember_revoked(TokenId id, bool is_from_file) {
+    (is_from_file ? revoked_from_files_ : revoked_others_).add(id);
+}
+
+void TokenTable::remove_all() {
+    TokenTable remaining;
+    remaining.revoked_from_files_ = revoked_from_files_;
+    remaining.revoked_others_ = revoked_others_;
+    *this = std::move(remaining);
+}
+
+TokenTable TokenTable::for_store(Index index, std::int64_t time_ns, std::int64_t from_ns) const {
+    TokenTable table = *this;
+    table.remove_all();
+    table.is_of_store_ = true;
+    table.set_users(users_);
+    for (const Token* const each : tokens()) {
+        const bool has_expired = each->deadline_ns != 0 && each->deadline_ns <= from_ns;
+        if ((each->kind == Token::Kind::token && !has_expired) ||
+            each->kind == Token::Kind::password) {
+            Token token = *each;
+            token.index = std::min(token.index, index);
+            token.is_from_file = false;
+            token.deadline_ns += token.deadline_ns == 0 ? 0 : time_ns - from_ns;
+            table.insert(std::move(token));
+        }
+    }
+    return table;
+}
+
+const Token* TokenTable::find(TokenId id) const {
+    const Entry* const found = tokens_.lower_bound(id);
+    return found == nullptr || found->first != id ? nullptr : found->second.get();
+}
+
+const Token* TokenTable::find_by_certificate(std::string_view common_name) const {
+    const auto* const found =
+        by_certificate_.lower_bound(std::pair(std::string(common_name), TokenId{0}));
+    return found == nullptr || found->first != common_name ? nullptr : find(found->second);
+}
+
+const Token* TokenTable::find_user(std::string_view name) const {
+    const User* const user = users_.is_enabled() ? users_.find_user(name) : nullptr;
+    return user == nullptr ? nullptr : find(user->id);
+}
+
+const Token* TokenTable::password_token_of(TokenId user) const {
+    for (const TokenId id : children_of(user)) {
+        if (const Token* const child = find(id); child->kind == Token::Kind::password) {
+            return child;
+        }
+    }
+    return nullptr;
+}
+
+bool TokenTable::has_ordinary_tokens() const {
+    return std::ranges::count(tokens(), Token::Kind::token, &Token::kind) > 0;
+}
+
+TokenId TokenTable::owner_of(TokenId id) const {
+    const Token* token = find(id);
+    while (token != nullptr && token->parent != 0) {
+        token = find(token->parent);
+    }
+    return token == nullptr ? 0 : token->id;
+}
+
+std::vector<const Token*> TokenTable::tokens() const {
+    std::vector<const Token*> all;
+    all.reserve(size());
+    tokens_.for_each([&all](const Entry& entry) { all.push_back(entry.second.get()); });
+    return all;
+}
+
+std::int64_t TokenTable::next_deadline_ns() const {
+    return deadlines_.size() == 0 ? 0 : deadlines_.first()->first;
+}
+
+void TokenTable::insert(Token token) {
+    const TokenId id = token.id;
+    if (token.parent != 0) {
+        const Token& parent = *find(token.parent);
+        token.rights = parent.rights;
+        token.user = parent.user;
+        children_.insert({token.parent, token.index, id});
+    } else {
+        token.rights =
+            token.user ? token.user->rights : std::make_shared<const Rights>(token.grants);
+    }
+    if (is_login_or_session(token)) {
+        children_by_age_.insert({token.index, id});
+    }
+    user_records_ += is_user_record(token) ? 1 : 0;
+    if (token.deadline_ns != 0) {
+        deadlines_.insert({token.deadline_ns, id});
+    }
+    if (!token.certificate.empty()) {
+        by_certificate_.insert({token.certificate, id});
+    }
+    memory_bytes_ += memory_of(token);
+    permanent_admins_ += keeps_the_way_in(token) ? 1 : 0;
+    tokens_.insert({id, std::make_shared<const Token>(std::move(token))});
+}
+
+void TokenTable::erase(TokenId id) {
+    const Token& token = *find(id);
+    if (token.parent != 0) {
+        children_.erase(Child(token.parent, token.index, id));
+    }
+    if (is_login_or_session(token)) {
+        children_by_age_.erase(std::pair(token.index, id));
+    }
+    user_records_ -= is_user_record(token) ? 1 : 0;
+    if (token.deadline_ns != 0) {
+        deadlines_.erase(std::pair(token.deadline_ns, id));
+    }
+    if (!token.certificate.empty()) {
+        by_certificate_.erase(std::pair(token.certificate, id));
+    }
+    memory_bytes_ -= memory_of(token);
+    permanent_admins_ -= keeps_the_way_in(token) ? 1 : 0;
+    tokens_.erase(id);
+}
+
+std::vector<TokenId> TokenTable::children_of(TokenId parent) const {
+    std::vector<TokenId> ids;
+    const Child* child = children_.lower_bound(Child(parent, 0, 0));
+    while (child != nullptr && std::get<0>(*child) == parent) {
+        const auto [same, index, id] = *child;
+        ids.push_back(id);
+        child = children_.lower_bound(id == UINT64_MAX ? Child(parent, index + 1, 0)
+                                                       : Child(parent, index, id + 1));
+    }
+    return ids;
+}
+
+void TokenTable::add(Token token) {
+    if (is_login_or_session(token)) {
+        std::vector<TokenId> siblings = children_of(token.parent);
+        std::erase_if(siblings, [this](TokenId id) { return !is_login_or_session(*find(id)); });
+        if (siblings.size() >= token_children_max) {
+            remove(siblings.front());
+        }
+    }
+    insert(std::move(token));
+}
+
+void TokenTable::remove(TokenId id) {
+    if (find(id) == nullptr) {
+        return;
+    }
+    for (std::vector<TokenId> ending{id}; !ending.empty();) {
+        const TokenId last = ending.back();
+        ending.pop_back();
+        erase(last);
+        std::ranges::copy(children_of(last), std::back_inserter(ending));
+    }
+}
+
+void TokenTable::update_user(TokenId id, const std::shared_ptr<const User>& user) {
+    Token token = *find(id);
+    token.user = user;
+    erase(id);
+    insert(std::move(token));
+    for (const TokenId child : children_of(id)) {  // at most four levels deep
+        update_user(child, user);
+    }
+}
+
+void TokenTable::set_users(UserTable users) {
+    const UserTable before = std::exchange(users_, std::move(users));
+    before.for_each_user([&](const std::shared_ptr<const User>& old) {
+        const User* const same = users_.is_enabled() ? users_.find_user(old->name) : nullptr;
+        if (same == nullptr || same->id != old->id) {
+            remove(before.is_enabled() ? old->id : 0);
+        } else if (const Token* const token = same->password_hash != old->password_hash
+                                                  ? password_token_of(old->id)
+                                                  : nullptr) {
+            remove(token->id);
+        }
+    });
+    if (!users_.is_enabled()) {
+        return;
+    }
+    users_.for_each_user([this](const std::shared_ptr<const User>& user) {
+        if (const Token* const record = find(user->id); record == nullptr) {
+            insert({.id = user->id,
+                    .kind = Token::Kind::user,
+                    .name = author_name(user->name),
+                    .user = user});
+        } else if (record->user != user) {
+            update_user(user->id, user);
+        }
+    });
+}
+
+void TokenTable::mark_from_file(TokenId id) {
+    Token token = *find(id);
+    token.is_from_file = true;
+    erase(id);
+    insert(std::move(token));
+}
+
+void TokenTable::make_room(std::size_t count) {
+    while (limited_size() + count > tokens_max && children_by_age_.size() > 0) {
+        remove(children_by_age_.first()->second);
+    }
+}
+
+void TokenTable::expire(std::int64_t time_ns) {
+    while (deadlines_.size() > 0 && next_deadline_ns() <= time_ns) {
+        erase(deadlines_.first()->second);
+    }
+}
+
+bool TokenTable::can_spare(TokenId id) const {
+    const Token* const token = find(id);
+    return is_of_store_ ||
+           permanent_admins_ > (token != nullptr && keeps_the_way_in(*token) ? 1U : 0U);
+}
+
+bool TokenTable::has_valid_parent(const Token& token) const {
+    if (token.kind == Token::Kind::token) {
+        return true;
+    }
+    const Token* const parent = find(token.parent);
+    return parent != nullptr && parent->grants == token.grants && parent->name == token.name &&
+           parent->index <= token.index &&
+           (parent->deadline_ns == 0 || token.deadline_ns <= parent->deadline_ns) &&
+           can_be_parent(parent->kind, token.kind) &&
+           (token.kind != Token::Kind::password ||
+            (!parent->user->password_hash.empty() && password_token_of(parent->id) == nullptr));
+}
+
+std::string TokenTable::encode() const {
+    server::v1::TokenTable message;
+    for (const Token* token : tokens()) {
+        if (token->kind != Token::Kind::user) {
+            encode_token(*token, *message.add_tokens());
+        }
+    }
+    if (!users_.empty()) {
+        users_.encode(*message.mutable_users());
+    }
+    message.mutable_revoked_from_files()->Add(revoked_from_files_.ids().begin(),
+                                              revoked_from_files_.ids().end());
+    message.mutable_revoked_others()->Add(revoked_others_.ids().begin(),
+                                          revoked_others_.ids().end());
+    message.set_is_of_store(is_of_store_);
+    return message.SerializeAsString();
+}
+
+std::optional<TokenTable> TokenTable::decode(std::string_view bytes) {
+    server::v1::TokenTable message;
+    if (bytes.size() > static_cast<std::size_t>(std::numeric_limits<int>::max()) ||
+        !message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+        return std::nullopt;
+    }
+    TokenTable table;
+    table.is_of_store_ = message.is_of_store();
+    const auto ids_in = [](const auto& field) {
+        return std::make_shared<const RevokedTokens::Ids>(field.begin(), field.end());
+    };
+    table.revoked_from_files_.ids_ = ids_in(message.revoked_from_files());
+    table.revoked_others_.ids_ = ids_in(message.revoked_others());
+    if (table.revoked_from_files_.ids().size() > revoked_tokens_max ||
+        table.revoked_others_.ids().size() > revoked_tokens_max) {
+        return std::nullopt;
+    }
+    std::optional<UserTable> users = UserTable::decode(message.users());
+    if (!users) {
+        return std::nullopt;
+    }
+    table.set_users(std::move(*users));
+    using Kind = Token::Kind;
+    // Parents come first. A token of another kind is left out, and so fails the comparison below.
+    for (const Kind wanted : {Kind::token, Kind::password, Kind::login, Kind::session}) {
+        for (const server::v1::Token& token : message.tokens()) {
+            if (token.kind() != static_cast<std::uint32_t>(wanted)) {
+                continue;
+            }
+            Token decoded = decode_token(token);
+            if (!is_valid_token(decoded) || table.is_id_taken(decoded.id) ||
+                table.find_by_certificate(decoded.certificate) != nullptr ||
+                !table.has_valid_parent(decoded)) {
+                return std::nullopt;
+            }
+            table.insert(std::move(decoded));
+        }
+    }
+    const bool is_complete = !table.requires_credentials() || table.can_spare(0);
+    return is_complete && table.encode() == bytes ? std::optional(std::move(table)) : std::nullopt;
+}
+
+bool can_be_parent(Token::Kind parent, Token::Kind child) {
+    using Kind = Token::Kind;
+    return child == Kind::password ? parent == Kind::user
+           : child == Kind::session
+               ? parent == Kind::login
+               : child == Kind::login && parent != Kind::login && parent != Kind::session;
+}
+
+bool is_valid_token(const Token& token) {
+    const bool is_child = token.kind != Token::Kind::token;
+    const bool is_password = token.kind == Token::Kind::password;
+    return token.hash.size() == token_hash_bytes && token.id == token_id_of(token.hash) &&
+           (token.kind <= Token::Kind::session || is_password) && is_child == (token.parent != 0) &&
+           !token.name.empty() && token.name.size() <= token_name_bytes_max &&
+           valid_name(token.name) && (is_child || !token.grants.empty()) &&
+           token.grants.size() <= token_grants_max &&
+           prefix_bytes(token.grants) <= token_prefix_bytes_max &&
+           (is_password ? token.deadline_ns == 0 && is_bcrypt_salt(token.salt)
+                        : token.deadline_ns >= (is_child ? 1 : 0) && token.salt.empty()) &&
+           token.certificate.size() <= (is_child ? 0 : token_certificate_bytes_max) &&
+           is_valid_utf8(token.certificate) && std::ranges::all_of(token.grants, is_valid_grant);
+}
+
+Version version_of_grants(const Token& token) {
+    Version version = token.certificate.empty() ? 0 : etcd_version;
+    for (const Grant& grant : token.grants) {
+        version = std::max({version, grant.max_bytes != 0 ? limits_version : 0,
+                            grant.access == Access::backup ? backup_access_version : 0,
+                            grant.access == Access::backup_all_stores ? cluster_backup_version : 0,
+                            version_of_prefix(grant.prefix)});
+    }
+    return version;
+}
+
+std::size_t prefix_bytes(const std::vector<Grant>& grants) {
+    std::size_t bytes = 0;
+    for (const Grant& grant : grants) {
+        bytes += grant.prefix.size();
+    }
+    return bytes;
+}
+
+TokenId token_id_of(std::string_view hash) {
+    TokenId id = 0;
+    for (std::size_t i = 0; i < std::min(hash.size(), sizeof id); ++i) {
+        id = id << 8 | static_cast<unsigned char>(hash[i]);
+    }
+    return id == 0 ? 1 : id;
+}
+
+void encode_token(const Token& token, server::v1::Token& message) {
+    message.set_id(token.id);
+    message.set_kind(static_cast<std::uint32_t>(token.kind));
+    message.set_parent(token.parent);
+    message.set_hash(token.hash);
+    message.set_name(token.name);
+    for (const Grant& grant : token.grants) {
+        server::v1::Grant& added = *message.add_grants();
+        added.set_prefix(grant.prefix);
+        added.set_access(static_cast<std::uint32_t>(grant.access));
+        added.set_max_bytes(grant.max_bytes);
+    }
+    message.set_deadline_ns(token.deadline_ns);
+    message.set_index(token.index);
+    message.set_is_from_file(token.is_from_file);
+    message.set_certificate(token.certificate);
+    message.set_salt(token.salt);
+}
+
+Token decode_token(const server::v1::Token& message) {
+    constexpr std::uint32_t invalid = 255;
+    Token token{.id = message.id(),
+                .kind = static_cast<Token::Kind>(std::min(message.kind(), invalid)),
+                .parent = message.parent(),
+                .hash = message.hash(),
+                .name = message.name(),
+                .deadline_ns = message.deadline_ns(),
+                .index = message.index(),
+                .is_from_file = message.is_from_file(),
+                .certificate = message.certificate(),
+                .salt = message.salt()};
+    for (const server::v1::Grant& grant : message.grants()) {
+        token.grants.push_back({grant.prefix(),
+                                static_cast<Access>(std::min(grant.access(), invalid)),
+                                grant.max_bytes()});
+    }
+    return token;
+}
+
+}  // namespace cairn::fsm

@@ -1,0 +1,213 @@
+#include "fsm/history/earlier_versions.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "fsm/snapshot/pinned_state.h"
+
+namespace cairn::fsm {
+
+std::optional<PastValue> Past::add(PastValue version) {
+    if (versions_.size() < versions_max) {
+        if (versions_.size() == versions_.capacity()) {
+            versions_.reserve(std::min(2 * versions_.size(), versions_max));
+        }
+        versions_.push_back(std::move(version));
+        return std::nullopt;
+    }
+    is_truncated = true;
+    PastValue oldest = std::move(versions_.front());
+    versions_.erase(versions_.begin());
+    versions_.push_back(std::move(version));
+    return oldest;
+}
+
+PastValue Past::take_oldest() {
+    PastValue oldest = std::move(versions_.front());
+    versions_.erase(versions_.begin());
+    if (2 * versions_.size() < versions_.capacity()) {
+        versions_.shrink_to_fit();
+    }
+    is_truncated = true;
+    return oldest;
+}
+
+void Past::clear() {
+    is_truncated = is_truncated || !versions_.empty();
+    std::vector<PastValue>().swap(versions_);  // gives the memory back
+}
+
+std::size_t Past::relocate(std::size_t allocation_bytes_max) {
+    versions_ = std::vector<PastValue>(versions_);
+    std::size_t copied_bytes = 0;
+    for (PastValue& version : versions_) {
+        copied_bytes += version.bytes.relocate(allocation_bytes_max) +
+                        version.lease.relocate(allocation_bytes_max);
+    }
+    return copied_bytes;
+}
+
+std::int64_t EarlierVersions::remember(const Context& context, PastValue old, Past& past) {
+    const std::uint64_t added = budget_bytes(old);
+    std::uint64_t dropped = 0;
+    if (const std::optional<PastValue> oldest = past.add(std::move(old))) {
+        dropped = budget_bytes(*oldest);
+    }
+    bytes_ += added - dropped;
+    grace_bytes_ -= std::min(grace_bytes_, added);
+    if (context.version < limits_version && !trim_deleted(context)) {
+        const std::uint64_t own = budget_bytes(past);
+        bytes_ -= own;
+        dropped += own;
+        past.clear();
+    }
+    return static_cast<std::int64_t>(added - dropped);
+}
+
+bool EarlierVersions::trim_deleted(const Context& context) {
+    constexpr int forgotten_max = 100;  // with one write
+    for (int i = 0; i < forgotten_max && exceeds(context.bytes_max) && !deleted_.empty(); ++i) {
+        forget(context, deleted_.oldest());
+    }
+    return !exceeds(context.bytes_max);
+}
+
+void EarlierVersions::trim(const Context& context, std::size_t count) {
+    while (count > 0 && exceeds(context.bytes_max)) {
+        const std::string_view name = shares_.first();
+        Stored* const stored = context.values.find(name);
+        if (stored == nullptr) {
+            forget(context, *deleted_.find(name));
+        } else if (shares_.postpone(*stored)) {
+            continue;  // at most once for each time that a value was overwritten
+        } else {
+            if (context.pinned != nullptr) {
+                context.pinned->preserve(*stored, PinnedState::Change::stays);
+            }
+            const std::uint64_t bytes = budget_bytes(stored->past_to_change()->take_oldest());
+            bytes_ -= bytes;
+            shares_.update(*stored, -static_cast<std::int64_t>(bytes));
+        }
+        --count;
+    }
+}
+
+void EarlierVersions::forget(const Context& context, DeletedValue& deleted) {
+    const DeletedValue taken = take_deleted(context, deleted);
+    bytes_ -= budget_bytes(taken.past);
+}
+
+void EarlierVersions::forget_until(const Context& context, Index index) {
+    for (const Stored& each : context.values) {
+        if (each.past().size() == 0) {
+            continue;
+        }
+        Stored& stored = *context.values.find(each.name());
+        if (context.pinned != nullptr) {
+            context.pinned->preserve(stored, PinnedState::Change::stays);
+        }
+        const std::uint64_t bytes = forget_ended(*stored.past_to_change(), stored.index(), index);
+        shares_.update(stored, -static_cast<std::int64_t>(bytes));
+    }
+    // Taking each out and adding it again keeps their order, and serves a snapshot in progress.
+    for (std::size_t left = deleted_.in_order().size(); left > 0; --left) {
+        if (deleted_.oldest().deletion.index <= index) {
+            forget(context, deleted_.oldest());
+            continue;
+        }
+        DeletedValue deleted = take_deleted(context, deleted_.oldest());
+        forget_ended(deleted.past, deleted.deletion.index, index);
+        add_deleted(std::move(deleted));
+    }
+}
+
+std::uint64_t EarlierVersions::forget_ended(Past& past, Index next, Index index) {
+    std::uint64_t bytes = 0;
+    while (past.size() > 0 && (past.size() > 1 ? past.at(past.size() - 2).index : next) <= index) {
+        bytes += budget_bytes(past.take_oldest());
+    }
+    bytes_ -= bytes;
+    return bytes;
+}
+
+DeletedValue EarlierVersions::take_deleted(const Context& context, DeletedValue& deleted) {
+    shares_.remove(deleted);
+    bytes_ -= budget_bytes(deleted);
+    return deleted_.take(deleted.name,
+                         context.pinned != nullptr ? context.pinned->deletions() : nullptr);
+}
+
+void EarlierVersions::add_deleted(DeletedValue deleted) {
+    bytes_ += budget_bytes(deleted);
+    shares_.add(deleted_.add(std::move(deleted)));
+}
+
+std::int64_t EarlierVersions::keep_replaced(const Context& context, StoredValue& old, Past& past) {
+    return remember(context,
+                    {std::move(old.bytes), old.index, std::move(old.notes),
+                     context.version >= attributes_version ? std::move(old.lease) : nullptr},
+                    past);
+}
+
+void EarlierVersions::keep_deletion(const Context& context, std::string name, StoredValue&& removed,
+                                    PastValue deletion) {
+    keep_replaced(context, removed, removed.past);
+    add_deleted({std::move(name), std::move(deletion), std::move(removed.past)});
+}
+
+void EarlierVersions::revive(const Context& context, std::string_view name, Past& past) {
+    if (DeletedValue* const found = deleted_.empty() ? nullptr : deleted_.find(name)) {
+        DeletedValue deleted = take_deleted(context, *found);
+        past = std::move(deleted.past);
+        remember(context, std::move(deleted.deletion), past);
+    }
+}
+
+template <typename Use>
+void EarlierVersions::for_each_version(const StoredValues& values, const WriteTimes& times,
+                                       std::string_view name, Use use) const {
+    PastValue newest;
+    const Past* past = nullptr;
+    if (const Stored* const stored = values.find(name)) {
+        newest = {stored->bytes(), stored->index(), stored->notes(), stored->lease()};
+        past = &stored->past();
+    } else if (const DeletedValue* const deleted = deleted_.find(name)) {
+        newest = deleted->deletion;
+        past = &deleted->past;
+    } else {
+        return;
+    }
+    for (std::size_t age = 0; age <= past->size(); ++age) {
+        PastValue version = age == 0 ? newest : past->at(age - 1);
+        version.notes.time_ns = times.utc_ns(version.index, version.notes.time_ns);
+        version.notes.is_truncated = age == past->size() && past->is_truncated;
+        if (!use(version)) {
+            return;
+        }
+    }
+}
+
+std::vector<PastValue> EarlierVersions::of(const StoredValues& values, const WriteTimes& times,
+                                           std::string_view name) const {
+    std::vector<PastValue> found;
+    for_each_version(values, times, name, [&](PastValue& version) {
+        found.push_back(std::move(version));
+        return true;
+    });
+    return found;
+}
+
+ValueNotes EarlierVersions::notes_of(const StoredValues& values, const WriteTimes& times,
+                                     std::string_view name, Index index) const {
+    ValueNotes found;
+    for_each_version(values, times, name, [&](PastValue& version) {
+        const bool is_it = version.index == index && version.bytes;
+        if (is_it) {
+            found = std::move(version.notes);
+        }
+        return !is_it;
+    });
+    return found;
+}
+
+}  // namespace cairn::fsm

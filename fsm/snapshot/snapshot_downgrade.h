@@ -1,0 +1,57 @@
+// Rewrites a snapshot in the format of an earlier cluster version, as a backup for an older client.
+//
+// Values, versions, idempotency results and tokens have had the same records since stores_version.
+// So the result is a new head, a range of the original, and a new tail. It lacks only the recent
+// events and the newer parts of the catalog, which a restore discards or sets anyway.
+//
+// Not thread-safe. It holds the head, the tokens and the versions of one value in memory.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "fsm/snapshot/snapshot.h"
+
+namespace cairn::fsm {
+
+class SnapshotDowngrade {
+ public:
+    struct Result {
+        std::string head;
+        std::uint64_t body_offset = 0;  // in the original
+        std::uint64_t body_bytes = 0;
+        std::string tail;
+        std::string store_name;  // the original's, which the head may lack
+    };
+
+    // `version` is at least stores_version. The result has a later one if a token, a user or a
+    // suspension needs that.
+    explicit SnapshotDowngrade(Version version) : wanted_(version), version_(version) {}
+
+    // Takes the next `piece_bytes` of the original from offset() on, or all that it has left.
+    // Returns whether it needs more.
+    bool feed(std::string_view piece);
+    static constexpr std::size_t piece_bytes = catalog_bytes_max + (std::size_t{256} << 10);
+    std::uint64_t offset() const { return offset_; }
+
+    // Call these after the last feed(). A non-empty error means that the original is invalid.
+    const std::string& error() const { return error_; }
+    const Result& result() const { return result_; }
+
+ private:
+    bool rewrite_head(std::string_view piece);
+    bool finish(const SnapshotLoader::Scanned& scanned);
+
+    const Version wanted_;
+    Version version_;
+    std::uint64_t offset_ = 0;
+    snapshot::Header header_;
+    SnapshotLoader scanner_;  // reads the result, to check it and to compute its digest
+    Result result_;
+    std::string error_;
+};
+
+}  // namespace cairn::fsm

@@ -1,0 +1,68 @@
+#include "fsm/values/stored.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <new>
+#include <utility>
+
+#include "fsm/invariant.h"
+
+namespace cairn::fsm {
+
+constinit const Stored::Details Stored::no_details{};
+
+std::unique_ptr<Stored> Stored::create(std::string_view name, StoredValue&& value) {
+    FSM_INVARIANT(name.size() <= UINT16_MAX);
+    constexpr std::size_t name_offset = offsetof(Stored, name_);
+    void* const memory = ::operator new(std::max(sizeof(Stored), name_offset + name.size()));
+    std::unique_ptr<Stored> stored(::new (memory) Stored());
+    stored->name_bytes_ = static_cast<std::uint16_t>(name.size());
+    name.copy(static_cast<char*>(memory) + name_offset, name.size());
+    stored->put(std::move(value));
+    return stored;
+}
+
+Stored::~Stored() {
+    if (has_details_) {
+        delete details_;
+    } else {
+        by_.~Bytes();
+    }
+}
+
+std::unique_ptr<Stored> Stored::copy() const {
+    return create(name(), {value(), notes(), past()});
+}
+
+StoredValue Stored::take() {
+    StoredValue value{{std::move(bytes_), index_, deadline_ns()}};
+    value.notes = {.time_ns = time_ns_, .by = std::move(has_details_ ? details_->by : by_)};
+    if (has_details_) {
+        value.lease = std::move(details_->lease);
+        value.past = std::move(details_->past);
+        value.first_index = details_->first_index;
+        value.overwrites = details_->overwrites;
+    }
+    return value;
+}
+
+void Stored::put(StoredValue&& value) {
+    bytes_ = std::move(value.bytes);
+    index_ = value.index;
+    time_ns_ = value.notes.time_ns;
+    if (!has_details_ && value.deadline_ns == 0 && !value.lease && !value.past.exists() &&
+        value.overwrites == 0) {
+        by_ = std::move(value.notes.by);
+        return;
+    }
+    if (!has_details_) {
+        auto* const details = new Details;
+        by_.~Bytes();
+        details_ = details;
+        has_details_ = true;
+    }
+    *details_ = {value.deadline_ns,     std::move(value.lease), std::move(value.notes.by),
+                 std::move(value.past), value.first_index,      value.overwrites};
+}
+
+}  // namespace cairn::fsm
