@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstdint>
 #include <functional>
-#include <optional>
 #include <tuple>
 
 #include <google/protobuf/io/coded_stream.h>

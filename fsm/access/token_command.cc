@@ -1,6 +1,5 @@
 #include "fsm/access/token_command.h"
 
-#include <algorithm>
 #include <limits>
 #include <memory>
 #include <utility>

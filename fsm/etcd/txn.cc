@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <compare>
-#include <optional>
 #include <set>
 #include <string_view>
 

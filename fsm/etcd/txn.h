@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "etcdserverpb/keys.pb.h"
-#include "fsm/values/stored_values.h"
 #include "fsm/write_engine.h"
 
 namespace cairn::fsm {

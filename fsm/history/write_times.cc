@@ -1,7 +1,6 @@
 #include "fsm/history/write_times.h"
 
 #include <algorithm>
-#include <functional>
 #include <iterator>
 #include <limits>
 #include <utility>

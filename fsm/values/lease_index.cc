@@ -1,7 +1,5 @@
 #include "fsm/values/lease_index.h"
 
-#include <algorithm>
-
 #include "fsm/values/name_range.h"
 
 namespace cairn::fsm {

@@ -2,7 +2,6 @@
 // may use their arguments.
 #pragma once
 
-#include <cstdint>
 #include <map>
 #include <optional>
 #include <set>

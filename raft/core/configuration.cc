@@ -1,7 +1,6 @@
 #include "raft/core/configuration.h"
 
 #include <algorithm>
-#include <functional>
 #include <iterator>
 
 #include "raft/core/invariant.h"

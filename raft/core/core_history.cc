@@ -11,8 +11,6 @@
 // entries after it. A node takes the base of whichever leader it follows until an entry is
 // committed; from then on every leader has that entry, and so its base.
 
-#include <algorithm>
-
 #include "raft/core/core.h"
 
 namespace cairn::raft {

@@ -1,6 +1,5 @@
 #include "raft/peers/codec.h"
 
-#include <algorithm>
 #include <array>
 #include <limits>
 #include <string>

@@ -1,6 +1,5 @@
 #include "raft/peers/peer_link.h"
 
-#include <algorithm>
 #include <array>
 
 #include <boost/asio/as_tuple.hpp>
@@ -11,7 +10,6 @@
 #include <sys/socket.h>
 
 #include "raft/core/invariant.h"
-#include "raft/peers/peer_acceptor.h"
 #include "raft/peers/peer_socket.h"
 
 namespace cairn::raft {

@@ -8,7 +8,6 @@
 #include <spdlog/fmt/ranges.h>
 
 #include "server/backup/descent.h"
-#include "server/base/clock.h"
 #include "server/base/duration.h"
 #include "server/store/snapshot/new_cluster.h"
 

@@ -15,8 +15,6 @@
 #include "server/backup/retention.h"
 #include "server/backup/store_follower.h"
 #include "server/backup/stores.h"
-#include "server/base/clock.h"
-#include "server/base/printable.h"
 
 namespace cairn::server {
 namespace {

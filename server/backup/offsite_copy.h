@@ -8,7 +8,6 @@
 // For one thread at a time; blocks.
 #pragma once
 
-#include <chrono>
 #include <set>
 #include <stop_token>
 #include <string>

@@ -3,7 +3,6 @@
 // FollowerState::result.
 #pragma once
 
-#include <chrono>
 #include <cstdint>
 #include <map>
 #include <string>

@@ -6,7 +6,6 @@
 
 #include <spdlog/fmt/fmt.h>
 
-#include "server/base/clock.h"
 #include "server/base/duration.h"
 #include "server/base/moment.h"
 #include "server/base/printable.h"

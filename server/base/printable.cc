@@ -1,7 +1,6 @@
 #include "server/base/printable.h"
 
 #include <cstdint>
-#include <iterator>
 
 #include <spdlog/fmt/fmt.h>
 

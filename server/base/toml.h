@@ -1,8 +1,6 @@
 // toml++ as this program configures it. Every file must include it through this header.
 #pragma once
 
-#include <cstdint>
-
 #define TOML_EXCEPTIONS 0
 // This includes the syntax of TOML 1.1.
 #define TOML_ENABLE_UNRELEASED_FEATURES 1

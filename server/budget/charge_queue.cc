@@ -1,7 +1,6 @@
 #include "server/budget/charge_queue.h"
 
 #include <algorithm>
-#include <memory>
 #include <tuple>
 #include <vector>
 

@@ -1,7 +1,6 @@
 // A queue in which users or stores take turns. For one thread.
 #pragma once
 
-#include <algorithm>
 #include <cstddef>
 #include <deque>
 #include <list>

@@ -1,7 +1,6 @@
 #include "server/history/archive_reads.h"
 
 #include <algorithm>
-#include <ranges>
 #include <utility>
 
 #include "fsm/work_limit.h"

@@ -1,6 +1,5 @@
 #include "server/history/read_cache.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "raft/core/invariant.h"

@@ -3,7 +3,6 @@
 // Owned by the StoreSet, on the Raft thread.
 #pragma once
 
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>

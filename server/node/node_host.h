@@ -6,7 +6,6 @@
 // the connections and of each reply channel.
 #pragma once
 
-#include <set>
 #include <string>
 #include <vector>
 

@@ -5,7 +5,6 @@
 #include <optional>
 #include <string>
 
-#include "raft/disk/data_directory.h"
 #include "server/node/members/member_records.h"
 #include "server/node/members/membership.h"
 #include "server/node/resources/disk_monitor.h"

@@ -4,7 +4,6 @@
 #pragma once
 
 #include <map>
-#include <vector>
 
 #include "server/node/peers/shared_heartbeat.h"
 

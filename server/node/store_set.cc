@@ -1,7 +1,6 @@
 #include "server/node/store_set.h"
 
 #include <algorithm>
-#include <bit>
 #include <utility>
 
 #include <spdlog/spdlog.h>

@@ -1,6 +1,5 @@
 #include "server/program/command_line.h"
 
-#include <algorithm>
 #include <optional>
 #include <string>
 #include <utility>

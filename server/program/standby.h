@@ -10,7 +10,6 @@
 #include <string_view>
 #include <vector>
 
-#include "raft/peers/handshake.h"
 #include "raft/peers/tls.h"
 #include "server/base/address.h"
 #include "server/lifecycle/evidence.h"

@@ -1,6 +1,5 @@
 #include "server/service/audit_log.h"
 
-#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <iterator>

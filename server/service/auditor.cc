@@ -1,7 +1,6 @@
 #include "server/service/auditor.h"
 
 #include <string>
-#include <string_view>
 
 #include "server/base/clock.h"
 

@@ -18,12 +18,10 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include <boost/container/small_vector.hpp>
 
 #include "fsm/access/tokens.h"
-#include "server/base/coroutine.h"
 #include "server/budget/charge_queue.h"
 #include "server/service/audit_log.h"
 #include "server/service/caller.h"

@@ -1,7 +1,6 @@
 // Counts requests, and reports who causes the load of this node.
 #pragma once
 
-#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <optional>

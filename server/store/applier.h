@@ -13,7 +13,6 @@
 #include "server/base/clock.h"
 #include "server/store/history/history_keeper.h"
 #include "server/store/state_lender.h"
-#include "server/store/store_state.h"
 
 namespace cairn::server {
 

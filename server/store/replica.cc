@@ -1,8 +1,6 @@
 #include "server/store/replica.h"
 
 #include <algorithm>
-#include <array>
-#include <cstdlib>
 #include <utility>
 #include <variant>
 

@@ -1,6 +1,5 @@
 #include "server/store/token_keeper.h"
 
-#include <algorithm>
 #include <utility>
 
 #include <spdlog/spdlog.h>

@@ -1,8 +1,6 @@
 // Reports to the cluster which backups are safely stored, so that it can show their age. Blocks.
 #pragma once
 
-#include <cstdint>
-#include <map>
 #include <string>
 
 #include "server/backup/dependencies.h"

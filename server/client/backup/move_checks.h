@@ -2,8 +2,6 @@
 // blocks.
 #pragma once
 
-#include <string>
-
 #include "fsm/stores/suspension.h"
 #include "server/client/api/cluster_requests.h"
 #include "server/client/session/session.h"

@@ -12,8 +12,6 @@
 #include <utility>
 #include <vector>
 
-#include <nlohmann/json.hpp>
-
 #include "server/base/printable.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/files/exclude_checks.h"

@@ -5,7 +5,6 @@
 // the file; an empty string is none.
 #pragma once
 
-#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>

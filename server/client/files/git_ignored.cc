@@ -1,7 +1,6 @@
 #include "server/client/files/git_ignored.h"
 
 #include <chrono>
-#include <cstdlib>
 #include <filesystem>
 #include <fstream>
 #include <map>

@@ -1,7 +1,6 @@
 // Turns a text file, as editors and shells save it, into one form. For one thread; blocks.
 #pragma once
 
-#include <optional>
 #include <string>
 #include <string_view>
 

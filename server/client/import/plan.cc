@@ -4,7 +4,6 @@
 
 #include <spdlog/fmt/fmt.h>
 
-#include "fsm/limits.h"
 #include "fsm/text.h"
 #include "fsm/values/name_range.h"
 #include "server/base/printable.h"

@@ -11,7 +11,6 @@
 #include "fsm/write_engine.h"
 #include "server/base/printable.h"
 #include "server/client/import/formats.h"
-#include "server/client/import/spool.h"
 #include "server/client/import/writer.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"

@@ -15,7 +15,6 @@
 #include "server/base/printable.h"
 #include "server/client/import/formats.h"
 #include "server/client/import/report.h"
-#include "server/client/import/spool.h"
 #include "server/client/session/session.h"
 #include "server/client/terminal/progress.h"
 #include "server/client/terminal/stop_signals.h"

@@ -9,7 +9,6 @@
 #include "server/base/machine.h"
 #include "server/base/printable.h"
 #include "server/client/terminal/failure.h"
-#include "server/client/terminal/output.h"
 
 namespace cairn::client {
 

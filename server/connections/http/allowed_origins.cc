@@ -1,7 +1,6 @@
 #include "server/connections/http/allowed_origins.h"
 
 #include <algorithm>
-#include <utility>
 
 #include <boost/asio/ip/address_v4.hpp>
 

@@ -1,6 +1,5 @@
 #include "server/etcd/transport/json_session.h"
 
-#include <algorithm>
 #include <array>
 #include <utility>
 

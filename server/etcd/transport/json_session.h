@@ -17,9 +17,7 @@
 #include "server/connections/http/http_response.h"
 #include "server/connections/http_connection.h"
 #include "server/etcd/methods/methods.h"
-#include "server/etcd/transport/json_format.h"
 #include "server/etcd/transport/serve_call.h"
-#include "server/etcd/transport/transport.h"
 
 namespace cairn::server::etcd {
 

@@ -3,7 +3,6 @@
 // For the gateway thread.
 #pragma once
 
-#include <memory>
 #include <optional>
 #include <string_view>
 

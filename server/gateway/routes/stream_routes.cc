@@ -1,6 +1,4 @@
 // The routes that open streams. The session hands the connection over once they have responded.
-#include <memory>
-#include <optional>
 #include <utility>
 
 #include "server/gateway/formats/stream_message.h"

@@ -1,5 +1,4 @@
 // POST /v1/txn: several operations that apply together or not at all.
-#include <utility>
 
 #include "fsm/serialize.h"
 #include "fsm/transaction.h"

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <utility>
-#include <vector>
 
 #include "raft/core/quorum.h"
 #include "server/node/members/store_members.h"

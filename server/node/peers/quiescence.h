@@ -13,7 +13,6 @@
 #pragma once
 
 #include <map>
-#include <optional>
 
 #include "server/node/node_context.h"
 #include "server/node/peers/position_exchange.h"

@@ -20,7 +20,6 @@
 #include "server/store/procedure.h"
 #include "server/store/semaphore.h"
 #include "server/store/store_state.h"
-#include "server/store/write/shared_limit.h"
 
 namespace cairn::server {
 

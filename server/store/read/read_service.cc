@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <functional>
-#include <string_view>
 #include <type_traits>
 #include <utility>
 #include <variant>

@@ -1,6 +1,5 @@
 #include "server/store/read/stream_part.h"
 
-#include <algorithm>
 #include <optional>
 
 #include "fsm/values/list.h"

@@ -5,7 +5,6 @@
 
 #include <spdlog/spdlog.h>
 
-#include "server/base/clock.h"
 #include "server/base/duration.h"
 
 namespace cairn::server {

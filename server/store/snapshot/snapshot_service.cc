@@ -5,8 +5,6 @@
 
 #include <spdlog/spdlog.h>
 
-#include "fsm/snapshot/snapshot.h"
-
 namespace cairn::server {
 
 SnapshotService::SnapshotService(raft::Node& node, raft::Storage& storage, StoreState& state,
