@@ -10,7 +10,7 @@ namespace cairn::fsm {
 
 namespace {
 
-constexpr Output::Kind kind = Output::Kind::tokens;
+constexpr Output::Kind token_output = Output::Kind::tokens;
 constexpr int created_at_once_max = 16;
 
 bool is_admin(const Token* sender) {
@@ -61,31 +61,31 @@ Output add(Token token, const TokenCommandEntry& entry, const Token* sender, boo
            TokenTable& table) {
     token.index = entry.index;
     if (token.kind > Token::Kind::session || !set_deadline(entry.time_ns, token)) {
-        return {.status = Status::invalid, .kind = kind};
+        return {.status = Status::invalid, .kind = token_output};
     }
     if (token.kind != Token::Kind::token) {
         const Token* const parent = parent_for(token, sender, entry.index, table);
         if (parent == nullptr) {
-            return {.status = refusal(sender), .kind = kind};
+            return {.status = refusal(sender), .kind = token_output};
         }
         inherit(*parent, token);
     } else if (!may_create) {
-        return {.status = refusal(sender), .kind = kind};
+        return {.status = refusal(sender), .kind = token_output};
     }
     if (!is_valid_token(token) || version_of_grants(token) > entry.version) {
-        return {.status = Status::invalid, .kind = kind};
+        return {.status = Status::invalid, .kind = token_output};
     }
     if (table.is_revoked(token.id) || table.users().has_id(token.id)) {
-        return {.status = Status::forbidden, .kind = kind};
+        return {.status = Status::forbidden, .kind = token_output};
     }
     if (const Token* const existing = table.find(token.id)) {
-        return {.status = Status::already_exists, .kind = kind, .index = existing->index};
+        return {.status = Status::already_exists, .kind = token_output, .index = existing->index};
     }
     if (const Token* const existing = table.find_by_certificate(token.certificate)) {
-        return {.status = Status::conflict, .kind = kind, .index = existing->index};
+        return {.status = Status::conflict, .kind = token_output, .index = existing->index};
     }
     table.add(std::move(token));
-    return {.kind = kind, .index = entry.index};
+    return {.kind = token_output, .index = entry.index};
 }
 
 Output create(const server::v1::TokenCommand& command, const TokenCommandEntry& entry,
@@ -113,7 +113,7 @@ Output create(const server::v1::TokenCommand& command, const TokenCommandEntry& 
     // The way back in for an operator must not be blocked by too many tokens.
     const bool is_full = next->limited_size() > tokens_max && !command.by_operator();
     if (is_full || !next->can_spare(0)) {
-        return {.status = Status::invalid, .kind = kind};
+        return {.status = Status::invalid, .kind = token_output};
     }
     tokens = std::move(next);
     return output;
@@ -124,7 +124,7 @@ Output create_for_operator(const server::v1::TokenCommand& command, const TokenC
     const Token token = decode_token(command.create(0));
     if (command.create_size() != 1 || token.kind != Token::Kind::token ||
         !token.is_permanent_admin()) {
-        return {.status = Status::invalid, .kind = kind};
+        return {.status = Status::invalid, .kind = token_output};
     }
     const Token* const existing = tokens->find(token.id);
     if (existing == nullptr || !existing->is_permanent_admin()) {
@@ -136,7 +136,7 @@ Output create_for_operator(const server::v1::TokenCommand& command, const TokenC
         next->mark_from_file(token.id);
         tokens = std::move(next);
     }
-    return {.kind = kind, .index = index};
+    return {.kind = token_output, .index = index};
 }
 
 bool may_revoke(const Token* sender, const Token* target, const TokenTable& table) {
@@ -158,13 +158,13 @@ Output revoke(TokenId id, const TokenCommandEntry& entry, SharedTokens& tokens) 
     const Token* const sender = tokens->find(entry.sender);
     const Token* const target = tokens->find(id);
     if (!tokens->trusts(entry.sender) && !may_revoke(sender, target, *tokens)) {
-        return {.status = refusal(sender), .kind = kind};
+        return {.status = refusal(sender), .kind = token_output};
     }
     // Only a UserCommand can remove a user or its password token.
     if (target == nullptr || target->kind > Token::Kind::session) {
-        return {.status = Status::not_found, .kind = kind};
+        return {.status = Status::not_found, .kind = token_output};
     }
-    Output output{.kind = kind, .index = target->index};
+    Output output{.kind = token_output, .index = target->index};
     if (!tokens->can_spare(id)) {
         output.status = Status::conflict;
         return output;
@@ -185,7 +185,7 @@ Output run_token_command(const server::v1::TokenCommand& command, const TokenCom
     const bool creates = command.create_size() > 0;
     if (creates == (command.revoke() != 0) || (command.by_operator() && !creates) ||
         command.create_size() > created_at_once_max) {
-        return {.status = Status::invalid, .kind = kind};
+        return {.status = Status::invalid, .kind = token_output};
     }
     if (!creates) {
         return revoke(command.revoke(), entry, tokens);
