@@ -35,6 +35,7 @@ test_files = {
     'scenario/snapshot_log_scenarios.cc',
     'scenario/snapshot_scenarios.cc',
     'scenario/transfer_scenarios.cc',
+    'scenario/vote_scenarios.cc',
     'unit/fsm/added_ttl_test.cc',
     'unit/fsm/catalog_test.cc',
     'unit/fsm/command_test.cc',
