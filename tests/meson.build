@@ -55,6 +55,7 @@ test_files = {
     'unit/fsm/search_test.cc',
     'unit/fsm/shares_test.cc',
     'unit/fsm/snapshot_test.cc',
+    'unit/fsm/snapshot_validation_test.cc',
     'unit/fsm/state_machine_test.cc',
     'unit/fsm/stored_values_test.cc',
     'unit/fsm/tokens_test.cc',
