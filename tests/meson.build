@@ -93,6 +93,7 @@ test_files = {
     'unit/raft/tls_test.cc',
     'unit/raft/transport_members_test.cc',
     'unit/raft/transport_tls_test.cc',
+    'unit/raft/wal_corruption_test.cc',
     'unit/raft/wal_entry_reader_test.cc',
     'unit/raft/wal_format_test.cc',
     'unit/raft/wal_full_disk_test.cc',
