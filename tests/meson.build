@@ -165,6 +165,7 @@ test_files = {
     'unit/server/program/initial_cluster_test.cc',
     'unit/server/program/join_test.cc',
     'unit/server/program/node_data_test.cc',
+    'unit/server/program/option_values_test.cc',
     'unit/server/program/options_test.cc',
     'unit/server/service/budget_test.cc',
     'unit/server/service/catch_up_test.cc',
