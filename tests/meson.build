@@ -17,6 +17,8 @@ test_files = {
     'support/etcd_draw.cc',
     'support/etcd_model.cc',
     'support/link_graph.cc',
+    'support/model_conditions.cc',
+    'support/model_text.cc',
     'support/value_model.cc',
   ),
   'core': files(

@@ -6,6 +6,8 @@ sim_library = static_library(
     '../support/etcd_draw.cc',
     '../support/etcd_model.cc',
     '../support/memory_file_system.cc',
+    '../support/model_conditions.cc',
+    '../support/model_text.cc',
     '../support/value_model.cc',
     'administrator.cc',
     'backup/machine.cc',

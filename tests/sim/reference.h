@@ -25,6 +25,7 @@
 #include "tests/sim/trace.h"
 #include "tests/sim/user_model.h"
 #include "tests/support/etcd_model.h"
+#include "tests/support/model_text.h"
 #include "tests/support/value_model.h"
 
 namespace cairn::sim {

@@ -7,137 +7,30 @@
 
 #include "cairn/server/v1/command.pb.h"
 #include "tests/support/etcd_model.h"
+#include "tests/support/model_conditions.h"
+#include "tests/support/model_text.h"
 
 namespace cairn::fsm::test {
 
 namespace {
 
 using server::v1::Transaction;
-using server::v1::TransactionFailure;
 using server::v1::TransactionOperation;
-using server::v1::TransactionOutput;
-using server::v1::TransactionResult;
 
 constexpr std::int64_t kept_ns = 600'000'000'000;
-
-std::string number_text(std::uint64_t number) {
-    return std::to_string(number);
-}
 
 std::int64_t ns_of(const google::protobuf::Duration& duration) {
     return duration.seconds() * 1'000'000'000 + duration.nanos();
 }
 
-std::string short_text(const std::string& bytes, Index index, std::string_view lease = {}) {
-    return bytes + "#" + number_text(index) + (lease.empty() ? "" : " with " + std::string(lease));
-}
-
-std::string short_text(const ModelValue& value) {
+std::string short_text_of(const ModelValue& value) {
     return short_text(value.bytes, value.index, value.lease);
-}
-
-std::string written_name(const TransactionOperation& operation) {
-    return operation.has_put()       ? operation.put().name()
-           : operation.has_delete_() ? operation.delete_().name()
-                                     : std::string();
-}
-
-std::string failure_text(int number, const std::string& name, Index current, int reason) {
-    return " " + number_text(static_cast<std::uint64_t>(number)) + " " + name + " " +
-           number_text(current) + " " + number_text(static_cast<std::uint64_t>(reason)) + ";";
-}
-
-std::string result_text(const TransactionResult& result) {
-    if (result.has_put()) {
-        const TransactionResult::Put& put = result.put();
-        return std::string(put.created() ? " created " : " put ") + number_text(put.index()) +
-               (put.has_prev_value()
-                    ? " was " + short_text(put.prev_value().value(), put.prev_value().index(),
-                                           put.prev_lease())
-                    : "") +
-               ";";
-    }
-    if (result.has_delete_()) {
-        return " deleted " + number_text(result.delete_().deleted()) + ";";
-    }
-    if (result.has_get()) {
-        const auto& value = result.get().value();
-        return result.get().has_value()
-                   ? " got " + short_text(value.value(), value.index(), result.get().lease()) +
-                         (result.get().has_expire() ? " expires;" : ";")
-                   : " got nothing;";
-    }
-    return result.has_check() ? " checked;" : "?";
-}
-
-std::string transaction_text(const Output& output) {
-    TransactionOutput message;
-    if (!output.value || !message.ParseFromString(std::string(*output.value->bytes)) ||
-        message.index() != output.index ||
-        (output.status == Status::conflict) != (message.failed_size() > 0)) {
-        return "not coherent";
-    }
-    std::string text = "transaction " + number_text(message.index()) + ":";
-    for (const TransactionFailure& failure : message.failed()) {
-        text += failure_text(static_cast<int>(failure.operation()), failure.name(),
-                             failure.current_index(), failure.reason());
-    }
-    for (const TransactionResult& result : message.results()) {
-        text += result_text(result);
-    }
-    return text;
-}
-
-std::string first_text(const Output& output) {
-    const std::string index = number_text(output.index);
-    if (output.kind == Output::Kind::transaction &&
-        (output.status == Status::ok || output.status == Status::conflict)) {
-        return transaction_text(output);
-    }
-    switch (output.status) {
-        case Status::not_found:
-            return "not found";
-        case Status::conflict:
-            return "conflict " + index;
-        case Status::already_exists:
-            return "exists " + index;
-        case Status::invalid:
-            return "invalid";
-        case Status::idempotency_mismatch:
-            return "mismatch";
-        case Status::store_full:
-            return "store full";
-        case Status::grant_full:
-            return "grant full";
-        case Status::ok:
-            break;
-        default:
-            return "refused";
-    }
-    switch (output.kind) {
-        case Output::Kind::none:
-            return "none";
-        case Output::Kind::get:
-            return "got " + text(*output.value);
-        case Output::Kind::set:
-            return (output.created ? "created " : "set ") + index;
-        case Output::Kind::update:
-            return "updated " + index + " was " + text(*output.prev_value);
-        case Output::Kind::remove:
-            return "removed " + text(*output.value);
-        case Output::Kind::etcd:
-            return "etcd";
-        case Output::Kind::tokens:
-        case Output::Kind::transaction:
-            break;
-    }
-    return "?";
 }
 
 }  // namespace
 
 std::string ModelValue::text() const {
-    return short_text(*this) + "@" + std::to_string(deadline_ns);
+    return long_text(bytes, index, lease, deadline_ns);
 }
 
 std::string ValueModel::apply(Index index, std::int64_t stamp_ns, std::string_view command,
@@ -152,7 +45,11 @@ std::string ValueModel::apply(Index index, std::int64_t stamp_ns, std::string_vi
     }
     time_ns = std::max(time_ns, stamp_ns);
     if (expires) {
-        circumstances.backlog ? expire_backlog(*circumstances.backlog) : expire();
+        if (circumstances.backlog) {
+            expire_backlog(*circumstances.backlog);
+        } else {
+            expire();
+        }
     }
     results.expire(time_ns);
     std::string output = run(command);
@@ -249,7 +146,7 @@ std::string ValueModel::run_once(const Command& command, Run run) {
     const std::string& key = command.idempotency_key();
     if (const ResultModel::Kept* const first = results.find(key)) {
         return first->fingerprint == command.idempotency_fingerprint()
-                   ? first->output + " replayed of " + number_text(first->index)
+                   ? first->output + " replayed of " + std::to_string(first->index)
                    : "mismatch";
     }
     const std::string output = run_within_limits(run);
@@ -299,11 +196,11 @@ std::string ValueModel::run(const server::v1::ValueCommand& command) {
     const auto found = values.find(name);
     if (input.has_set()) {
         if (found != values.end() && command.create_only()) {
-            return "exists " + number_text(found->second.index);
+            return "exists " + std::to_string(found->second.index);
         }
         const std::string output = found != values.end() ? "set " : "created ";
         write(name, value);
-        return output + number_text(index_);
+        return output + std::to_string(index_);
     }
     if (found == values.end()) {
         return "not found";
@@ -315,22 +212,19 @@ std::string ValueModel::run(const server::v1::ValueCommand& command) {
     const Index prev_index =
         input.has_update() ? input.update().prev_index() : input.delete_().prev_index();
     if (prev_index != 0 && prev_index != old.index) {
-        return "conflict " + number_text(old.index);
+        return "conflict " + std::to_string(old.index);
     }
     if (input.has_update()) {
         write(name, value);
-        return "updated " + number_text(index_) + " was " + old.text();
+        return "updated " + std::to_string(index_) + " was " + old.text();
     }
     remove(name, "deleted");
     return "removed " + old.text();
 }
 
 std::string ValueModel::run(const Transaction& transaction) {
-    std::string output = "transaction " + number_text(index_) + ":";
-    std::string failures;
-    for (int number = 0; number < transaction.operations_size(); ++number) {
-        failures += failures_of(transaction, number);
-    }
+    std::string output = "transaction " + std::to_string(index_) + ":";
+    const std::string failures = failed_conditions(values, transaction);
     if (!failures.empty()) {
         return output + failures;
     }
@@ -340,83 +234,14 @@ std::string ValueModel::run(const Transaction& transaction) {
     return output;
 }
 
-std::string ValueModel::failures_of(const Transaction& transaction, int number) const {
-    const TransactionOperation& operation = transaction.operations(number);
-    const auto unless = [&](bool holds, const std::string& name) {
-        return holds ? std::string()
-                     : failure_text(number, name, index_of(name), TransactionFailure::CONDITION);
-    };
-    const auto is_there = [&](const std::string& name, Index prev_index) {
-        return values.contains(name) && (prev_index == 0 || prev_index == index_of(name));
-    };
-    if (operation.has_put()) {
-        const TransactionOperation::Put& put = operation.put();
-        const bool holds = put.create() ? !values.contains(put.name())
-                           : put.has_prev_index() || put.keep_expiry()
-                               ? is_there(put.name(), put.prev_index())
-                               : true;
-        return lease_failure(transaction, number) + unless(holds, put.name());
-    }
-    if (operation.has_delete_()) {
-        const Index prev_index = operation.delete_().prev_index();
-        const std::string& name = operation.delete_().name();
-        return unless(prev_index == 0 || prev_index == index_of(name), name);
-    }
-    if (operation.has_check()) {
-        const std::string& name = operation.check().name();
-        return unless(operation.check().index() == index_of(name), name);
-    }
-    if (operation.has_touch()) {
-        const std::string& name = operation.touch().name();
-        return unless(is_there(name, operation.touch().prev_index()), name);
-    }
-    return {};
-}
-
-// A lease must exist by then, must not have a lease itself, and a value with a lease is none.
-std::string ValueModel::lease_failure(const Transaction& transaction, int number) const {
-    const TransactionOperation::Put& put = transaction.operations(number).put();
-    const std::string& lease = put.lease();
-    if (put.keep_expiry() && values.contains(put.name())) {
-        const std::string& kept = values.at(put.name()).lease;
-        const auto deletes_it = [&](const TransactionOperation& other) {
-            return other.has_delete_() && other.delete_().name() == kept;
-        };
-        const auto first = transaction.operations().begin();
-        if (std::any_of(first, first + number, deletes_it)) {
-            return failure_text(number, kept, index_of(kept), TransactionFailure::NO_LEASE);
-        }
-    }
-    if (lease.empty()) {
-        return {};
-    }
-    bool exists = values.contains(lease);
-    bool has_lease = exists && !values.at(lease).lease.empty();
-    bool is_lease = std::ranges::any_of(
-        values, [&](const auto& named) { return named.second.lease == put.name(); });
-    for (int i = 0; i < transaction.operations_size(); ++i) {
-        const TransactionOperation& other = transaction.operations(i);
-        if (i < number && written_name(other) == lease) {
-            exists = other.has_put();
-            has_lease = !other.put().lease().empty() || (other.put().keep_expiry() && has_lease);
-        }
-        is_lease = is_lease || other.put().lease() == put.name();
-    }
-    if (exists && !has_lease && !is_lease) {
-        return {};
-    }
-    return failure_text(number, lease, index_of(lease),
-                        exists ? TransactionFailure::LEASE_TIED : TransactionFailure::NO_LEASE);
-}
-
 std::string ValueModel::run(const TransactionOperation& operation) {
     if (operation.has_put()) {
         const TransactionOperation::Put& put = operation.put();
-        std::string output = index_of(put.name()) == 0 ? " created " : " put ";
-        output += number_text(index_);
+        std::string output = index_in(values, put.name()) == 0 ? " created " : " put ";
+        output += std::to_string(index_);
         // It can have ended with a lease that this transaction deletes.
         if (put.has_prev_index() && values.contains(put.name())) {
-            output += " was " + short_text(kept_of(values.at(put.name())));
+            output += " was " + short_text_of(kept_of(values.at(put.name())));
         }
         ModelValue value{put.value(), index_, put.has_ttl() ? time_ns + ns_of(put.ttl()) : 0,
                          put.lease()};
@@ -434,7 +259,7 @@ std::string ValueModel::run(const TransactionOperation& operation) {
         if (old.deadline_ns == 0 && version_ >= ttl_events_version) {
             events.push_back("updated " + name + " " + value.text() + " was " + old.text());
         }
-        return " put " + number_text(value.index) + ";";
+        return " put " + std::to_string(value.index) + ";";
     }
     if (operation.has_get()) {
         const auto found = values.find(operation.get().name());
@@ -442,7 +267,7 @@ std::string ValueModel::run(const TransactionOperation& operation) {
             return " got nothing;";
         }
         const bool expires = found->second.deadline_ns != 0 && version_ >= attributes_version;
-        return " got " + short_text(kept_of(found->second)) + (expires ? " expires;" : ";");
+        return " got " + short_text_of(kept_of(found->second)) + (expires ? " expires;" : ";");
     }
     if (operation.has_check()) {
         return " checked;";
@@ -467,7 +292,8 @@ std::string ValueModel::run(const TransactionOperation& operation) {
     };
     const auto first = events.begin() + static_cast<std::ptrdiff_t>(before);
     return " deleted " +
-           number_text(static_cast<std::uint64_t>(std::count_if(first, events.end(), is_counted))) +
+           std::to_string(
+               static_cast<std::uint64_t>(std::count_if(first, events.end(), is_counted))) +
            ";";
 }
 
@@ -476,11 +302,6 @@ ModelValue ValueModel::kept_of(ModelValue value) const {
         value.lease.clear();
     }
     return value;
-}
-
-Index ValueModel::index_of(const std::string& name) const {
-    const auto found = values.find(name);
-    return found == values.end() ? 0 : found->second.index;
 }
 
 void ValueModel::expire() {
@@ -523,7 +344,7 @@ void ValueModel::remove(const std::string& name, const std::string& how) {
     events.push_back(how + " " + name + " " + old.text());
     if (version_ >= transactions_version) {
         past.on_deleted(name, earlier_of(old),
-                        {.text = how + "#" + number_text(index_),
+                        {.text = how + "#" + std::to_string(index_),
                          .author = how == "expired" ? "" : circumstances_.token_name,
                          .ended_at = index_});
     }
@@ -540,13 +361,13 @@ void ValueModel::remove(const std::string& name, const std::string& how) {
 
 VersionModel::Earlier ValueModel::earlier_of(const ModelValue& value) const {
     const ModelValue kept = kept_of(value);
-    return {short_text(kept), kept.author, kept.bytes.size(), kept.lease.size(), index_};
+    return {short_text_of(kept), kept.author, kept.bytes.size(), kept.lease.size(), index_};
 }
 
 std::vector<std::string> ValueModel::versions(const std::string& name) const {
     const auto found = values.find(name);
     return past.texts(
-        name, found == values.end() ? std::nullopt : std::optional(short_text(found->second)));
+        name, found == values.end() ? std::nullopt : std::optional(short_text_of(found->second)));
 }
 
 Usage ValueModel::usage(std::string_view prefix) const {
@@ -562,39 +383,6 @@ Usage ValueModel::usage(std::string_view prefix) const {
 
 std::uint64_t data_bytes(std::string_view name, std::string_view value, std::string_view lease) {
     return 200 + name.size() + value.size() + lease.size();
-}
-
-std::string text(const Value& value) {
-    return ModelValue{std::string(*value.bytes), value.index, value.deadline_ns,
-                      std::string(value.lease.or_empty())}
-        .text();
-}
-
-std::string text(const Output& output) {
-    return first_text(output) +
-           (output.replayed ? " replayed of " + number_text(output.first_applied_index) : "");
-}
-
-std::vector<std::string> texts(const std::vector<Event>& events) {
-    std::vector<std::string> lines;
-    for (const Event& event : events) {
-        const char* kinds[] = {"created ", "updated ", "deleted "};
-        std::string line = event.expired ? "expired " : kinds[static_cast<int>(event.kind)];
-        line += event.name + " " + text(event.value);
-        lines.push_back(event.prev_value ? line + " was " + text(*event.prev_value) : line);
-    }
-    return lines;
-}
-
-std::vector<std::string> texts(const std::vector<PastValue>& versions) {
-    std::vector<std::string> lines;
-    for (const PastValue& version : versions) {
-        const char* const deletion = version.notes.expired ? "expired" : "deleted";
-        lines.push_back(short_text(std::string(version.bytes ? *version.bytes : deletion),
-                                   version.index, version.lease.or_empty()) +
-                        (version.notes.is_truncated ? " and others" : ""));
-    }
-    return lines;
 }
 
 }  // namespace cairn::fsm::test

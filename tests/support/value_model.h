@@ -1,6 +1,6 @@
 // A model of the state machine that is too simple to be wrong: each command goes through all
-// values. It parses commands itself. Outputs, events and versions are lines of text; the functions
-// at the end make the same lines of what the state machine says.
+// values. It parses commands itself. Outputs, events and versions are lines of text; model_text.h
+// makes the same lines of what the state machine returns.
 //
 // It knows the replicated limits (fsm/limits.h), but not those of a single command. The caller
 // tells it about access tokens, and what a command of the etcd API changes (etcd_model.h).
@@ -86,13 +86,10 @@ class ValueModel {
     std::string run_once(const Command& command, Run run);
     std::string run(const server::v1::ValueCommand& command);
     std::string run(const server::v1::Transaction& transaction);
-    std::string failures_of(const server::v1::Transaction& transaction, int number) const;
-    std::string lease_failure(const server::v1::Transaction& transaction, int number) const;
     std::string run(const server::v1::TransactionOperation& operation);
 
     // What a result, and the history of its name, have of a value.
     ModelValue kept_of(ModelValue value) const;
-    Index index_of(const std::string& name) const;
     void expire();
     void expire_backlog(const std::vector<std::string>& names) {
         const auto is_due = [this](const std::string& name) {
@@ -119,10 +116,5 @@ class ValueModel {
 
 // What a value counts for in the limits.
 std::uint64_t data_bytes(std::string_view name, std::string_view value, std::string_view lease);
-
-std::string text(const Value& value);
-std::string text(const Output& output);
-std::vector<std::string> texts(const std::vector<Event>& events);
-std::vector<std::string> texts(const std::vector<PastValue>& versions);
 
 }  // namespace cairn::fsm::test

@@ -20,6 +20,7 @@
 #include "fsm/state_editor.h"
 #include "fsm/state_machine.h"
 #include "fsm/values/list.h"
+#include "tests/support/model_text.h"
 #include "tests/support/value_model.h"
 
 namespace {
