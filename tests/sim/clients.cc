@@ -8,6 +8,7 @@
 #include "fsm/command.h"
 #include "fsm/transaction.h"
 #include "tests/sim/administrator.h"
+#include "tests/sim/client_draw.h"
 #include "tests/sim/client_transaction.h"
 #include "tests/sim/reading_check.h"
 
@@ -53,36 +54,6 @@ void Clients::think(Client& client) {
                        [this, &client] { next(client); });
 }
 
-Kind Clients::draw_kind(Client& client, bool& local, bool& lease, bool& etcd) {
-    const Swarm& swarm = world_.swarm;
-    const std::pair<int, Kind> choices[] = {{swarm.weight_set, Kind::set},
-                                            {swarm.weight_create, Kind::create},
-                                            {swarm.weight_update, Kind::update},
-                                            {swarm.weight_delete, Kind::remove},
-                                            {swarm.weight_get, Kind::get},
-                                            {swarm.weight_local, Kind::get},
-                                            {swarm.weight_lease, Kind::get},
-                                            {swarm.weight_list, Kind::get},
-                                            {swarm.weight_transaction, Kind::transaction},
-                                            {swarm.weight_etcd, Kind::transaction}};
-    int total = 0;
-    for (const auto& [weight, kind] : choices) {
-        total += weight;
-    }
-    auto drawn = static_cast<int>(client.random.below(static_cast<std::uint64_t>(total)));
-    for (std::size_t i = 0; i < std::size(choices); ++i) {
-        if (drawn < choices[i].first) {
-            etcd = i == 9;
-            local = i == 5 || (etcd && client.random.chance(2000));
-            lease = i == 6;
-            client.lists = i == 7;
-            return choices[i].second;
-        }
-        drawn -= choices[i].first;
-    }
-    return Kind::set;
-}
-
 void Clients::next(Client& client) {
     if (client.last || stopped_) {
         client.done = true;
@@ -91,12 +62,11 @@ void Clients::next(Client& client) {
     }
     client.last = finishing_;
     HistoryOperation operation;
-    bool local = false;
-    bool lease = false;
-    bool etcd = false;
-    client.lists = false;
+    const OperationChoice choice =
+        client.last ? OperationChoice{} : draw_operation(world_.swarm, client.random);
+    client.lists = choice.lists;
     client.etcd = nullptr;
-    operation.kind = client.last ? Kind::set : draw_kind(client, local, lease, etcd);
+    operation.kind = choice.kind;
     operation.client = client.id;
     operation.name = name_of(client.random.below(static_cast<std::uint64_t>(world_.swarm.names)));
     operation.invoke_ns = world_.queue.now_ns();
@@ -104,13 +74,12 @@ void Clients::next(Client& client) {
     client.only_reads = false;
     client.times_full = 0;
     client.floor_index = newest_told_index_;
-    client.consistency = local   ? server::Consistency::local
-                         : lease ? server::Consistency::lease
-                                 : server::Consistency::linearizable;
-    client.min_index = local && !etcd && client.random.chance(7000) ? client.seen_index : 0;
-    payload_hashes_.push_back(0);
-    keys_.emplace_back();
-    if (etcd) {
+    client.consistency = choice.consistency;
+    const bool may_set_min_index =
+        choice.consistency == server::Consistency::local && !choice.uses_etcd;
+    client.min_index = may_set_min_index && client.random.chance(7000) ? client.seen_index : 0;
+    sent_.emplace_back();
+    if (choice.uses_etcd) {
         begin_etcd(client, operation);
     } else if (is_write(operation.kind)) {
         begin_write(client, operation);
@@ -145,8 +114,7 @@ void Clients::begin_write(Client& client, HistoryOperation& operation) {
         fsm::append_sender(client.sender, client.command);
     }
     const bool unique = !client.only_reads && (client.keyed || !operation.value.empty());
-    payload_hashes_.back() = unique ? hash_of(client.command) : 0;
-    keys_.back() = key;
+    sent_.back() = {unique ? hash_of(client.command) : 0, key};
 }
 
 std::string Clients::next_value(Client& client, std::size_t bytes_max) {
@@ -177,33 +145,8 @@ void Clients::draw_write(Client& client, HistoryOperation& operation,
     const Swarm& swarm = world_.swarm;
     operation.value =
         operation.kind == Kind::remove ? "" : next_value(client, swarm.value_bytes_max);
-    if (client.random.chance(swarm.ttl_of_10000)) {
-        operation.ttl_ns = client.random.around(swarm.ttl_ns) + 1 * ms;
-    }
-    const auto known = client.known_indexes.find(operation.name);
-    if (known != client.known_indexes.end() && client.random.chance(7000)) {
-        operation.prev_index = known->second;
-    }
-    switch (operation.kind) {
-        case Kind::set:
-        case Kind::create:
-            operation.prev_index = 0;
-            fsm::encode_set(operation.name, operation.value, operation.ttl_ns,
-                            operation.kind == Kind::create, client.command, idempotency);
-            break;
-        case Kind::update:
-            fsm::encode_update(operation.name, operation.value, operation.ttl_ns,
-                               operation.prev_index, client.command, idempotency);
-            break;
-        case Kind::remove:
-            operation.ttl_ns.reset();
-            fsm::encode_delete(operation.name, operation.prev_index, client.command, idempotency);
-            break;
-        case Kind::get:
-        case Kind::touch:
-        case Kind::transaction:
-            break;
-    }
+    draw_write_options(swarm, client.random, client.known_indexes, operation);
+    encode_operation(operation, idempotency, client.command);
 }
 
 void Clients::attempt_later(Client& client, std::int64_t mean_ns) {
@@ -378,20 +321,12 @@ void Clients::on_result(Client& client, const server::Asked<server::Write>& writ
     end(client, is_open ? Outcome::unknown : Outcome::ok);
 }
 
-// Acknowledged means: in the log, this very command, with this very result.
 void Clients::check_write(Client& client, const server::Asked<server::Write>& write) {
     const server::Write::Answer& answer = write.answer;
     HistoryOperation& operation = history_[client.operation];
     const Reference& reference = world_.observer.reference();
     const raft::Index index = write.served.index;
-    require(index != 0 && index <= reference.last_index(), "a write was acknowledged at ", index,
-            " of ", reference.last_index());
-    const Reference::Committed& entry = reference.at(index);
-    require(entry.payload_hash == hash_of(client.command), "a write was acknowledged at ", index,
-            ", but another one is there");
-    require(!entry.is_suspended, "a suspended store acknowledged the write at ", index);
-    require(digest_of(answer.output, {}) == digest_of(entry.output, {}), "a write at ", index,
-            " was answered with another result");
+    check_acknowledged(reference, client.command, write);
     require(index > client.floor_index, "a write at ", index, " began after something at ",
             client.floor_index, " had been told");
     const bool refused = is_refused(answer.output);
@@ -458,36 +393,14 @@ void Clients::on_read(Client& client, const server::Asked<Query>& read) {
 
 void Clients::check(Client& client, const server::Asked<server::Get>& get) {
     HistoryOperation& operation = history_[client.operation];
-    const Reference& reference = world_.observer.reference();
-    const raft::Index index = get.served.index;
-    const fsm::Value* expected = reference.value_at(operation.name, index);
-    operation.exists = get.answer.value.has_value();
-    require(operation.exists == (expected != nullptr), "a read of ", operation.name, " at ", index,
-            operation.exists ? " found what isn't there" : " found nothing");
+    check_get(world_.observer.reference(), get, operation);
     if (operation.exists) {
-        const fsm::Value& value = *get.answer.value;
-        operation.found = *value.bytes;
-        operation.found_index = value.index;
-        operation.found_deadline_ns = value.deadline_ns;
-        require(value.index == expected->index && *value.bytes == *expected->bytes &&
-                    value.deadline_ns == expected->deadline_ns,
-                "a read of ", operation.name, " at ", index, " found another value");
-        client.known_indexes[operation.name] = value.index;
+        client.known_indexes[operation.name] = operation.found_index;
     }
 }
 
 void Clients::check(Client& /*client*/, const server::Asked<server::List>& list) const {
-    const Reference& reference = world_.observer.reference();
-    const std::vector<std::string> names = reference.names_at(list.query.prefix, list.served.index);
-    require(names.size() == list.answer.items.size() && list.answer.next.empty(), "a list at ",
-            list.served.index, " has ", list.answer.items.size(), " of ", names.size());
-    for (std::size_t i = 0; i < names.size(); ++i) {
-        const fsm::Value& expected = *reference.value_at(names[i], list.served.index);
-        const fsm::ListItem& item = list.answer.items[i];
-        require(item.name == names[i] && item.value.index == expected.index &&
-                    *item.value.bytes == *expected.bytes,
-                "a list at ", list.served.index, " shows another ", names[i]);
-    }
+    check_list(world_.observer.reference(), list);
 }
 
 void Clients::on_past_list(Client& client, const server::Asked<server::List>& list) {
@@ -509,13 +422,7 @@ void Clients::on_past_list(Client& client, const server::Asked<server::List>& li
 }
 
 void Clients::check(Client& /*client*/, const server::Asked<server::GetUsage>& usage) const {
-    const Reference& reference = world_.observer.reference();
-    const raft::Index index = usage.served.index;
-    constexpr std::uint64_t none = fsm::Limits::none;
-    require(usage.answer.usage == reference.usage_at(usage.query.prefix, index) &&
-                usage.answer.max_bytes.value_or(none) ==
-                    (index == 0 ? none : reference.at(index).data_bytes_max),
-            "another usage of ", usage.query.prefix, " was read at ", index);
+    check_usage(world_.observer.reference(), usage);
     world_.trace.sometimes("usage read");
 }
 
@@ -547,41 +454,11 @@ void Clients::end(Client& client, Outcome outcome) {
 
 void Clients::check_at_end() const {
     check_lease_promises();
-    const Reference& reference = world_.observer.reference();
-    for (std::size_t i = 0; i < history_.size(); ++i) {
-        const HistoryOperation& operation = history_[i];
-        if (payload_hashes_[i] == 0) {
-            continue;
-        }
-        const std::size_t times = reference.times_committed(payload_hashes_[i]);
-        require(operation.outcome != Outcome::ok || times > 0, "a write of ", operation.name,
-                " was acknowledged and is lost");
-        require(operation.outcome != Outcome::not_applied || times == 0, "a write of ",
-                operation.name, " was answered as not applied and is in the log");
-        const std::size_t times_done = reference.times_done(payload_hashes_[i]);
-        require(times_done <= 1 + reference.times_forgotten(keys_[i]), "a write of ",
-                operation.name, " was done twice");
-        if (times_done > 1) {
-            world_.trace.sometimes("retry ran again, key forgotten");
-        }
-        require(!keys_[i].empty() || times <= 1, "a write of ", operation.name, " is in the log ",
-                times, " times");
-    }
+    check_outcomes(world_.observer.reference(), history_, sent_, world_.trace);
 }
 
 History Clients::history() const {
-    History all = history_;
-    std::uint64_t id = next_id_;
-    for (std::size_t i = 0; i < history_.size(); ++i) {
-        const std::size_t times = world_.observer.reference().times_done(payload_hashes_[i]);
-        for (std::size_t time = 1; time < times; ++time) {
-            HistoryOperation& again = all.emplace_back(history_[i]);
-            again.client = ++id;
-            again.outcome = Outcome::unknown;
-            again.return_ns.reset();
-        }
-    }
-    return all;
+    return with_repeated_writes(world_.observer.reference(), history_, sent_, next_id_);
 }
 
 std::string Clients::describe_waiting() const {

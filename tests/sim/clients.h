@@ -15,6 +15,7 @@
 
 #include "fsm/command.h"
 #include "server/store/backend.h"
+#include "tests/sim/client_checks.h"
 #include "tests/sim/client_history.h"
 #include "tests/sim/node.h"
 #include "tests/support/etcd_draw.h"
@@ -92,8 +93,6 @@ class Clients {
     void draw_transaction(Client& client, HistoryOperation& operation,
                           const fsm::Idempotency& idempotency);
     std::string next_value(Client& client, std::size_t bytes_max);
-    void begin_read(Client& client, HistoryOperation& operation);
-    HistoryOperation::Kind draw_kind(Client& client, bool& local, bool& lease, bool& etcd);
     void attempt(Client& client);
     template <class Query>
     void send(Client& client, Query query);
@@ -123,8 +122,7 @@ class Clients {
     Nodes& nodes_;
     const Administrator& administrator_;
     std::vector<Client> clients_;
-    std::vector<std::uint64_t> payload_hashes_;  // of history_; 0: not unique
-    std::vector<std::string> keys_;              // of history_; empty: none
+    std::vector<SentWrite> sent_;  // one for each of history_
     History history_;
     std::vector<LeasePromise> lease_promises_;
     std::uint64_t next_id_ = 0;

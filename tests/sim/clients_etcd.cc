@@ -139,7 +139,7 @@ void Clients::begin_etcd(Client& client, HistoryOperation& operation) {
     if (client.sender != 0) {
         fsm::append_sender(client.sender, client.command);
     }
-    payload_hashes_.back() = operation.value.empty() ? 0 : hash_of(client.command);
+    sent_.back().payload_hash = operation.value.empty() ? 0 : hash_of(client.command);
     client.etcd = std::make_shared<const server::v1::EtcdCommand>(std::move(etcd));
 }
 

@@ -14,6 +14,8 @@ sim_library = static_library(
     'backup/model_cluster.cc',
     'backup/restore_ways.cc',
     'backup/run.cc',
+    'client_checks.cc',
+    'client_draw.cc',
     'client_transaction.cc',
     'clients.cc',
     'clients_etcd.cc',
@@ -52,7 +54,7 @@ sim_library = static_library(
   ),
   implicit_include_directories: false,
   # It compiles faster this way, and runs as fast: most of the time is spent in the program's own code.
-  override_options: ['optimization=1', 'unity_size=50'],
+  override_options: ['optimization=1', 'unity_size=64'],
   dependencies: [server, checkers],
 )
 sim = declare_dependency(link_with: sim_library, dependencies: [server, checkers])
