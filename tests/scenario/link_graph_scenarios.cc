@@ -292,7 +292,11 @@ class Wandering {
             for (const NodeId to : cluster_.ids()) {
                 const bool up = random_.next() % 100 < percent;
                 if (from != to) {
-                    up ? graph_.link(from, to) : graph_.cut(from, to);
+                    if (up) {
+                        graph_.link(from, to);
+                    } else {
+                        graph_.cut(from, to);
+                    }
                 }
             }
         }

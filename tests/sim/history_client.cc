@@ -299,7 +299,11 @@ void HistoryClient::write_difference(const fsm::Page& then, const fsm::Page& now
             auto& put = *transaction.add_operations()->mutable_put();
             put.set_name(name);
             put.set_value(each.then->bytes);
-            each.now ? put.set_prev_index(each.now->index) : put.set_create(true);
+            if (each.now) {
+                put.set_prev_index(each.now->index);
+            } else {
+                put.set_create(true);
+            }
         } else if (each.now) {
             auto& removal = *transaction.add_operations()->mutable_delete_();
             removal.set_name(name);

@@ -96,7 +96,11 @@ class PaceRun final : public BatchListener {
     void harm(int step) {
         switch (sickness_) {
             case Sickness::returning:
-                step < 2 ? sick_->crash(SimNode::End::killed) : sick_->start();
+                if (step < 2) {
+                    sick_->crash(SimNode::End::killed);
+                } else {
+                    sick_->start();
+                }
                 [[fallthrough]];
             case Sickness::slow_link:
                 return network_.set_rate(leader_->id(), sick_->id(), 30'000);
