@@ -1,24 +1,60 @@
-// Appends several texts and numbers to a string.
+// Appends several short texts and numbers to a string, as fast as one of them.
 #pragma once
 
+#include <array>
+#include <charconv>
 #include <concepts>
+#include <cstddef>
 #include <string>
 #include <string_view>
 
 namespace cairn::server {
 
-inline void append_one(std::string_view text, std::string& out) {
-    out += text;
+namespace append_detail {
+
+constexpr std::size_t digits_max = 20;
+
+inline std::size_t bytes_max(std::string_view text) {
+    return text.size();
+}
+inline std::size_t bytes_max(std::unsigned_integral auto /*number*/) {
+    return digits_max;
 }
 
-void append_one(std::unsigned_integral auto number, std::string& out) {
-    out += std::to_string(number);
+inline char* write(std::string_view text, char* out) {
+    return out + text.copy(out, text.size());
+}
+inline char* write(std::unsigned_integral auto number, char* out) {
+    return std::to_chars(out, out + digits_max, number).ptr;
 }
 
-// Each part is a text, or an unsigned number to write in decimal. No part may point into `out`.
+}  // namespace append_detail
+
+// Each part is a text, or an unsigned number to write in decimal. `out` has room for them, with 20
+// bytes for a number. Returns the end of what was written.
 template <class... Parts>
-void append_all(std::string& out, const Parts&... parts) {
-    (append_one(parts, out), ...);
+[[gnu::always_inline]] inline char* write_parts(char* out, const Parts&... parts) {
+    ((out = append_detail::write(parts, out)), ...);
+    return out;
+}
+
+// Like write_parts(). No part may point into `out`.
+template <class... Parts>
+[[gnu::always_inline]] inline void append_all(std::string& out, const Parts&... parts) {
+    std::array<char, 256> buffer;
+    const std::size_t bytes_max = (append_detail::bytes_max(parts) + ...);
+    const std::size_t before = out.size();
+    const bool is_long = bytes_max > buffer.size();
+    if (is_long) {
+        out.resize(before + bytes_max);
+    }
+    char* const begin = is_long ? out.data() + before : buffer.data();
+    const auto bytes = static_cast<std::size_t>(write_parts(begin, parts...) - begin);
+    if (is_long) {
+        out.resize(before + bytes);
+    } else {
+        out.append(begin, bytes);
+    }
 }
 
 }  // namespace cairn::server

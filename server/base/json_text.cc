@@ -1,39 +1,47 @@
 #include "server/base/json_text.h"
 
+#include <algorithm>
+#include <array>
+
 #include "fsm/text.h"
 #include "server/base/append.h"
 #include "server/base/base64.h"
+#include "server/base/find_byte.h"
 
 namespace cairn::server {
 namespace {
 
-// RFC 8259 §7.
-bool needs_json_escape(unsigned char c) {
-    return c < 0x20 || c == '"' || c == '\\';
-}
+constexpr std::size_t escape_bytes_max = 6;
 
-void append_escape(char c, std::string& out) {
+// Returns the end of what it wrote.
+char* write_escape(char c, char* out) {
     constexpr std::string_view digits = "0123456789abcdef";
+    *out++ = '\\';
     const char letter = c == '\n' ? 'n' : c == '\r' ? 'r' : c == '\t' ? 't' : c;
     if (letter >= ' ') {
-        out += {'\\', letter};
-    } else {
-        const auto byte = static_cast<unsigned char>(c);
-        out += {'\\', 'u', '0', '0', digits[byte >> 4], digits[byte & 15]};
+        *out++ = letter;
+        return out;
     }
+    const auto byte = static_cast<unsigned char>(c);
+    return std::ranges::copy(std::array{'u', '0', '0', digits[byte >> 4], digits[byte & 15]}, out)
+        .out;
 }
 
-// `text` is UTF-8.
+// `text` is UTF-8. Escapes are either rare or close together, as in a JSON document.
 void append_escaped(std::string_view text, std::string& out) {
-    std::size_t plain_begin = 0;
-    for (std::size_t i = 0; i < text.size(); ++i) {
-        if (needs_json_escape(static_cast<unsigned char>(text[i]))) {
-            out += text.substr(plain_begin, i - plain_begin);
-            append_escape(text[i], out);
-            plain_begin = i + 1;
+    constexpr std::size_t piece_bytes = 256;
+    for (std::size_t at = 0; (at = find_byte(text, needs_json_escape)) < text.size();) {
+        const std::string_view piece = text.substr(at, piece_bytes);
+        std::array<char, piece_bytes * escape_bytes_max> escaped;
+        char* end = escaped.data();
+        for (const char c : piece) {
+            *end = c;
+            end = needs_json_escape(static_cast<unsigned char>(c)) ? write_escape(c, end) : end + 1;
         }
+        out.append(text.data(), at).append(std::string_view(escaped.data(), end));
+        text.remove_prefix(at + piece.size());
     }
-    out += text.substr(plain_begin);
+    out += text;
 }
 
 }  // namespace

@@ -4,13 +4,17 @@
 #include <charconv>
 #include <cstdint>
 
+#include "server/base/find_byte.h"
+
 namespace cairn::server {
 namespace {
 
 constexpr std::size_t parameters_max = 16;
 
 bool decode(std::string_view text, bool plus_is_space, std::string& out) {
-    for (std::size_t i = 0; i < text.size(); ++i) {
+    const std::size_t plain_bytes = find_byte(text, [](auto c) { return c == '%' || c == '+'; });
+    out.append(text.data(), plain_bytes);
+    for (std::size_t i = plain_bytes; i < text.size(); ++i) {
         if (text[i] != '%') {
             out += text[i] == '+' && plus_is_space ? ' ' : text[i];
             continue;

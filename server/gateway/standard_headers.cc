@@ -1,7 +1,7 @@
 #include "server/gateway/standard_headers.h"
 
 #include <algorithm>
-#include <string>
+#include <array>
 #include <string_view>
 
 #include "server/base/append.h"
@@ -39,12 +39,14 @@ void add_standard_headers(const ApiRequest& request, HttpResponse& response) {
 
 void add_server_timing(const WriteTiming& timing, std::int64_t received_ns, std::int64_t now_ns,
                        HttpResponse& response) {
-    std::string text;
+    std::array<char, 160> text;  // for four metrics, each with up to 19 digits
+    char* end = text.data();
     const auto append = [&](std::string_view name, std::int64_t ns) {
         // Hundredths of a millisecond, cut.
         const auto hundredths = static_cast<std::uint64_t>(std::max<std::int64_t>(ns, 0) / 10'000);
-        append_all(text, text.empty() ? "" : ", ", name, ";dur=", hundredths / 100, ".",
-                   hundredths / 10 % 10, hundredths % 10);
+        end = write_parts(end, ", ", name, ";dur=", hundredths / 100, ".");
+        *end++ = static_cast<char>('0' + hundredths / 10 % 10);
+        *end++ = static_cast<char>('0' + hundredths % 10);
     };
     if (timing.started_ns != 0) {
         append("queue", timing.started_ns - received_ns);
@@ -56,7 +58,7 @@ void add_server_timing(const WriteTiming& timing, std::int64_t received_ns, std:
         }
     }
     append("total", now_ns - received_ns);
-    response.add_lines("Server-Timing: ", text);
+    response.add_lines("Server-Timing: ", std::string_view(text.data() + 2, end));
 }
 
 }  // namespace cairn::server

@@ -5,7 +5,7 @@
 
 #include <boost/beast/http/chunk_encode.hpp>
 
-#include "server/connections/http/http_types.h"
+#include "server/base/find_byte.h"
 #include "server/connections/http/request_gate.h"
 
 namespace cairn::server {
@@ -39,8 +39,7 @@ ChunkedBody::Status ChunkedBody::put(std::string_view bytes, std::size_t& used) 
             continue;
         }
         // A line ends with CR LF and nothing else: a proxy may take a bare LF for its end.
-        const auto end = static_cast<std::size_t>(std::ranges::find_if(rest, is_control_character) -
-                                                  rest.begin());
+        const std::size_t end = find_byte(rest, is_control_character);
         const std::string_view line_end = rest.substr(end, 2);
         if (end > (part_ == Part::data_end ? 0 : chunk_line_bytes_max) ||
             !std::string_view("\r\n").starts_with(line_end)) {

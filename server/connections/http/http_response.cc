@@ -6,8 +6,8 @@
 #include <boost/beast/http/status.hpp>
 
 #include "server/base/append.h"
+#include "server/base/find_byte.h"
 #include "server/base/optional_whitespace.h"
-#include "server/connections/http/http_types.h"
 
 namespace cairn::server {
 namespace {
@@ -34,8 +34,12 @@ void end_head(const HttpResponse& response, std::string& out) {
 
 void HttpResponse::add_header(std::string_view name, std::string_view value) {
     add_lines(name, ": ", value);
-    const auto end = header_lines_.end() - 2;
-    std::replace_if(end - std::ssize(value), end, is_control_character, ' ');
+    if (find_byte(value, is_control_character) < value.size()) {
+        const auto end = header_lines_.end() - 2;
+        std::replace_if(
+            end - std::ssize(value), end, [](unsigned char c) { return is_control_character(c); },
+            ' ');
+    }
 }
 
 std::vector<std::pair<std::string_view, std::string_view>> HttpResponse::headers() const {

@@ -35,7 +35,7 @@ class HttpResponse {
     // Adds whole headers that contain nothing from a client, without the last CRLF. The parts are
     // those of append_all().
     template <class... Parts>
-    void add_lines(const Parts&... parts) {
+    [[gnu::always_inline]] void add_lines(const Parts&... parts) {
         constexpr std::size_t usual_bytes = 223;
         if (header_lines_.empty()) {
             header_lines_.reserve(usual_bytes);

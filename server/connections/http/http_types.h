@@ -19,11 +19,6 @@ inline bool equal_ignoring_case(std::string_view a, std::string_view b) {
     });
 }
 
-// What a header must not contain (RFC 9110 §5.5). Tabs are allowed.
-inline bool is_control_character(unsigned char c) {
-    return (c < 0x20 && c != '\t') || c == 0x7f;
-}
-
 struct HttpRequest {
     std::string_view method;
     std::string_view target;     // a path with its query, or "*"; still encoded

@@ -12,6 +12,7 @@
 #include "server/base/base64.h"
 #include "server/base/compact_json.h"
 #include "server/base/duration.h"
+#include "server/base/find_byte.h"
 #include "server/connections/http/json_errors.h"
 
 namespace cairn::server {
@@ -185,6 +186,44 @@ class JsonReader {
     CompactJson value_;
 };
 
+void skip_json_space(std::string_view& text) {
+    const auto is_space = [](char c) { return c == ' ' || c == '\t' || c == '\n' || c == '\r'; };
+    text = {std::ranges::find_if_not(text, is_space), text.end()};
+}
+
+// Removes `token` and the white space after it from the front.
+bool take(std::string_view& text, std::string_view token) {
+    if (text.substr(0, token.size()) != token) {
+        return false;
+    }
+    text.remove_prefix(token.size());
+    skip_json_space(text);
+    return true;
+}
+
+// Reads {"value":"text without escapes"} or {"value_base64":"…"}, the body of most writes, several
+// times as fast as the parser. False if it is anything else, valid or not.
+bool parse_plain_body(std::string_view body, std::string& value) {
+    skip_json_space(body);
+    const bool is_object = take(body, "{");
+    const bool is_base64 = take(body, "\"value_base64\"");
+    if (!is_object || (!is_base64 && !take(body, "\"value\"")) || !take(body, ":") ||
+        body.empty() || body.front() != '"') {
+        return false;
+    }
+    body.remove_prefix(1);
+    const auto text = body.substr(0, find_byte(body, needs_json_escape));
+    body.remove_prefix(text.size());
+    if (!take(body, "\"") || !take(body, "}") || !body.empty()) {
+        return false;
+    }
+    if (is_base64) {
+        return decode_base64(text, value);
+    }
+    value.assign(text);
+    return fsm::is_valid_utf8(text);
+}
+
 std::optional<Problem> take_put_member(const std::string& name, nlohmann::json& member, Put& body) {
     if (name == "prev_index") {
         if (!member.is_number_unsigned()) {
@@ -298,6 +337,9 @@ std::optional<std::string> take_bytes_member(nlohmann::json& object, const std::
 }
 
 std::optional<Problem> parse_put_body(std::string_view body, Put& result) {
+    if (parse_plain_body(body, result.value)) {
+        return std::nullopt;
+    }
     if (body.empty()) {
         return invalid("The body is empty; send a JSON object such as {\"value\":\"text\"}.");
     }

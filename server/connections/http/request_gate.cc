@@ -10,6 +10,7 @@
 #include <boost/beast/http/rfc7230.hpp>
 
 #include "server/base/base64.h"
+#include "server/base/find_byte.h"
 #include "server/base/optional_whitespace.h"
 
 namespace cairn::server {
@@ -63,10 +64,11 @@ bool has_token(const HttpRequest& request, std::string_view name, std::string_vi
     });
 }
 
-bool is_host_character(char c) {
-    return is_digit(c) || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '-' ||
-           c == '.' || c == '_';
-}
+// For find_byte().
+constexpr auto ends_host_name = [](auto c) {
+    return (c < '0' || c > '9') && (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && c != '-' &&
+           c != '.' && c != '_';
+};
 
 bool is_valid_port(std::string_view port) {
     return !port.empty() && port.size() <= 5 && std::ranges::all_of(port, is_digit);
@@ -89,8 +91,7 @@ bool is_valid_host(std::string_view host) {
         }
         ++end;
     } else {
-        end = static_cast<std::size_t>(std::ranges::find_if_not(host, is_host_character) -
-                                       host.begin());
+        end = find_byte(host, ends_host_name);
         if (end == 0) {
             return false;
         }
@@ -129,7 +130,7 @@ MaybeRefusal check_target(HttpRequest& request) {
     if (request.method == "CONNECT") {
         return refuse("CONNECT is not supported: this node is not a proxy.", 501);
     }
-    if (std::ranges::any_of(target, [](unsigned char c) { return c >= 0x7f || c == '#'; })) {
+    if (find_byte(target, [](auto c) { return c >= 0x7f || c == '#'; }) < target.size()) {
         return refuse("The URL contains a character that must be percent-encoded.");
     }
     if (target.front() != '/' && !(target == "*" && request.method == "OPTIONS") &&

@@ -10,6 +10,7 @@
 
 #include "fsm/text.h"
 #include "server/base/base64.h"
+#include "server/base/find_byte.h"
 #include "server/base/json_text.h"
 #include "server/base/version.h"
 #include "server/connections/http/json_body.h"
@@ -35,6 +36,25 @@ std::string value_json(std::string bytes, std::int64_t deadline_ns = 0, std::int
 std::string body_error(std::string_view body) {
     Put result;
     return parse_put_body(body, result).value_or(Problem()).detail;
+}
+
+TEST_CASE("find byte: every byte at every place of texts around the size of a vector") {
+    for (std::size_t size = 0; size <= 49; ++size) {
+        CAPTURE(size);
+        std::size_t wrong = 0;
+        for (std::size_t at = 0; at <= size; ++at) {
+            for (int byte = 0; byte < 256; ++byte) {
+                const std::string all =
+                    std::string(at, 'x') + std::string(50, static_cast<char>(byte));
+                const std::string_view text(all.data(), size);
+                const bool is_escaped = byte < 0x20 || byte == 0x22 || byte == 0x5c;
+                const bool is_control = (byte < 0x20 && byte != 0x09) || byte == 0x7f;
+                wrong += find_byte(text, needs_json_escape) != (is_escaped ? at : size);
+                wrong += find_byte(text, is_control_character) != (is_control ? at : size);
+            }
+        }
+        CHECK(wrong == 0);
+    }
 }
 
 TEST_CASE("value json: text, bytes and expiry") {
