@@ -105,7 +105,6 @@ node_sources = history_sources + store_sources + files(
   'node/members/member_records.cc',
   'node/members/member_removal.cc',
   'node/members/membership.cc',
-  'node/members/node_members.cc',
   'node/members/store_members.cc',
   'node/members/upgrade_keeper.cc',
   'node/node_host.cc',

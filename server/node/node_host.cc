@@ -296,14 +296,29 @@ void NodeHost::on_application(raft::NodeId from, std::string_view bytes) {
                      bytes.size());
         return;
     }
-    HostedStore* const store = stores_.find(ClusterMetadata::store_of(note_));
-    if (peers_.on_note(from, note_) || members_.on_note(from, note_, steady_ns_)) {
-        if (note_.has_heartbeat()) {
-            members_.disks.on_heard(from, steady_ns_);
-        }
-        return;
-    }
-    if (store != nullptr && store->replica() != nullptr) {
+    if (note_.has_ping()) {
+        peers_.links.on_ping(from, note_.ping(), node_.clock.steady_ns());
+    } else if (note_.has_pong()) {
+        peers_.links.on_pong(from, note_.pong(), node_.clock.steady_ns());
+    } else if (note_.has_heartbeat()) {
+        peers_.heartbeat.on_heartbeat(from, note_.heartbeat(), node_.clock.steady_ns());
+        members_.disks.on_heard(from, steady_ns_);
+    } else if (note_.has_heartbeat_reply()) {
+        peers_.heartbeat.on_reply(from, note_.heartbeat_reply(), node_.clock.steady_ns());
+    } else if (note_.has_membership_request()) {
+        const v1::MembershipRequest& request = note_.membership_request();
+        members_.membership.on_request(
+            from, request, metadata_.tokens().may_administrate(request.sender()), steady_ns_);
+    } else if (note_.has_membership_reply()) {
+        members_.membership.on_reply(from, note_.membership_reply());
+    } else if (note_.has_limits()) {
+        members_.limits.on_told(from, fsm::decode_limits(note_.limits()));
+    } else if (note_.has_upgrade()) {
+        members_.upgrade.on_report(from, note_.upgrade(), steady_ns_);
+    } else if (note_.has_disk()) {
+        members_.disks.on_report(from, note_.disk().state(), steady_ns_);
+    } else if (HostedStore* const store = stores_.find(ClusterMetadata::store_of(note_));
+               store != nullptr && store->replica() != nullptr) {
         if (!note_.forward_requests().empty()) {
             resources_.neighbors.record(store->id());
         }
@@ -314,7 +329,9 @@ void NodeHost::on_application(raft::NodeId from, std::string_view bytes) {
 
 void NodeHost::on_peer_connected(raft::NodeId peer) {
     stores_.for_each([peer](Replica& replica) { replica.on_peer_connected(peer); });
-    members_.on_peer_connected(peer);
+    members_.limits.tell(peer);
+    members_.disks.on_connected(peer);
+    members_.upgrade.on_connection_change(peer);
     peers_.heartbeat.on_connected();
     note_addresses();
 }

@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <utility>
 
 #include "server/node/members/address_book.h"
 #include "server/node/members/member_disks.h"
@@ -15,15 +16,17 @@
 
 namespace cairn::server {
 
-class NodeMembers {
- public:
+struct NodeMembers {
     // `describe` returns the status that the response to a change includes.
-    NodeMembers(const NodeParts& node, std::function<ClusterStatus()> describe,
-                std::int64_t now_ns);
-
-    // Returns whether the note is for one of these parts.
-    bool on_note(raft::NodeId from, const v1::PeerNote& note, std::int64_t now_ns);
-    void on_peer_connected(raft::NodeId peer);
+    NodeMembers(const NodeParts& node, std::function<ClusterStatus()> describe, std::int64_t now_ns)
+        : records(node.metadata.node(), node.transport, node.options.records),
+          addresses(node),
+          limits(node.metadata.core(), node.transport, node.options.limits),
+          disks(node.metadata.node(), node.transport),
+          removal(node, node.health),
+          membership(node.metadata.node(), node.transport, node.options.membership, removal,
+                     node.procedures, std::move(describe)),
+          upgrade(node, now_ns) {}
 
     MemberRecords records;
     AddressBook addresses;
@@ -32,9 +35,6 @@ class NodeMembers {
     MemberRemoval removal;
     Membership membership;
     UpgradeKeeper upgrade;
-
- private:
-    const ClusterMetadata& metadata_;
 };
 
 }  // namespace cairn::server

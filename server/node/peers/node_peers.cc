@@ -11,21 +11,6 @@ NodePeers::NodePeers(const NodeContext& node, std::int64_t now_ns)
       balancer(node, heartbeat, links),
       node_(node) {}
 
-bool NodePeers::on_note(raft::NodeId from, const v1::PeerNote& note) {
-    if (note.has_ping()) {
-        links.on_ping(from, note.ping(), node_.clock.steady_ns());
-    } else if (note.has_pong()) {
-        links.on_pong(from, note.pong(), node_.clock.steady_ns());
-    } else if (note.has_heartbeat()) {
-        heartbeat.on_heartbeat(from, note.heartbeat(), node_.clock.steady_ns());
-    } else if (note.has_heartbeat_reply()) {
-        heartbeat.on_reply(from, note.heartbeat_reply(), node_.clock.steady_ns());
-    } else {
-        return false;
-    }
-    return true;
-}
-
 void NodePeers::on_receiving(raft::NodeId peer, bool has_entries) {
     receiving_[peer] = receiving_[peer] || has_entries;
 }

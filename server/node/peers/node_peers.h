@@ -17,8 +17,6 @@ class NodePeers {
  public:
     NodePeers(const NodeContext& node, std::int64_t now_ns);
 
-    // Returns whether the note is for one of these parts.
-    bool on_note(raft::NodeId from, const v1::PeerNote& note);
     // A large message is arriving, and the messages of all stores wait behind it. tick() notifies
     // the stores.
     void on_receiving(raft::NodeId peer, bool has_entries);
