@@ -78,7 +78,6 @@ void StoreSet::close(HostedStore& store, fsm::Index catalog_index) {
     wake(store);
     awake_.erase(store.id());
     closed_.push_back(store.id());
-    std::erase(access_changes_, &store);
     std::erase(due_, &store);
     std::erase(joining_, &store);
     std::erase(running_, &store);
@@ -154,7 +153,7 @@ void StoreSet::join_next_turn(HostedStore& store) {
 }
 
 void StoreSet::turn() {
-    access_changes_.clear();
+    has_access_changed_ = false;
     for (HostedStore* const store : joining_) {
         store->joins_next_turn = false;
         note_due(*store);
@@ -186,7 +185,7 @@ void StoreSet::take_turn(HostedStore& store) {
     replica->turn();
     if (store.visible && (store.visible->tokens != replica->tokens().visible() ||
                           store.visible->is_suspended != replica->summary().is_suspended())) {
-        access_changes_.push_back(&store);
+        has_access_changed_ = true;
     }
 }
 

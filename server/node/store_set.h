@@ -99,8 +99,8 @@ class StoreSet {
     bool has_waiting_stores() const { return waiting_in_turn_ > 0; }
     // Whether a store was opened or started since the last call.
     bool take_change() { return std::exchange(has_changed_, false); }
-    // The visible stores that have got other tokens, or were suspended or resumed, in turn().
-    const std::vector<HostedStore*>& access_changes() const { return access_changes_; }
+    // Whether a visible store has got other tokens, or was suspended or resumed, in turn().
+    bool has_access_changed() const { return has_access_changed_; }
 
  private:
     void take_turn(HostedStore& store);
@@ -124,7 +124,7 @@ class StoreSet {
     std::map<raft::NodeId, int> quiescent_leaders_;
     int quiescent_leaderships_ = 0;
     std::vector<fsm::StoreId> closed_;
-    std::vector<HostedStore*> access_changes_;
+    bool has_access_changed_ = false;
     bool has_changed_ = true;
     std::int64_t retry_removal_ns_ = 0;  // when files that couldn't be deleted are tried again
 };

@@ -40,7 +40,10 @@ void CatalogFollower::turn() {
     index_ = node_.metadata.index();
     if (!node_.stores.take_change() && !passes_loaded && node_.metadata.catalog() == catalog_ &&
         node_.metadata.limits() == limits_ && node_.metadata.version() == version_) {
-        return show_access_changes();
+        if (node_.stores.has_access_changed()) {
+            show();
+        }
+        return;
     }
     catalog_ = node_.metadata.catalog();
     limits_ = node_.metadata.limits();
@@ -136,22 +139,6 @@ void CatalogFollower::show() {
         node_.view.tokens.set(node_.metadata.tokens().visible(), std::move(shown),
                               certificates_.known());
     }
-}
-
-void CatalogFollower::show_access_changes() {
-    if (node_.stores.access_changes().empty()) {
-        return;
-    }
-    std::vector<std::shared_ptr<const VisibleStore>> shown = node_.view.tokens.state()->stores;
-    for (HostedStore* const store : node_.stores.access_changes()) {
-        const auto found =
-            std::ranges::lower_bound(shown, store->visible->name, {}, &VisibleStore::name);
-        RAFT_ASSERT(found != shown.end() && *found == store->visible);
-        update_visible(*store, (*found)->name, certificates_);
-        *found = store->visible;
-    }
-    node_.view.tokens.set(node_.metadata.tokens().visible(), std::move(shown),
-                          certificates_.known());
 }
 
 }  // namespace cairn::server

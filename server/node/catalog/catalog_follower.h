@@ -24,7 +24,6 @@ class CatalogFollower {
     void open_missing();
     void configure();
     void show();
-    void show_access_changes();
 
     const NodeContext& node_;
     raft::Random random_;
