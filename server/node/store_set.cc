@@ -60,9 +60,8 @@ HostedStore& StoreSet::add(fsm::StoreId id, std::shared_ptr<raft::SnapshotStore>
 }
 
 void StoreSet::start(HostedStore& store, raft::CoreStart log, fsm::StateMachine state) {
-    if (!store.shares_heartbeat()) {
-        always_due_.push_back(&store);
-        store.is_due = true;
+    if (store.id() == ClusterMetadata::group()) {
+        store.is_due = true;  // for good, so that it never enters due_
     }
     store.start(std::move(log), std::move(state), state_, options_.disk.stall_ns);
     running_.insert(std::ranges::upper_bound(running_, store.id(), {}, &HostedStore::id), &store);
@@ -171,9 +170,7 @@ void StoreSet::turn() {
             node_.request_turn();
         }
     }
-    for (HostedStore* const store : always_due_) {
-        take_turn(*store);
-    }
+    take_turn(*find(ClusterMetadata::group()));
 }
 
 void StoreSet::take_turn(HostedStore& store) {

@@ -93,8 +93,8 @@ class StoreSet {
     void request_turn(HostedStore& store);
     // The store gets a turn with the node's next one, whatever causes that.
     void join_next_turn(HostedStore& store);
-    // Gives the stores that wait their turns, for about turn_ns_max. A store that sends its own
-    // heartbeats can't wait, and always gets one.
+    // Gives the stores that wait their turns, for about turn_ns_max. The group of the metadata
+    // sends its own heartbeats, so it can't wait, and always gets one.
     void turn();
     bool has_waiting_stores() const { return waiting_in_turn_ > 0; }
     // Whether a store was opened or started since the last call.
@@ -112,7 +112,6 @@ class StoreSet {
     const raft::CoreOptions core_options_;
     std::deque<HostedStore*> due_;
     std::vector<HostedStore*> joining_;  // the next turn
-    std::vector<HostedStore*> always_due_;
     std::size_t waiting_in_turn_ = 0;
     Stores stores_;
     Stores deleted_;  // until their files are gone; null: the store isn't loaded
