@@ -20,6 +20,7 @@ StoreSetup ClusterMetadata::setup_of(fsm::StoreId store, const raft::CoreOptions
                                      const NodeOptions& options, NodeView& view) {
     StoreSetup setup{{std::shared_ptr<void>(), &view}, core, options.of_replica()};
     setup.core.group = store;
+    setup.replica.hand_over_pause_ns = options.disk.stall_ns;
     if (options.disk.directory != nullptr) {
         setup.replica.disk_history.archive.file.directory =
             store_directory_of(options.disk.directory->path(), store) + "/history";

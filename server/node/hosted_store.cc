@@ -37,8 +37,7 @@ void HostedStore::open_snapshots(raft::FileSystem& files, const std::string& dir
     runner_.run(open, on_opened);
 }
 
-void HostedStore::start(raft::CoreStart log, fsm::StateMachine state, NodeState& node,
-                        std::int64_t hand_over_pause_ns) {
+void HostedStore::start(raft::CoreStart log, fsm::StateMachine state, NodeState& node) {
     ReplicaOptions& options = setup_.replica;
     if (options.request_turn_in) {
         options.request_turn_in = [this, request = options.request_turn_in](std::int64_t delay_ns) {
@@ -51,8 +50,7 @@ void HostedStore::start(raft::CoreStart log, fsm::StateMachine state, NodeState&
     replica_ = std::make_unique<Replica>(
         raft::Core(setup_.core, std::move(log)), std::move(state), options,
         ReplicaSurroundings{node_.storage, *this, runner_, snapshots_, node, *setup_.view,
-                            node_.clock, hand_over_pause_ns,
-                            [this] { stores_.request_turn(*this); }});
+                            node_.clock, [this] { stores_.request_turn(*this); }});
 }
 
 bool HostedStore::send_application(raft::NodeId to, std::string_view bytes) {

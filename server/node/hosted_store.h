@@ -30,8 +30,7 @@ class HostedStore final : private raft::Transport {
     // Only jobs on the snapshot thread may use them. Null until they are open.
     const std::shared_ptr<raft::SnapshotStore>& snapshots() const { return snapshots_; }
 
-    void start(raft::CoreStart log, fsm::StateMachine state, NodeState& node,
-               std::int64_t hand_over_pause_ns);
+    void start(raft::CoreStart log, fsm::StateMachine state, NodeState& node);
     // Null before start().
     Replica* replica() const { return replica_.get(); }
     // Jobs on other threads refer to it.

@@ -63,7 +63,7 @@ void StoreSet::start(HostedStore& store, raft::CoreStart log, fsm::StateMachine 
     if (store.id() == ClusterMetadata::group()) {
         store.is_due = true;  // for good, so that it never enters due_
     }
-    store.start(std::move(log), std::move(state), state_, options_.disk.stall_ns);
+    store.start(std::move(log), std::move(state), state_);
     running_.insert(std::ranges::upper_bound(running_, store.id(), {}, &HostedStore::id), &store);
     ++version_;
     awake_[store.id()] = &store;

@@ -10,16 +10,17 @@
 namespace cairn::server {
 
 Leadership::Leadership(raft::Node& node, raft::Transport& transport, const NodeState& host,
-                       Clock& clock, const std::string& log_prefix, const Options& options,
-                       const std::function<void()>& request_turn, Procedures& procedures)
+                       Clock& clock, const std::string& log_prefix, std::int64_t hand_over_pause_ns,
+                       std::int64_t leaderless_ns_max, const std::function<void()>& request_turn,
+                       Procedures& procedures)
     : node_(node),
       transport_(transport),
       host_(host),
       clock_(clock),
       log_prefix_(log_prefix),
       request_turn_(request_turn),
-      leaderless_ns_max_(options.leaderless_ns_max),
-      hand_overs_(options.hand_over_pause_ns),
+      leaderless_ns_max_(leaderless_ns_max),
+      hand_overs_(hand_over_pause_ns),
       leaderless_since_ns_(clock.steady_ns()),
       procedures_(procedures) {}
 

@@ -19,15 +19,11 @@ namespace cairn::server {
 
 class Leadership {
  public:
-    struct Options {
-        std::int64_t hand_over_pause_ns = 0;  // between the first attempts because of a bad disk
-        std::int64_t leaderless_ns_max = 0;   // after which a transfer fails
-    };
-
-    // The arguments by reference outlive it.
+    // The arguments by reference outlive it. A transfer fails after `leaderless_ns_max`.
     Leadership(raft::Node& node, raft::Transport& transport, const NodeState& host, Clock& clock,
-               const std::string& log_prefix, const Options& options,
-               const std::function<void()>& request_turn, Procedures& procedures);
+               const std::string& log_prefix, std::int64_t hand_over_pause_ns,
+               std::int64_t leaderless_ns_max, const std::function<void()>& request_turn,
+               Procedures& procedures);
 
     void submit(AskedPointer<TransferLeadership> asked);
     // If this node leads, makes `target` the leader for an operator.

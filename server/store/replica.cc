@@ -73,8 +73,7 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
       clock_keeper_(node_, state_, writes_, clock_),
       applier_(node_.core(), history_keeper_, lender_, clock_, options.applied_per_turn_max),
       leadership_(node_, transport_, host_, clock_, snapshots_.log_prefix,
-                  {surroundings.hand_over_pause_ns, options.reads.hold_ns}, request_turn_,
-                  procedures_),
+                  options.hand_over_pause_ns, options.reads.hold_ns, request_turn_, procedures_),
       tokens_(node_.core(), state_, options.operator_token, options.needs_tokens,
               options.accepts_plain_peers, std::bind_front(&Replica::submit, this)),
       steady_ns_(clock_.steady_ns()) {

@@ -60,6 +60,7 @@ struct ReplicaOptions {
     // command and result 1. A unit takes a few microseconds. The last entry may exceed it. A turn
     // also ends after turn_ns_max.
     std::size_t applied_per_turn_max = 1000;
+    std::int64_t hand_over_pause_ns = 0;  // between the first attempts because of a bad disk
     std::uint64_t random_seed = 0;
     LineageOptions lineage;
     // Created with all rights if the cluster doesn't have it and hasn't revoked it.
@@ -92,7 +93,6 @@ struct ReplicaSurroundings {
     NodeState& node;
     StoreView& view;
     Clock& clock;
-    std::int64_t hand_over_pause_ns = 0;  // between the first attempts because of a bad disk
     // Asks for a call of turn() soon; several requests may share one.
     std::function<void()> request_turn;
 };
