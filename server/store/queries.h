@@ -82,6 +82,11 @@ struct Get {
 // The members are those of fsm::ListQuery. With `at` it reads the past, sets Served::index to that
 // moment, and can fail with Failure::too_old.
 struct List {
+    // The result points into this query.
+    fsm::ListQuery page() const {
+        return {prefix, after, limit, delimiter, search, details, only, lease};
+    }
+
     std::string prefix;
     ReadOptions read;
     std::string after;

@@ -54,12 +54,7 @@ std::shared_ptr<fsm::PastList> past_list_for(const Get& get, fsm::Index index) {
 }
 
 std::shared_ptr<fsm::PastList> past_list_for(const List& list, fsm::Index index) {
-    const fsm::ListQuery query{.prefix = list.prefix,
-                               .after = list.after,
-                               .limit = list.limit,
-                               .delimiter = list.delimiter,
-                               .details = list.details};
-    return std::make_shared<fsm::PastList>(query, index);
+    return std::make_shared<fsm::PastList>(list.page(), index);
 }
 
 void take_past_page(fsm::Page page, fsm::Page& answer) {

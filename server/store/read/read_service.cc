@@ -352,14 +352,7 @@ void ReadService::serve(const fsm::StateMachine& data, AskedPointer<List>& list,
     if (query.at) {
         return history_.start(read_past(std::move(list), history_));
     }
-    list->answer = fsm::list(data, {.prefix = query.prefix,
-                                    .after = query.after,
-                                    .limit = query.limit,
-                                    .delimiter = query.delimiter,
-                                    .search = query.search,
-                                    .details = query.details,
-                                    .only = query.only,
-                                    .lease = query.lease});
+    list->answer = fsm::list(data, query.page());
     looked_at_ += list->answer.work;
     answer(list);
 }
