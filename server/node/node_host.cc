@@ -29,7 +29,7 @@ bool is_linearizable(const Asked<Query>& asked) {
 }
 
 bool is_linearizable(const StreamOpen& open) {
-    return open.is_first && !open.is_local && !open.after_index;
+    return open.is_first && !open.is_local && !open.after;
 }
 
 // The metadata's ReadIndex doesn't count: it also confirms administrators in other stores.

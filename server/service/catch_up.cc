@@ -107,10 +107,7 @@ void CatchUp::submit() {
     question_->reserved_bytes = charge_.bytes();
     question_->is_watch = request.kind == StreamKind::watch;
     question_->needs_ended_values = request.needs_ended_values;
-    if (end_.seen) {
-        question_->after_index = end_.seen->index;
-        question_->after_position = end_.seen->position;
-    }
+    question_->after = end_.seen;
     question_->on_done = [this] {
         const std::shared_ptr<StreamOpen> part = std::exchange(question_, nullptr);
         owner_.take_part(*part);
@@ -286,7 +283,7 @@ void CatchUp::drop() {
     }
     // The history may lose other events before this one meanwhile, and passing them takes time.
     if (const auto* const next = std::get_if<fsm::Event>(&unsent()[marks.size()].content)) {
-        resumed_.seen = fsm::Cursor{next->at_index, next->at_position};
+        resumed_.seen = fsm::Cursor::before(*next);
     }
     cancel_question();
     unsent_ = std::move(marks);

@@ -103,9 +103,8 @@ void Subscription::give_up_waiting() {
 void Subscription::catch_up_again() {
     if (topic_ != nullptr) {
         const Topic::Entry* const next = topic_->after(seen_);
-        fall_behind(next != nullptr
-                        ? fsm::Cursor{next->queued->event.at_index, next->queued->event.at_position}
-                        : fsm::Cursor{hub_->applied_index_});
+        fall_behind(next != nullptr ? fsm::Cursor::before(next->queued->event)
+                                    : fsm::Cursor{hub_->applied_index_});
     }
 }
 

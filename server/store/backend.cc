@@ -100,7 +100,7 @@ std::size_t StreamOpen::copied_bytes() const {
 
 void StreamOpen::clear_answer() {
     replay = std::vector<fsm::Event>();
-    replayed_to = fsm::Cursor{after_index.value_or(0), after_position};
+    replayed_to = after.value_or(fsm::Cursor());
 }
 
 Request* data_access_of(const AnyRequest& request) {

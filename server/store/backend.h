@@ -183,9 +183,7 @@ struct StreamOpen final : Request {
     std::string name;
     bool prefix = false;
     std::shared_ptr<const fsm::NameBounds> bounds;  // see StreamRequest
-    // Replay after the first `after_position` events of this entry; none: a new stream.
-    std::optional<std::uint64_t> after_index;
-    std::uint32_t after_position = UINT32_MAX;
+    std::optional<fsm::Cursor> after;  // replay the events after it; none: a new stream
     // List the current values of later names than this. None: only after a gap, from the first.
     std::optional<std::string> listed;
     std::uint64_t cluster = 0;  // the founding id of the cluster that gave out the place; 0: any

@@ -238,7 +238,7 @@ Procedure<Failure> read_stream_part(StreamOpen& open, fsm::Index inherited_index
                         .needs_ended_values = open.needs_ended_values,
                         .events_max = open.items_max,
                         .bytes_max = open.bytes_max,
-                        .place = {open.after_index.value_or(0), open.after_position}});
+                        .place = open.after.value_or(fsm::Cursor())});
     const auto on_disk = [replay](history::Archive& archive) {
         return history::replay(archive, *replay);
     };
@@ -291,7 +291,7 @@ HistoryRead read_past(const std::shared_ptr<StreamOpen>& open, fsm::Index inheri
             std::bind_front(read_stream_part, std::ref(*open), inherited_index),
             [part = open](Failure failure) mutable {
                 if (failure != Failure::none) {  // the stream then asks again
-                    part->replayed_to = {part->after_index.value_or(0), part->after_position};
+                    part->replayed_to = part->after.value_or(fsm::Cursor());
                 }
                 answer(part, failure == Failure::timeout ? Failure::none : failure);
             }};

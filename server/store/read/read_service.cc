@@ -164,9 +164,10 @@ void ReadService::submit(const AskedPointer<GetStatus>& status) {
 void ReadService::submit(std::shared_ptr<StreamOpen> open) {
     Read read;
     // A stream that resumes continues from its cursor; a new one must not start in the past.
-    read.linearizable = is_catching_up_ || (!open->after_index && !open->is_local);
+    read.linearizable = is_catching_up_ || (!open->after && !open->is_local);
     const bool needs_leader = open->is_first && !open->is_local && !is_current();
-    const fsm::Index needed_index = needs_leader ? UINT64_MAX : open->after_index.value_or(0);
+    const fsm::Index needed_index =
+        needs_leader ? UINT64_MAX : open->after.value_or(fsm::Cursor()).index;
     const std::int64_t wait_ns = !open->is_first              ? later_part_doubt_ns
                                  : freshness_.is_leaderless() ? 0
                                                               : first_part_doubt_ns;

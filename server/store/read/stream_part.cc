@@ -12,10 +12,9 @@ namespace {
 bool is_known_unchanged(const fsm::StateMachine& state_machine, fsm::Index inherited_index,
                         const StreamOpen& open) {
     const std::optional<fsm::Value> value =
-        open.prefix || !open.after_index ? std::nullopt : state_machine.get(open.name);
-    return value && value->index > inherited_index &&
-           is_unchanged_since(*value, {open.after_index.value_or(0), open.after_position},
-                              open.applied_index);
+        open.prefix ? std::nullopt : state_machine.get(open.name);
+    return value && open.after && value->index > inherited_index &&
+           is_unchanged_since(*value, *open.after, open.applied_index);
 }
 
 }  // namespace
@@ -32,18 +31,18 @@ std::optional<std::size_t> fill_stream_part(const fsm::StateMachine& state_machi
     std::size_t work = 0;
     open.applied_index = state_machine.applied_index();
     open.utc_offset_ns = state_machine.utc_offset_ns();
-    const bool is_ahead = open.after_index > open.applied_index;
+    const bool is_ahead = open.after && open.after->index > open.applied_index;
     const bool is_foreign =
         (is_ahead && !open.is_undecided) ||
         (open.cluster != 0 && open.founding_id != 0 && open.cluster != open.founding_id);
     open.is_undecided = is_ahead && !is_foreign;
     if (is_foreign) {
         open.gap = true;
-        open.after_index.reset();
-    } else if (open.after_index) {
+        open.after.reset();
+    } else if (open.after) {
         const auto [first, end] = replayed_names(open);
-        open.gap = !state_machine.history().replay({*open.after_index, open.after_position},
-                                                   {first, end}, open.items_max, open.replay, work);
+        open.gap = !state_machine.history().replay(*open.after, {first, end}, open.items_max,
+                                                   open.replay, work);
         if (open.gap && has_disk && !is_known_unchanged(state_machine, inherited_index, open)) {
             open.gap = false;
             return std::nullopt;
@@ -61,7 +60,7 @@ std::optional<std::size_t> fill_stream_part(const fsm::StateMachine& state_machi
         work += open.present.work;
     } else if (const std::optional<fsm::Value> value = state_machine.get(open.name)) {
         open.gap = open.gap && !is_known_unchanged(state_machine, inherited_index, open);
-        if (open.gap || !open.after_index) {
+        if (open.gap || !open.after) {
             open.present.items.push_back({open.name, *value});
         }
     }

@@ -163,7 +163,7 @@ TEST_CASE("websocket: a reader of events that was too slow gets what it missed f
     SocketClient client = fixture.open_unread("/v1/events/a");
     fixture.node.on_open = [](StreamOpen& open) {
         open.applied_index = 200;
-        const fsm::Cursor after{open.after_index.value(), open.after_position};
+        const fsm::Cursor after = open.after.value();
         for (fsm::Index index = 8; index <= 200; ++index) {
             if (after < fsm::Cursor{index}) {
                 open.replay.push_back(created_event("a", index, "from history"));

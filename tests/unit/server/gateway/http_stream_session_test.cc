@@ -107,7 +107,7 @@ struct StreamFixture : GatewayFixture {
     void open_at_once() {
         node.on_open = [this](StreamOpen& open) {
             open.applied_index = std::max<fsm::Index>(7, published);
-            if (!open.after_index) {
+            if (!open.after) {
                 open.present.items = {{"a", {fsm::Bytes("x"), 5, 0}}};
             } else {
                 replay(open);
@@ -117,7 +117,7 @@ struct StreamFixture : GatewayFixture {
     }
 
     void replay(StreamOpen& open) const {
-        const fsm::Index seen = last_whole_entry({*open.after_index, open.after_position});
+        const fsm::Index seen = last_whole_entry(open.after.value());
         for (fsm::Index index = std::max<fsm::Index>(8, seen + 1);
              index <= published && open.replay.size() < open.items_max; ++index) {
             fsm::Event event;
@@ -239,7 +239,7 @@ TEST_CASE("http stream: a client that comes back resumes where it was") {
     TestClient client =
         fixture.open(get("/v1/events/a?cursor=5", event_stream + "Last-Event-ID: 8\r\n"));
     const Stream stream = fixture.wait_for_messages(client, 2);
-    CHECK(fixture.node.opens.back()->after_index == 8);
+    CHECK(fixture.node.opens.back()->after.value().index == 8);
     CHECK(stream.messages[0].at("cursor") == "8");
     CHECK(stream.messages[1].at("cursor") == "9");
 }
@@ -352,7 +352,7 @@ TEST_CASE("http stream: history that was lost on the way is a gap, not the end")
     batch->applied_index = 90;
     fixture.node.listener->on_events(batch);
     const Stream stream = fixture.wait_for_messages(client, 3);
-    CHECK(fixture.node.opens.back()->after_index == 7);
+    CHECK(fixture.node.opens.back()->after.value().index == 7);
     CHECK(stream.messages[1].at("type") == "gap");
     CHECK(stream.messages[2].at("value") == "z");
     CHECK(stream.messages[2].at("cursor") == "90");

@@ -363,7 +363,7 @@ bool is_streaming(const ApiHarness& api, StreamKind kind, StreamTransport transp
 }
 
 fsm::Cursor cursor_of(const StreamOpen& open) {
-    return {open.after_index.value(), open.after_position};
+    return open.after.value();
 }
 
 TEST_CASE("router: streams") {
@@ -373,7 +373,7 @@ TEST_CASE("router: streams") {
     CHECK(is_streaming(api, StreamKind::watch, StreamTransport::websocket));
     CHECK(api.opened().name == "a/b");
     CHECK_FALSE(api.opened().prefix);
-    CHECK_FALSE(api.opened().after_index);
+    CHECK_FALSE(api.opened().after);
     api.send("GET", "/v1/events/a/?prefix=true&cursor=42.3");
     CHECK(is_streaming(api, StreamKind::events, StreamTransport::websocket));
     CHECK(api.opened().name == "a/");

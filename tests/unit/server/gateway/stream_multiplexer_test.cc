@@ -261,7 +261,7 @@ TEST_CASE("multiplexer: subscriptions tell theirs under their id, until they are
     // The id is free again, and the cursor resumes.
     socket.backend.is_holding = true;
     socket.say(R"({"id":6,"subscribe":{"name":"b","kind":"events","cursor":"3"}})");
-    CHECK(socket.backend.opens.back()->after_index == 3);
+    CHECK(socket.backend.opens.back()->after.value().index == 3);
 }
 
 TEST_CASE("multiplexer: an id in use is refused, and what it stands for goes on") {

@@ -131,7 +131,7 @@ TEST_CASE("stream hub: a part that found no room is asked for again, with room f
 
     REQUIRE(bench.backend.opens.size() == 2);
     const std::shared_ptr<StreamOpen> second = bench.backend.opens.back();
-    CHECK(second->after_index == 3);
+    CHECK(second->after.value().index == 3);
     CHECK(bench.pool.balance().of(Use::events) == part_bytes);
     second->disk_bytes = part_bytes;
     CHECK(second->copied_bytes() == 0);
@@ -151,7 +151,7 @@ TEST_CASE("stream hub: missed events come in parts, each when the one before was
     CHECK(bench.backend.opens.size() == 1);
     CHECK(cursors(take_all(*events)) == Strings{"3", "4", "5"});
     REQUIRE(bench.backend.opens.size() == 2);
-    CHECK(bench.backend.opens.back()->after_index == 5);
+    CHECK(bench.backend.opens.back()->after.value().index == 5);
     int calls = 0;
     events->on_ready = [&calls] { ++calls; };
     bench.open(21, {}, {updated("a", 21)});
@@ -181,13 +181,13 @@ TEST_CASE("stream hub: the values of a prefix come in parts, and are of one inde
     CHECK(answer(9, {{"a", value_of("x", 9)}, {"b", value_of("y", 4)}}, true) ==
           Strings{"a9@0", "b4@0"});
     CHECK(bench.backend.opens.back()->listed == "b");
-    CHECK(bench.backend.opens.back()->after_index == 9);
+    CHECK(bench.backend.opens.back()->after.value().index == 9);
     bench.backend.publish({updated("a", 10), updated("c", 11)}, 11);
     CHECK_FALSE(watch->next());
     // As many changes as fit: values come when there are no more.
     CHECK(answer(14, {}, false, {updated("a", 10), updated("c", 11)}) == Strings{"a10@0"});
     CHECK(bench.backend.opens.back()->listed == "b");
-    CHECK(bench.backend.opens.back()->after_index == 11);
+    CHECK(bench.backend.opens.back()->after.value().index == 11);
     CHECK(answer(14, {{"c", value_of("z", 11)}}, false, {deleted("b", 13)}) ==
           Strings{"b13@0", "c11@0", "null@14"});
     bench.backend.publish({updated("d", 15)}, 15);
@@ -198,7 +198,7 @@ TEST_CASE("stream hub: the values of a prefix come in parts, and are of one inde
 TEST_CASE("stream hub: a watch that hadn't got all values starts over") {
     Bench bench;
     const auto watch = bench.subscribe(Kind::watch, "", true, fsm::Cursor{0});
-    CHECK_FALSE(bench.backend.opens.back()->after_index);
+    CHECK_FALSE(bench.backend.opens.back()->after);
     CHECK(bench.backend.opens.back()->listed == "");
     bench.open(9, {{"a", value_of("x", 9)}});
     const std::vector<json> messages = take_all(*watch);
@@ -208,7 +208,7 @@ TEST_CASE("stream hub: a watch that hadn't got all values starts over") {
     for (const auto& [kind, prefix] :
          {std::pair(Kind::watch, false), std::pair(Kind::events, true)}) {
         bench.subscribe(kind, "a", prefix, fsm::Cursor{0});
-        CHECK(bench.backend.opens.back()->after_index == 0);
+        CHECK(bench.backend.opens.back()->after.value().index == 0);
         CHECK_FALSE(bench.backend.opens.back()->listed);
     }
 }

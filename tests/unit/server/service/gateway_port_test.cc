@@ -71,7 +71,7 @@ TEST_CASE("gateway port: a burst takes one wake-up there and one back, and keeps
     for (int i = 0; i < 100; ++i) {
         if (i == 50) {
             auto open = std::make_shared<StreamOpen>();
-            open->after_index = 0;
+            open->after = fsm::Cursor{0};
             open->on_done = [&answered] { answered.push_back(-1); };
             port.submit(open);
         }
@@ -181,7 +181,7 @@ TEST_CASE("gateway port: requests don't wait behind many large events, but strea
     std::size_t before_open = 0;
     std::size_t before_read = SIZE_MAX;
     const auto open = std::make_shared<StreamOpen>();
-    open->after_index = 0;
+    open->after = fsm::Cursor{0};
     open->on_done = [&] { before_open = listener.batches.size(); };
     port.submit(open);
     port.submit(local_read([&] { before_read = listener.batches.size(); }));
@@ -275,7 +275,7 @@ struct BusyGateway {
         rig.host.add_channel(port);
         port.set_listener(fsm::default_store_id, &listener);
         auto open = std::make_shared<StreamOpen>();
-        open->after_index = rig.replica.summary().applied_index();
+        open->after = fsm::Cursor{rig.replica.summary().applied_index()};
         port.submit(open);
         raft.poll();
         rig.settle();

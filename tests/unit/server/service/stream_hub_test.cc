@@ -98,8 +98,8 @@ TEST_CASE("stream hub: several events of one entry have cursors of their own") {
 TEST_CASE("stream hub: events resume after a cursor, without the present state") {
     Bench bench;
     const auto events = bench.subscribe(Kind::events, "a", false, fsm::Cursor{3, 1});
-    CHECK(bench.backend.opens.back()->after_index == 3);
-    CHECK(bench.backend.opens.back()->after_position == 1);
+    CHECK(bench.backend.opens.back()->after.value().index == 3);
+    CHECK(bench.backend.opens.back()->after.value().position == 1);
     bench.open(8, {{"a", value_of("x", 6)}}, {updated("a", 4), updated("a", 6)});
     bench.backend.publish({updated("a", 9)}, 9);
     const std::vector<json> messages = take_all(*events);
@@ -147,8 +147,8 @@ TEST_CASE("stream hub: a reader that falls behind while it catches up gets each 
     bench.backend.lose_history();
     CHECK(cursors(take_all(*events)) == Strings{"3", "4", "5"});
     CHECK(events->cursor() == fsm::Cursor{5});
-    CHECK(bench.backend.opens.back()->after_index == 7);
-    CHECK(bench.backend.opens.back()->after_position == 0);
+    CHECK(bench.backend.opens.back()->after.value().index == 7);
+    CHECK(bench.backend.opens.back()->after.value().position == 0);
     bench.open(8, {}, {updated("a", 7), updated("a", 8)});
     CHECK(cursors(take_all(*events)) == Strings{"7", "8"});
 }

@@ -308,7 +308,9 @@ TEST_CASE("replica: a stream catches up in parts: first with changes, then with 
     const auto ask = [&](std::optional<std::uint64_t> after_index, const std::string& listed) {
         auto part = std::make_shared<StreamOpen>();
         part->prefix = true;
-        part->after_index = after_index;
+        if (after_index) {
+            part->after = fsm::Cursor{*after_index};
+        }
         part->listed = listed;
         part->items_max = 2;
         rig.host.submit(part, rig.port);

@@ -106,9 +106,9 @@ struct Rig {
         auto stream = std::make_shared<StreamOpen>();
         stream->name = name;
         stream->prefix = name.empty();
-        stream->after_index = after_index;
-        stream->after_position = after_position;
-        if (!after_index) {
+        if (after_index) {
+            stream->after = {*after_index, after_position};
+        } else {
             stream->listed = "";
         }
         host.submit(stream, port);

@@ -32,7 +32,7 @@ struct StreamBench {
     // As ReadService::serve_open().
     void answer(StreamOpen& open) const {
         open.applied_index = index;
-        const fsm::Cursor after{open.after_index.value_or(index), open.after_position};
+        const fsm::Cursor after = open.after.value_or(fsm::Cursor{index});
         open.gap = after < oldest;
         for (const fsm::Event& event : replay) {
             const bool matches =
