@@ -57,6 +57,12 @@ bool asks(const Read& read) {
     return (std::holds_alternative<AskedPointer<Queries>>(read.request) || ...);
 }
 
+// Whether the statistics count it.
+bool reads_values(const Read& read) {
+    return asks<Get, List, ListVersions, ListChanges, GetUsage, Write, ReadRanges, GetLease,
+                ListLeases>(read);
+}
+
 }  // namespace
 
 ReadService::ReadService(raft::Node& node, const StoreState& state, StateLender& lender,
@@ -316,18 +322,29 @@ void ReadService::serve_without_values(raft::Index same_tokens_index) {
 
 void ReadService::serve(const fsm::StateMachine& data, Read& read) {
     RAFT_ASSERT(read.doubt_from_ns || read.needed_index <= data.applied_index());
-    with_request(read, [&](const auto& request) { note_served(*request, read.lease); });
-    std::visit([&](auto& request) { serve(data, request, read); }, read.request);
+    if (const auto* const get = std::get_if<AskedPointer<GetLease>>(&read.request);
+        get != nullptr && !etcd_.can_serve(data, (*get)->query)) {
+        return queue_for_next_turn(std::move(read));
+    }
+    with_request(read, [&](const auto& request) {
+        note_served(*request, read.lease);
+        if (reads_values(read)) {
+            ++statistics_.served[static_cast<std::size_t>(request->served.consistency)];
+        }
+    });
+    if (Poll* const get = std::get_if<Poll>(&read.request)) {
+        return serve_get(data, *get, read);
+    }
+    std::visit([&](auto& request) { serve(data, request); }, read.request);
 }
 
-void ReadService::serve(const fsm::StateMachine& /*data*/, Probe /*probe*/, Read& /*read*/) {
+void ReadService::serve(const fsm::StateMachine& /*data*/, Probe /*probe*/) {
     if (now_ns_ < doubts_until_ns_) {
         request_turn_();  // the probe may have settled some
     }
 }
 
-void ReadService::serve(const fsm::StateMachine& data, AskedPointer<Get>& get, Read& read) {
-    count_served(*get);
+void ReadService::serve_get(const fsm::StateMachine& data, AskedPointer<Get>& get, Read& read) {
     if (get->query.at) {
         get->served.now_utc_ns = now_utc_ns();
         return history_.start(read_past(std::move(get), history_));
@@ -346,8 +363,7 @@ void ReadService::serve(const fsm::StateMachine& data, AskedPointer<Get>& get, R
     }
 }
 
-void ReadService::serve(const fsm::StateMachine& data, AskedPointer<List>& list, Read& /*read*/) {
-    count_served(*list);
+void ReadService::serve(const fsm::StateMachine& data, AskedPointer<List>& list) {
     const List& query = list->query;
     list->served.now_utc_ns = query.details || query.at ? now_utc_ns() : 0;
     if (query.at) {
@@ -358,16 +374,12 @@ void ReadService::serve(const fsm::StateMachine& data, AskedPointer<List>& list,
     answer(list);
 }
 
-void ReadService::serve(const fsm::StateMachine& data, AskedPointer<ListVersions>& list,
-                        Read& /*read*/) {
-    count_served(*list);
+void ReadService::serve(const fsm::StateMachine& data, AskedPointer<ListVersions>& list) {
     list->answer = data.versions(list->query.name);
     answer(list);
 }
 
-void ReadService::serve(const fsm::StateMachine& data, AskedPointer<GetUsage>& usage,
-                        Read& /*read*/) {
-    count_served(*usage);
+void ReadService::serve(const fsm::StateMachine& data, AskedPointer<GetUsage>& usage) {
     usage->answer = usage_of(state_);
     if (!usage->query.prefix.empty()) {
         usage->answer.usage = data.values().usage_of_prefix(usage->query.prefix);
@@ -376,22 +388,17 @@ void ReadService::serve(const fsm::StateMachine& data, AskedPointer<GetUsage>& u
     answer(usage);
 }
 
-void ReadService::serve(const fsm::StateMachine& /*data*/, AskedPointer<ListChanges>& list,
-                        Read& /*read*/) {
-    count_served(*list);
+void ReadService::serve(const fsm::StateMachine& /*data*/, AskedPointer<ListChanges>& list) {
     list->served.now_utc_ns = now_utc_ns();
     history_.start(read_past(list, history_));
 }
 
-void ReadService::serve(const fsm::StateMachine& /*data*/, AskedPointer<ReadHistory>& asked,
-                        Read& /*read*/) {
+void ReadService::serve(const fsm::StateMachine& /*data*/, AskedPointer<ReadHistory>& asked) {
     asked->served.now_utc_ns = now_utc_ns();
     history_.start(read_past(asked, history_, view_.founding_id));
 }
 
-void ReadService::serve(const fsm::StateMachine& data, AskedPointer<Write>& transaction,
-                        Read& /*read*/) {
-    count_served(*transaction);
+void ReadService::serve(const fsm::StateMachine& data, AskedPointer<Write>& transaction) {
     fsm::Reading reading = fsm::read_transaction(data, transaction->query.command);
     // A refused one has no values, but was parsed and checked all the same.
     const std::size_t operations =
@@ -402,31 +409,22 @@ void ReadService::serve(const fsm::StateMachine& data, AskedPointer<Write>& tran
     answer(transaction);
 }
 
-void ReadService::serve(const fsm::StateMachine& data, AskedPointer<ReadRanges>& ranges,
-                        Read& /*read*/) {
-    count_served(*ranges);
+void ReadService::serve(const fsm::StateMachine& data, AskedPointer<ReadRanges>& ranges) {
     looked_at_ += etcd_.serve(data, std::move(ranges));
     if (!etcd_.is_idle()) {
         request_turn_();
     }
 }
 
-void ReadService::serve(const fsm::StateMachine& data, AskedPointer<GetLease>& get, Read& read) {
-    if (!etcd_.can_serve(data, get->query)) {
-        return queue_for_next_turn(std::move(read));
-    }
-    count_served(*get);
+void ReadService::serve(const fsm::StateMachine& data, AskedPointer<GetLease>& get) {
     looked_at_ += etcd_.serve(data, std::move(get), node_.log_time_ns(now_ns_));
 }
 
-void ReadService::serve(const fsm::StateMachine& data, AskedPointer<ListLeases>& list,
-                        Read& /*read*/) {
-    count_served(*list);
+void ReadService::serve(const fsm::StateMachine& data, AskedPointer<ListLeases>& list) {
     looked_at_ += etcd_.serve(data, std::move(list));
 }
 
-void ReadService::serve(const fsm::StateMachine& data, std::shared_ptr<StreamOpen>& open,
-                        Read& /*read*/) {
+void ReadService::serve(const fsm::StateMachine& data, std::shared_ptr<StreamOpen>& open) {
     open->founding_id = view_.founding_id;
     publisher_.add(*open->channel);
     const fsm::Index inherited_index = node_.core().configuration().inherited_index;
@@ -441,8 +439,7 @@ void ReadService::serve(const fsm::StateMachine& data, std::shared_ptr<StreamOpe
 }
 
 template <class Query>
-void ReadService::serve(const fsm::StateMachine& /*data*/, AskedPointer<Query>& asked,
-                        Read& /*read*/) {
+void ReadService::serve(const fsm::StateMachine& /*data*/, AskedPointer<Query>& asked) {
     finish(asked, Failure::none);
 }
 
@@ -466,13 +463,8 @@ std::int64_t ReadService::now_utc_ns() const {
     return fsm::utc_of(log_time_ns, state_.summary().utc_offset_ns());
 }
 
-void ReadService::count_served(const Request& request) {
-    ++statistics_.served[static_cast<std::size_t>(request.served.consistency)];
-}
-
 void ReadService::fail(Read& read, Failure failure) {
-    if (failure != Failure::suspended && asks<Get, List, ListVersions, ListChanges, GetUsage, Write,
-                                              ReadRanges, GetLease, ListLeases>(read)) {
+    if (failure != Failure::suspended && reads_values(read)) {
         ++statistics_.failed;
     }
     with_request(read, [&](auto& request) {

@@ -146,23 +146,22 @@ class ReadService {
     void show_freshness();
     void sweep_polls();
     void serve(const fsm::StateMachine& data, Read& read);
-    void serve(const fsm::StateMachine& data, Probe probe, Read& read);
-    void serve(const fsm::StateMachine& data, AskedPointer<Get>& get, Read& read);
-    void serve(const fsm::StateMachine& data, AskedPointer<List>& list, Read& read);
-    void serve(const fsm::StateMachine& data, AskedPointer<ListVersions>& list, Read& read);
-    void serve(const fsm::StateMachine& data, AskedPointer<GetUsage>& usage, Read& read);
-    void serve(const fsm::StateMachine& data, AskedPointer<ListChanges>& list, Read& read);
-    void serve(const fsm::StateMachine& data, AskedPointer<ReadHistory>& asked, Read& read);
-    void serve(const fsm::StateMachine& data, AskedPointer<Write>& transaction, Read& read);
-    void serve(const fsm::StateMachine& data, AskedPointer<ReadRanges>& ranges, Read& read);
-    void serve(const fsm::StateMachine& data, AskedPointer<GetLease>& get, Read& read);
-    void serve(const fsm::StateMachine& data, AskedPointer<ListLeases>& list, Read& read);
-    void serve(const fsm::StateMachine& data, std::shared_ptr<StreamOpen>& open, Read& read);
+    void serve(const fsm::StateMachine& data, Probe probe);
+    void serve_get(const fsm::StateMachine& data, AskedPointer<Get>& get, Read& read);
+    void serve(const fsm::StateMachine& data, AskedPointer<List>& list);
+    void serve(const fsm::StateMachine& data, AskedPointer<ListVersions>& list);
+    void serve(const fsm::StateMachine& data, AskedPointer<GetUsage>& usage);
+    void serve(const fsm::StateMachine& data, AskedPointer<ListChanges>& list);
+    void serve(const fsm::StateMachine& data, AskedPointer<ReadHistory>& asked);
+    void serve(const fsm::StateMachine& data, AskedPointer<Write>& transaction);
+    void serve(const fsm::StateMachine& data, AskedPointer<ReadRanges>& ranges);
+    void serve(const fsm::StateMachine& data, AskedPointer<GetLease>& get);
+    void serve(const fsm::StateMachine& data, AskedPointer<ListLeases>& list);
+    void serve(const fsm::StateMachine& data, std::shared_ptr<StreamOpen>& open);
     // The other reads only wait for their confirmation.
     template <class Query>
-    void serve(const fsm::StateMachine& data, AskedPointer<Query>& asked, Read& read);
+    void serve(const fsm::StateMachine& data, AskedPointer<Query>& asked);
     void note_served(Request& request, bool has_lease) const;
-    void count_served(const Request& request);
     void fail(Read& read, Failure failure);
     template <class SomeRequest>
     void finish(std::shared_ptr<SomeRequest>& request, Failure failure);
