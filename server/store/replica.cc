@@ -59,7 +59,10 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
                   [this](AskedPointer<GetStatus> asked, Failure failure) {
                       host_.answer_status(*this, std::move(asked), failure);
                   },
-              .backup = std::bind_front(&Replica::open_backup, this),
+              .backup =
+                  [this](AskedPointer<CreateBackup> asked) {
+                      backups_.open(std::move(asked), summary().applied_index());
+                  },
               .on_tokens = [this] { tokens_.on_confirmed(); }},
              request_turn_, host_.permits),
       snapshot_dependencies_{procedures_,   surroundings.runner, surroundings.snapshots,
@@ -201,14 +204,6 @@ void Replica::start(AskedPointer<ReadPiece> asked) {
 
 void Replica::start(const AskedPointer<ReadRanges>& asked) {
     reads_.submit(asked, writes_.answered_index());
-}
-
-void Replica::open_backup(AskedPointer<CreateBackup> asked, Failure failure) {
-    if (failure == Failure::none) {
-        backups_.open(std::move(asked), summary().applied_index());
-    } else {
-        answer(asked, failure);
-    }
 }
 
 // ---- turns

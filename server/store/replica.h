@@ -230,7 +230,6 @@ class Replica final : public raft::NodeHandler {
     // All other requests are reads.
     template <class SomeRead>
     void start(std::shared_ptr<SomeRead> read);
-    void open_backup(AskedPointer<CreateBackup> asked, Failure failure);
 
     // Returns whether more entries wait for the next turn.
     bool apply_committed();

@@ -151,10 +151,6 @@ void ReadService::submit(AskedPointer<ReadHistory> read) {
     answer(read, Failure::conflict);
 }
 
-void ReadService::submit(const AskedPointer<Write>& transaction) {
-    queue(read_of(transaction, {}));
-}
-
 void ReadService::submit(const AskedPointer<ReadRanges>& ranges, fsm::Index answered_index) {
     ReadOptions options = raised_if_catching_up(ranges->query.read);
     options.min_index =
@@ -438,6 +434,10 @@ void ReadService::serve(const fsm::StateMachine& data, std::shared_ptr<StreamOpe
     }
 }
 
+void ReadService::serve(const fsm::StateMachine& /*data*/, AskedPointer<CreateBackup>& backup) {
+    confirmed_.backup(std::move(backup));
+}
+
 template <class Query>
 void ReadService::serve(const fsm::StateMachine& /*data*/, AskedPointer<Query>& asked) {
     finish(asked, Failure::none);
@@ -487,10 +487,6 @@ void ReadService::finish(AskedPointer<ConfirmTokens>& confirm, Failure failure) 
 
 void ReadService::finish(AskedPointer<GetStatus>& status, Failure failure) {
     confirmed_.status(std::move(status), failure);
-}
-
-void ReadService::finish(AskedPointer<CreateBackup>& backup, Failure failure) {
-    confirmed_.backup(std::move(backup), failure);
 }
 
 std::shared_ptr<const std::vector<fsm::Event>> ReadService::publish(std::vector<fsm::Event>& events,

@@ -42,8 +42,8 @@ class ReadService {
     // Request::served is set.
     struct Confirmed {
         std::function<void(AskedPointer<GetStatus>, Failure)> status;
-        std::function<void(AskedPointer<CreateBackup>, Failure)> backup;
-        std::function<void()> on_tokens;  // the state has the current tokens
+        std::function<void(AskedPointer<CreateBackup>)> backup;  // only once it is confirmed
+        std::function<void()> on_tokens;                         // the state has the current tokens
     };
 
     ReadService(raft::Node& node, const StoreState& state, StateLender& lender,
@@ -54,13 +54,12 @@ class ReadService {
     void submit(AskedPointer<Get> get);
     void submit(AskedPointer<List> list);
     void submit(AskedPointer<ReadHistory> read);
-    // One with Write::only_reads.
-    void submit(const AskedPointer<Write>& transaction);
     // `answered_index` is that of the latest write that this node has answered.
     void submit(const AskedPointer<ReadRanges>& ranges, fsm::Index answered_index);
     void submit(const AskedPointer<GetStatus>& status);
     void submit(std::shared_ptr<StreamOpen> open);
-    // The other kinds of ReadRequest. Those without ReadOptions are linearizable.
+    // The other kinds of ReadRequest. Those without ReadOptions are linearizable, such as a Write
+    // with only_reads.
     template <class Query>
         requires std::constructible_from<ReadRequest, AskedPointer<Query>>
     void submit(const AskedPointer<Query>& asked) {
@@ -158,6 +157,7 @@ class ReadService {
     void serve(const fsm::StateMachine& data, AskedPointer<GetLease>& get);
     void serve(const fsm::StateMachine& data, AskedPointer<ListLeases>& list);
     void serve(const fsm::StateMachine& data, std::shared_ptr<StreamOpen>& open);
+    void serve(const fsm::StateMachine& data, AskedPointer<CreateBackup>& backup);
     // The other reads only wait for their confirmation.
     template <class Query>
     void serve(const fsm::StateMachine& data, AskedPointer<Query>& asked);
@@ -167,7 +167,6 @@ class ReadService {
     void finish(std::shared_ptr<SomeRequest>& request, Failure failure);
     void finish(AskedPointer<ConfirmTokens>& confirm, Failure failure);
     void finish(AskedPointer<GetStatus>& status, Failure failure);
-    void finish(AskedPointer<CreateBackup>& backup, Failure failure);
     bool look_up(const fsm::StateMachine& data, Asked<Get>& get) const;
     bool may_have_changed(const fsm::StateMachine& data, const Get& folder);
     void answer_folders_of(const fsm::StateMachine& data, const fsm::Event& event);
