@@ -211,13 +211,18 @@ void Service::complete_write(Write& write, const Context& context, const Claim& 
     write.trace_id = context.trace_id;
 }
 
-void Service::change_account(Context& context) const {
+const SharedAccount& Service::open_account(Context& context) const {
     const Caller& caller = context.caller;
+    if (context.account && context.account->user == context.user() &&
+        context.account->store == caller.store_id()) {
+        return context.account;
+    }
     context.account = pool().account_of(context.user(), caller.store_id());
     if (caller.is_admitted()) {
         pool().set_store_count(view_.tokens.state()->stores.size());
         context.account->is_only_user = caller.is_tenant() && caller.store().tokens->size() == 1;
     }
+    return context.account;
 }
 
 bool Service::begin_poll(const AskedPointer<Get>& poll, NodeWait& wait) const {

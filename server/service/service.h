@@ -108,13 +108,7 @@ class Service : public std::enable_shared_from_this<Service> {
     Awaitable<Result<ClientReport>> report_clients(Context& context);
 
     // Sets and returns the account of the context's caller, who may have changed.
-    const SharedAccount& open_account(Context& context) const {
-        if (!context.account || context.account->user != context.user() ||
-            context.account->store != context.caller.store_id()) {
-            change_account(context);
-        }
-        return context.account;
-    }
+    const SharedAccount& open_account(Context& context) const;
     Pool& pool() const { return *options_.pool; }
     ChargeQueue& charges() { return charges_; }
 
@@ -163,7 +157,6 @@ class Service : public std::enable_shared_from_this<Service> {
     std::size_t stream_count() const;
 
  private:
-    void change_account(Context& context) const;
     // Returns the hub of the caller's store. A sweep removes it once it is unused. Don't call this
     // after stop().
     StreamHub& hub_of(const Caller& caller);

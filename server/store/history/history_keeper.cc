@@ -71,7 +71,7 @@ void HistoryKeeper::truncate() {
            [this] { --unreported_holes_; });
 }
 
-void HistoryKeeper::note_entry(const fsm::StateMachine& data, std::string_view command) {
+void HistoryKeeper::on_applied(const fsm::StateMachine& data, std::string_view command) {
     if (pending_.after.time_ns == 0) {
         pending_.after.time_ns = state_.summary().utc_ns();
     }

@@ -48,11 +48,7 @@ class HistoryKeeper {
     bool is_on() const { return options_.runner.run && options_.archive.keep_ns > 0; }
 
     // Call this after applying each entry.
-    void on_applied(const fsm::StateMachine& data, std::string_view command) {
-        if (data.has_side_effects() || pending_.after.time_ns == 0) {
-            note_entry(data, command);
-        }
-    }
+    void on_applied(const fsm::StateMachine& data, std::string_view command);
     // After the entries of a turn, with their events or null, and their memory_bytes().
     void append(std::shared_ptr<const std::vector<fsm::Event>> events, std::size_t bytes);
     // The state goes on after this entry, without the events in between. `utc_ns` is 0 for the
@@ -93,7 +89,6 @@ class HistoryKeeper {
     }
 
  private:
-    void note_entry(const fsm::StateMachine& data, std::string_view command);
     std::string record_clock_step(std::string_view command);
     void truncate();
     void flush(bool is_after_hole = false);
