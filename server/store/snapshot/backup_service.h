@@ -69,9 +69,7 @@ class BackupService {
     static void fail(Backup& backup, Failure failure, const std::string& error = {});
 
     SnapshotService& snapshots_;
-    Procedures& procedures_;
-    const JobRunner runner_;
-    const std::shared_ptr<raft::SnapshotStore> files_;
+    const SnapshotDependencies& with_;
     const std::uint64_t cluster_id_;
     Semaphore permits_;
     std::list<Backup> backups_;

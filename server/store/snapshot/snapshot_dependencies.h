@@ -1,4 +1,5 @@
-// What the procedures of this folder get from their replica. For the Raft thread.
+// What the procedures of this folder get from their replica, on the Raft thread.
+// It must outlive the objects that it is passed to.
 #pragma once
 
 #include <functional>

@@ -38,9 +38,7 @@ class SnapshotSender {
     SnapshotSender(raft::Node& node, const SnapshotDependencies& dependencies,
                    const SnapshotLimits& limits, NodePermits permits, Source source)
         : node_(node),
-          procedures_(dependencies.procedures),
-          runner_(dependencies.runner),
-          files_(dependencies.files),
+          with_(dependencies),
           limits_(limits),
           permits_(std::move(permits)),
           source_(std::move(source)) {}
@@ -85,9 +83,7 @@ class SnapshotSender {
     void send_chunk(const Transfer& transfer, std::uint64_t offset, std::string_view data);
 
     raft::Node& node_;
-    Procedures& procedures_;
-    const JobRunner runner_;
-    const std::shared_ptr<raft::SnapshotStore> files_;
+    const SnapshotDependencies& with_;
     const SnapshotLimits limits_;
     NodePermits permits_;
     const Source source_;

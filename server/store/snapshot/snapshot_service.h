@@ -79,7 +79,7 @@ class SnapshotService {
     // Frees entries up to freeable_index(), down to about this memory.
     void shrink_log(std::size_t kept_bytes) {
         trimmer_.shrink(last_index_, kept_bytes);
-        request_turn_();
+        with_.request_turn();
     }
 
     // The newest snapshot can't be read; `detail` is one line for the log.
@@ -173,14 +173,10 @@ class SnapshotService {
     raft::Node& node_;
     raft::Storage& storage_;
     StoreState& state_;
-    Procedures& procedures_;
-    const JobRunner runner_;
-    const std::shared_ptr<raft::SnapshotStore> files_;
-    const std::function<void()> release_free_memory_;
+    const SnapshotDependencies& with_;
     const SnapshotLimits limits_;
     const std::uint64_t cluster_id_;
     Install install_;
-    std::function<void()> request_turn_;
 
     std::int64_t now_ns_ = 0;
     std::int64_t retry_at_ns_ = 0;
