@@ -59,10 +59,7 @@ std::optional<Problem> refusal_by_stores(const fsm::Token& token, const Caller& 
             "A token for backups of all stores must be created in the default store, and can have "
             "no other grant.");
     }
-    if (token.certificate.empty() || !caller.allows(fsm::Access::admin)) {
-        return std::nullopt;
-    }
-    if (caller.is_tenant()) {
+    if (!token.certificate.empty() && caller.is_tenant() && caller.allows(fsm::Access::admin)) {
         return Problem{Cause::forbidden,
                        "Only the cluster's administrators can give a token a certificate."};
     }
