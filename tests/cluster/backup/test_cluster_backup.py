@@ -278,3 +278,30 @@ def test_what_a_restore_would_lose_or_revive_is_reported(make_cluster, directory
     file.write_bytes(Store(cluster, "default").backup())
     eventually(lambda: cluster.nodes[0].client().get("a", headers=bearer(token)).status == 401, "the token expires")
     assert f"cairn token revoke {token_id}" in try_restore(cluster, file, "--keep-tokens").stderr
+
+
+def test_the_backup_of_one_store_is_not_mixed_with_others(make_cluster, directory):
+    cluster, path = make_cluster(1), pathlib.Path(directory, "one")
+    with following(cluster, path):
+        wait_saved(cluster)
+    files = sorted(path.rglob("*"))
+    assert "has the backup of one store" in cairn(cluster, "backup", "--all-stores", path, status=1).stderr
+    assert sorted(path.rglob("*")) == files
+
+    base = next(path.glob("*.backup"))
+    shutil.copy(base, path / f"{int(base.name[:16], 16) ^ 1:016x}{base.name[16:]}")
+    result = try_restore(cluster, path, status=None)
+    assert result.returncode != 0 and "has backups of two clusters" in result.stderr, result
+
+
+def test_changes_under_a_wrong_name_are_not_restored(make_cluster, directory):
+    cluster, path = make_cluster(1), pathlib.Path(directory, "all")
+    red = new_store(cluster, "red")
+    for value in "123":
+        red.write("a", value)
+        cairn(cluster, "backup", "--all-stores", path)
+    files = sorted(path.glob("stores/red/*/*.changes"), key=os.path.getsize)
+    for other in files[:-1]:  # its checksum is right, so only its range shows the mistake
+        shutil.copy(files[-1], other)
+    assert "does not match the file name" in cairn(cluster, "verify", path, status=1).stdout
+    try_restore(cluster, path, status=1)

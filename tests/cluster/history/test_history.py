@@ -290,3 +290,11 @@ def test_the_history_gives_way_on_a_full_disk(make_cluster):
         displace(node)
         disk.empty()
         check_states(node, write_randomly(node.client(), 3))
+
+
+def test_a_backup_that_is_ahead_of_the_store_gets_no_changes(make_cluster):
+    client = make_cluster(size=1).nodes[0].client()
+    index = client.put("a", "1").json["index"]
+    assert ask(client, "/v1/cluster/history", after=index - 1).status == 200
+    ahead = ask(client, "/v1/cluster/history", after=index + 1000)
+    assert ahead.status == 410 and "ahead of this cluster" in ahead.json["detail"], ahead

@@ -356,3 +356,9 @@ def test_a_long_flood_disturbs_no_other_store(etcd_cluster):
 
 
 test_a_long_flood_disturbs_no_other_store.deadline_seconds = 240
+
+
+def test_a_store_of_an_open_cluster_gets_no_token(make_cluster):
+    client = create(make_cluster(1), "open").client()
+    assert "This cluster has no tokens" in expect(client.request("POST", "/v1/tokens", ADMIN_TOKEN), 409).json["detail"]
+    assert client.request("GET", "/v1/tokens").json["tokens"] == []

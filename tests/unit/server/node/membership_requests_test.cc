@@ -163,6 +163,19 @@ TEST_CASE("membership requests: a peer's request that no member could have is re
     CHECK(rig.configuration().is_learner(4));
 }
 
+TEST_CASE("membership requests: the leader refuses a peer's request with a revoked token") {
+    Rig rig;
+    rig.lead();
+    const raft::Index last = rig.alone.node.core().log().last_index();
+    rig.membership.on_request(2, Rig::addition(1, 4), false, rig.now);
+    rig.settle();
+    const std::vector<Reply> replies = rig.take_replies();
+    REQUIRE(replies.size() == 1);
+    CHECK(replies[0].outcome() == Reply::CONFLICT);
+    CHECK(replies[0].text().starts_with("The token is no longer valid"));
+    CHECK(rig.alone.node.core().log().last_index() == last);
+}
+
 TEST_CASE("membership requests: whatever is planned is valid, at every limit") {
     raft::Configuration full = founders(2);
     CHECK(raft::plan_addition(full, {0, "a:1", 0, false}).error ==
