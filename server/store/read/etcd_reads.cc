@@ -117,20 +117,7 @@ bool EtcdReads::has_room() {
            permits_.ranges.try_acquire(next_permit_);
 }
 
-template <class Query>
-bool EtcdReads::is_refused(AskedPointer<Query>& asked) const {
-    if (state_.summary().version() >= fsm::etcd_version) {
-        return false;
-    }
-    asked->error = no_etcd_yet;
-    answer(asked, Failure::unsupported);
-    return true;
-}
-
 std::size_t EtcdReads::serve(const fsm::StateMachine& data, AskedPointer<ReadRanges> asked) {
-    if (is_refused(asked)) {
-        return 1;
-    }
     std::shared_ptr<fsm::TxnReader> reader =
         has_long_compares(data, asked->query) ? nullptr : reader_for(data, asked->query);
     std::size_t work_left = reader ? first_step_work.get() : 0;
@@ -262,9 +249,6 @@ void EtcdReads::stop() {
 
 std::size_t EtcdReads::serve(const fsm::StateMachine& data, AskedPointer<GetLease> asked,
                              std::int64_t log_time_ns) {
-    if (is_refused(asked)) {
-        return 1;
-    }
     const fsm::TokenTable& tokens = *state_.summary().tokens();
     const fsm::Token* const sender = tokens.find(asked->query.sender);
     const fsm::Stored* const lease = data.values().find(fsm::lease_name(asked->query.id));
@@ -295,9 +279,6 @@ std::size_t EtcdReads::serve(const fsm::StateMachine& data, AskedPointer<GetLeas
 }
 
 std::size_t EtcdReads::serve(const fsm::StateMachine& data, AskedPointer<ListLeases> asked) {
-    if (is_refused(asked)) {
-        return 1;
-    }
     const fsm::TokenTable& tokens = *state_.summary().tokens();
     const fsm::Token* const sender = tokens.find(asked->query.sender);
     const fsm::StoredValues& values = data.values();

@@ -1,4 +1,4 @@
-// Answers the queries of etcd_queries.h, once they are confirmed.
+// Answers the queries of etcd_queries.h, once they are confirmed and the cluster has their version.
 //
 // Owned by the read service, on the Raft thread. A long range is read in many turns. A few of them
 // take turns, so that a very long one doesn't hold up the others. The rest wait without memory, and
@@ -59,9 +59,6 @@ class EtcdReads {
     };
     using RangeQueue = std::deque<AskedPointer<ReadRanges>>;
 
-    // Answers it if the cluster's version is too old.
-    template <class Query>
-    bool is_refused(AskedPointer<Query>& asked) const;
     // Whether another range can begin. It then takes next_permit_.
     bool has_room();
     bool is_long(const fsm::StateMachine& data, const GetLease& query) const;

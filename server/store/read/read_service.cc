@@ -328,10 +328,16 @@ void ReadService::serve(const fsm::StateMachine& data, Read& read) {
             ++statistics_.served[static_cast<std::size_t>(request->served.consistency)];
         }
     });
-    if (Poll* const get = std::get_if<Poll>(&read.request)) {
-        return serve_get(data, *get, read);
+    if (asks<ReadRanges, GetLease, ListLeases>(read) && data.version() < fsm::etcd_version) {
+        with_request(read, [](auto& request) {
+            request->error = no_etcd_yet;
+            answer(request, Failure::unsupported);
+        });
+    } else if (Poll* const get = std::get_if<Poll>(&read.request)) {
+        serve_get(data, *get, read);
+    } else {
+        std::visit([&](auto& request) { serve(data, request); }, read.request);
     }
-    std::visit([&](auto& request) { serve(data, request); }, read.request);
 }
 
 void ReadService::serve(const fsm::StateMachine& /*data*/, Probe /*probe*/) {
