@@ -110,7 +110,6 @@ node_sources = history_sources + store_sources + files(
   'node/node_host.cc',
   'node/peers/leader_balancer.cc',
   'node/peers/link_probe.cc',
-  'node/peers/node_peers.cc',
   'node/peers/position_exchange.cc',
   'node/peers/quiescence.cc',
   'node/peers/shared_heartbeat.cc',

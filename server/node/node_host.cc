@@ -174,12 +174,24 @@ void NodeHost::watch_disks() {
     state_.unhealthy = members_.disks.unhealthy();
 }
 
+// The messages of all stores wait behind a large one.
+void NodeHost::report_receiving() {
+    for (const auto& [peer, has_entries] : std::exchange(receiving_, {})) {
+        peers_.quiescence.on_receiving(peer);
+        for (const auto& [id, store] : stores_.awake()) {
+            // A leader that has stepped down must not be kept because it leads another store.
+            store->replica()->on_receiving(peer, has_entries && store->disowned_by != peer,
+                                           steady_ns_);
+        }
+    }
+}
+
 void NodeHost::tick() {
     steady_ns_ = node_.clock.steady_ns();
     resources_.disk.tick(steady_ns_);
     resources_.history_space.tick(steady_ns_, catalog_.uploads.bytes());
     watch_disks();
-    peers_.tick(steady_ns_);
+    report_receiving();
     state_.have_peers_had_time = peers_.links.is_due(steady_ns_);
     state_.is_upgrade_due = state_.have_peers_had_time && members_.upgrade.tick(steady_ns_);
     if (state_.have_peers_had_time) {

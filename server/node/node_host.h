@@ -6,6 +6,7 @@
 // the connections and of each reply channel.
 #pragma once
 
+#include <map>
 #include <string>
 #include <vector>
 
@@ -59,7 +60,7 @@ class NodeHost final : public raft::TransportReceiver {
     void on_message(raft::Message message) override;
     void on_application(raft::NodeId from, std::string_view bytes) override;
     void on_receiving(raft::NodeId peer, bool entries) override {
-        peers_.on_receiving(peer, entries);
+        receiving_[peer] = receiving_[peer] || entries;
     }
     void on_peer_connected(raft::NodeId peer) override;
     void on_peer_disconnected(raft::NodeId peer) override;
@@ -93,6 +94,7 @@ class NodeHost final : public raft::TransportReceiver {
     }
 
     void watch_disks();
+    void report_receiving();
     void tend_stores();
     void report_lineages();
 
@@ -125,6 +127,8 @@ class NodeHost final : public raft::TransportReceiver {
 
     std::vector<ReplyChannel*> channels_;
     v1::PeerNote note_;
+    // The peers that were sending a large message since the last tick, and whether it had entries.
+    std::map<raft::NodeId, bool> receiving_;
     bool leads_any_ = false;
     bool have_stores_caught_up_ = false;  // once, since the start
     bool has_been_ready_ = false;
