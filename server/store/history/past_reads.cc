@@ -263,14 +263,12 @@ Procedure<Failure> read_stream_part(StreamOpen& open, fsm::Index inherited_index
 
 }  // namespace
 
-HistoryRead read_past(AskedPointer<Get> get, const HistoryReads& reads) {
-    const Served present = get->served;
-    return answered_by(std::move(get), reads, read_past_values<Get>, present);
+HistoryRead read_past(const AskedPointer<Get>& get, const HistoryReads& reads) {
+    return answered_by(get, reads, read_past_values<Get>, get->served);
 }
 
-HistoryRead read_past(AskedPointer<List> list, const HistoryReads& reads) {
-    const Served present = list->served;
-    return answered_by(std::move(list), reads, read_past_values<List>, present);
+HistoryRead read_past(const AskedPointer<List>& list, const HistoryReads& reads) {
+    return answered_by(list, reads, read_past_values<List>, list->served);
 }
 
 HistoryRead read_past(const AskedPointer<ListChanges>& list, const HistoryReads& reads) {

@@ -9,8 +9,8 @@
 namespace cairn::server {
 
 // These two have an `at`.
-HistoryRead read_past(AskedPointer<Get> get, const HistoryReads& reads);
-HistoryRead read_past(AskedPointer<List> list, const HistoryReads& reads);
+HistoryRead read_past(const AskedPointer<Get>& get, const HistoryReads& reads);
+HistoryRead read_past(const AskedPointer<List>& list, const HistoryReads& reads);
 HistoryRead read_past(const AskedPointer<ListChanges>& list, const HistoryReads& reads);
 HistoryRead read_past(const AskedPointer<ReadHistory>& read, const HistoryReads& reads,
                       std::uint64_t founding_id);

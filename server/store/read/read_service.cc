@@ -349,7 +349,7 @@ void ReadService::serve(const fsm::StateMachine& /*data*/, Probe /*probe*/) {
 void ReadService::serve_get(const fsm::StateMachine& data, AskedPointer<Get>& get, Read& read) {
     if (get->query.at) {
         get->served.now_utc_ns = now_utc_ns();
-        return history_.start(read_past(std::move(get), history_));
+        return history_.start(read_past(get, history_));
     }
     const bool has_changed =
         get->query.is_prefix ? may_have_changed(data, get->query) : look_up(data, *get);
@@ -369,7 +369,7 @@ void ReadService::serve(const fsm::StateMachine& data, AskedPointer<List>& list)
     const List& query = list->query;
     list->served.now_utc_ns = query.details || query.at ? now_utc_ns() : 0;
     if (query.at) {
-        return history_.start(read_past(std::move(list), history_));
+        return history_.start(read_past(list, history_));
     }
     list->answer = fsm::list(data, query.page());
     looked_at_ += list->answer.work;
