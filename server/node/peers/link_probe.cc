@@ -6,9 +6,6 @@ namespace cairn::server {
 
 void LinkProbe::tick(const std::vector<raft::NodeId>& members, raft::Index stable_index,
                      std::int64_t now_ns, std::optional<std::uint64_t> spare_disk_bytes) {
-    if (!is_due(now_ns)) {
-        return;
-    }
     last_round_ns_ = now_ns;
     std::erase_if(links_, [&](const auto& link) {
         return std::ranges::find(members, link.first) == members.end();

@@ -36,6 +36,7 @@ class LinkProbe {
     LinkProbe(raft::Transport& transport, raft::NodeId self, std::int64_t now_ns)
         : transport_(transport), self_(self), last_round_ns_(now_ns) {}
 
+    // Call it when is_due().
     // `members` include this node; `stable_index` is the last index on its disk.
     void tick(const std::vector<raft::NodeId>& members, raft::Index stable_index,
               std::int64_t now_ns, std::optional<std::uint64_t> spare_disk_bytes = {});

@@ -44,12 +44,11 @@ struct Fixture {
 };
 
 TEST_CASE_FIXTURE(Fixture, "link probe: every other member is pinged once in an interval") {
-    probe.tick({1, 2, 3}, 40, second + LinkProbe::interval_ns - 1);
-    CHECK(transport.notes.empty());
+    CHECK_FALSE(probe.is_due(second + LinkProbe::interval_ns - 1));
+    CHECK(probe.is_due(second + LinkProbe::interval_ns));
     round();
     CHECK(transport.notes.size() == 2);
-    probe.tick({1, 2, 3}, 40, now);
-    CHECK(transport.notes.size() == 2);
+    CHECK_FALSE(probe.is_due(now));
 }
 
 TEST_CASE_FIXTURE(Fixture, "link probe: the answer to the newest ping is a round trip") {
