@@ -1,6 +1,7 @@
 #include "server/store/leadership.h"
 
 #include <algorithm>
+#include <array>
 #include <tuple>
 
 #include <spdlog/spdlog.h>
@@ -177,17 +178,9 @@ raft::NodeId hand_over_target(const raft::Core& core, raft::NodeId avoided,
 }
 
 std::string_view role_text(raft::RoleName role) {
-    switch (role) {
-        case raft::RoleName::follower:
-            return "follower";
-        case raft::RoleName::pre_candidate:
-            return "pre_candidate";
-        case raft::RoleName::candidate:
-            return "candidate";
-        case raft::RoleName::leader:
-            break;
-    }
-    return "leader";
+    // In the order of raft::RoleName.
+    constexpr std::array names{"follower", "pre_candidate", "candidate", "leader"};
+    return names.at(static_cast<std::size_t>(role));
 }
 
 }  // namespace cairn::server
