@@ -57,7 +57,7 @@ void Caller::look_up(const TokenView& tokens, bool has_same_credentials) {
         find_store();
     }
     if (!has_store_) {
-        set_store(access_->find(fsm::default_store_name));
+        store_ = access_->find(fsm::default_store_name);
     }
 }
 
@@ -108,17 +108,12 @@ void Caller::find_store() {
         access_->find(chosen_ && may_back_up_all_stores() ? *chosen_ : own);
     if (!store) {
         state_ = State::no_store;
-    } else if (std::exchange(has_store_, true) && store_id_ != store->view->id) {
+    } else if (std::exchange(has_store_, true) && store_id() != store->view->id) {
         state_ = State::replaced;
     } else {
         state_ = chosen_ && *chosen_ != store->name ? State::other_store : state_;
-        set_store(std::move(store));
+        store_ = std::move(store);
     }
-}
-
-void Caller::set_store(std::shared_ptr<const VisibleStore> store) {
-    store_id_ = store->view->id;
-    store_ = std::move(store);
 }
 
 bool Caller::is_void(std::string_view secret) const {

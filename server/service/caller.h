@@ -102,11 +102,11 @@ class Caller {
         return is_visitor() ? std::optional(id()) : std::nullopt;
     }
 
-    fsm::StoreId store_id() const { return store_id_; }
+    fsm::StoreId store_id() const { return store_ ? store_->view->id : fsm::default_store_id; }
     const std::optional<std::string>& chosen_store() const { return chosen_; }
     // For logs, which leave out `default`.
     std::string_view store_name() const {
-        return store_id_ == fsm::default_store_id ? std::string_view() : store_->name;
+        return store_id() == fsm::default_store_id ? std::string_view() : store_->name;
     }
 
     // The next three need an identify() or refresh() first.
@@ -144,7 +144,6 @@ class Caller {
     void authenticate();
     void authenticate_by_certificate();
     void find_store();
-    void set_store(std::shared_ptr<const VisibleStore> store);
     // It is malformed or revoked.
     bool is_void(std::string_view secret) const;
     const fsm::Token* find(std::string_view secret) const;
@@ -154,8 +153,6 @@ class Caller {
     std::shared_ptr<const AccessState> access_;
     std::optional<std::string> chosen_;
     std::shared_ptr<const VisibleStore> store_;
-    // A copy, because the Raft thread keeps writing to the cache line of the view.
-    fsm::StoreId store_id_ = fsm::default_store_id;
     bool has_store_ = false;                  // store_ was found since identify(), and stays
     const VisibleStore* home_ = nullptr;      // in access_; null without a valid token
     const fsm::Token* token_ = nullptr;       // in home_
