@@ -215,9 +215,6 @@ void BackupDirectory::extend(const fsm::TimedCursor& idle) {
 }
 
 std::uint64_t BackupDirectory::read_cluster_id() const {
-    if (origin_.cluster_id != 0) {
-        return origin_.cluster_id;
-    }
     for (const BackupFile& base : bases_ | std::views::reverse) {
         raft::SnapshotFailure failure;
         if (const auto reader = raft::SnapshotReader::open(*files_, path_of(base), failure)) {
