@@ -93,10 +93,10 @@ std::vector<SharedAccount> Pool::accounts() const {
     return all;
 }
 
-std::optional<Pressure> Pool::pressure(Seen& seen,
+std::optional<Pressure> Pool::pressure(std::uint64_t& seen_denials,
                                        std::chrono::steady_clock::time_point now) const {
-    const Seen before = std::exchange(seen, seen_now());
-    if (seen.denials == before.denials && !is_overdrawn()) {
+    const std::uint64_t before = std::exchange(seen_denials, denials());
+    if (seen_denials == before && !is_overdrawn()) {
         return std::nullopt;
     }
     // Pressure cuts no idle watch or connection, so they count only beside much else to give up.

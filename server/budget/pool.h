@@ -78,11 +78,6 @@ struct Pressure {
 
 class Pool {
  public:
-    // What one observer knew at its last call of pressure().
-    struct Seen {
-        std::uint64_t denials = 0;
-    };
-
     explicit Pool(const PoolLimits& limits = {}) : state_(std::make_shared<PoolState>(limits)) {}
 
     const PoolLimits& limits() const { return state_->limits; }
@@ -113,9 +108,10 @@ class Pool {
     // Activity::last_used_s() of tokens whose account was dropped; at least the latest 10,000.
     std::map<UserId, std::int64_t> former_tokens() const;
 
-    // None unless a charge has found no room since the last call, or the pool is overdrawn.
-    std::optional<Pressure> pressure(Seen& seen, std::chrono::steady_clock::time_point now) const;
-    Seen seen_now() const { return {state_->denials}; }
+    // None unless denials() has passed `seen_denials`, or the pool is overdrawn. It updates that.
+    std::optional<Pressure> pressure(std::uint64_t& seen_denials,
+                                     std::chrono::steady_clock::time_point now) const;
+    std::uint64_t denials() const { return state_->denials; }
     // The accounts that must lose connections, with the connected_bytes() that each may keep. Empty
     // unless the data needs its loan back, or the buffers of the connections have outgrown it.
     std::map<SharedAccount, std::size_t> connection_levels() const;

@@ -65,7 +65,7 @@ struct Gateway::Sweeper {
     ConnectionLimits limits{*state};
     TimePoint drain_deadline = TimePoint::max();
     std::uint64_t reviewed_tokens = 0;  // TokenView::version()
-    Pool::Seen seen_denials;
+    std::uint64_t seen_denials = 0;
     bool stopped = false;
 };
 

@@ -203,7 +203,7 @@ void StreamHub::tick(std::chrono::steady_clock::time_point now) {
     }
     beat(now);
     if (backlogs_.empty()) {  // so that hundreds of idle stores don't each rank all accounts
-        seen_denials_ = pool_.seen_now();
+        seen_denials_ = pool_.denials();
         pool_.set_freed_bytes(view_.freed_bytes);
     } else if (const std::optional<Pressure> pressure = pool_.pressure(seen_denials_, now)) {
         drop_backlogs(pressure);

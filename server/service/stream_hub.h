@@ -124,7 +124,7 @@ class StreamHub : public EventListener {
     std::size_t reviewed_bytes_ = 0;    // of events, the least since drop_backlogs()
     std::vector<std::pair<std::unique_ptr<Backlog>, std::size_t>> discarded_;
     std::size_t destroyed_events_ = 0;  // since the last tick
-    Pool::Seen seen_denials_;
+    std::uint64_t seen_denials_ = 0;
     std::uint64_t reviewed_tokens_ = 0;  // TokenView::version()
     std::optional<std::chrono::steady_clock::time_point> beaten_at_;
     std::chrono::milliseconds beat_interval_ = Subscription::beat_interval_max;

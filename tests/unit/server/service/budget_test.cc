@@ -321,7 +321,7 @@ TEST_CASE("budget: pressure cuts stalled clients of large accounts, and then the
     const Charge small = held_charge(bench.pool, 2, Use::response, 100);
     const Account& large = *bench.filler.account();
     const auto later = budget_epoch + Pressure::patience;
-    Pool::Seen seen;
+    std::uint64_t seen = 0;
     CHECK(bench.pool.pressure(seen, later));  // it is overdrawn
     bench.filler.set(1400);
     CHECK_FALSE(bench.pool.pressure(seen, later));
@@ -341,7 +341,7 @@ TEST_CASE("budget: pressure cuts stalled clients of large accounts, and then the
 TEST_CASE("budget: a user that has waited long for memory is not cut because of that wait") {
     WaitingBench bench;
     const auto later = budget_epoch + Pressure::patience;
-    Pool::Seen seen;
+    std::uint64_t seen = 0;
     bench.wait("light", 1, 400);
     bench.queue.serve(budget_epoch);
     bench.queue.serve(later);
@@ -359,7 +359,7 @@ TEST_CASE("budget: one large response is not cut for a user whose watches fill t
     Charge unread = held_charge(bench.pool, 1, Use::response, 300);
     const Charge single = held_charge(bench.pool, 2, Use::response, 350);
     const auto later = budget_epoch + Pressure::patience;
-    Pool::Seen seen;
+    std::uint64_t seen = 0;
     bench.wait("heavy", 1, 400);
     bench.queue.serve(budget_epoch);
     const std::optional<Pressure> first = bench.pool.pressure(seen, later);
@@ -406,7 +406,7 @@ TEST_CASE("budget: the largest store waits longest and is cut, however small its
     other.set(100);
     bench.wait("large", 1, 10);
     REQUIRE_FALSE(other.take_or_wait(110, [&bench] { bench.ended += "small+"; }));
-    Pool::Seen seen;
+    std::uint64_t seen = 0;
     const auto pressure = bench.pool.pressure(seen, budget_epoch + Pressure::patience);
     CHECK((pressure && pressure->cuts(*charges.front().account(), budget_epoch)));
     CHECK((pressure && !pressure->cuts(*bench.filler.account(), budget_epoch)));
