@@ -195,6 +195,7 @@ test_files = {
     'unit/server/store/write_queue_test.cc',
     'unit/server/store/write_time_test.cc',
     'unit/server/tools/dump_test.cc',
+    'unit/server/tools/etcd_snapshot_test.cc',
     'unit/server/tools/recover_test.cc',
     'unit/server/tools/restore_test.cc',
     'unit/server/tools/verify_test.cc',

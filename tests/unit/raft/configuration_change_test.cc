@@ -306,4 +306,24 @@ TEST_CASE("change: every plan is valid, one step, and its quorums meet those bef
     CHECK(made > 500);
 }
 
+TEST_CASE("change: a rejoining node needs a data directory, and an address that no other has") {
+    CHECK(plan_rejoin(example(), member(2, 202)).error == ChangeError::none);
+    CHECK(plan_rejoin(example(), member(2, 0)).error == ChangeError::invalid_member);
+    CHECK(plan_rejoin(example(), {2, member(3).address, 202}).error == ChangeError::other_address);
+}
+
+TEST_CASE("change: a configuration stays valid when its lists are full") {
+    Configuration full = example();
+    for (NodeId id = 10; full.learners.size() < learners_max; ++id) {
+        full.learners.push_back(id);
+    }
+    CHECK(plan_new_disk(full, 2, 202).error == ChangeError::too_many);
+
+    full.retired_disks.assign(retired_disks_max, {9, 109});
+    Configuration next = full;
+    retire_disk(full, 4, false, next);
+    CHECK(validate(next) == "");
+    CHECK(next.retired_disks.back().disk_id == 104);
+}
+
 }  // namespace

@@ -5,9 +5,11 @@
 #include <string>
 
 #include <doctest/doctest.h>
+#include <spdlog/fmt/fmt.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "raft/base/crc32c.h"
 #include "tests/support/memory_file_system.h"
 
 namespace cairn::raft {
@@ -52,6 +54,24 @@ std::string identity_bytes(const std::string& data) {
 
 void set_identity_bytes(const std::string& data, const std::string& bytes) {
     std::ofstream(data + "/identity", std::ios::binary | std::ios::trunc) << bytes;
+}
+
+TEST_CASE(
+    "data directory: an identity with a valid checksum is refused unless all of it is known") {
+    const auto error_after = [](const std::string& from, const std::string& to) {
+        std::string text = encode_identity(sample_identity());
+        text.erase(text.rfind("crc32c ")).replace(text.find(from), from.size(), to);
+        std::string error;
+        const bool is_valid =
+            decode_identity(fmt::format("{}crc32c {:08x}\n", text, crc32c(text)), error)
+                .has_value();
+        CHECK(is_valid == error.empty());
+        return error;
+    };
+    CHECK(error_after("disk_id 222", "disk_id 223") == "");
+    CHECK(error_after("identity 2", "identity 99").starts_with("unsupported format version 99"));
+    CHECK(error_after("joined yes\n", "joined yes\nfenced yes\n").starts_with("not an identity"));
+    CHECK(error_after("joined yes\n", "").starts_with("not an identity"));
 }
 
 }  // namespace

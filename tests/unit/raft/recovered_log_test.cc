@@ -108,3 +108,38 @@ TEST_CASE("recovered log: a snapshot of a later term than was voted in") {
     CHECK(core.commit_index() == 5);
     CHECK(core.term() == 4);
 }
+
+TEST_CASE("recovered log: a checkpoint must continue the snapshot") {
+    WalGroupState state{{2, 0}, {entry(9, 2)}, 10, {{6, 9, 2}}};
+    RecoveryFailure failure;
+    REQUIRE(recover_log({5, 2, 5}, three, state, failure));
+    SUBCASE("entries are missing between them") {
+        CHECK_FALSE(recover_log({4, 2, 4}, three, state, failure));
+        CHECK(failure.text.starts_with("log entries are missing: the log begins at index 6"));
+    }
+    SUBCASE("the snapshot has a later term") {
+        CHECK_FALSE(recover_log({5, 3, 5}, three, state, failure));
+        CHECK(failure.text == "the log is older than the snapshot that it follows");
+    }
+    SUBCASE("the snapshot has a later time") {
+        CHECK_FALSE(recover_log({5, 2, 10}, three, state, failure));
+        CHECK(failure.text == "the log is older than the snapshot that it follows");
+    }
+    CHECK(failure.is_damage);
+}
+
+// A node would discard damaged data, but the release that wrote this can still read it.
+TEST_CASE("recovered log: members in an unknown format are refused, and are no damage") {
+    Entry members = entry(7, 2);
+    members.kind = EntryKind::configuration;
+    members.payload = Payload::copy_of("\x7f");
+    WalGroupState state{{2, 0}, {entry(6, 2), members}, 8};
+    SUBCASE("after the snapshot") {}
+    SUBCASE("before a checkpoint") {
+        state = {{2, 0}, {entry(9, 2)}, 10, {{6, 9, 2}}, members};
+    }
+    RecoveryFailure failure;
+    CHECK_FALSE(recover_log({5, 2, 5}, three, state, failure));
+    CHECK(failure.text.starts_with("log entry 7 uses an unsupported format"));
+    CHECK_FALSE(failure.is_damage);
+}

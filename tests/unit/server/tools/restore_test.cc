@@ -12,6 +12,7 @@
 #include "fsm/command.h"
 #include "raft/disk/recovered_log.h"
 #include "server/store/snapshot/new_cluster.h"
+#include "server/tools/restore_target.h"
 #include "server/tools/tools.h"
 #include "server/tools/verify.h"
 #include "tests/support/sample_data.h"
@@ -175,6 +176,17 @@ TEST_CASE("restore: with the power lost at any operation no start takes what the
             }
         }
     }
+}
+
+TEST_CASE("restore: the folder of an unfinished restore doesn't make it delete a node's data") {
+    const auto files = sample_data().files->clone();
+    REQUIRE(restore(*files, 1) == "");
+    files->set_content(target + "/unfinished-restore/identity", "");
+    const std::vector<std::string> before = files->paths();
+    const auto opened = open_restore_target(*files, target);
+    REQUIRE_FALSE(opened.has_value());
+    CHECK(opened.error().text.ends_with("already contains data; restore into a new one"));
+    CHECK(files->paths() == before);
 }
 
 TEST_CASE("restore: the first index grows with the time, and with a wrong clock too") {
