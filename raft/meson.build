@@ -33,7 +33,6 @@ raft_io_library = static_library(
     'disk/file_disposer.cc',
     'disk/file_system.cc',
     'disk/recovered_log.cc',
-    'disk/shared_lock.cc',
     'disk/snapshot_format.cc',
     'disk/snapshot_reader.cc',
     'disk/snapshot_store.cc',

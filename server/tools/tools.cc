@@ -2,18 +2,20 @@
 
 #include <cerrno>
 #include <cstdio>
+#include <cstring>
 #include <filesystem>
 #include <memory>
 #include <optional>
 #include <set>
 #include <utility>
 
+#include <fcntl.h>
 #include <spdlog/fmt/fmt.h>
 #include <spdlog/fmt/ranges.h>
+#include <sys/file.h>
 
 #include "fsm/state_editor.h"
 #include "raft/disk/data_directory.h"
-#include "raft/disk/shared_lock.h"
 #include "server/backup/backup_report.h"
 #include "server/backup/stores.h"
 #include "server/base/atomic_file.h"
@@ -243,6 +245,21 @@ raft::IoResult<EtcdSnapshotSummary> save_etcd_snapshot(const fsm::StateMachine& 
 
 }  // namespace
 
+Expected<Descriptor> lock_for_reading(const std::string& directory) {
+    const std::string path = directory + "/lock";
+    Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+    if (!file.is_open() && errno != ENOENT) {
+        return Error::refused(path + ": " + std::strerror(errno));
+    }
+    if (file.is_open() && ::flock(file.get(), LOCK_SH | LOCK_NB) != 0) {
+        return Error::refused(
+            errno == EWOULDBLOCK
+                ? directory + ": a running node is using this data directory; stop it first"
+                : path + ": " + std::strerror(errno));
+    }
+    return file;
+}
+
 Expected<int> run_verify(VerifyOptions options) {
     const Expected<std::shared_ptr<RemoteBackup>> opened = open_if_remote(options.file);
     RAFT_RETURN_IF_FAILED(opened);
@@ -262,11 +279,8 @@ Expected<int> run_verify(VerifyOptions options) {
     if (!options.file.empty() && !std::filesystem::is_directory(options.file, unknown)) {
         return verify_backup(options, remote);
     }
-    std::string refusal;
-    const std::unique_ptr<raft::SharedLock> lock = raft::SharedLock::acquire(directory, refusal);
-    if (!lock) {
-        return Error::refused(refusal);
-    }
+    const Expected<Descriptor> lock = lock_for_reading(directory);
+    RAFT_RETURN_IF_FAILED(lock);
     Expected<VerifyResult> result = verify_data_directory(raft::posix_file_system(), directory);
     RAFT_RETURN_IF_FAILED(result);
     verify_history(raft::posix_file_system(), directory, result->report);
@@ -275,12 +289,8 @@ Expected<int> run_verify(VerifyOptions options) {
 }
 
 Expected<int> run_dump(const DumpOptions& options) {
-    std::string refusal;
-    const std::unique_ptr<raft::SharedLock> lock =
-        raft::SharedLock::acquire(options.data_dir, refusal);
-    if (!lock) {
-        return Error::refused(refusal);
-    }
+    const Expected<Descriptor> lock = lock_for_reading(options.data_dir);
+    RAFT_RETURN_IF_FAILED(lock);
     const auto is_intact = dump_data_directory(raft::posix_file_system(), options, print_output);
     RAFT_RETURN_IF_FAILED(is_intact);
     return finish_output(*is_intact ? 0 : 1);

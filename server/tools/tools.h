@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "raft/base/descriptor.h"
 #include "server/base/endpoint.h"
 #include "server/base/expected.h"
 #include "server/base/moment.h"
@@ -51,6 +52,11 @@ struct ConvertOptions {
     std::string store;  // empty: the backup's only store, or else the default one
     std::optional<Moment> to;
 };
+
+// Fails if a node uses the data directory, and keeps nodes out while the result is open. Several
+// tools can hold this lock. It writes nothing, so it also works on read-only media. A directory
+// without a lock file counts as unused.
+Expected<Descriptor> lock_for_reading(const std::string& directory);
 
 // exit_status_of() reports their errors.
 Expected<int> run_verify(VerifyOptions options);
