@@ -8,6 +8,7 @@
 #include <spdlog/spdlog.h>
 
 #include "raft/base/crc32c.h"
+#include "raft/core/invariant.h"
 #include "raft/core/little_endian.h"
 
 namespace cairn::raft {
@@ -25,12 +26,7 @@ SnapshotId id_of(const SnapshotFile& file) {
 std::unique_ptr<SnapshotStore> SnapshotStore::open(FileSystem& files, const std::string& directory,
                                                    const SnapshotOptions& options,
                                                    SnapshotFailure& failure) {
-    if (options.chunk_bytes == 0 || options.chunk_bytes > snapshot_chunk_bytes_max) {
-        failure = {
-            .error = SnapshotError::io,
-            .detail = directory + ": invalid chunk_bytes: " + std::to_string(options.chunk_bytes)};
-        return nullptr;
-    }
+    RAFT_ASSERT(options.chunk_bytes > 0 && options.chunk_bytes <= snapshot_chunk_bytes_max);
     std::unique_ptr<SnapshotStore> store(new SnapshotStore(files, directory, options));
     return store->load(failure) ? std::move(store) : nullptr;
 }

@@ -42,10 +42,10 @@ namespace cairn::raft {
 class WalReader;
 
 struct WalOptions {
-    std::uint64_t segment_bytes = 16U << 20;  // a multiple of 4096
-    std::size_t reserves_max = 2;             // released segments that are kept for reuse
-    std::uint64_t record_bytes_max = 8U << 20;
-    std::uint64_t cluster_id = 0;  // a segment of another cluster or node is refused
+    std::uint64_t segment_bytes = 16U << 20;    // a multiple of 4096, at least 8192
+    std::size_t reserves_max = 2;               // released segments that are kept for reuse
+    std::uint64_t record_bytes_max = 8U << 20;  // less than 2 GiB
+    std::uint64_t cluster_id = 0;               // a segment of another cluster or node is refused
     NodeId node_id = 0;
     bool sync = true;  // false: --unsafe-no-fsync
     // A random number that clients can't guess, so that they can't store values that look like

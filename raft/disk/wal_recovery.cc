@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "raft/core/invariant.h"
 #include "raft/disk/wal_reader.h"
 
 namespace cairn::raft {
@@ -20,19 +21,6 @@ std::size_t end_of_content(std::string_view bytes) {
         bytes.remove_suffix(zeros.size());
     }
     return bytes.find_last_not_of('\0') + 1;
-}
-
-std::string check_options(const WalOptions& options) {
-    if (options.segment_bytes <= wal_segment_header_bytes) {
-        return "segment_bytes must be more than " + std::to_string(wal_segment_header_bytes);
-    }
-    if (options.segment_bytes % wal_segment_header_bytes != 0) {
-        return "segment_bytes must be a multiple of " + std::to_string(wal_segment_header_bytes);
-    }
-    if (options.record_bytes_max >= std::uint64_t{1} << 31) {
-        return "record_bytes_max must be less than 2 GiB";
-    }
-    return {};
 }
 
 class Recovery {
@@ -281,10 +269,9 @@ OldEntries WalState::old_entries(const std::map<GroupId, Index>& released,
 bool recover_wal(FileSystem& files, const std::string& directory, const WalOptions& options,
                  WalState& state, std::map<GroupId, WalGroupState>& groups,
                  WalOpenFailure& failure) {
-    if (const std::string wrong = check_options(options); !wrong.empty()) {
-        failure = {.error = WalOpenError::io, .detail = directory + ": " + wrong};
-        return false;
-    }
+    RAFT_ASSERT(options.segment_bytes > wal_segment_header_bytes);
+    RAFT_ASSERT(options.segment_bytes % wal_segment_header_bytes == 0);
+    RAFT_ASSERT(options.record_bytes_max < std::uint64_t{1} << 31U);
     return Recovery(files, directory, options, state).run(groups, failure);
 }
 

@@ -271,17 +271,6 @@ TEST_CASE("snapshot store: a foreign snapshot is refused, not removed") {
     CHECK(has_file(files, snapshot_path(10)));
 }
 
-TEST_CASE("snapshot store: chunks of impossible size are refused") {
-    MemoryFileSystem files;
-    SnapshotOptions options = small_snapshot_options();
-    SnapshotFailure failure;
-    for (const std::uint32_t chunk_bytes : {std::uint32_t{0}, snapshot_chunk_bytes_max + 1}) {
-        options.chunk_bytes = chunk_bytes;
-        CHECK(SnapshotStore::open(files, snapshot_directory, options, failure) == nullptr);
-        CHECK(failure.error == SnapshotError::io);
-    }
-}
-
 TEST_CASE("snapshot store: what it can't be is refused, an older one when it comes too late") {
     MemoryFileSystem files;
     const auto store = open_snapshots(files);

@@ -425,24 +425,6 @@ TEST_CASE("wal: after a failed write or sync everything is refused, and a restar
     }
 }
 
-TEST_CASE("wal: options that can't work are refused") {
-    MemoryFileSystem files;
-    WalOptions options = small_wal_options();
-    SUBCASE("records too large") {
-        options.record_bytes_max = std::uint64_t{1} << 31U;
-    }
-    SUBCASE("segments too small at all") {
-        options.segment_bytes = 4096;
-    }
-    SUBCASE("odd segments") {
-        options.segment_bytes = 8200;
-    }
-    const Opened opened = open_wal(files, options);
-    CHECK(opened.wal == nullptr);
-    CHECK(opened.failure.error == WalOpenError::io);
-    CHECK(opened.failure.detail.find("_bytes") != std::string::npos);
-}
-
 TEST_CASE("wal: segments of another size go on being read, and are not reused") {
     MemoryFileSystem files;
     Logged log(files);
