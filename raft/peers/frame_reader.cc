@@ -9,21 +9,14 @@ namespace cairn::raft {
 
 std::span<char> FrameReader::prepare() {
     RAFT_ASSERT(fault_ == FrameFault::none);
-    const std::size_t received = end_ - begin_;
-    RAFT_ASSERT(received < wanted_bytes_);
+    RAFT_ASSERT(end_ - begin_ < wanted_bytes_);
     const bool fits = begin_ + wanted_bytes_ <= capacity_;
     // A chunk made for one frame isn't reused, and too little room at the end would make small
     // reads.
     const bool has_room = capacity_ == chunk_bytes ? capacity_ - end_ >= chunk_bytes / 4
                                                    : wanted_bytes_ > chunk_bytes;
     if (!fits || !has_room) {
-        if (wanted_bytes_ <= chunk_bytes && capacity_ == chunk_bytes && !shared_) {
-            std::memmove(chunk_.get(), chunk_.get() + begin_, received);
-            begin_ = 0;
-            end_ = received;
-        } else {
-            move_to_new_chunk(std::max(wanted_bytes_, chunk_bytes));
-        }
+        move_to_new_chunk(std::max(wanted_bytes_, chunk_bytes));
     }
     return {chunk_.get() + end_, capacity_ - end_};
 }
@@ -38,7 +31,6 @@ void FrameReader::move_to_new_chunk(std::size_t capacity) {
     capacity_ = capacity;
     begin_ = 0;
     end_ = received;
-    shared_ = false;
 }
 
 bool FrameReader::next(Frame& frame) {
@@ -64,7 +56,6 @@ bool FrameReader::next(Frame& frame) {
     frame.owner = nullptr;
     if (frame_bytes >= owned_frame_bytes_min) {
         frame.owner = std::shared_ptr<const char>(chunk_, chunk_.get());
-        shared_ = true;
     }
     begin_ += frame_bytes;
     wanted_bytes_ = frame_header_bytes;

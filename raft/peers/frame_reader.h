@@ -45,7 +45,6 @@ class FrameReader {
     std::size_t end_ = 0;                            // of the received bytes
     std::size_t wanted_bytes_ = frame_header_bytes;  // from begin_ on, for the next step
     FrameHeader under_way_;
-    bool shared_ = false;  // a frame owns the chunk, so it must not be overwritten
     FrameFault fault_ = FrameFault::none;
 };
 

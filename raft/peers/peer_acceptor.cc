@@ -476,15 +476,8 @@ net::awaitable<void> PeerAcceptor::receive_frames(ConnectionPointer connection) 
     while (connection->is_open) {
         const std::span<char> space = connection->reader.prepare();
         error_code error;
-        std::size_t bytes_read = 0;
-        if (connection->tls == nullptr) {  // without the cost of another coroutine
-            const net::mutable_buffer buffer(space.data(), space.size());
-            std::tie(error, bytes_read) =
-                co_await connection->socket.async_read_some(buffer, as_value);
-        } else {
-            bytes_read =
-                co_await read_peer(connection->socket, connection->tls.get(), space, error);
-        }
+        const std::size_t bytes_read =
+            co_await read_peer(connection->socket, connection->tls.get(), space, error);
         if (error || !connection->is_open) {
             co_return;
         }
