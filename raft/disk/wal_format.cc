@@ -21,12 +21,8 @@ std::uint32_t segment_header_crc(std::string_view block) {
 
 std::uint32_t record_header_crc(const WalRecordHeader& header, std::uint32_t seed,
                                 std::uint64_t offset) {
-    // The offset, then the header after its checksum. A copy costs less than a second call.
-    constexpr std::size_t skipped_bytes = sizeof(header.header_crc);
-    std::array<char, sizeof offset + sizeof header - skipped_bytes> bytes;
-    put_little_endian(bytes.data(), offset);
-    little_endian(header).copy(bytes.data() + sizeof offset, sizeof header, skipped_bytes);
-    return crc32c({bytes.data(), bytes.size()}, seed);
+    const std::string_view fields = little_endian(header).substr(sizeof header.header_crc);
+    return crc32c(fields, crc32c(little_endian(offset), seed));
 }
 
 std::string name_of(std::string_view prefix, std::uint64_t number) {
