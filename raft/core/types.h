@@ -65,32 +65,6 @@ class Payload {
     std::uint32_t size_ = 0;
 };
 
-// Copies small payloads into shared blocks, which saves an allocation for each. A block lives as
-// long as any of its payloads, so they should be neighbors in the log. For one thread.
-class PayloadBlocks {
- public:
-    static constexpr std::size_t shared_bytes_max = 1024;
-
-    Payload copy_of(std::string_view bytes) {
-        if (bytes.empty() || bytes.size() > shared_bytes_max) {
-            return Payload::copy_of(bytes);
-        }
-        if (block_ == nullptr || used_bytes_ + bytes.size() > block_bytes) {
-            block_ = std::make_shared_for_overwrite<char[]>(block_bytes);
-            used_bytes_ = 0;
-        }
-        char* const data = block_.get() + used_bytes_;
-        used_bytes_ += bytes.copy(data, bytes.size());
-        return {std::shared_ptr<const char>(block_, data), bytes.size()};
-    }
-
- private:
-    static constexpr std::size_t block_bytes = 8192 - 64;  // 8 KiB with its reference count
-
-    std::shared_ptr<char[]> block_;
-    std::size_t used_bytes_ = 0;
-};
-
 enum class EntryKind : std::uint8_t {
     no_op = 0,          // a leader's first entry in its term (thesis §6.4)
     command = 1,        // bytes for the state machine

@@ -53,7 +53,6 @@ IoResult<std::vector<Entry>> WalEntryReader::read_run(File& file, std::uint32_t 
                                                       const EntryRange& wanted,
                                                       std::size_t bytes_max) {
     std::vector<Entry> entries;
-    PayloadBlocks payloads;
     std::string bytes;
     std::size_t read_bytes = 0;
     std::size_t payload_bytes = 0;
@@ -76,7 +75,7 @@ IoResult<std::vector<Entry>> WalEntryReader::read_run(File& file, std::uint32_t 
                     return entries;
                 }
                 entries.push_back({next++, header.term, header.stamp_ns, header.kind,
-                                   payloads.copy_of(record->payload)});
+                                   Payload::copy_of(record->payload)});
             }
             at += wal_record_bytes(header.payload_bytes);
         }

@@ -149,13 +149,10 @@ std::string WalReplay::apply(const WalRecord& record) {
                        .term = header.term,
                        .stamp_ns = header.stamp_ns,
                        .kind = header.kind});
-    constexpr std::size_t entries_for_block_min = 64;  // an idle group would waste most of one
     if (is_skipped && is_skipped(header.group)) {
         take_checkpoint(header.index, state);
     } else {
-        entries.back().payload = entries.size() < entries_for_block_min
-                                     ? Payload::copy_of(record.payload)
-                                     : payloads_[header.group].copy_of(record.payload);
+        entries.back().payload = Payload::copy_of(record.payload);
     }
     return {};
 }

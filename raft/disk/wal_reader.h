@@ -66,10 +66,6 @@ class WalReplay {
     // Entries below a group's index here are checked, but not kept.
     std::map<GroupId, Index> first_kept;
     std::function<bool(GroupId)> is_skipped;  // see WalOptions
-
- private:
-    // Groups share no blocks, or the entries of one would keep those that another has dropped.
-    std::map<GroupId, PayloadBlocks> payloads_;
 };
 
 struct WalFault {

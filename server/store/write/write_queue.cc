@@ -61,7 +61,7 @@ void WriteQueue::submit(AskedPointer<Write> asked, std::int64_t now_ns) {
 }
 
 bool WriteQueue::propose_internal(std::string_view command, std::int64_t now_ns) {
-    payloads_.assign(1, payload_blocks_.copy_of(command));
+    payloads_.assign(1, raft::Payload::copy_of(command));
     const raft::ProposeResult proposed = node_.propose(payloads_, now_ns);
     payloads_.clear();
     if (proposed.error != raft::ProposeError::none) {
@@ -233,7 +233,7 @@ void WriteQueue::propose_chosen() {
 raft::Payload WriteQueue::payload_of(Pending& write) {
     constexpr std::size_t copied_bytes_max = 4096;
     if (write.bytes().size() <= copied_bytes_max) {
-        return payload_blocks_.copy_of(write.bytes());
+        return raft::Payload::copy_of(write.bytes());
     }
     return raft::Payload::taken_from(std::move(write.bytes()));
 }

@@ -175,7 +175,6 @@ class WriteQueue {
     raft::NodeId refused_by_ = 0;  // the last node that refused; not asked again before:
     std::int64_t ask_again_ns_ = 0;
     std::vector<raft::Payload> payloads_;
-    raft::PayloadBlocks payload_blocks_;
     v1::PeerNote note_;
     std::string note_bytes_;
     raft::Index answered_index_ = 0;
