@@ -8,7 +8,6 @@
 
 #include "fsm/access/token_command.h"
 #include "fsm/access/user_command.h"
-#include "fsm/arena_message.h"
 #include "fsm/etcd/commands.h"
 #include "fsm/text.h"
 #include "fsm/transaction.h"
@@ -105,8 +104,7 @@ Status check_freeze(const Freeze& freeze, const server::v1::Command& command) {
 
 Output StateMachine::Interpreter::run(std::string_view bytes, bool is_awaited) {
     Output invalid{.status = Status::invalid};
-    ArenaMessage<server::v1::Command, 2048> parsed;
-    server::v1::Command& command = parsed.get();
+    server::v1::Command command;
     if (bytes.size() > static_cast<std::size_t>(std::numeric_limits<int>::max()) ||
         !command.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
         return invalid;

@@ -9,7 +9,6 @@
 #include <vector>
 
 #include "cairn/server/v1/command.pb.h"
-#include "fsm/arena_message.h"
 #include "fsm/etcd/leases.h"
 #include "fsm/write_engine.h"
 
@@ -46,8 +45,7 @@ class StateMachine::EtcdCommands {
     const Token* sender_;
     std::int64_t stamp_ns_;
     std::vector<Event>& events_;
-    ArenaMessage<server::v1::EtcdOutput, 1024> arena_;
-    server::v1::EtcdOutput& output_ = arena_.get();
+    server::v1::EtcdOutput output_;
 };
 
 }  // namespace cairn::fsm

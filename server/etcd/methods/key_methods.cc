@@ -208,21 +208,21 @@ Consistency consistency_of(const Call& call, const TxnRequest& request) {
 }
 
 Awaitable<Reply> put(Call& call, std::string_view bytes) {
-    std::shared_ptr<v1::Command> command = make_command();
+    auto command = std::make_shared<v1::Command>();
     TxnRequest& transaction = *command->mutable_etcd()->mutable_txn();
     return run_txn(call, bytes, std::move(command),
                    *transaction.add_success()->mutable_request_put());
 }
 
 Awaitable<Reply> delete_range(Call& call, std::string_view bytes) {
-    std::shared_ptr<v1::Command> command = make_command();
+    auto command = std::make_shared<v1::Command>();
     TxnRequest& transaction = *command->mutable_etcd()->mutable_txn();
     return run_txn(call, bytes, std::move(command),
                    *transaction.add_success()->mutable_request_delete_range());
 }
 
 Awaitable<Reply> txn(Call& call, std::string_view bytes) {
-    std::shared_ptr<v1::Command> command = make_command();
+    auto command = std::make_shared<v1::Command>();
     TxnRequest& transaction = *command->mutable_etcd()->mutable_txn();
     return run_txn(call, bytes, std::move(command), transaction);
 }
