@@ -373,7 +373,7 @@ parts = {
     'sources': [node_sources, observe_sources, budget_sources, service_sources, base_sources, busy_sources, openapi_source],
     'split_size': 24,
   },
-  'commands': {'sources': command_sources, 'split_size': 40},
+  'commands': {'sources': [command_sources, completion_source], 'split_size': 40},
 }
 libraries = []
 foreach name, part : parts

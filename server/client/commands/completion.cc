@@ -16,80 +16,18 @@
 #include "server/client/terminal/text.h"
 
 namespace cairn::client {
+
+// The build makes these from completion.bash, .zsh and .fish, with embed_completion.
+// bash splits words at colons and equals signs (127.0.0.1:8080). Its script joins them again and
+// cuts the same part off the completions, as bash expects.
+extern const std::string_view bash_script;
+extern const std::string_view zsh_script;
+extern const std::string_view fish_script;
+
 namespace {
 
 constexpr std::uint64_t names_max = 200;
 constexpr std::chrono::milliseconds names_timeout{1'000};
-
-// bash splits words at colons and equals signs (127.0.0.1:8080). The script joins them again and
-// cuts the same part off the completions, as bash expects.
-constexpr const char* bash_script = R"sh(_cairn() {
-    local rest=${COMP_LINE:0:COMP_POINT} word trimmed line
-    local -a words=()
-    for word in "${COMP_WORDS[@]:0:COMP_CWORD+1}"; do
-        trimmed=${rest#"${rest%%[![:space:]]*}"}
-        if [[ ${#words[@]} -gt 0 && $trimmed == "$rest" ]]; then
-            words[-1]+=$word
-        else
-            words+=("$word")
-        fi
-        rest=${trimmed#"$word"}
-    done
-    local whole=${words[-1]} program=${words[0]/#\~/$HOME}
-    COMPREPLY=()
-    [[ $whole == [\"\']* ]] && return
-    local i
-    for i in "${!words[@]}"; do
-        words[i]=${words[i]//\\/}
-    done
-    while IFS= read -r line; do
-        if [[ $line == :files ]]; then
-            compopt -o default 2>/dev/null
-            continue
-        fi
-        printf -v word %q "${line%%$'\t'*}"
-        COMPREPLY+=("$word")
-    done < <("$program" complete "${words[@]:1}" 2>/dev/null)
-    local before=${whole%"${COMP_WORDS[COMP_CWORD]}"}
-    [[ ${COMP_WORDS[COMP_CWORD]} == [:=]* ]] && before=$whole
-    [[ -n $before ]] && COMPREPLY=("${COMPREPLY[@]#"$before"}")
-}
-complete -F _cairn cairn
-)sh";
-
-constexpr const char* zsh_script = R"sh(#compdef cairn
-_cairn() {
-    local line
-    local -a found described
-    for line in "${(@f)$("${(Q)words[1]}" complete "${(@Q)words[2,CURRENT]}" 2>/dev/null)}"; do
-        if [[ $line == :files ]]; then
-            _files
-        elif [[ -n $line ]]; then
-            found+=("${line%%$'\t'*}")
-            described+=("${line/$'\t'/  -- }")
-        fi
-    done
-    (( ${#found} )) && compadd -l -d described -a found
-}
-if [[ ${funcstack[1]} == _cairn ]]; then
-    _cairn "$@"  # zsh loads an installed file to complete a word
-else
-    compdef _cairn cairn
-fi
-)sh";
-
-constexpr const char* fish_script = R"sh(function __cairn_complete
-    set -l words (commandline -opc)
-    for line in ($words[1] complete $words[2..-1] (commandline -ct) 2>/dev/null)
-        if test "$line" = ":files"
-            __fish_complete_path (commandline -ct)
-        else
-            echo $line
-        end
-    end
-end
-complete -c cairn -f -a '(__cairn_complete)'
-)sh";
 
 // Prints the names of values or stores. The shell shows them as they are.
 class NameLookupCommand final : public ClusterCommand {

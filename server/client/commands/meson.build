@@ -40,3 +40,11 @@ foreach name : command_files
   command_macro += ' X(@0@)'.format(name)
 endforeach
 configure_file(output: 'command_files.h', configuration: {'CAIRN_COMMAND_FILES(X)': command_macro})
+
+completion_source = custom_target(
+  'completion',
+  input: ['completion.bash', 'completion.zsh', 'completion.fish'],
+  output: 'completion_scripts.cc',
+  command: [find_program('embed_completion'), '@OUTPUT@', '@INPUT@'],
+  depend_files: 'embed_completion',
+)
