@@ -307,10 +307,6 @@ Detected line_format(const Spool& text, const InputReport& report) {
 Detected detect_format(std::string_view named, const Spool& text, const InputReport& report) {
     constexpr std::array<std::string_view, 8> names{"cairn",      "consul", "etcd", "env",
                                                     "properties", "json",   "yaml", "toml"};
-    const auto* const found = std::ranges::find(names, named);
-    if (!named.empty() && found == names.end()) {
-        throw Failure("--format: unknown format " + server::in_quotes(named));
-    }
     const std::string file =
         boost::to_lower_copy(report.path().substr(report.path().rfind('/') + 1));
     const std::string extension = extension_of(file);
@@ -326,7 +322,7 @@ Detected detect_format(std::string_view named, const Spool& text, const InputRep
         if (first == '{' && named == "properties") {
             refuse_application_file(report, "JSON");
         }
-        return {static_cast<Format>(found - names.begin())};
+        return {static_cast<Format>(std::ranges::find(names, named) - names.begin())};
     }
     if (first == TextCursor::end) {
         return {.is_empty = true};

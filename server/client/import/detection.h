@@ -15,7 +15,7 @@ struct Detected {
     bool is_empty = false;         // it has only white space
 };
 
-// `named` is the argument of --format, or empty. Otherwise the content decides, and for lines of
+// `named` is one of the choices of --format, or empty. Then the content decides, and for lines of
 // names and values the extension of report.path() comes first. Nested settings need their
 // extension. Throws Failure if the file has no such format, or could have two that give different
 // values. Without an extension, `export` or names like DB_HOST indicate .env, and names like
