@@ -3,7 +3,7 @@ import type { Client } from "cairn-client/client";
 import { hasStatus } from "cairn-client/error";
 import { withQuery } from "cairn-client/requests";
 import { deletePrefix } from "../connection/connection";
-import { operations_max } from "./transactions";
+import { operations_max } from "../parts/parts_of";
 
 export const deleted_together_max = 10_000;
 

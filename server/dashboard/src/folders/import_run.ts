@@ -1,9 +1,10 @@
 // The requests of an import: it reads the values that the file names, and later writes what the preview showed.
 import type { Client } from "cairn-client/client";
 import type { Operation } from "cairn-client/requests";
+import { operations_max } from "../parts/parts_of";
 import { isExpired, isSameValue, storedBytes, type CurrentValue, type Item, type PlacedEntry } from "./import_plan";
 import { ttl_max_ms, type Entry } from "./import_reader";
-import { operations_max, readNames } from "./transactions";
+import { readNames } from "./transactions";
 
 // Of the values that differ from the file's; the preview has no lines for the rest.
 const kept_bytes_max = 64 << 20;

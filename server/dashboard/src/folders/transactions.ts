@@ -1,8 +1,8 @@
 // Reads and writes more values than one transaction takes.
 import type { Client, OperationResult } from "cairn-client/client";
 import { hasStatus } from "cairn-client/error";
+import { operations_max } from "../parts/parts_of";
 
-export const operations_max = 128;
 // As JSON, this fits into the body of a request. A transaction returns the values that it replaces, up to 4 MiB.
 const sent_bytes_max = 1 << 20;
 const returned_bytes_max = 3 << 20;

@@ -9,9 +9,8 @@ import { curlLine } from "../connection/curl";
 import { copyAndTell } from "./copy";
 import { Confirm } from "./dialog";
 import { EndsWith } from "./ends_with";
-import { partsOf } from "./parts_of";
+import { operations_max, partsOf } from "./parts_of";
 
-const operations_max = 128;
 const shown_max = 8;
 
 /** A value as the list showed it. */

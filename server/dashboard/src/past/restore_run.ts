@@ -7,8 +7,9 @@ import { session } from "../connection/session";
 import { commonFolder } from "./timeline";
 import { BatchWriter, changedText } from "../folders/batch_writer";
 import { readCapacities, shortageOf } from "../folders/write_checks";
-import { operations_max, readNames } from "../folders/transactions";
+import { readNames } from "../folders/transactions";
 import { isUnlisted, readFirstNames, sortedNames } from "../connection/lease_reads";
+import { operations_max } from "../parts/parts_of";
 import { held_bytes_max, held_values_max, readChanges, type LogEntry } from "./reading";
 import { deletedNames, footprintOfStep, hiddenRefusal, isOverride, isTemporaryChange, omissionOfChange, planOf, revertSteps, too_large, transactionsOf, undoSteps, type Plan, type Step, type StoredValue } from "./restore_plan";
 
