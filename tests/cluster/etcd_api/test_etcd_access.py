@@ -5,6 +5,7 @@ from etcd import error_of, prefix
 from etcd_grpc import Grpc
 from etcd_setup import DENIED, create_token, lease_name, puts, secure_node
 from quotas import wait_for_limit
+from raw_grpc import RawGrpc, framed
 
 INVALID = (etcd.UNAUTHENTICATED, "etcdserver: invalid auth token")
 FULL = (etcd.RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded")
@@ -24,6 +25,15 @@ def test_a_token_is_the_password(make_cluster):
                     (etcd.INVALID_ARGUMENT, "etcdserver: user name is empty"), method
                 assert error_of(stranger.call, method, **request).args == INVALID, method
             assert nobody.call("MemberList")["members"] and node.serves_etcd()
+
+
+def test_a_large_request_needs_a_token_even_on_a_public_stream(make_cluster):
+    with RawGrpc(secure_node(make_cluster)) as nobody:
+        small, large = (nobody.calls[nobody.begin("/grpc.health.v1.Health/Watch", framed("HealthCheck", service=service))]
+                        for service in ("", "x" * 5000))
+        nobody.wait(lambda: small.data and large.is_over)
+        assert small.messages("HealthCheck") == [{"status": "SERVING"}]
+        assert large.status == (etcd.INVALID_ARGUMENT, "etcdserver: user name is empty")
 
 
 def test_rights_for_keys_and_ranges(make_cluster):
