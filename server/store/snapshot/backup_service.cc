@@ -19,7 +19,7 @@ constexpr std::int64_t piece_timeout_ns = 60 * ns_per_s;
 BackupService::BackupService(SnapshotService& snapshots, const SnapshotDependencies& dependencies,
                              std::uint64_t cluster_id, const NodePermits& permits)
     : snapshots_(snapshots),
-      with_(dependencies),
+      context_(dependencies),
       cluster_id_(cluster_id),
       permits_(permits.backups) {}
 
@@ -30,20 +30,20 @@ void BackupService::open(AskedPointer<CreateBackup> asked, raft::Index needed_in
     const auto backup = backups_.insert(backups_.end(), {.creating = asked,
                                                          .deadline_ns = asked->deadline_ns,
                                                          .progress = snapshots_.written_slices()});
-    with_.procedures.spawn(run(backup, needed_index),
-                           [backup] { fail(*backup, Failure::draining); });
+    context_.procedures.spawn(run(backup, needed_index),
+                              [backup] { fail(*backup, Failure::draining); });
 }
 
 Procedure<> BackupService::run(std::list<Backup>::iterator backup, raft::Index needed_index) {
     Semaphore::Permit permit;
-    co_await with_.procedures.until(
+    co_await context_.procedures.until(
         [&] { return !backup->creating || permits_.try_acquire(permit); });
     for (bool has_restarted = false; backup->creating;) {
         const auto [index, error] = *co_await next_snapshot();
         if (index == 0) {
             fail(*backup, Failure::disk_error, error.empty() ? "this node has no data yet" : error);
         } else if (index < needed_index) {  // it began before the request
-            co_await with_.procedures.next_turn();
+            co_await context_.procedures.next_turn();
         } else if (co_await check(*backup)) {
             hand_out(*backup);
             co_await send(*backup);
@@ -53,7 +53,7 @@ Procedure<> BackupService::run(std::list<Backup>::iterator backup, raft::Index n
             fail(*backup, Failure::disk_error, backup->file->error);
         }
     }
-    co_await with_.procedures.offload(with_.runner, [file = backup->file] { *file = {}; });
+    co_await context_.procedures.offload(context_.runner, [file = backup->file] { *file = {}; });
     backups_.erase(backup);
 }
 
@@ -62,7 +62,7 @@ Procedure<std::optional<BackupService::Taken>> BackupService::next_snapshot(
     const auto taken = std::make_shared<std::optional<Taken>>();
     snapshots_.take(
         [taken](raft::Index index, const std::string& error) { *taken = {index, error}; });
-    co_await with_.procedures.until([&] { return taken->has_value(); }, deadline_ns);
+    co_await context_.procedures.until([&] { return taken->has_value(); }, deadline_ns);
     co_return *taken;
 }
 
@@ -71,8 +71,8 @@ Procedure<bool> BackupService::check(Backup& backup) {
     const std::shared_ptr<File> file = backup.file;
     while (backup.creating && !(file->reader && file->reader->is_prepared())) {
         const fsm::Version version = backup.creating->query.version_max;
-        co_await with_.procedures.offload(
-            with_.runner, [=, files = with_.files] { file->check(*files, version); });
+        co_await context_.procedures.offload(
+            context_.runner, [=, files = context_.files] { file->check(*files, version); });
         if (!file->error.empty()) {
             snapshots_.on_damaged(file->error);
             co_return false;
@@ -108,11 +108,11 @@ void BackupService::hand_out(Backup& backup) const {
 
 Procedure<> BackupService::send(Backup& backup) {
     const std::shared_ptr<File> file = backup.file;
-    while (co_await with_.procedures.until([&] {
+    while (co_await context_.procedures.until([&] {
         return backup.reading || backup.download.expired();
     }) && backup.reading) {
         const std::uint64_t number = backup.reading->query.number;
-        co_await with_.procedures.offload(with_.runner, [file, number] {
+        co_await context_.procedures.offload(context_.runner, [file, number] {
             file->error = file->reader->read_piece(number, file->piece);
         });
         if (!file->error.empty()) {
@@ -139,8 +139,8 @@ void BackupService::read(AskedPointer<ReadPiece> asked, std::int64_t now_ns) {
 }
 
 void BackupService::take_snapshot(const AskedPointer<TakeSnapshot>& asked) {
-    with_.procedures.spawn(run(asked),
-                           [asked = asked]() mutable { answer(asked, Failure::draining); });
+    context_.procedures.spawn(run(asked),
+                              [asked = asked]() mutable { answer(asked, Failure::draining); });
 }
 
 Procedure<> BackupService::run(AskedPointer<TakeSnapshot> asked) {
@@ -160,12 +160,13 @@ void BackupService::turn() {
 }
 
 void BackupService::watch_deadline(Backup& backup) {
-    if ((!backup.creating && !backup.reading) || with_.procedures.now_ns() < backup.deadline_ns) {
+    if ((!backup.creating && !backup.reading) ||
+        context_.procedures.now_ns() < backup.deadline_ns) {
         return;
     }
     const std::uint64_t progress = snapshots_.written_slices() + backup.checked_pieces;
     if (backup.creating && std::exchange(backup.progress, progress) != progress) {
-        backup.deadline_ns = with_.procedures.now_ns() + backup.creating->timeout_ms * ns_per_ms;
+        backup.deadline_ns = context_.procedures.now_ns() + backup.creating->timeout_ms * ns_per_ms;
     } else {
         fail(backup, Failure::timeout);
     }

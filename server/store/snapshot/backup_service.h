@@ -69,7 +69,7 @@ class BackupService {
     static void fail(Backup& backup, Failure failure, const std::string& error = {});
 
     SnapshotService& snapshots_;
-    const SnapshotDependencies& with_;
+    const SnapshotDependencies& context_;
     const std::uint64_t cluster_id_;
     Semaphore permits_;
     std::list<Backup> backups_;

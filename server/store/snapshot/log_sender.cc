@@ -16,7 +16,7 @@ void LogSender::turn(std::int64_t now_ns) {
         restarts_.clear();
         return permit_.reset();
     }
-    if (with_.log == nullptr) {
+    if (context_.log == nullptr) {
         return void(node_.compact(0));
     }
     std::map<raft::NodeId, raft::EntryRange> wanted;
@@ -33,19 +33,19 @@ void LogSender::turn(std::int64_t now_ns) {
     } else if (permits_.try_acquire(permit_)) {
         const auto later = wanted.upper_bound(last_member_);
         const auto& [member, range] = later == wanted.end() ? *wanted.begin() : *later;
-        with_.procedures.spawn(send(member, range));
+        context_.procedures.spawn(send(member, range));
     }
 }
 
 Procedure<> LogSender::send(raft::NodeId member, raft::EntryRange wanted) {
     last_member_ = member;
     const auto result = std::make_shared<raft::IoResult<std::vector<raft::Entry>>>();
-    const auto job = [reader = with_.log, result, wanted, group = node_.core().options().group,
+    const auto job = [reader = context_.log, result, wanted, group = node_.core().options().group,
                       bytes_max = node_.core().options().append_bytes_max] {
         *result = reader->read(group, wanted, bytes_max);
     };
     is_reading_ = true;
-    co_await with_.procedures.offload(with_.runner, job);
+    co_await context_.procedures.offload(context_.runner, job);
     is_reading_ = false;
     permit_.reset();
     raft::IoResult<std::vector<raft::Entry>>& read = *result;
@@ -61,7 +61,7 @@ Procedure<> LogSender::send(raft::NodeId member, raft::EntryRange wanted) {
     }
     const auto progress = std::ranges::find(core.progress(), member, &raft::Progress::id);
     if (!read->empty() && progress != core.progress().end() && !progress->knows_previous()) {
-        restarts_[member] = {first, with_.procedures.now_ns() + repeat_ns};
+        restarts_[member] = {first, context_.procedures.now_ns() + repeat_ns};
     }
     node_.send_from_disk(member, std::move(*read));
 }

@@ -25,7 +25,10 @@ class LogSender {
     // `node` and `log_prefix` must outlive the sender.
     LogSender(raft::Node& node, const SnapshotDependencies& dependencies, Semaphore permits,
               const std::string& log_prefix)
-        : node_(node), with_(dependencies), permits_(std::move(permits)), log_prefix_(log_prefix) {}
+        : node_(node),
+          context_(dependencies),
+          permits_(std::move(permits)),
+          log_prefix_(log_prefix) {}
 
     void turn(std::int64_t now_ns);
     std::int64_t next_turn_ns() const { return next_turn::each_tick_if(is_member_behind_); }
@@ -42,7 +45,7 @@ class LogSender {
     Procedure<> send(raft::NodeId member, raft::EntryRange wanted);
 
     raft::Node& node_;
-    const SnapshotDependencies& with_;
+    const SnapshotDependencies& context_;
     Semaphore permits_;
     const std::string& log_prefix_;
     Semaphore::Permit permit_;

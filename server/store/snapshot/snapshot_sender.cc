@@ -18,7 +18,7 @@ raft::Index SnapshotSender::oldest_index() const {
         const bool is_continued =
             transfer.meta.last_included_index + 1 >= node_.core().log().first_stored_index();
         if (is_continued && member != members.end() &&
-            source_.trimmer.waits_for(*member, with_.procedures.now_ns())) {
+            source_.trimmer.waits_for(*member, context_.procedures.now_ns())) {
             oldest = std::min(oldest, transfer.meta.last_included_index);
         }
     }
@@ -29,7 +29,7 @@ void SnapshotSender::on_wanted(raft::NodeId peer) {
     for (Transfer& old : transfers_) {
         old.is_replaced = old.is_replaced || old.peer == peer;
     }
-    with_.procedures.spawn(run(transfers_.insert(transfers_.end(), {.peer = peer})));
+    context_.procedures.spawn(run(transfers_.insert(transfers_.end(), {.peer = peer})));
 }
 
 // False once the member has installed a snapshot, or this node no longer leads.
@@ -43,21 +43,21 @@ bool SnapshotSender::is_wanted(const Transfer& transfer) const {
 Procedure<> SnapshotSender::run(std::list<Transfer>::iterator transfer) {
     const auto is_over = [&] { return !is_wanted(*transfer); };
     Semaphore::Permit permit;
-    co_await with_.procedures.until([&] {
+    co_await context_.procedures.until([&] {
         return is_over() || permits_.snapshot_transfers(transfer->peer).try_acquire(permit);
     });
-    transfer->progress_ns = transfer->resent_ns = with_.procedures.now_ns();
+    transfer->progress_ns = transfer->resent_ns = context_.procedures.now_ns();
     if (co_await open(*transfer)) {
         co_await send(*transfer);
     }
     // The core asks again after a failure. Without the pause, a bad file would be read in a loop.
-    if (!co_await with_.procedures.until(is_over, transfer->resent_ns + limits_.resend_ns + 1)) {
+    if (!co_await context_.procedures.until(is_over, transfer->resent_ns + limits_.resend_ns + 1)) {
         node_.snapshot_failed(transfer->peer);
     }
     const auto close = [file = transfer->file] { *file = {}; };
     transfers_.erase(transfer);
     permit.reset();
-    co_await with_.procedures.offload(with_.runner, close);
+    co_await context_.procedures.offload(context_.runner, close);
 }
 
 Procedure<bool> SnapshotSender::open(Transfer& transfer) {
@@ -66,7 +66,7 @@ Procedure<bool> SnapshotSender::open(Transfer& transfer) {
         co_return false;
     }
     const std::shared_ptr<File> file = transfer.file;
-    co_await with_.procedures.offload(with_.runner, [file, files = with_.files] {
+    co_await context_.procedures.offload(context_.runner, [file, files = context_.files] {
         raft::SnapshotFailure failure;
         file->reader = files->open_latest(failure);
         file->error = failure.detail;
@@ -94,7 +94,7 @@ Procedure<> SnapshotSender::send(Transfer& transfer) {
                                                transfer.content.bytes);
     };
     const auto is_silent = [&] {
-        return with_.procedures.now_ns() - transfer.resent_ns > limits_.resend_ns;
+        return context_.procedures.now_ns() - transfer.resent_ns > limits_.resend_ns;
     };
     const File& file = *transfer.file;
     for (bool goes_on = true; goes_on && is_wanted(transfer);) {
@@ -102,7 +102,7 @@ Procedure<> SnapshotSender::send(Transfer& transfer) {
         if (!may_send() && is_silent()) {
             goes_on = resend(transfer);
         } else if (!may_send()) {
-            co_await with_.procedures.until(
+            co_await context_.procedures.until(
                 [&] { return may_send() || is_silent() || !is_wanted(transfer); });
         } else if (offset < file.buffer_offset ||
                    offset >= file.buffer_offset + file.buffer.size()) {
@@ -124,7 +124,8 @@ Procedure<> SnapshotSender::send(Transfer& transfer) {
 Procedure<bool> SnapshotSender::read_ahead(Transfer& transfer) {
     const std::size_t bytes = std::max(limits_.unwritten_bytes_max, limits_.chunk_bytes);
     const std::shared_ptr<File> file = transfer.file;
-    co_await with_.procedures.offload(with_.runner, [file, offset = transfer.sent_offset, bytes] {
+    co_await context_.procedures.offload(context_.runner, [file, offset = transfer.sent_offset,
+                                                           bytes] {
         file->buffer_offset = offset;
         file->error = error_text(file->reader->read(offset, bytes, file->buffer), *file->reader);
     });
@@ -138,7 +139,7 @@ Procedure<bool> SnapshotSender::read_ahead(Transfer& transfer) {
 }
 
 bool SnapshotSender::resend(Transfer& transfer) {
-    const bool is_stuck = with_.procedures.now_ns() - transfer.progress_ns >
+    const bool is_stuck = context_.procedures.now_ns() - transfer.progress_ns >
                           (transfer.sent_all ? limits_.install_ns : limits_.give_up_ns);
     // A member that was down would install this snapshot, only to need the newest one next.
     const bool is_outdated =
@@ -148,7 +149,7 @@ bool SnapshotSender::resend(Transfer& transfer) {
     if (is_stuck || is_outdated) {
         return false;
     }
-    transfer.resent_ns = with_.procedures.now_ns();
+    transfer.resent_ns = context_.procedures.now_ns();
     if (const auto probe = transfer.first_bytes.find(transfer.acknowledged_offset);
         probe != transfer.first_bytes.end()) {
         send_chunk(transfer, probe->first, {&probe->second, 1});
@@ -184,8 +185,8 @@ void SnapshotSender::on_reply(const raft::InstallSnapshotReply& reply) {
         // Starting over again and again is no progress.
         if (reply.next_offset > transfer.furthest_offset) {
             transfer.furthest_offset = reply.next_offset;
-            transfer.progress_ns = with_.procedures.now_ns();
-            transfer.resent_ns = with_.procedures.now_ns();
+            transfer.progress_ns = context_.procedures.now_ns();
+            transfer.resent_ns = context_.procedures.now_ns();
         }
         // The member may have started over.
         transfer.sent_all = transfer.sent_all && reply.next_offset >= transfer.acknowledged_offset;

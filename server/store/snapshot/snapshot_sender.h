@@ -38,7 +38,7 @@ class SnapshotSender {
     SnapshotSender(raft::Node& node, const SnapshotDependencies& dependencies,
                    const SnapshotLimits& limits, NodePermits permits, Source source)
         : node_(node),
-          with_(dependencies),
+          context_(dependencies),
           limits_(limits),
           permits_(std::move(permits)),
           source_(std::move(source)) {}
@@ -83,7 +83,7 @@ class SnapshotSender {
     void send_chunk(const Transfer& transfer, std::uint64_t offset, std::string_view data);
 
     raft::Node& node_;
-    const SnapshotDependencies& with_;
+    const SnapshotDependencies& context_;
     const SnapshotLimits limits_;
     NodePermits permits_;
     const Source source_;

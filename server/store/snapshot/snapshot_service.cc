@@ -14,7 +14,7 @@ SnapshotService::SnapshotService(raft::Node& node, raft::Storage& storage, Store
     : node_(node),
       storage_(storage),
       state_(state),
-      with_(dependencies),
+      context_(dependencies),
       limits_(limits),
       cluster_id_(cluster_id),
       install_(std::move(install)),
@@ -51,7 +51,7 @@ void SnapshotService::turn(std::int64_t now_ns, bool may_load, bool is_disk_shor
         permit_.reset();  // other stores can use it
     }
     if (trimmer_.turn(last_index_, sender_.oldest_index(), now_ns)) {
-        with_.request_turn();
+        context_.request_turn();
     }
 }
 
@@ -66,7 +66,7 @@ void SnapshotService::take(Taken done) {
     }
     waiting_.push_back(std::move(done));
     retry_at_ns_ = 0;
-    with_.request_turn();
+    context_.request_turn();
 }
 
 void SnapshotService::release_log_until(raft::Index index) {
@@ -82,12 +82,12 @@ void SnapshotService::release_log_until(raft::Index index) {
 
 void SnapshotService::take_including(raft::Index index) {
     wanted_index_ = std::max(wanted_index_, index);
-    with_.request_turn();
+    context_.request_turn();
 }
 
 void SnapshotService::free_log_memory() {
     unfreed_index_ = state_.summary().applied_index();
-    with_.request_turn();
+    context_.request_turn();
 }
 
 void SnapshotService::close() {
@@ -104,7 +104,7 @@ void SnapshotService::on_damaged(const std::string& detail) {
     if (!is_closed_ && !std::exchange(is_damaged_, true)) {
         ++statistics_.damaged;
         spdlog::error("{}the newest snapshot is damaged: {}; taking a new one", log_prefix, detail);
-        with_.request_turn();
+        context_.request_turn();
     }
 }
 
@@ -128,7 +128,7 @@ void SnapshotService::maybe_begin(bool is_log_long) {
     if (!due || !is_possible || now_ns_ < retry_at_ns_) {
         permit_.reset();
     } else if (permits_.try_acquire(permit_)) {
-        with_.procedures.spawn(take_snapshot());
+        context_.procedures.spawn(take_snapshot());
     }
 }
 
@@ -189,11 +189,11 @@ Procedure<> SnapshotService::take_snapshot() {
     co_await queue_write(
         [taking, bytes](raft::SnapshotWriter& file) { return file.create(taking->meta, bytes); });
     co_await write_slices();
-    co_await with_.procedures.until(
+    co_await context_.procedures.until(
         [&] { return !taking->goes_on() || !preparation.is_running(); });
     if (taking->goes_on()) {
         co_await queue_write([](raft::SnapshotWriter& file) { return file.commit(); });
-        co_await with_.procedures.until([&] { return taking->jobs == 0; });
+        co_await context_.procedures.until([&] { return taking->jobs == 0; });
     }
     taking_ = nullptr;
     permit_.reset();
@@ -214,10 +214,10 @@ Procedure<> SnapshotService::write_slices() {
     for (bool has_more = true; has_more;) {
         if (--slices_left <= 0) {
             const std::int64_t last_turn_ns = now_ns_;
-            co_await with_.procedures.next_turn();
+            co_await context_.procedures.next_turn();
             slices_left = std::min((now_ns_ - last_turn_ns) / ns_per_slice, slices_max);
         }
-        co_await with_.procedures.until([&] {
+        co_await context_.procedures.until([&] {
             return taking.is_overtaken || (state_.data() != nullptr &&
                                            taking.unwritten_bytes <= limits_.unwritten_bytes_max);
         });
@@ -240,7 +240,7 @@ Procedure<> SnapshotService::write_slices() {
 Procedure<> SnapshotService::queue_write(WriteStep step, std::size_t bytes) {
     const std::shared_ptr<Taking> taking = taking_;
     const auto error = std::make_shared<std::string>();
-    const auto work = [taking, error, step = std::move(step), files = with_.files] {
+    const auto work = [taking, error, step = std::move(step), files = context_.files] {
         if (taking->job_error.empty()) {
             const raft::IoResult<void> written = step(files->writer());
             taking->job_error = written ? "" : written.error().message();
@@ -252,12 +252,12 @@ Procedure<> SnapshotService::queue_write(WriteStep step, std::size_t bytes) {
         taking->unwritten_bytes -= bytes;
         --taking->jobs;
         ++written_slices_;
-        with_.request_turn();
+        context_.request_turn();
     };
     taking->bytes += bytes;
     taking->unwritten_bytes += bytes;
     ++taking->jobs;
-    co_await with_.procedures.until([&] { return with_.runner.run(work, done); });
+    co_await context_.procedures.until([&] { return context_.runner.run(work, done); });
 }
 
 void SnapshotService::finish_taking(const Taking& taking, std::int64_t began_ns) {
@@ -289,13 +289,13 @@ void SnapshotService::note_written(raft::Index index) {
     if (std::exchange(is_damaged_, false)) {
         spdlog::warn("{}replaced the damaged snapshot", log_prefix);
         // If the queue is full, the next snapshot deletes it.
-        with_.runner.run([files = with_.files] { files->delete_older(); }, [] {});
+        context_.runner.run([files = context_.files] { files->delete_older(); }, [] {});
     }
 }
 
 void SnapshotService::abandon_file() {
     // If the queue is full, the next snapshot does this when it begins.
-    with_.runner.run([files = with_.files] { files->writer().abandon(); }, [] {});
+    context_.runner.run([files = context_.files] { files->writer().abandon(); }, [] {});
 }
 
 void SnapshotService::answer_waiting(raft::Index index, const std::string& error) {
@@ -313,7 +313,7 @@ void SnapshotService::on_chunk(const raft::InstallSnapshot& chunk) {
         !installs_.try_acquire(install_permit_)) {
         return install_permit_.reset();  // the leader sends the chunk again
     }
-    with_.procedures.spawn(receive(chunk));
+    context_.procedures.spawn(receive(chunk));
 }
 
 // On the snapshot thread.
@@ -349,11 +349,11 @@ void SnapshotService::write_chunk(raft::SnapshotStore& store, const raft::Snapsh
 
 Procedure<> SnapshotService::receive(raft::InstallSnapshot chunk) {
     const auto received = std::make_shared<Received>();
-    const auto write = [files = with_.files,
+    const auto write = [files = context_.files,
                         meta = meta_of(chunk.last_included, chunk.configuration), chunk,
                         received] { write_chunk(*files, meta, chunk, *received); };
     ++receiving_;
-    co_await with_.procedures.offload(with_.runner, write);
+    co_await context_.procedures.offload(context_.runner, write);
     --receiving_;
     if (!received->error.empty()) {
         spdlog::error("{}can't install the leader's snapshot at index {}: {}", log_prefix,
@@ -394,7 +394,7 @@ Procedure<> SnapshotService::load(std::unique_ptr<raft::SnapshotReader> reader) 
     checkpointer_.on_snapshot(checkpointer_.replay_bytes());
     node_.set_may_campaign(false);
     const auto loading = loading_ = std::make_shared<Loading>(std::move(reader), state_.discard());
-    const auto step = [loading, release_free_memory = with_.release_free_memory] {
+    const auto step = [loading, release_free_memory = context_.release_free_memory] {
         if (!loading->loader) {
             loading->state.reset();
             release_free_memory();
@@ -407,9 +407,9 @@ Procedure<> SnapshotService::load(std::unique_ptr<raft::SnapshotReader> reader) 
         }
     };
     may_load_ = false;  // a job may have asked for the old state since this turn began
-    co_await with_.procedures.until([this] { return may_load_; });
+    co_await context_.procedures.until([this] { return may_load_; });
     while (loading->reader && loading == loading_) {
-        co_await with_.procedures.offload(with_.runner, step);
+        co_await context_.procedures.offload(context_.runner, step);
     }
     if (loading != loading_) {
         co_return;  // a newer snapshot was so small that it arrived meanwhile

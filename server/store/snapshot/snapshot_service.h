@@ -79,7 +79,7 @@ class SnapshotService {
     // Frees entries up to freeable_index(), down to about this memory.
     void shrink_log(std::size_t kept_bytes) {
         trimmer_.shrink(last_index_, kept_bytes);
-        with_.request_turn();
+        context_.request_turn();
     }
 
     // The newest snapshot can't be read; `detail` is one line for the log.
@@ -173,7 +173,7 @@ class SnapshotService {
     raft::Node& node_;
     raft::Storage& storage_;
     StoreState& state_;
-    const SnapshotDependencies& with_;
+    const SnapshotDependencies& context_;
     const SnapshotLimits limits_;
     const std::uint64_t cluster_id_;
     Install install_;
