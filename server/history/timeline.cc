@@ -93,7 +93,9 @@ void correct_boot_clock(std::span<ClockPeriod> periods, Trust trust) {
         const WideNs behind_ns = -periods[1].gap_ns(periods[0]);
         const bool was_behind = behind_ns > 60 * server::ns_per_s;  // less may be drift
         const bool is_early = lasted_ns < std::max<WideNs>(hour_ns, behind_ns);
-        if (!periods[next].is_continuous() && !(was_behind && is_early)) {
+        // A much later reboot is unlikely to be the correction, but it is possible.
+        const bool crosses_outages = was_behind && (is_early || trust == Trust::earliest);
+        if (!periods[next].is_continuous() && !crosses_outages) {
             return;
         }
         const bool is_trusted = trust != Trust::first && is_early;

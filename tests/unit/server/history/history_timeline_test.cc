@@ -158,6 +158,21 @@ TEST_CASE("timeline: the true moment is between the earliest and the latest one"
     }
 }
 
+TEST_CASE("timeline: a clock that booted behind may have been corrected by a later reboot") {
+    for (const std::int64_t behind : {5, 240}) {
+        Clocks clocks;
+        clocks.run(600).step(Step::OUTAGE, -behind).run(600);
+        clocks.step(Step::OUTAGE, 60 + behind).run(100);
+        // Minute 1060 was 300 minutes ago, and the clock showed it as `stamp_ns`.
+        const std::int64_t stamp_ns = clocks.stamp_of_step_ns(2) + 460 * minute_ns;
+        for (const StampedTime& earliest : {clocks.ago(300, Timeline::Trust::earliest),
+                                            clocks.at(1060, Timeline::Trust::earliest)}) {
+            CHECK(earliest.first == 2);
+            CHECK(earliest.stamp_ns <= stamp_ns);
+        }
+    }
+}
+
 TEST_CASE("timeline: a clock that was surely wrong leaves no doubt") {
     Clocks booted_behind;
     booted_behind.run(600).step(Step::OUTAGE, -240).run(2).step(Step::CHANGE, 300).run(100);
