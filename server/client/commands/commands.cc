@@ -12,6 +12,10 @@ CAIRN_COMMAND_FILES(CAIRN_DECLARE)
 namespace {
 
 class HelpFormatter final : public CLI::Formatter {
+    std::string make_usage(const CLI::App* app, std::string name) const override {
+        const bool is_topic = name == "cairn connection";
+        return Formatter::make_usage(app, is_topic ? "cairn COMMAND" : std::move(name));
+    }
     std::string make_group(std::string group, bool is_positional,
                            std::vector<const CLI::Option*> options) const override {
         if (group != connection_group) {
@@ -29,7 +33,7 @@ void add_connection_help(CLI::App& program) {
         "connection", "Options that choose the nodes, the credentials and the store");
     const auto unused = std::make_shared<Connection>();
     add_connection_flags(app, *unused, true);
-    app.group("")->footer("All commands that talk to a cluster have these options.");
+    app.group("")->footer("The help of each command lists which of these options it has.");
     app.callback([unused] { throw CLI::CallForHelp(); });
 }
 

@@ -53,6 +53,7 @@ def test_help_version_and_members_list(cluster: harness.Cluster, directory: str)
     for typed, same in (("help", "-h"), ("help set", "set --help"), ("help token create", "token create -h"),
                         ("version", "--version"), ("help connection", "connection")):
         assert shell.out("cairn " + typed) == shell.out("cairn " + same) != "", typed
+    assert "Usage: cairn COMMAND [OPTIONS]" in shell.out("cairn help connection")
     assert "CAIRN_ENDPOINT" in shell.out("cairn help connection") and "CAIRN_ENDPOINT" not in shell.out("cairn help get")
     assert "kubernetes" not in shell.out("cairn help") and "pre-upgrade" in shell.out("cairn help kubernetes")
     assert int(shell.out("cairn --cluster-version")) == json.loads(shell.out("cairn status --json"))["cluster_version"]
