@@ -20,7 +20,9 @@
 
 #include "fsm/types.h"
 #include "raft/core/read_lease.h"
+#include "raft/disk/file_system.h"
 #include "server/base/duration.h"
+#include "server/base/expected.h"
 #include "server/base/machine.h"
 #include "server/base/random_number.h"
 #include "server/connections/gateway.h"
@@ -84,8 +86,8 @@ class App {
     explicit App(const ServeOptions& options) : options_(options) {}
     ~App();
 
-    std::optional<StartRefusal> open_data(const std::optional<Retirement>& earlier);
-    std::optional<StartRefusal> start();
+    // An error of the kind `invalid` means that a restart with these options can't succeed.
+    Expected<> start(const std::optional<Retirement>& earlier);
     void run();
     // How the run ended, if --rejoin keeps the process alive.
     std::optional<Retirement> retirement() const {
@@ -98,20 +100,21 @@ class App {
         std::thread thread;
     };
 
-    std::optional<StartRefusal> find_addresses(const Address& raft);
+    Expected<> open_data(const std::optional<Retirement>& earlier);
+    Expected<> find_addresses(const Address& raft);
     RaftThreadOptions raft_options();
     ServiceOptions service_options() const;
     std::vector<std::string> allowed_hosts(const Address& advertised_raft) const;
     GatewayOptions gateway_options() const;
     void build_gateways();
-    std::optional<StartRefusal> listen();
+    Expected<> listen();
     void wait_for_signal();
     void feed_watchdog();
     void end_as_removed(const Retirement& retirement);
     bool reloads() const;
     void defer_reloads() const;
     void reload();
-    std::optional<StartRefusal> wait_for_cluster(const Address& raft);
+    Expected<> wait_for_cluster(const Address& raft);
     void begin_drain();
     void drain_gateways();
     void gateway_drained();
@@ -140,21 +143,19 @@ class App {
 
 // Briefly listens on each address, so that an unusable one stops the node before
 // it writes anything.
-std::optional<StartRefusal> App::find_addresses(const Address& raft) {
+Expected<> App::find_addresses(const Address& raft) {
     OwnAddress for_clients;
     OwnAddress for_etcd;
     OwnAddress for_members;
-    std::optional<StartRefusal> refusal = for_clients.find("http", options_.http);
-    if (!refusal && options_.etcd) {
-        refusal = for_etcd.find("etcd", *options_.etcd);
+    RAFT_RETURN_IF_FAILED(for_clients.find("http", options_.http));
+    if (options_.etcd) {
+        RAFT_RETURN_IF_FAILED(for_etcd.find("etcd", *options_.etcd));
     }
-    if (!refusal) {
-        refusal = for_members.find("raft", raft);
-    }
+    RAFT_RETURN_IF_FAILED(for_members.find("raft", raft));
     http_ip_ = for_clients.ip();
     etcd_ip_ = for_etcd.ip();
     raft_ip_ = for_members.ip();
-    return refusal;
+    return {};
 }
 
 RaftThreadOptions App::raft_options() {
@@ -287,32 +288,21 @@ void App::build_gateways() {
     }
 }
 
-std::optional<StartRefusal> App::open_data(const std::optional<Retirement>& earlier) {
-    if (std::optional<StartRefusal> refusal = security_.load(options_)) {
-        return refusal;
-    }
+Expected<> App::open_data(const std::optional<Retirement>& earlier) {
+    RAFT_RETURN_IF_FAILED(security_.load(options_));
     defer_reloads();
-    if (std::optional<StartRefusal> refusal = node_data_.claim(options_, earlier)) {
-        return refusal;
-    }
+    RAFT_RETURN_IF_FAILED(node_data_.claim(options_, earlier));
     const Address raft = node_data_.listen_address(options_);
-    if (std::optional<StartRefusal> refusal =
-            check_exposure(options_, raft, !node_data_.is_new())) {
-        return refusal;
-    }
-    if (std::optional<StartRefusal> refusal = find_addresses(raft)) {
-        return refusal;
-    }
-    if (std::optional<StartRefusal> refusal = wait_for_cluster(raft)) {
-        return refusal;
-    }
+    RAFT_RETURN_IF_FAILED(check_exposure(options_, raft, !node_data_.is_new()));
+    RAFT_RETURN_IF_FAILED(find_addresses(raft));
+    RAFT_RETURN_IF_FAILED(wait_for_cluster(raft));
     return node_data_.open(options_);
 }
 
-std::optional<StartRefusal> App::wait_for_cluster(const Address& raft) {
+Expected<> App::wait_for_cluster(const Address& raft) {
     LifeStep& step = node_data_.step();
     if (step.action == LifeStep::Action::run) {
-        return std::nullopt;
+        return {};
     }
     const ParseResult<Address> own =
         parse_address(node_data_.lifecycle().settings().raft_address, PortZero::refused);
@@ -333,7 +323,8 @@ std::optional<StartRefusal> App::wait_for_cluster(const Address& raft) {
     return security_.load_token(options_);
 }
 
-std::optional<StartRefusal> App::start() {
+Expected<> App::start(const std::optional<Retirement>& earlier) {
+    RAFT_RETURN_IF_FAILED(open_data(earlier));
     if (options_.unsafe_no_fsync) {
         spdlog::warn(
             "--unsafe-no-fsync is on: a crash can lose acknowledged writes; use it only for "
@@ -342,8 +333,8 @@ std::optional<StartRefusal> App::start() {
     if (!options_.access_log.empty()) {
         access_log_ = AccessLog::open(options_.access_log, log_format(options_));
         if (!access_log_) {
-            return StartRefusal{
-                1, "--access-log: can't open " + options_.access_log + ": " + std::strerror(errno)};
+            return Error::unavailable("--access-log: can't open " + options_.access_log + ": " +
+                                      std::strerror(errno));
         }
     }
     if (const auto warning = fit_to_files(options_, raise_file_limit(), limits_)) {
@@ -356,16 +347,13 @@ std::optional<StartRefusal> App::start() {
     }
     raft_ = std::make_unique<RaftThread>(raft_options(), node_data_.take_data(),
                                          node_data_.directory(), view_);
-    if (std::optional<StartRefusal> refusal =
-            check_exposure(options_, node_data_.listen_address(options_),
-                           raft_->node().metadata().tokens().may_exist())) {
-        return refusal;
-    }
+    RAFT_RETURN_IF_FAILED(check_exposure(options_, node_data_.listen_address(options_),
+                                         raft_->node().metadata().tokens().may_exist()));
     build_gateways();
     return listen();
 }
 
-std::optional<StartRefusal> App::listen() {
+Expected<> App::listen() {
     Gateway& first = *gateways_.front();
     const Address own = node_data_.advertised_address(options_);
     std::string error = first.listen(http_ip_, options_.http.port, {.start = HttpSession::start});
@@ -382,7 +370,7 @@ std::optional<StartRefusal> App::listen() {
         error = raft_->start(options_.advertised_http(own, port).text(), etcd_url);
     }
     if (!error.empty()) {
-        return StartRefusal{1, error};
+        return Error::unavailable(error);
     }
     security_.start(options_.advertised_http(own, port).address.host, own.host);
     log_deprecated_options(options_);
@@ -396,7 +384,7 @@ std::optional<StartRefusal> App::listen() {
                  options_.id, node_data_.identity().cluster_id,
                  Address{options_.http.host, port}.text(),
                  node_data_.listen_address(options_).text(), etcd_text, options_.data_dir);
-    return std::nullopt;
+    return {};
 }
 
 void App::run() {
@@ -543,14 +531,10 @@ int serve(const ServeOptions& options) {
     std::optional<Retirement> retirement;
     for (bool runs = true; runs; runs = retirement.has_value()) {
         App app(options);
-        std::optional<StartRefusal> refusal = app.open_data(retirement);
-        if (!refusal) {
-            refusal = app.start();
-        }
-        if (refusal) {
+        if (const Expected<> started = app.start(retirement); !started) {
             spdlog::default_logger()->flush();
-            std::fprintf(stderr, "cairn: %s\n", refusal->reason.c_str());
-            return refusal->exit_status;
+            std::fprintf(stderr, "cairn: %s\n", started.error().text.c_str());
+            return started.error().kind == Error::Kind::invalid ? 2 : 1;
         }
         app.run();
         retirement = app.retirement();

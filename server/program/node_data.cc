@@ -59,11 +59,15 @@ StorageOptions storage_options(const ServeOptions& serve) {
     return options;
 }
 
+Error exit_error(const LifeStep& step) {
+    return step.exit_status == 2 ? Error::invalid(step.reason) : Error::unavailable(step.reason);
+}
+
 }  // namespace
 
-std::optional<StartRefusal> NodeData::open(const ServeOptions& options) {
+Expected<> NodeData::open(const ServeOptions& options) {
     if (step_.action != LifeStep::Action::run) {
-        return StartRefusal{step_.exit_status, step_.reason};
+        return exit_error(step_);
     }
     if (step_.identity) {
         if (step_.identity->joined) {
@@ -73,36 +77,35 @@ std::optional<StartRefusal> NodeData::open(const ServeOptions& options) {
                              : "; moving its old data to " + directory_->path() + "/before-rejoin");
         }
         if (const std::string error = directory_->rejoin(*step_.identity); !error.empty()) {
-            return StartRefusal{1, error};
+            return Error::unavailable(error);
         }
     }
     if (const auto failure =
             open_or_start_afresh(*directory_, storage_options(options), data_, *life_)) {
-        return StartRefusal{failure->kind == OpenFailure::Kind::foreign ? 2 : 1, failure->reason};
+        return failure->kind == OpenFailure::Kind::foreign ? Error::invalid(failure->reason)
+                                                           : Error::unavailable(failure->reason);
     }
     step_ = life_->on_open(identity(), newest_configuration(data_));
     if (step_.action == LifeStep::Action::exit) {
-        return StartRefusal{step_.exit_status, step_.reason};
+        return exit_error(step_);
     }
     if (!step_.reason.empty()) {
         spdlog::warn("{}", step_.reason);
     }
-    return std::nullopt;
+    return {};
 }
 
-std::optional<StartRefusal> NodeData::claim(const ServeOptions& options,
-                                            const std::optional<Retirement>& retirement) {
+Expected<> NodeData::claim(const ServeOptions& options,
+                           const std::optional<Retirement>& retirement) {
     std::string error;
     directory_ = raft::DataDirectory::open(raft::posix_file_system(), options.data_dir, error);
     if (!directory_) {
-        return StartRefusal{1, error};
+        return Error::unavailable(error);
     }
     life_ = std::make_unique<Lifecycle>(life_settings(options), directory_->identity(),
                                         system_clock().steady_ns());
     step_ = life_->start(retirement);
-    return step_.action == LifeStep::Action::exit
-               ? std::optional(StartRefusal{step_.exit_status, step_.reason})
-               : std::nullopt;
+    return step_.action == LifeStep::Action::exit ? exit_error(step_) : Expected<>();
 }
 
 Address NodeData::listen_address(const ServeOptions& options) const {

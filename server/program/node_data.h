@@ -1,35 +1,30 @@
 // The data directory at start: the node's identity, its log, its snapshots and the resulting state.
 //
-// For the main thread, before anything else runs.
+// For the main thread, before anything else runs. An error is of the kind `invalid` if the options
+// don't fit the data directory or the cluster.
 #pragma once
 
 #include <memory>
 #include <optional>
-#include <string>
+#include <vector>
 
 #include "fsm/stores/catalog.h"
 #include "raft/disk/data_directory.h"
+#include "server/base/expected.h"
 #include "server/program/raft_thread.h"
 #include "server/settings/options.h"
 
 namespace cairn::server {
 
-// Why a node can't start: one line for stderr.
-struct StartRefusal {
-    int exit_status = 1;  // 2: the options don't fit the data directory or the cluster
-    std::string reason;
-};
-
 class NodeData {
  public:
     // Locks the directory and checks that it belongs to this node. Changes nothing on the disk.
-    std::optional<StartRefusal> claim(const ServeOptions& options,
-                                      const std::optional<Retirement>& retirement = {});
+    Expected<> claim(const ServeOptions& options, const std::optional<Retirement>& retirement = {});
     // After claim(). Unless the step is to run, the caller first carries the steps out.
     Lifecycle& lifecycle() { return *life_; }
     LifeStep& step() { return step_; }
     // Then saves a new identity, and reads the data.
-    std::optional<StartRefusal> open(const ServeOptions& options);
+    Expected<> open(const ServeOptions& options);
 
     // After open().
     const raft::Identity& identity() const { return *directory_->identity(); }

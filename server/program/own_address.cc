@@ -1,5 +1,6 @@
 #include "server/program/own_address.h"
 
+#include <chrono>
 #include <thread>
 
 #include <spdlog/spdlog.h>
@@ -20,17 +21,17 @@ std::string listen_failure(const Address& given, const boost::system::error_code
 
 }  // namespace
 
-std::optional<StartRefusal> OwnAddress::find(const std::string& option, const Address& given,
-                                             std::chrono::milliseconds patience) {
+Expected<> OwnAddress::find(const std::string& option, const Address& given) {
     constexpr std::chrono::milliseconds pause{250};
-    const auto give_up_at = std::chrono::steady_clock::now() + patience;
+    const auto give_up_at = std::chrono::steady_clock::now() + std::chrono::minutes(1);
     std::string logged;
     while (const auto error = raft::listen_on(given.host, given.port, acceptor_)) {
         const std::string reason = "--" + option + ": can't listen on " + given.text() + ": " +
                                    listen_failure(given, error);
         if (!raft::may_appear(error) || std::chrono::steady_clock::now() >= give_up_at) {
             const bool is_final = raft::is_not_here(error) && !raft::may_appear(error);
-            return StartRefusal{is_final ? 2 : 1, reason + "; choose another address"};
+            return Error(is_final ? Error::Kind::invalid : Error::Kind::unavailable,
+                         reason + "; choose another address");
         }
         if (reason != logged) {
             logged = reason;
@@ -50,7 +51,7 @@ std::optional<StartRefusal> OwnAddress::find(const std::string& option, const Ad
             "/etc/hosts, or use --{0} [::]:{3} with --advertise-{0} {4}",
             option, given.host, ip_, given.port, given.text());
     }
-    return std::nullopt;
+    return {};
 }
 
 }  // namespace cairn::server

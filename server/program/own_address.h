@@ -4,25 +4,22 @@
 // address or DNS is there, so this waits for them and logs why.
 #pragma once
 
-#include <chrono>
-#include <optional>
 #include <string>
 
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 
 #include "server/base/address.h"
-#include "server/program/node_data.h"
+#include "server/base/expected.h"
 
 namespace cairn::server {
 
 // Listens on the address while it exists, so that two of them can't have the same port.
 class OwnAddress {
  public:
-    // Exit status 2 is only for what can't pass, because systemd doesn't restart after it. `option`
-    // is "http", "etcd" or "raft".
-    std::optional<StartRefusal> find(const std::string& option, const Address& given,
-                                     std::chrono::milliseconds patience = std::chrono::minutes(1));
+    // An error is `invalid` only if it is permanent, because systemd doesn't restart a node after
+    // exit status 2. `option` is "http", "etcd" or "raft".
+    Expected<> find(const std::string& option, const Address& given);
 
     // After find() has succeeded. With it, the name needs no second lookup.
     const std::string& ip() const { return ip_; }

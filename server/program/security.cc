@@ -4,23 +4,21 @@
 #include <utility>
 #include <vector>
 
+#include "raft/disk/file_system.h"
 #include "server/base/token_text.h"
 
 namespace cairn::server {
 namespace {
 
-// Returns null if no certificate is configured, or if the files can't be used.
-std::shared_ptr<raft::TlsIdentity> load_identity(const std::string& option, raft::TlsFiles files,
-                                                 std::optional<StartRefusal>& refusal) {
-    if (files.certificate.empty() || refusal) {
-        return nullptr;
+// Leaves `identity` null if no certificate is configured.
+Expected<> load_identity(const std::string& option, raft::TlsFiles files,
+                         std::shared_ptr<raft::TlsIdentity>& identity) {
+    if (files.certificate.empty()) {
+        return {};
     }
-    auto identity = std::make_shared<raft::TlsIdentity>(std::move(files));
-    if (const std::string error = identity->load(); !error.empty()) {
-        refusal = StartRefusal{2, option + ": " + error};
-        return nullptr;
-    }
-    return identity;
+    identity = std::make_shared<raft::TlsIdentity>(std::move(files));
+    const std::string error = identity->load();
+    return error.empty() ? Expected<>() : Error::invalid(option + ": " + error);
 }
 
 fsm::Token administrator(const std::string& text) {
@@ -34,39 +32,38 @@ fsm::Token administrator(const std::string& text) {
 
 }  // namespace
 
-std::optional<StartRefusal> NodeSecurity::load(const ServeOptions& options) {
-    std::optional<StartRefusal> refusal;
-    clients_ = load_identity(
+Expected<> NodeSecurity::load(const ServeOptions& options) {
+    RAFT_RETURN_IF_FAILED(load_identity(
         options.client_ca.empty() ? "--tls-cert" : "--tls-cert and --client-ca",
         {options.tls_cert, options.tls_key, "", options.client_ca, options.require_client_cert},
-        refusal);
-    members_ = load_identity("--peer-cert", {options.peer_cert, options.peer_key, options.peer_ca},
-                             refusal);
-    refusal = refusal ? refusal : load_token(options);
-    if (!refusal && !options.audit_log.empty()) {
+        clients_));
+    RAFT_RETURN_IF_FAILED(load_identity(
+        "--peer-cert", {options.peer_cert, options.peer_key, options.peer_ca}, members_));
+    RAFT_RETURN_IF_FAILED(load_token(options));
+    if (!options.audit_log.empty()) {
         std::string error;
         audit_log_ = AuditLog::open(options.audit_log, error);
         if (!audit_log_) {
-            return StartRefusal{1, "--audit-log: " + error};
+            return Error::unavailable("--audit-log: " + error);
         }
     }
-    return refusal;
+    return {};
 }
 
-std::optional<StartRefusal> NodeSecurity::load_token(const ServeOptions& options) {
+Expected<> NodeSecurity::load_token(const ServeOptions& options) {
     if (!options.admin_token_file.empty()) {
         const ParseResult<std::string> text = read_token_file(options.admin_token_file);
         if (!text) {
-            return StartRefusal{2, "--admin-token-file: " + text.error().text};
+            return Error::invalid("--admin-token-file: " + text.error().text);
         }
         if (is_password_token_text(*text)) {
-            return StartRefusal{2,
-                                "--admin-token-file: this is the token of a user's password, which "
-                                "ends with that password; use one from cairn token create --admin"};
+            return Error::invalid(
+                "--admin-token-file: this is the token of a user's password, which "
+                "ends with that password; use one from cairn token create --admin");
         }
         operator_token_ = administrator(*text);
     }
-    return std::nullopt;
+    return {};
 }
 
 // A certificate that isn't valid doesn't prevent the start: the clock may be wrong for a moment,
@@ -89,14 +86,13 @@ void NodeSecurity::reload() {
     }
 }
 
-std::optional<StartRefusal> check_exposure(const ServeOptions& options, const Address& raft,
-                                           bool has_tokens) {
+Expected<> check_exposure(const ServeOptions& options, const Address& raft, bool has_tokens) {
     if (options.insecure) {
-        return std::nullopt;
+        return {};
     }
     const auto refuse = [](const std::string& address, const std::string& protection) {
-        return StartRefusal{2, address + " is open to other machines: protect it with " +
-                                   protection + ", or allow everybody with --insecure"};
+        return Error::invalid(address + " is open to other machines: protect it with " +
+                              protection + ", or allow everybody with --insecure");
     };
     if (options.is_exposed()) {
         const std::string address = options.http.is_loopback() ? "--etcd " + options.etcd->text()
@@ -111,7 +107,7 @@ std::optional<StartRefusal> check_exposure(const ServeOptions& options, const Ad
     if (!raft.is_loopback() && options.peer_cert.empty()) {
         return refuse("--raft " + raft.text(), "--peer-cert, --peer-key and --peer-ca");
     }
-    return std::nullopt;
+    return {};
 }
 
 }  // namespace cairn::server

@@ -10,8 +10,8 @@
 
 #include "fsm/access/tokens.h"
 #include "raft/peers/tls.h"
+#include "server/base/expected.h"
 #include "server/program/certificate_keeper.h"
-#include "server/program/node_data.h"
 #include "server/service/audit_log.h"
 #include "server/settings/options.h"
 
@@ -20,9 +20,9 @@ namespace cairn::server {
 class NodeSecurity {
  public:
     // Reads the files that the options name.
-    std::optional<StartRefusal> load(const ServeOptions& options);
+    Expected<> load(const ServeOptions& options);
     // Reads --admin-token-file again.
-    std::optional<StartRefusal> load_token(const ServeOptions& options);
+    Expected<> load_token(const ServeOptions& options);
     // After load(): begins to log about the certificates. Others know this node by these hosts.
     void start(const std::string& http_host, const std::string& raft_host);
     // After SIGHUP: reads the certificates again and reopens the audit log, without blocking.
@@ -45,7 +45,6 @@ class NodeSecurity {
 
 // Refuses an address that other machines can reach and that isn't protected, unless --insecure
 // allows it. `has_tokens`: whether the node's data has access tokens, as far as it is known.
-std::optional<StartRefusal> check_exposure(const ServeOptions& options, const Address& raft,
-                                           bool has_tokens);
+Expected<> check_exposure(const ServeOptions& options, const Address& raft, bool has_tokens);
 
 }  // namespace cairn::server

@@ -5,6 +5,7 @@
 #include <atomic>
 #include <chrono>
 #include <functional>
+#include <optional>
 #include <string>
 #include <thread>
 #include <vector>
@@ -17,8 +18,6 @@
 #include <nlohmann/json.hpp>
 #include <poll.h>
 #include <sys/socket.h>
-
-#include "server/program/node_data.h"
 
 namespace {
 
@@ -115,9 +114,10 @@ class FakeMember {
     std::thread thread_;
 };
 
-// The pauses between attempts pass only on the clock of the Lifecycle.
-std::optional<StartRefusal> join_cluster(const Address& member, raft::Identity& identity,
-                                         milliseconds timeout = milliseconds(5000)) {
+// Returns the last step unless the node was admitted. The pauses between attempts pass only on the
+// clock of the Lifecycle.
+std::optional<LifeStep> join_cluster(const Address& member, raft::Identity& identity,
+                                     milliseconds timeout = milliseconds(5000)) {
     Lifecycle life({.id = 4, .raft_address = "d:4", .join = member.text(), .disk_id = 44}, {}, 0);
     HttpClient client;
     LifeStep step = life.start();
@@ -126,12 +126,11 @@ std::optional<StartRefusal> join_cluster(const Address& member, raft::Identity& 
         step = life.on_admission(request_admission(client, {member}, life, timeout), now_ns);
     }
     identity = step.identity.value_or(identity);
-    return step.identity ? std::nullopt
-                         : std::optional(StartRefusal{step.exit_status, step.reason});
+    return step.identity ? std::nullopt : std::optional(step);
 }
 
 struct Joined {
-    std::optional<StartRefusal> refusal;
+    std::optional<LifeStep> refusal;
     raft::Identity identity = newcomer();
     int asked = 0;
 };
@@ -321,7 +320,7 @@ TEST_CASE("join: nobody there: asked until patience ends") {
     acceptor.bind({boost::asio::ip::address_v4::loopback(), 0});  // and doesn't listen
     const Address nobody{"127.0.0.1", acceptor.local_endpoint().port()};
     raft::Identity identity = newcomer();
-    const std::optional<StartRefusal> refusal = join_cluster(nobody, identity);
+    const std::optional<LifeStep> refusal = join_cluster(nobody, identity);
     REQUIRE(refusal.has_value());
     CHECK(refusal->exit_status == 1);
     CHECK(refusal->reason.find("refused") != std::string::npos);

@@ -13,6 +13,7 @@
 
 #include "fsm/command.h"
 #include "fsm/state_machine.h"
+#include "raft/disk/file_system.h"
 #include "raft/disk/wal_format.h"
 #include "tests/support/snapshot_testing.h"
 
@@ -46,17 +47,15 @@ struct Rig {
 
     fs::path data() const { return options.data_dir; }
     // Opens; what was found is kept until the next time.
-    std::optional<StartRefusal> open() {
+    Expected<> open() {
         node.reset();
         node = std::make_unique<NodeData>();
-        if (std::optional<StartRefusal> refusal = node->claim(options)) {
-            return refusal;
-        }
+        RAFT_RETURN_IF_FAILED(node->claim(options));
         return node->open(options);
     }
     void must_open() {
-        const std::optional<StartRefusal> refusal = open();
-        REQUIRE_MESSAGE(!refusal.has_value(), refusal->reason);
+        const Expected<> opened = open();
+        REQUIRE_MESSAGE(opened.has_value(), opened.error().text);
     }
     void close() { node.reset(); }
     // A log of some entries.
@@ -208,20 +207,21 @@ TEST_CASE("node data: another node's directory, another cluster's, another list"
     const raft::Identity before = rig.identity();
     SUBCASE("another node") {
         rig.options.id = 3;
-        const auto refusal = rig.open();
-        REQUIRE(refusal.has_value());
-        CHECK(refusal->exit_status == 2);
-        CHECK(refusal->reason ==
+        const Expected<> opened = rig.open();
+        REQUIRE(opened.has_error());
+        CHECK(opened.error().kind == Error::Kind::invalid);
+        CHECK(opened.error().text ==
               "--data-dir: " + rig.options.data_dir +
                   " belongs to node 2, not to node 3; set --id to the same node or choose another "
                   "directory");
     }
     SUBCASE("another cluster") {
         rig.options.initial_cluster = cluster("2=x:1,7=y:1,8=z:1");
-        const auto refusal = rig.open();
-        REQUIRE(refusal.has_value());
-        CHECK(refusal->exit_status == 2);
-        CHECK(refusal->reason.find("belongs to another cluster, 1=a.example") != std::string::npos);
+        const Expected<> opened = rig.open();
+        REQUIRE(opened.has_error());
+        CHECK(opened.error().kind == Error::Kind::invalid);
+        CHECK(opened.error().text.find("belongs to another cluster, 1=a.example") !=
+              std::string::npos);
     }
     SUBCASE("another list of the same cluster: what is stored counts") {
         rig.options.initial_cluster = cluster("2=b.example:7002,1=a.example:7001");
@@ -236,10 +236,10 @@ TEST_CASE("node data: another node's directory, another cluster's, another list"
     }
     SUBCASE("another process has it") {
         NodeData second;
-        const auto refusal = second.claim(rig.options);
-        REQUIRE(refusal.has_value());
-        CHECK(refusal->exit_status == 1);
-        CHECK(refusal->reason.find("another process") != std::string::npos);
+        const Expected<> opened = second.claim(rig.options);
+        REQUIRE(opened.has_error());
+        CHECK(opened.error().kind == Error::Kind::unavailable);
+        CHECK(opened.error().text.find("another process") != std::string::npos);
     }
 }
 
@@ -356,11 +356,11 @@ TEST_CASE("node data: what can't be trusted stays where nobody else has it") {
         rig.write_snapshot(7, "snapshot-" + std::string(1000, 's'));
         rig.damage("snapshot", "snapshot-");
     }
-    const auto refusal = rig.open();
-    REQUIRE(refusal.has_value());
-    CHECK(refusal->exit_status == 1);
-    CHECK(refusal->reason.find(rig.options.data_dir) != std::string::npos);
-    CHECK(refusal->reason.find(expected) != std::string::npos);
+    const Expected<> opened = rig.open();
+    REQUIRE(opened.has_error());
+    CHECK(opened.error().kind == Error::Kind::unavailable);
+    CHECK(opened.error().text.find(rig.options.data_dir) != std::string::npos);
+    CHECK(opened.error().text.find(expected) != std::string::npos);
     CHECK_FALSE(fs::exists(rig.data() / "damaged-1"));
     CHECK(Rig::content(rig.data() / "identity") == identity);
 }
@@ -371,9 +371,9 @@ TEST_CASE("node data: one of two isn't put aside: the other is no majority to ta
     rig.write_log(10);
     const std::string identity = Rig::content(rig.data() / "identity");
     rig.damage("wal", "payload-3-");
-    const auto refusal = rig.open();
-    REQUIRE(refusal.has_value());
-    CHECK(refusal->exit_status == 1);
+    const Expected<> opened = rig.open();
+    REQUIRE(opened.has_error());
+    CHECK(opened.error().kind == Error::Kind::unavailable);
     CHECK_FALSE(fs::exists(rig.data() / "damaged-1"));
     CHECK(Rig::content(rig.data() / "identity") == identity);
 }
@@ -413,9 +413,9 @@ TEST_CASE("node data: what belongs to others is refused, never put aside") {
     other.write_log(3);
     fs::remove_all(rig.data() / "wal");
     fs::copy(other.data() / "wal", rig.data() / "wal", fs::copy_options::recursive);
-    const auto refusal = rig.open();
-    REQUIRE(refusal.has_value());
-    CHECK(refusal->exit_status == 2);
+    const Expected<> opened = rig.open();
+    REQUIRE(opened.has_error());
+    CHECK(opened.error().kind == Error::Kind::invalid);
     CHECK_FALSE(fs::exists(rig.data() / "damaged-1"));
     CHECK(fs::exists(rig.data() / "wal"));
 }
@@ -423,10 +423,10 @@ TEST_CASE("node data: what belongs to others is refused, never put aside") {
 TEST_CASE("node data: what only a later version can read is refused, never put aside") {
     Rig rig;
     rig.write_log(1, raft::EntryKind::configuration);
-    const auto refusal = rig.open();
-    REQUIRE(refusal.has_value());
-    CHECK(refusal->exit_status == 1);
-    CHECK(refusal->reason.find("unsupported format") != std::string::npos);
+    const Expected<> opened = rig.open();
+    REQUIRE(opened.has_error());
+    CHECK(opened.error().kind == Error::Kind::unavailable);
+    CHECK(opened.error().text.find("unsupported format") != std::string::npos);
     CHECK_FALSE(fs::exists(rig.data() / "damaged-1"));
 }
 
@@ -441,8 +441,8 @@ TEST_CASE("node data: a snapshot of a later cluster version is refused, never pu
     REQUIRE_FALSE(state.read_snapshot(1U << 20, bytes));
     Rig rig;
     rig.write_snapshot(1, bytes);
-    const auto refusal = rig.open();
-    REQUIRE(refusal.has_value());
-    CHECK(refusal->reason.find("use a later version of Cairn") != std::string::npos);
+    const Expected<> opened = rig.open();
+    REQUIRE(opened.has_error());
+    CHECK(opened.error().text.find("use a later version of Cairn") != std::string::npos);
     CHECK_FALSE(fs::exists(rig.data() / "damaged-1"));
 }
