@@ -116,14 +116,15 @@ Gateway::~Gateway() {
     state_->service->stop();
 }
 
-std::string Gateway::listen(const std::string& host, std::uint16_t port, FrontEnd front_end) {
+Expected<> Gateway::listen(const std::string& host, std::uint16_t port, FrontEnd front_end) {
     auto listener = std::make_shared<Listener>(state_->executor, std::move(front_end));
     boost::system::error_code error = raft::listen_on(host, port, listener->acceptor);
     if (!error) {
         listener->acceptor.non_blocking(true, error);
     }
     if (error) {
-        return "can't listen on " + Address{host, port}.text() + ": " + error.message();
+        return Error::unavailable("can't listen on " + Address{host, port}.text() + ": " +
+                                  error.message());
     }
     port_ = listener->acceptor.local_endpoint().port();
     listeners_.push_back(std::move(listener));

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "server/base/coroutine.h"
+#include "server/base/expected.h"
 #include "server/connections/connection.h"
 #include "server/connections/gateway_options.h"
 #include "server/service/service.h"
@@ -27,10 +28,10 @@ class Gateway {
     Gateway(const Gateway&) = delete;
     Gateway& operator=(const Gateway&) = delete;
 
-    // Listens on this address; port 0 takes any free one. Returns what is wrong, in one line, or
-    // nothing. Resolving a host name may block. A gateway that doesn't listen gets its connections
-    // from another one. It can listen on several ports, whose connections share all limits.
-    std::string listen(const std::string& host, std::uint16_t port, FrontEnd front_end);
+    // Listens on this address; port 0 takes any free one. Resolving a host name may block. A
+    // gateway that doesn't listen gets its connections from another one. It can listen on several
+    // ports, whose connections share all limits.
+    Expected<> listen(const std::string& host, std::uint16_t port, FrontEnd front_end);
     // Begins to serve. The connections that it accepts are shared among this gateway and the
     // `others`, which outlive its drain().
     void start(const std::vector<Gateway*>& others = {});

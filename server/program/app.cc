@@ -356,22 +356,19 @@ Expected<> App::start(const std::optional<Retirement>& earlier) {
 Expected<> App::listen() {
     Gateway& first = *gateways_.front();
     const Address own = node_data_.advertised_address(options_);
-    std::string error = first.listen(http_ip_, options_.http.port, {.start = HttpSession::start});
+    RAFT_RETURN_IF_FAILED(
+        first.listen(http_ip_, options_.http.port, {.start = HttpSession::start}));
     const std::uint16_t port = first.port();
     std::string etcd_url;
     std::string etcd_text;  // for the log
-    if (error.empty() && options_.etcd) {
-        error = first.listen(etcd_ip_, options_.etcd->port,
-                             {etcd::JsonSession::protocols, etcd::JsonSession::start});
+    if (options_.etcd) {
+        RAFT_RETURN_IF_FAILED(
+            first.listen(etcd_ip_, options_.etcd->port,
+                         {etcd::JsonSession::protocols, etcd::JsonSession::start}));
         etcd_url = options_.advertised_etcd(own, first.port()).url();
         etcd_text = ", etcd API on " + Address{options_.etcd->host, first.port()}.text();
     }
-    if (error.empty()) {
-        error = raft_->start(options_.advertised_http(own, port).text(), etcd_url);
-    }
-    if (!error.empty()) {
-        return Error::unavailable(error);
-    }
+    RAFT_RETURN_IF_FAILED(raft_->start(options_.advertised_http(own, port).text(), etcd_url));
     security_.start(options_.advertised_http(own, port).address.host, own.host);
     log_deprecated_options(options_);
     std::vector<Gateway*> others;

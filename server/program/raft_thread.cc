@@ -135,17 +135,17 @@ bool RaftThread::submit_long_job(JobRunner::Job job) {
     return true;
 }
 
-std::string RaftThread::start(const std::string& http_address, const std::string& etcd_url) {
+Expected<> RaftThread::start(const std::string& http_address, const std::string& etcd_url) {
     transport_->set_http_address(http_address);
     transport_->set_etcd_url(etcd_url);
     node_->set_http_address(http_address);
     node_->set_etcd_url(etcd_url);
-    std::string error = transport_->start(*node_);
-    if (error.empty()) {
-        schedule_tick();
-        request_turn();
+    if (const std::string error = transport_->start(*node_); !error.empty()) {
+        return Error::unavailable(error);
     }
-    return error;
+    schedule_tick();
+    request_turn();
+    return {};
 }
 
 void RaftThread::make_metrics(AskedPointer<GetMetrics> asked) {

@@ -19,6 +19,7 @@
 #include "raft/disk/disk_thread.h"
 #include "raft/peers/tcp_transport.h"
 #include "raft/peers/tls.h"
+#include "server/base/expected.h"
 #include "server/node/node_host.h"
 #include "server/node/stored_data.h"
 #include "server/observe/access_log.h"
@@ -46,8 +47,8 @@ class RaftThread {
     RaftThread& operator=(const RaftThread&) = delete;
 
     // Starts to listen and to tick. Other nodes are told the two addresses; `etcd_url` may be
-    // empty. Returns an error or an empty string.
-    std::string start(const std::string& http_address, const std::string& etcd_url);
+    // empty.
+    Expected<> start(const std::string& http_address, const std::string& etcd_url);
     // Calls `done` once DiskMonitor::may_stop() allows it. It replaces an earlier call that waits.
     void after_repair(std::function<void()> done);
     // Hands over leadership if this node leads, then calls `done`, also if nobody takes it.

@@ -46,7 +46,7 @@ TEST_CASE("gateway: several of them count their connections together") {
         limited_service({.connections_max = 3, .connections_per_address_max = 2});
     GatewayFixture fixture(options, service);
     const auto other = fixture.make_gateway(options, service);
-    REQUIRE(other->listen("127.0.0.1", 0, {.start = HttpSession::start}) == "");
+    REQUIRE(other->listen("127.0.0.1", 0, {.start = HttpSession::start}).has_value());
     other->start();
     TestClient first = fixture.connect();
     TestClient second = fixture.connect();  // more than half on one gateway

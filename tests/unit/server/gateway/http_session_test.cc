@@ -489,20 +489,22 @@ TEST_CASE("gateway: it may end before its connections and its context") {
 TEST_CASE("gateway: an address it can't listen on is told") {
     GatewayFixture fixture;
     const auto second = fixture.make_gateway();
-    const std::string error =
+    const Expected<> listening =
         second->listen("127.0.0.1", fixture.gateway->port(), {.start = HttpSession::start});
-    CHECK(error.find("can't listen on 127.0.0.1:") == 0);
+    REQUIRE(listening.has_error());
+    CHECK(listening.error().text.find("can't listen on 127.0.0.1:") == 0);
 }
 
 TEST_CASE("gateway: a host name will do to listen on") {
     GatewayFixture fixture;
     const auto second = fixture.make_gateway();
-    CHECK(second->listen("localhost", 0, {.start = HttpSession::start}) == "");
+    CHECK(second->listen("localhost", 0, {.start = HttpSession::start}).has_value());
     CHECK(second->port() != 0);
     const auto third = fixture.make_gateway();
     // It has an empty label, so no name server is asked.
-    CHECK(third->listen("no..where", 0, {.start = HttpSession::start})
-              .find("can't listen on no..where:0: ") == 0);
+    const Expected<> listening = third->listen("no..where", 0, {.start = HttpSession::start});
+    REQUIRE(listening.has_error());
+    CHECK(listening.error().text.find("can't listen on no..where:0: ") == 0);
 }
 
 // UBSan checks objects through a pipe, and takes a lack of descriptors for a bad object.
@@ -539,7 +541,7 @@ TEST_CASE("gateway: connections are dealt in turn") {
     const auto other = fixture.make_gateway();
     other->start();
     const auto first = fixture.make_gateway();
-    REQUIRE(first->listen("127.0.0.1", 0, {.start = HttpSession::start}) == "");
+    REQUIRE(first->listen("127.0.0.1", 0, {.start = HttpSession::start}).has_value());
     first->start({other.get()});
     std::vector<TestClient> clients;
     for (int i = 0; i < 4; ++i) {

@@ -155,7 +155,7 @@ struct GatewayFixture {
         : gateway(make_gateway(options, service)) {
         node.node_view.node = 1;
         node.node_view.leader = 1;
-        REQUIRE(gateway->listen("127.0.0.1", 0, {.start = HttpSession::start}) == "");
+        REQUIRE(gateway->listen("127.0.0.1", 0, {.start = HttpSession::start}).has_value());
         gateway->start();
     }
 
