@@ -39,7 +39,6 @@ class JsonReader {
  public:
     JsonReader(std::size_t values_max, ValuePlace place) : values_max_(values_max), place_(place) {}
 
-    nlohmann::json document;
     CheckedJson result;
 
     bool null() { return value_.is_open() ? add_literal("null") : add(nullptr) != nullptr; }
@@ -126,8 +125,8 @@ class JsonReader {
             return nullptr;
         }
         if (open_.empty()) {
-            document = std::move(value);
-            return &document;
+            result.document = std::move(value);
+            return &result.document;
         }
         nlohmann::json& parent = *open_.back().value;
         if (parent.is_object()) {
@@ -273,8 +272,7 @@ std::optional<Problem> take_put_member(const std::string& name, nlohmann::json& 
 
 }  // namespace
 
-nlohmann::json parse_json_body(std::string_view body, CheckedJson& checked, std::size_t values_max,
-                               ValuePlace place) {
+CheckedJson parse_json_body(std::string_view body, std::size_t values_max, ValuePlace place) {
     JsonReader reader(values_max, place);
     // The parser ignores everything after a NUL.
     if (body.find('\0') != std::string_view::npos) {
@@ -282,16 +280,10 @@ nlohmann::json parse_json_body(std::string_view body, CheckedJson& checked, std:
     } else {
         nlohmann::json::sax_parse(body.begin(), body.end(), &reader);
     }
-    checked = std::move(reader.result);
-    return checked.fault.empty() ? std::move(reader.document)
-                                 : nlohmann::json(nlohmann::json::value_t::discarded);
-}
-
-nlohmann::json parse_json_body(std::string_view body, std::string& fault, std::size_t values_max) {
-    CheckedJson checked;
-    nlohmann::json json = parse_json_body(body, checked, values_max, ValuePlace::none);
-    fault = std::move(checked.fault);
-    return json;
+    if (!reader.result.fault.empty()) {
+        reader.result.document = nlohmann::json::value_t::discarded;
+    }
+    return std::move(reader.result);
 }
 
 void erase_nulls(nlohmann::json& object, std::initializer_list<const char*> names) {
@@ -343,12 +335,11 @@ std::optional<Problem> parse_put_body(std::string_view body, Put& result) {
     if (body.empty()) {
         return invalid("The body is empty; send a JSON object such as {\"value\":\"text\"}.");
     }
-    CheckedJson checked;
-    nlohmann::json json = parse_json_body(body, checked, json_values_max, ValuePlace::body);
-    std::optional<Problem> problem =
-        !checked.fault.empty() ? invalid("The body " + checked.fault + ".")
-        : !json.is_object()    ? invalid("The body must be a JSON object.")
-                               : parse_put_members(json, result);
+    auto [json, fault, id] = parse_json_body(body, json_values_max, ValuePlace::body);
+    std::optional<Problem> problem = !fault.empty() ? invalid("The body " + fault + ".")
+                                     : !json.is_object()
+                                         ? invalid("The body must be a JSON object.")
+                                         : parse_put_members(json, result);
     const bool has_value = json.contains("value") || json.contains("value_base64");
     if (problem && (!has_value || problem->reason == Reason::unknown_member)) {
         problem->detail += " To store the whole body as the value, send it to /v1/raw/NAME.";
@@ -384,8 +375,7 @@ std::optional<Problem> parse_put_members(nlohmann::json& object, Put& result) {
 }
 
 Result<std::int64_t> parse_touch_body(std::string_view body) {
-    std::string fault;
-    const nlohmann::json json = parse_json_body(body, fault);
+    const auto [json, fault, id] = parse_json_body(body);
     if (!fault.empty()) {
         return invalid("The body " + fault + ".");
     }

@@ -10,7 +10,7 @@
 #include <string>
 #include <string_view>
 
-#include <nlohmann/json_fwd.hpp>
+#include <nlohmann/json.hpp>
 
 #include "server/service/value_calls.h"
 
@@ -20,26 +20,22 @@ constexpr std::size_t json_values_max = 64;  // twice what most requests need
 constexpr std::size_t transaction_json_values_max = 2048;
 
 struct CheckedJson {
-    std::string fault;  // such as "is not valid JSON…"; empty: none
+    nlohmann::json document;  // is_discarded() after a fault
+    std::string fault;        // such as "is not valid JSON…"; empty: none
     // The top-level member "id" if it is a whole number. Also set beside a fault, if the fault
     // leaves no doubt about it.
     std::optional<std::uint64_t> id;
 };
 
+// Where a body has values to store, in members named "value". A boolean, number, object or array
+// there becomes a string with its compact text, and the rules below don't apply within it.
+enum class ValuePlace : std::uint8_t { none, body, operations };
+
 // Accepts one valid JSON document that all parsers read alike: no object has a member twice, not
 // even under both names that protobuf gives it. Its depth and number of values are limited, so that
 // parsers that recurse or build a tree can follow.
-// If the body has a fault, the result is discarded (is_discarded()).
-nlohmann::json parse_json_body(std::string_view body, std::string& fault,
-                               std::size_t values_max = json_values_max);
-
-// Where a body has values to store, in members named "value".
-enum class ValuePlace : std::uint8_t { none, body, operations };
-
-// The same for a body with such values. A boolean, number, object or array there becomes a string
-// with its compact text, and these rules don't apply within it.
-nlohmann::json parse_json_body(std::string_view body, CheckedJson& checked, std::size_t values_max,
-                               ValuePlace place);
+CheckedJson parse_json_body(std::string_view body, std::size_t values_max = json_values_max,
+                            ValuePlace place = ValuePlace::none);
 
 // Removes these optional members if they are null. Never name a condition, a lease or a right: a
 // program's unset variable must not drop one.

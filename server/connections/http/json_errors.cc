@@ -104,8 +104,7 @@ std::optional<std::string> find_base64_error(const nlohmann::json& object, const
 
 std::optional<std::string> find_protobuf_json_error(std::string_view text,
                                                     const google::protobuf::Descriptor& type) {
-    std::string fault;
-    return find_message_error(parse_json_body(text, fault, transaction_json_values_max), type);
+    return find_message_error(parse_json_body(text, transaction_json_values_max).document, type);
 }
 
 }  // namespace cairn::server

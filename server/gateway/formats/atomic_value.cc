@@ -22,7 +22,7 @@ Result<AtomicValueInput> parse_input(std::string_view body, bool is_binary) {
         input.DiscardUnknownFields();
         return input;
     }
-    if (std::string fault; parse_json_body(body, fault).is_discarded()) {
+    if (const std::string fault = parse_json_body(body).fault; !fault.empty()) {
         return invalid("The body " + fault + ".");
     }
     if (const auto error = parse_protobuf_json(body, input)) {

@@ -57,12 +57,11 @@ void decode_client_message(std::string_view bytes, StreamEncoding encoding, Pars
         }
         return;
     }
-    CheckedJson checked;
-    nlohmann::json json =
-        parse_json_body(bytes, checked, transaction_json_values_max, ValuePlace::operations);
-    parsed.id = checked.id;
-    if (!checked.fault.empty()) {
-        parsed.error = invalid("The message " + checked.fault + ".");
+    auto [json, fault, id] =
+        parse_json_body(bytes, transaction_json_values_max, ValuePlace::operations);
+    parsed.id = id;
+    if (!fault.empty()) {
+        parsed.error = invalid("The message " + fault + ".");
     } else if (json.contains("operations")) {
         parsed.error = decode_plain_transaction(json, parsed.message);
         if (parsed.error) {

@@ -115,11 +115,10 @@ void append_result(const v1::TransactionResult& result, std::string& out) {
 }  // namespace
 
 MaybeProblem parse_transaction_json(std::string_view body, v1::Transaction& transaction) {
-    CheckedJson checked;
-    nlohmann::json json =
-        parse_json_body(body, checked, transaction_json_values_max, ValuePlace::operations);
-    if (!checked.fault.empty()) {
-        return invalid("The body " + checked.fault + ".");
+    auto [json, fault, id] =
+        parse_json_body(body, transaction_json_values_max, ValuePlace::operations);
+    if (!fault.empty()) {
+        return invalid("The body " + fault + ".");
     }
     if (!json.is_object() || json.size() != 1 || !json.contains("operations") ||
         !json["operations"].is_array()) {

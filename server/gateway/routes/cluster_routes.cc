@@ -119,8 +119,7 @@ Awaitable<HttpResponse> get_metrics(ApiRequest& request) {
 // ---- leadership and members
 
 Result<TransferLeadership> parse_transfer(const ApiRequest& request) {
-    std::string fault;
-    const nlohmann::json json = parse_json_body(request.http.body, fault);
+    const nlohmann::json json = parse_json_body(request.http.body).document;
     const bool is_valid = json.is_object() && json.size() == 1 && json.contains("id") &&
                           json["id"].is_number_unsigned() && json["id"].get<std::uint64_t>() != 0;
     if (!is_valid) {
@@ -142,8 +141,7 @@ Awaitable<HttpResponse> post_leader(ApiRequest& request) {
 }
 
 Result<ChangeMember> parse_new_member(const ApiRequest& request) {
-    std::string fault;
-    nlohmann::json json = parse_json_body(request.http.body, fault);
+    auto [json, fault, id] = parse_json_body(request.http.body);
     erase_nulls(json, {"learner", "disk_id"});
     if (!fault.empty()) {
         return invalid("The body " + fault + ".");
@@ -160,9 +158,7 @@ Result<ChangeMember> parse_new_member(const ApiRequest& request) {
                            Reason::unknown_member);
         }
     }
-    const auto id = json.find("id");
-    if (id == json.end() || !id->is_number_unsigned() || id->get<std::uint64_t>() == 0 ||
-        id->get<std::uint64_t>() > node_id_max) {
+    if (!id || *id == 0 || *id > node_id_max) {
         return invalid("\"id\" must be the new member's id, a whole number from 1 to " +
                        std::to_string(node_id_max) + ".");
     }
@@ -189,7 +185,7 @@ Result<ChangeMember> parse_new_member(const ApiRequest& request) {
     if (disk != json.end() && disk_id == 0) {
         return invalid("\"disk_id\" must be 16 hexadecimal digits, not all 0.");
     }
-    return ChangeMember{.member = id->get<std::uint64_t>(),
+    return ChangeMember{.member = *id,
                         .address = address->text(),
                         .stays_learner = learner != json.end() && learner->get<bool>(),
                         .disk_id = disk_id};

@@ -52,8 +52,7 @@ Result<FindChanges> parse_changes(const ApiRequest& request) {
 }
 
 Result<Moment> parse_forget(const ApiRequest& request) {
-    std::string fault;
-    const nlohmann::json json = parse_json_body(request.http.body, fault);
+    const nlohmann::json json = parse_json_body(request.http.body).document;
     std::optional<Moment> moment;
     if (json.is_object() && json.size() == 1 && json.contains("before")) {
         const nlohmann::json& before = json["before"];

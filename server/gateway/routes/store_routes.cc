@@ -64,8 +64,7 @@ std::optional<fsm::StoreMove> move_in(const nlohmann::json& body) {
 // An object with no other members than these.
 Result<nlohmann::json> parse_store_body(const ApiRequest& request,
                                         std::initializer_list<std::string_view> members) {
-    std::string fault;
-    nlohmann::json json = parse_json_body(request.http.body, fault);
+    auto [json, fault, id] = parse_json_body(request.http.body);
     if (!fault.empty() || !json.is_object()) {
         return invalid("The body " + (fault.empty() ? "must be an object" : fault) + ".");
     }
@@ -153,10 +152,8 @@ Result<ConfirmBackups> parse_confirmation(const ApiRequest& request) {
     const char* const rule =
         "The body must be {\"ages_ms\":{FOUNDING_ID:N}}, with a whole number of milliseconds for "
         "each store.";
-    std::string fault;
-    const nlohmann::json json = parse_json_body(request.http.body, fault, 4 * fsm::stores_max);
-    if (!fault.empty() || json.size() != 1 || !json.contains("ages_ms") ||
-        !json["ages_ms"].is_object()) {
+    const nlohmann::json json = parse_json_body(request.http.body, 4 * fsm::stores_max).document;
+    if (json.size() != 1 || !json.contains("ages_ms") || !json["ages_ms"].is_object()) {
         return invalid(rule);
     }
     ConfirmBackups call;

@@ -89,8 +89,7 @@ std::string take_grant(nlohmann::json& json, fsm::Token& token) {
 }
 
 Result<CreateToken> parse_new_token(const ApiRequest& request) {
-    std::string fault;
-    nlohmann::json json = parse_json_body(request.http.body, fault, token_json_values_max);
+    auto [json, fault, id] = parse_json_body(request.http.body, token_json_values_max);
     if (!fault.empty()) {
         return invalid("The body " + fault + ".");
     }

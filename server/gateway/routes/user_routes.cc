@@ -17,9 +17,8 @@ namespace {
 
 Awaitable<HttpResponse> post_authenticate(ApiRequest& request) {
     // The parser's own message could quote the password.
-    std::string fault;
     const nlohmann::json json =
-        request.has_large_body() ? nlohmann::json() : parse_json_body(request.http.body, fault);
+        request.has_large_body() ? nlohmann::json() : parse_json_body(request.http.body).document;
     const auto has_text = [&json](const char* key) {
         return json.contains(key) && json.at(key).is_string();
     };

@@ -10,14 +10,8 @@ namespace {
 using namespace cairn::server;
 using namespace std::string_literals;
 
-CheckedJson checked_json_of(std::string_view text) {
-    CheckedJson checked;
-    parse_json_body(text, checked, json_values_max, ValuePlace::none);
-    return checked;
-}
-
 std::string fault_of(std::string_view text) {
-    return checked_json_of(text).fault;
+    return parse_json_body(text).fault;
 }
 
 std::string repeated(std::string_view text, int times) {
@@ -78,7 +72,7 @@ TEST_CASE("json body: what is nested or has many parts is not read to its end") 
 }
 
 TEST_CASE("json body: the id, as far as there is one and no other") {
-    const auto id_of = [](std::string_view text) { return checked_json_of(text).id; };
+    const auto id_of = [](std::string_view text) { return parse_json_body(text).id; };
     CHECK(id_of(R"({"id":4})") == 4);
     CHECK(id_of(R"({"a":{"id":1},"id":18446744073709551615,"b":[2]})") == UINT64_MAX);
     CHECK(id_of(R"({"a":1,"a":1,"id":4})") == 4);
