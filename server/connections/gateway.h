@@ -47,9 +47,7 @@ class Gateway {
 
     // Of the last listen().
     std::uint16_t port() const { return port_; }
-    std::size_t connection_count() const { return state_->connections.size(); }
     std::shared_ptr<const GatewayStatistics> statistics() const { return state_->statistics; }
-    std::size_t stream_count() const { return state_->service->stream_count(); }
 
  private:
     struct Listener;

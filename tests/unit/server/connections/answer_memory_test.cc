@@ -82,7 +82,7 @@ TEST_CASE("http session: a client that has stalled is disconnected when another 
     TestClient other = fixture.connect();
     other.send(get_raw);
     CHECK(fixture.wait_for_answer(other).status == 200);
-    CHECK(fixture.gateway->connection_count() == 1);
+    CHECK(connections_of(*fixture.gateway) == 1);
     other.socket().close();
     fixture.wait_for_nobody();
     CHECK(service.pool->balance().total() == 0);

@@ -29,11 +29,11 @@ TEST_CASE("gateway: connections over the cap that send nothing are closed") {
     GatewayFixture fixture(options, limited_service({.connections_max = 2}));
     TestClient first = fixture.connect();
     TestClient second = fixture.connect();
-    fixture.wait_for([&] { return fixture.gateway->connection_count() == 2; });
+    fixture.wait_for([&] { return connections_of(*fixture.gateway) == 2; });
     TestClient third = fixture.connect();
     fixture.wait_for([&] { return third.has_ended(); });
     first.socket().close();
-    fixture.wait_for([&] { return fixture.gateway->connection_count() == 1; });
+    fixture.wait_for([&] { return connections_of(*fixture.gateway) == 1; });
     TestClient fourth = fixture.connect();
     fourth.send("GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n");
     CHECK(fixture.wait_for_answer(fourth).headers.at("connection") == "keep-alive");
@@ -50,14 +50,14 @@ TEST_CASE("gateway: several of them count their connections together") {
     other->start();
     TestClient first = fixture.connect();
     TestClient second = fixture.connect();  // more than half on one gateway
-    fixture.wait_for([&] { return fixture.gateway->connection_count() == 2; });
+    fixture.wait_for([&] { return connections_of(*fixture.gateway) == 2; });
     TestClient third(fixture.context, other->port());
     third.receive();
     CHECK(fixture.wait_for_answer(third).status == 503);
     first.socket().close();
-    fixture.wait_for([&] { return fixture.gateway->connection_count() == 1; });
+    fixture.wait_for([&] { return connections_of(*fixture.gateway) == 1; });
     TestClient fourth(fixture.context, other->port());
-    fixture.wait_for([&] { return other->connection_count() == 1; });
+    fixture.wait_for([&] { return connections_of(*other) == 1; });
 }
 
 }  // namespace cairn::server

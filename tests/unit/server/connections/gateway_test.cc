@@ -33,7 +33,7 @@ TEST_CASE("gateway: a burst of connections takes a few turns of a busy thread") 
     bool has_all = false;
     const std::function<void()> other_work = [&] {
         ++turns;
-        has_all = fixture.gateway->connection_count() == clients.size();
+        has_all = connections_of(*fixture.gateway) == clients.size();
         if (!has_all) {
             net::post(fixture.context, other_work);
         }

@@ -35,7 +35,7 @@ TEST_CASE("websocket: a watch tells the present value and each new one") {
     const json message = json::parse(fixture.wait_for_frames(client, 2));
     CHECK(message.at("value") == "y");
     CHECK(message.at("cursor") == "8");
-    CHECK(fixture.gateway->stream_count() == 1);
+    CHECK(fixture.stream_count() == 1);
     client.send(client_close(1000));
     CHECK(fixture.close_code_of(client) == 1000);
     client.socket().close();
@@ -80,7 +80,7 @@ TEST_CASE("websocket: a stream that can't be opened is an ordinary answer, and o
     TestClient client = fixture.connect();
     client.send(upgrade_to("/v1/watch/a"));
     CHECK(fixture.wait_for_answer(client).status == 503);
-    CHECK(fixture.gateway->stream_count() == 0);
+    CHECK(fixture.stream_count() == 0);
     client.send(get_livez);
     CHECK(fixture.wait_for_answers(client, 2)[1].status == 200);
 }
@@ -132,7 +132,7 @@ TEST_CASE("websocket: bytes sent before the handshake is done end the connection
     client.send(upgrade_to("/v1/watch/a") + "x");
     CHECK(fixture.wait_for_answer(client).status == 400);
     fixture.wait_for([&] { return client.has_ended(); });
-    CHECK(fixture.gateway->stream_count() == 0);
+    CHECK(fixture.stream_count() == 0);
 }
 
 TEST_CASE("websocket: a request before the upgrade is answered first") {
@@ -259,7 +259,7 @@ TEST_CASE("websocket: draining closes with 1001") {
     CHECK(fixture.answer_close(client) == 1001);
     client.socket().close();
     fixture.wait_for([&] { return is_done; });
-    CHECK(fixture.gateway->stream_count() == 0);
+    CHECK(fixture.stream_count() == 0);
 }
 
 TEST_CASE("websocket: draining doesn't wait for a client that doesn't listen") {
@@ -278,7 +278,7 @@ TEST_CASE("websocket: draining doesn't wait for a client that doesn't listen") {
     bool is_done = false;
     fixture.gateway->drain([&] { is_done = true; });
     fixture.wait_for([&] { return is_done; });
-    CHECK(fixture.gateway->stream_count() == 0);
+    CHECK(fixture.stream_count() == 0);
     CHECK_FALSE(fixture.node.opens[1]->on_done);
     CHECK_FALSE(as<Write>(fixture.node.requests[0]).on_done);
 }

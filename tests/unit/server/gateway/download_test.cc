@@ -88,7 +88,7 @@ TEST_CASE("gateway: an idle connection keeps no download") {
     CHECK(fixture.wait_for_answer(client).body == "headfoot");
     fixture.node.requests.clear();
     fixture.wait_for([&] { return played.download.expired(); });
-    CHECK(fixture.gateway->connection_count() == 1);
+    CHECK(connections_of(*fixture.gateway) == 1);
 }
 
 TEST_CASE("gateway: a download that fails half-way ends the connection") {

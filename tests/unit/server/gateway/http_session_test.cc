@@ -301,7 +301,7 @@ TEST_CASE("http session: a client that has sent all it wants still gets its answ
     PlayedNode::answer(fixture.node.requests[0], "x");
     CHECK(fixture.wait_for_answer(client).status == 200);
     fixture.wait_for([&] { return client.has_ended(); });
-    CHECK(fixture.gateway->connection_count() == 0);
+    CHECK(connections_of(*fixture.gateway) == 0);
 }
 
 TEST_CASE("http session: one empty line before a request is forgiven, two are not") {
@@ -359,7 +359,7 @@ TEST_CASE("http session: heads, bodies, idle connections and slow readers have d
     TestClient client = fixture.connect();
     client.send(sent);
     fixture.wait_for([&] { return client.has_ended(); });
-    CHECK(fixture.gateway->connection_count() == 0);
+    CHECK(connections_of(*fixture.gateway) == 0);
     CHECK(fixture.node.requests.empty());
 }
 
@@ -396,7 +396,7 @@ TEST_CASE("http session: unfinished requests of all connections share one bound"
     CHECK(refused.answers()[0].headers.count("retry-after") == 1);
     CHECK(refused.answers()[0].body.find("not_applied") != std::string::npos);
     refused.socket().close();
-    fixture.wait_for([&] { return fixture.gateway->connection_count() == 1; });
+    fixture.wait_for([&] { return connections_of(*fixture.gateway) == 1; });
     // What was counted is given back.
     lucky.send_all(half);
     CHECK(fixture.wait_for_answer(lucky).status == 201);
@@ -410,9 +410,8 @@ TEST_CASE("gateway: draining finishes what is in work and closes what is idle") 
     TestClient idle = fixture.connect();
     TestClient busy = fixture.connect();
     busy.send(get_a);
-    fixture.wait_for([&] {
-        return fixture.gateway->connection_count() == 2 && fixture.node.requests.size() == 1;
-    });
+    fixture.wait_for(
+        [&] { return connections_of(*fixture.gateway) == 2 && fixture.node.requests.size() == 1; });
     fixture.context.poll();
     bool is_done = false;
     fixture.gateway->drain([&] { is_done = true; });
@@ -430,7 +429,7 @@ TEST_CASE("gateway: draining finishes what is in work and closes what is idle") 
     fixture.wait_for([&] { return busy.has_ended(); });
     busy.socket().close();
     fixture.wait_for([&] { return is_done; });
-    CHECK(fixture.gateway->connection_count() == 0);
+    CHECK(connections_of(*fixture.gateway) == 0);
     // Nothing is left to run.
     fixture.gateway.reset();
     fixture.wait_for([&] { return fixture.context.stopped(); });
@@ -447,7 +446,7 @@ TEST_CASE("gateway: draining ends after its grace, whatever still runs") {
     fixture.gateway->drain([&] { is_done = true; });
     fixture.wait_for([&] { return is_done; });
     CHECK_FALSE(as<Get>(fixture.node.requests[0]).on_done);
-    CHECK(fixture.gateway->connection_count() == 0);
+    CHECK(connections_of(*fixture.gateway) == 0);
 }
 
 TEST_CASE("gateway: draining with nobody there is done soon, once") {
@@ -472,9 +471,8 @@ TEST_CASE("gateway: it may end before its connections and its context") {
     TestClient idle = fixture.connect();
     TestClient busy = fixture.connect();
     busy.send(get_a);
-    fixture.wait_for([&] {
-        return fixture.gateway->connection_count() == 2 && fixture.node.requests.size() == 1;
-    });
+    fixture.wait_for(
+        [&] { return connections_of(*fixture.gateway) == 2 && fixture.node.requests.size() == 1; });
     SUBCASE("and the context runs on") {
         fixture.gateway.reset();
         fixture.wait_for([&] { return idle.has_ended() && busy.has_ended(); });
@@ -530,7 +528,7 @@ TEST_CASE("gateway: a lack of file descriptors is waited out" * doctest::skip(is
     for (int i = 0; i < 10; ++i) {
         fixture.context.poll();
     }
-    const std::size_t accepted = fixture.gateway->connection_count();
+    const std::size_t accepted = connections_of(*fixture.gateway);
     REQUIRE(setrlimit(RLIMIT_NOFILE, &limit) == 0);
     CHECK(accepted == 0);
     CHECK(fixture.wait_for_answer(client).status == 200);
@@ -546,12 +544,11 @@ TEST_CASE("gateway: connections are dealt in turn") {
     std::vector<TestClient> clients;
     for (int i = 0; i < 4; ++i) {
         clients.emplace_back(fixture.context, first->port());
-        fixture.wait_for([&] {
-            return first->connection_count() + other->connection_count() == clients.size();
-        });
+        fixture.wait_for(
+            [&] { return connections_of(*first) + connections_of(*other) == clients.size(); });
     }
-    CHECK(first->connection_count() == 2);
-    CHECK(other->connection_count() == 2);
+    CHECK(connections_of(*first) == 2);
+    CHECK(connections_of(*other) == 2);
 }
 
 }  // namespace cairn::server

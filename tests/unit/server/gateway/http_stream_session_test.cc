@@ -139,9 +139,9 @@ struct StreamFixture : GatewayFixture {
 
     TestClient open(const std::string& request, bool receiving = true) {
         TestClient client = connect(receiving);
-        const std::size_t before = gateway->stream_count();
+        const std::size_t before = stream_count();
         client.send(request);
-        wait_for([&] { return gateway->stream_count() > before; });
+        wait_for([&] { return stream_count() > before; });
         return client;
     }
 
@@ -276,7 +276,7 @@ TEST_CASE("http stream: one that can't be opened is an ordinary answer, and one 
     CHECK(answer.status == 503);
     CHECK(answer.headers.at("content-type") == "application/problem+json");
     CHECK(answer.headers.count("retry-after") == 1);
-    CHECK(fixture.gateway->stream_count() == 0);
+    CHECK(fixture.stream_count() == 0);
     client.send(get("/livez"));
     CHECK(fixture.wait_for_answers(client, 2)[1].status == 200);
 }
@@ -330,7 +330,7 @@ TEST_CASE("http stream: a reader of events that was too slow gets what it missed
     CHECK(stream.messages[0].at("type") == "subscribed");
     check_complete(stream, 200);
     CHECK(fixture.node.opens.size() > 10);
-    CHECK(fixture.gateway->stream_count() == 1);
+    CHECK(fixture.stream_count() == 1);
     // And it is live again.
     fixture.publish_up_to(201);
     check_complete(fixture.wait_for_cursor(client, 201), 201);
@@ -424,7 +424,7 @@ TEST_CASE("http stream: draining ends the body with its last chunk") {
     fixture.wait_for([&] { return client.has_ended(); });
     CHECK_FALSE(client.was_reset());
     CHECK(parse(client.received()).has_last_chunk);
-    CHECK(fixture.gateway->stream_count() == 0);
+    CHECK(fixture.stream_count() == 0);
     SUBCASE("the client closes") {
         client.socket().close();
     }
@@ -445,7 +445,7 @@ TEST_CASE("http stream: one that opens while the gateway drains ends at once, in
     CHECK_FALSE(client.was_reset());
     CHECK(client.received().find("HTTP/1.1 200 ") == 0);
     CHECK(parse(client.received()).has_last_chunk);
-    CHECK(fixture.gateway->stream_count() == 0);
+    CHECK(fixture.stream_count() == 0);
     client.socket().close();
     fixture.wait_for([&] { return is_done; });
 }
@@ -461,7 +461,7 @@ TEST_CASE("http stream: draining doesn't wait for a client that doesn't listen")
     bool is_done = false;
     fixture.gateway->drain([&] { is_done = true; });
     fixture.wait_for([&] { return is_done; });
-    CHECK(fixture.gateway->stream_count() == 0);
+    CHECK(fixture.stream_count() == 0);
 }
 
 TEST_CASE("http stream: a gateway that ends early leaves nothing behind") {

@@ -90,7 +90,7 @@ TEST_CASE(
     fixture.wait_for_requests(1);
     TestClient late = fixture.connect();
     late.send(poll_a.substr(0, 20));
-    fixture.wait_for([&] { return fixture.gateway->connection_count() == 2; });
+    fixture.wait_for([&] { return connections_of(*fixture.gateway) == 2; });
     fixture.context.poll();
     bool is_done = false;
     fixture.gateway->drain([&] { is_done = true; });
@@ -201,7 +201,7 @@ TEST_CASE("large bodies: announcing one costs nothing") {
         silent.push_back(fixture.connect());
         silent.back().send(put_head(1 << 20) + "x");
     }
-    fixture.wait_for([&] { return fixture.gateway->connection_count() == silent.size(); });
+    fixture.wait_for([&] { return connections_of(*fixture.gateway) == silent.size(); });
     for (int i = 0; i < 100; ++i) {
         fixture.context.poll();
     }

@@ -149,6 +149,10 @@ inline ServiceOptions limited_service(const PoolLimits& limits, int wait_ms = 60
             .charges = {.wait_max = std::chrono::milliseconds(wait_ms)}};
 }
 
+inline std::size_t connections_of(const Gateway& gateway) {
+    return gateway.statistics()->connections.value();
+}
+
 struct GatewayFixture {
     explicit GatewayFixture(const GatewayOptions& options = quick_options(),
                             const ServiceOptions& service = {})
@@ -162,9 +166,13 @@ struct GatewayFixture {
     std::unique_ptr<Gateway> make_gateway(const GatewayOptions& options = quick_options(),
                                           ServiceOptions service = {}) {
         service.sweep_interval_ms = options.sweep_interval_ms;
-        return std::make_unique<Gateway>(Service::start(context.get_executor(), node, service),
-                                         options);
+        const auto started = Service::start(context.get_executor(), node, service);
+        services.push_back(started);
+        return std::make_unique<Gateway>(started, options);
     }
+
+    // The subscriptions of `gateway`, including those that are still opening.
+    std::size_t stream_count() const { return services.front().lock()->stream_count(); }
 
     TestClient connect(bool receiving = true) {
         TestClient client(context, gateway->port());
@@ -181,8 +189,8 @@ struct GatewayFixture {
     }
 
     void wait_for_nobody() {
-        wait_for([&] { return gateway->connection_count() == 0; });
-        CHECK(gateway->stream_count() == 0);
+        wait_for([&] { return connections_of(*gateway) == 0; });
+        CHECK(stream_count() == 0);
     }
 
     const std::vector<Answer>& wait_for_answers(TestClient& client, std::size_t count) {
@@ -195,6 +203,7 @@ struct GatewayFixture {
 
     net::io_context context{1};
     PlayedNode node;
+    std::vector<std::weak_ptr<Service>> services;  // one for each make_gateway()
     std::unique_ptr<Gateway> gateway;
 };
 
