@@ -4,6 +4,7 @@
 #include <type_traits>
 
 #include <CLI/CLI.hpp>
+#include <boost/algorithm/string/case_conv.hpp>
 #include <nlohmann/json.hpp>
 
 #include "server/base/byte_size.h"
@@ -420,16 +421,10 @@ std::string complete_options(ServeOptions& options) {
     }
     if (options.initial_cluster && (options.rejoin || options.join)) {
         options.seeds = *options.initial_cluster;
-    }
-    if (options.rejoin && options.initial_cluster) {
         if (!has_member(options.seeds, options.id)) {
             options.initial_cluster.reset();
-        }
-    } else if (options.join && options.initial_cluster) {
-        if (has_member(*options.initial_cluster, options.id)) {
+        } else if (!options.rejoin) {
             options.join.reset();
-        } else {
-            options.initial_cluster.reset();
         }
     }
     if (options.initial_cluster && !options.raft_given) {
@@ -488,11 +483,8 @@ Endpoint ServeOptions::advertised_etcd(const Address& advertised_raft,
 }
 
 std::string environment_name(std::string_view setting) {
-    std::string name = "CAIRN_";
-    for (const char c : setting) {
-        name.push_back(c == '-' ? '_'
-                                : static_cast<char>(c >= 'a' && c <= 'z' ? c - 'a' + 'A' : c));
-    }
+    std::string name = "CAIRN_" + boost::algorithm::to_upper_copy(std::string(setting));
+    std::ranges::replace(name, '-', '_');
     return name;
 }
 
