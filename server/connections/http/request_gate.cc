@@ -76,27 +76,16 @@ bool is_valid_port(std::string_view port) {
 
 // RFC 9110 §7.2, but only names, IPv4 and bracketed IPv6 addresses, with or without a port.
 bool is_valid_host(std::string_view host) {
-    if (host.empty()) {
-        return false;
-    }
-    std::size_t end = 0;
-    if (host.front() == '[') {
-        end = host.find(']');
-        if (end == std::string_view::npos || end < 3) {
-            return false;
-        }
-        const auto address = host.substr(1, end - 1);
-        if (address.find_first_not_of("0123456789abcdefABCDEF:.") != std::string_view::npos) {
+    std::size_t end = find_byte(host, ends_host_name);
+    if (host.starts_with('[')) {
+        end = host.find_first_not_of("0123456789abcdefABCDEF:.", 1);
+        if (end == std::string_view::npos || end < 3 || host[end] != ']') {
             return false;
         }
         ++end;
-    } else {
-        end = find_byte(host, ends_host_name);
-        if (end == 0) {
-            return false;
-        }
     }
-    return end == host.size() || (host[end] == ':' && is_valid_port(host.substr(end + 1)));
+    return end > 0 &&
+           (end == host.size() || (host[end] == ':' && is_valid_port(host.substr(end + 1))));
 }
 
 // Headers that are ambiguous if they are repeated.
