@@ -26,22 +26,14 @@ bool take_tag(std::string_view& text, EntityTag& tag) {
         text.remove_prefix(digits.size());
         return true;
     }
-    tag.weak = text.substr(0, 2) == "W/";
-    if (tag.weak) {
-        text.remove_prefix(2);
-    }
-    if (text.empty() || text.front() != '"') {
-        return false;
-    }
+    tag.weak = text.starts_with("W/");
+    text.remove_prefix(tag.weak ? 2 : 0);
     const auto end = text.find('"', 1);
-    if (end == std::string_view::npos) {
+    if (!text.starts_with('"') || end == std::string_view::npos) {
         return false;
     }
     const auto opaque = text.substr(1, end - 1);
-    if (std::any_of(opaque.begin(), opaque.end(), [](char c) {
-            const auto byte = static_cast<unsigned char>(c);
-            return byte <= 0x20 || byte == 0x7f;
-        })) {
+    if (std::ranges::any_of(opaque, [](unsigned char c) { return c <= 0x20 || c == 0x7f; })) {
         return false;
     }
     tag.index = index_of(opaque);
