@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 
+#include "raft/disk/file_system.h"
 #include "server/base/byte_size.h"
 #include "server/base/clock.h"
 #include "server/base/duration.h"
@@ -38,49 +39,45 @@ std::string new_token_expiry(const ApiRequest& request, std::int64_t ttl_ns) {
 
 // ---- tokens
 
-// Returns an error message, or an empty string.
-std::string take_max_bytes(const nlohmann::json& json, fsm::Grant& grant) {
+Result<void> take_max_bytes(const nlohmann::json& json, fsm::Grant& grant) {
     if (grant.access != Access::write) {
-        return "Only a grant with \"access\":\"write\" can have \"max_bytes\".";
+        return invalid("Only a grant with \"access\":\"write\" can have \"max_bytes\".");
     }
     grant.max_bytes = json.is_number_unsigned() ? json.get<std::uint64_t>() : 0;
     if (grant.max_bytes == 0 || grant.max_bytes > byte_size_max) {
-        return fmt::format(
+        return invalid(fmt::format(
             "\"max_bytes\" must be a whole number from 1 to {}; leave it out for no limit.",
-            byte_size_max);
+            byte_size_max));
     }
     return {};
 }
 
-// Adds the grant; returns an error message, or an empty string.
-std::string take_grant(nlohmann::json& json, fsm::Token& token) {
-    std::string rule =
+Result<void> take_grant(nlohmann::json& json, fsm::Token& token) {
+    const char* const rule =
         "Each grant must be {\"prefix\":\"app/\",\"access\":\"read\"}, with access read or write, "
         "{\"access\":\"backup\"}, {\"access\":\"backup_all_stores\"} or {\"access\":\"admin\"}. A "
         "write grant can also have "
         "\"max_bytes\". A prefix that isn't UTF-8 is \"prefix_base64\".";
     if (!json.is_object() || !json.contains("access") || !json["access"].is_string()) {
-        return rule;
+        return invalid(rule);
     }
     const auto* const access =
         std::ranges::find(access_names, json["access"].get_ref<const std::string&>());
     if (access == access_names.end() || *access == "write_only") {  // only roles grant write_only
-        return rule;
+        return invalid(rule);
     }
     fsm::Grant grant{{}, static_cast<Access>(access - access_names.begin() + 1)};
     const bool has_prefix = fsm::takes_prefix(grant.access);
     if (json.size() - json.count("max_bytes") != (has_prefix ? 2 : 1)) {
-        return rule;
+        return invalid(rule);
     }
     if (json.contains("max_bytes")) {
-        if (std::string error = take_max_bytes(json["max_bytes"], grant); !error.empty()) {
-            return error;
-        }
+        RAFT_RETURN_IF_FAILED(take_max_bytes(json["max_bytes"], grant));
     }
     if (has_prefix) {
         std::optional<std::string> prefix = take_bytes_member(json, "prefix");
         if (!prefix) {
-            return find_base64_error(json, "prefix").value_or(rule);
+            return invalid(find_base64_error(json, "prefix").value_or(rule));
         }
         grant.prefix = std::move(*prefix);
     }
@@ -113,9 +110,7 @@ Result<CreateToken> parse_new_token(const ApiRequest& request) {
     fsm::Token& token = call.wanted.token;
     token.name = json["name"].get<std::string>();
     for (nlohmann::json& grant : json["grants"]) {
-        if (std::string error = take_grant(grant, token); !error.empty()) {
-            return invalid(error);
-        }
+        RAFT_RETURN_IF_FAILED(take_grant(grant, token));
     }
     if (json.contains("certificate")) {
         token.certificate =
