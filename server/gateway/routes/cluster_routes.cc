@@ -119,13 +119,11 @@ Awaitable<HttpResponse> get_metrics(ApiRequest& request) {
 // ---- leadership and members
 
 Result<TransferLeadership> parse_transfer(const ApiRequest& request) {
-    const nlohmann::json json = parse_json_body(request.http.body).document;
-    const bool is_valid = json.is_object() && json.size() == 1 && json.contains("id") &&
-                          json["id"].is_number_unsigned() && json["id"].get<std::uint64_t>() != 0;
-    if (!is_valid) {
+    const auto [json, fault, id] = parse_json_body(request.http.body);
+    if (json.size() != 1 || !json.contains("id") || id.value_or(0) == 0) {
         return invalid("The body must be {\"id\":N}, with the id of the next leader.");
     }
-    return TransferLeadership{json["id"].get<std::uint64_t>()};
+    return TransferLeadership{*id};
 }
 
 Awaitable<HttpResponse> post_leader(ApiRequest& request) {
