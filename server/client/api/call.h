@@ -5,6 +5,7 @@
 // - `repeat`, which says whether it may be sent twice;
 // - http(), its form on the wire;
 // - optionally `ability`, for mark_too_old() if a node lacks the route;
+// - optionally `at`, a moment in the past, which nodes without a history refuse;
 // - optionally explain(), which corrects the verdict on a failure that only this request can have.
 #pragma once
 
@@ -16,6 +17,7 @@
 #include "server/client/api/endpoints.h"
 #include "server/client/api/exit_status.h"
 #include "server/client/api/json.h"
+#include "server/client/api/reason.h"
 namespace cairn::client {
 
 // The result of a request whose response isn't JSON, or doesn't matter.
@@ -68,6 +70,12 @@ Response<typename Request::Result> call(Endpoints& endpoints, const Request& req
     if constexpr (requires { Request::ability; }) {
         if (response.status() == exit_not_found) {
             mark_too_old(response.asked, Request::ability);
+        }
+    }
+    if constexpr (requires { request.at; }) {
+        if (!request.at.empty() &&
+            problem_reason(response.asked.reply) == Reason::unknown_parameter) {
+            mark_too_old(response.asked, "have a history");
         }
     }
     if constexpr (requires { request.explain(response.asked); }) {

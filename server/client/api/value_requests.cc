@@ -8,7 +8,6 @@
 #include "server/base/moment.h"
 #include "server/base/name_check.h"
 #include "server/base/rfc3339.h"
-#include "server/client/api/reason.h"
 
 namespace cairn::client {
 namespace {
@@ -48,12 +47,6 @@ bool add_folders(const Json& page, std::vector<std::string>& prefixes) {
         return folder.is_string() &&
                server::decode_base64(folder.get<std::string>(), prefixes.emplace_back());
     });
-}
-
-void explain_past_read(const std::string& at, Asked& asked) {
-    if (!at.empty() && problem_reason(asked.reply) == Reason::unknown_parameter) {
-        mark_too_old(asked, "have a history");
-    }
 }
 
 // Nodes count a duration back from each request, so it must grow to mean the same moment.
@@ -104,19 +97,11 @@ HttpQuestion GetValue::http() const {
     return {.target = target};
 }
 
-void GetValue::explain(Asked& asked) const {
-    explain_past_read(at, asked);
-}
-
 HttpQuestion GetBytes::http() const {
     std::string target = name_target("/v1/raw/", name);
     consistency.add_to(target);
     add_if_given("at", at, target);
     return {.target = target};
-}
-
-void GetBytes::explain(Asked& asked) const {
-    explain_past_read(at, asked);
 }
 
 bool WrittenValue::read(const Json& json) {
@@ -200,10 +185,6 @@ HttpQuestion ListValues::http() const {
     add_if_given("lease", lease, target);
     add_if_given("only", only, target);
     return {.target = target};
-}
-
-void ListValues::explain(Asked& asked) const {
-    explain_past_read(at, asked);
 }
 
 bool Usage::read(const Json& json) {

@@ -46,7 +46,6 @@ struct GetValue {
     bool with_details = false;
 
     server::HttpQuestion http() const;
-    void explain(Asked& asked) const;
 };
 
 // The body of the response is the value.
@@ -58,7 +57,6 @@ struct GetBytes {
     std::string at = {};
 
     server::HttpQuestion http() const;
-    void explain(Asked& asked) const;
 };
 
 struct WrittenValue {
@@ -155,7 +153,6 @@ struct ListValues {
     bool needs_index = false;  // also in a list of one page; excludes `at` and `at_index`
 
     server::HttpQuestion http() const;
-    void explain(Asked& asked) const;
 };
 
 struct Usage {
