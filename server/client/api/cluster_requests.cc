@@ -242,10 +242,6 @@ void ListPositions::explain(Asked& asked) const {
     }
 }
 
-HttpQuestion ConfirmBackups::http() const {
-    return json_request("POST", "/v1/cluster/backup/confirm", Json{{"ages_ms", ages_ms}});
-}
-
 HttpQuestion GetBackup::http() const {
     std::string target = "/v1/cluster/backup";
     consistency.add_to(target);

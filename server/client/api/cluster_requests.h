@@ -2,7 +2,6 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -259,13 +258,6 @@ struct ListPositions {
 
     static server::HttpQuestion http() { return {.target = "/v1/cluster/backup/stores"}; }
     void explain(Asked& asked) const;
-};
-
-// It is sent only once, because a retry would make the backups look newer than they are.
-struct ConfirmBackups {
-    std::map<std::string, std::int64_t> ages_ms;  // by founding id
-
-    server::HttpQuestion http() const;
 };
 
 // Asks for this format, so that earlier releases can restore the backup. A store with users needs a

@@ -9,7 +9,7 @@
 #include "server/base/clock.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
-#include "server/client/api/cluster_requests.h"
+#include "server/client/api/encoding.h"
 #include "server/client/api/reason.h"
 #include "server/client/terminal/output.h"
 
@@ -19,12 +19,15 @@ std::string confirm_backups(const SavedTimes& saved, const Endpoints& endpoints)
     Endpoints nodes = endpoints.copy(std::chrono::seconds(3), {});
     Asked asked;
     for (std::size_t tried = 0; tried < nodes.size(); ++tried) {
-        ConfirmBackups request;
+        Json ages_ms = Json::object();
         for (const auto& [founding_id, steady_ns] : saved) {
-            request.ages_ms[server::hexadecimal(founding_id)] =
+            ages_ms[server::hexadecimal(founding_id)] =
                 (server::system_clock().steady_ns() - steady_ns) / server::ns_per_ms;
         }
-        asked = nodes.ask([&] { return request.http(); }, Repeat::harmless, {},
+        const server::HttpQuestion request =
+            json_request("POST", "/v1/cluster/backup/confirm", {{"ages_ms", ages_ms}});
+        // It is sent only once, because a retry would make the backups look newer than they are.
+        asked = nodes.ask([&] { return request; }, Repeat::harmless, {},
                           [](const Asked& /*asked*/) { return true; });
         if (asked.verdict.exit_status == exit_done || asked.reply.status == 404 ||
             problem_reason(asked.reply) == Reason::cluster_too_old) {
