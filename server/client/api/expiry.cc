@@ -8,7 +8,7 @@
 #include "fsm/text.h"
 #include "server/base/base64.h"
 #include "server/base/duration.h"
-#include "server/base/percent.h"
+#include "server/base/name_check.h"
 #include "server/base/printable.h"
 #include "server/base/rfc3339.h"
 #include "server/client/api/reason.h"
@@ -64,13 +64,10 @@ Asked rewrite_by_copying(const std::string& name, std::uint64_t index, const std
         }
         body["ttl"] = *ttl;
     }
-    server::HttpQuestion question{.method = "PUT",
-                                  .target = "/v1/values/",
-                                  .headers = {{"Content-Type", "application/json"},
-                                              {"If-Match", "\"" + std::to_string(index) + "\""},
-                                              {"Idempotency-Key", new_idempotency_key()}},
-                                  .body = body.dump()};
-    server::percent_encode_path(name, question.target);
+    server::HttpQuestion question =
+        json_request("PUT", server::name_target("/v1/values/", name), body);
+    question.headers.emplace_back("If-Match", fmt::format("\"{}\"", index));
+    question.headers.emplace_back("Idempotency-Key", new_idempotency_key());
     return endpoints.ask(question, Repeat::keyed);
 }
 
