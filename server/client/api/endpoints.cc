@@ -124,17 +124,13 @@ milliseconds round_pause(unsigned round) {
 
 Endpoints::Endpoints(std::vector<server::Endpoint> endpoints, milliseconds timeout,
                      server::HttpAccess access)
-    : endpoints_(std::move(endpoints)),
-      client_(std::move(access)),
-      timeout_(timeout),
-      attempt_(attempt_time(timeout, endpoints_.size())) {
+    : endpoints_(std::move(endpoints)), client_(std::move(access)), timeout_(timeout) {
     begin();
 }
 
 Endpoints Endpoints::copy(milliseconds timeout, std::stop_token stop) const {
     Endpoints other = *this;
     other.timeout_ = timeout;
-    other.attempt_ = attempt_time(timeout, size());
     other.stop_ = std::move(stop);
     return other;
 }
@@ -143,7 +139,7 @@ Endpoints Endpoints::only_current() const {
     Endpoints other = *this;
     other.endpoints_ = {current()};
     other.current_ = 0;
-    return other.copy(timeout_, stop_);
+    return other;
 }
 
 bool Endpoints::pause(std::chrono::nanoseconds time) const {
@@ -204,7 +200,7 @@ Asked Endpoints::ask(const std::function<server::HttpQuestion()>& question, Repe
     };
     while (true) {
         const auto left = std::chrono::duration_cast<milliseconds>(give_up_at_ - Clock::now());
-        const milliseconds patience = std::max(std::min(attempt_ + extra, left), milliseconds(1));
+        const milliseconds patience = std::max(std::min(attempt() + extra, left), milliseconds(1));
         server::HttpQuestion sent = question();
         if (extra.count() == 0) {
             add_deadline(server_deadline(patience), sent);

@@ -68,7 +68,7 @@ class Endpoints {
 
     const server::Endpoint& current() const { return endpoints_[current_]; }
     server::HttpClient& client() { return client_; }
-    std::chrono::milliseconds attempt() const { return attempt_; }
+    std::chrono::milliseconds attempt() const { return attempt_time(timeout_, size()); }
     std::chrono::milliseconds timeout() const { return timeout_; }
     std::size_t size() const { return endpoints_.size(); }
     // How often all nodes were tried since begin().
@@ -105,7 +105,6 @@ class Endpoints {
     std::vector<server::Endpoint> endpoints_;
     server::HttpClient client_;
     std::chrono::milliseconds timeout_;
-    std::chrono::milliseconds attempt_;
     std::size_t current_ = 0;
     std::size_t tried_ = 0;              // since begin()
     std::size_t failed_for_good_ = 0;    // how many in a row
