@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <filesystem>
 
+#include <boost/algorithm/hex.hpp>
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/clock.h"
@@ -211,11 +212,8 @@ class PreUpgradeHook final : public UpgradeHook {
 
     bool overwrites_token() const {
         const auto token = server::read_token_file(connection().token_file);
-        std::string digest;
-        for (const char byte : token ? server::token_hash(*token) : "") {
-            digest += fmt::format("{:02x}", static_cast<unsigned char>(byte));
-        }
-        return token && !token_sha256_.empty() && digest != token_sha256_;
+        return token && !token_sha256_.empty() &&
+               boost::algorithm::hex_lower(server::token_hash(*token)) != token_sha256_;
     }
 
     // One response that names a leader outweighs any number of requests that found none.

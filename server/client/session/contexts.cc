@@ -95,9 +95,7 @@ std::string toml_of(const Contexts& contexts) {
     toml::table all;
     for (const auto& [name, context] : contexts.by_name) {
         toml::array endpoints;
-        for (const std::string& endpoint : context.endpoints) {
-            endpoints.push_back(endpoint);
-        }
+        endpoints.insert(endpoints.cend(), context.endpoints.begin(), context.endpoints.end());
         toml::table settings{{"endpoints", endpoints}};
         for (const auto& [key, member] : context_settings) {
             if (!(context.*member).empty()) {
