@@ -26,6 +26,10 @@ std::string printf_format(std::string_view bytes) {
     return "'" + format + "'";
 }
 
+std::string file_option(std::string_view option, const std::string& path) {
+    return path.empty() ? "" : fmt::format(" {} {}", option, shell_word(path));
+}
+
 }  // namespace
 
 std::string curl_line(const Connection& connection, CurlRequest request) {
@@ -60,15 +64,9 @@ std::string curl_line(const Connection& connection, CurlRequest request) {
     for (const auto& [name, value] : http.headers) {
         line += " -H " + shell_word(name + ": " + value);
     }
-    if (!connection.ca.empty()) {
-        line += " --cacert " + shell_word(connection.ca);
-    }
-    if (!connection.certificate.empty()) {
-        line += " --cert " + shell_word(connection.certificate);
-    }
-    if (!connection.key.empty()) {
-        line += " --key " + shell_word(connection.key);
-    }
+    line += file_option("--cacert", connection.ca);
+    line += file_option("--cert", connection.certificate);
+    line += file_option("--key", connection.key);
     if (!connection.token_file.empty() || !connection.token.empty()) {
         // Not as an argument, which everybody on the machine can read.
         line +=
@@ -78,9 +76,7 @@ std::string curl_line(const Connection& connection, CurlRequest request) {
             "\")";
     }
     line += data;
-    if (!request.output_file.empty()) {
-        line += " -f -o " + shell_word(request.output_file);
-    }
+    line += file_option("-f -o", request.output_file);
     return line + " " + shell_word(connection.endpoints.front().url() + http.target) + "\n";
 }
 
