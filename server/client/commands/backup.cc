@@ -124,19 +124,15 @@ class BackupCommand final : public ClusterCommand {
     }
 
     void check(const CLI::App& app) override {
-        if (directory_.all_stores && app.count("--store") > 0) {
-            throw CLI::ValidationError("--all-stores excludes --store");
-        }
-        if (app.count("--after-interval") > 0 && directory_.after.empty() &&
-            directory_.copy_to.empty()) {
-            throw CLI::ValidationError("--after-interval requires --after or --copy-to");
-        }
-        if (directory_.accepts_new_cluster && !directory_.follows && !directory_.all_stores) {
-            throw CLI::ValidationError("--accept-new-cluster requires --follow or --all-stores");
-        }
-        if (is_within(directory_.copy_to, options_.output)) {
-            throw CLI::ValidationError("--copy-to must be outside of the directory");
-        }
+        reject_if(directory_.all_stores && app.count("--store") > 0,
+                  "--all-stores excludes --store");
+        reject_if(app.count("--after-interval") > 0 && directory_.after.empty() &&
+                      directory_.copy_to.empty(),
+                  "--after-interval requires --after or --copy-to");
+        reject_if(directory_.accepts_new_cluster && !directory_.follows && !directory_.all_stores,
+                  "--accept-new-cluster requires --follow or --all-stores");
+        reject_if(is_within(directory_.copy_to, options_.output),
+                  "--copy-to must be outside of the directory");
         if (const std::string& path = directory_.copy_to; !server::is_remote_path(path)) {
             const std::string name = path.substr(0, path.find('/'));
             refuse_remote_name(

@@ -132,9 +132,7 @@ class ChangesCommand final : public RequestCommand<ListChanges> {
     }
 
     void check(const CLI::App& /*app*/) override {
-        if (!needs_time() && is_reversed()) {
-            throw CLI::ValidationError("--since", "is later than --until; swap them");
-        }
+        reject_if(!needs_time() && is_reversed(), "--since: is later than --until; swap them");
         shown_.json = is_json();
         request_.keys_only = !shown_.with_diff && !shown_.json;
         request_.limit = shown_.limit;

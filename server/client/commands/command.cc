@@ -44,9 +44,8 @@ void ClusterCommand::prepare(CLI::App& app, const server::Environment& environme
     }
     check(app);
     read_environment(environment);
-    if (is_curl_ && !curl_request()) {
-        throw CLI::ValidationError("--curl", "can't show a command that sends several requests");
-    }
+    reject_if(is_curl_ && !curl_request(),
+              "--curl: can't show a command that sends several requests");
     if (std::string warning = resolve_connection(app, environment, connection_, writes());
         !warning.empty()) {
         messages_.push_back(std::move(warning));
@@ -54,10 +53,8 @@ void ClusterCommand::prepare(CLI::App& app, const server::Environment& environme
     if (connection_.password.empty()) {
         connection_.password = server::variable_text(environment, "CAIRN_PASSWORD");
     }
-    if (is_curl_ && !connection_.user.empty()) {
-        throw CLI::ValidationError(
-            "--curl", "can't show a command that signs in first; use a token instead of --user");
-    }
+    reject_if(is_curl_ && !connection_.user.empty(),
+              "--curl: can't show a command that signs in first; use a token instead of --user");
 }
 
 int ClusterCommand::execute() {

@@ -124,9 +124,8 @@ class UseContextCommand final : public ContextCommand {
     }
 
     void prepare(CLI::App& app, const server::Environment& environment) override {
-        if (name_.empty() && app.count("--none") == 0) {
-            throw CLI::ValidationError("CONTEXT", "name a context, or pass --none");
-        }
+        reject_if(name_.empty() && app.count("--none") == 0,
+                  "CONTEXT: name a context, or pass --none");
         ContextCommand::prepare(app, environment);
         for (const char* const variable : {"CAIRN_ENDPOINT", "CAIRN_CONTEXT", parent_variable}) {
             if (!server::variable_text(environment, variable).empty()) {

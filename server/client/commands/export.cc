@@ -53,27 +53,22 @@ class ExportCommand final : public ClusterCommand {
     }
 
     void check(const CLI::App& /*app*/) override {
-        const auto require = [](bool is_met, const char* text) {
-            if (!is_met) {
-                throw CLI::ValidationError(text);
-            }
-        };
         syntax_ = syntax_of_extension(format_.empty() ? extension_of(output_) : "." + format_);
-        require(
-            output_.empty() || (syntax_ && syntax_ != Syntax::toml),
+        reject_if(
+            !output_.empty() && (!syntax_ || syntax_ == Syntax::toml),
             "--output: the name doesn't end in .json, .yaml or .yml; add --format json or yaml");
-        require(!as_strings_ || syntax_, "--strings requires --format or --output");
-        require(defaults_.empty() || is_folder(),
-                "--defaults requires --format, --output or --dir");
-        require(!folder_.allow_empty || folder_.prune || !output_.empty(),
-                "--allow-empty requires --prune or --output");
-        require(!folder_.dry_run || !folder_.directory.empty() || !output_.empty(),
-                "--dry-run requires --dir or --output");
+        reject_if(as_strings_ && !syntax_, "--strings requires --format or --output");
+        reject_if(!defaults_.empty() && !is_folder(),
+                  "--defaults requires --format, --output or --dir");
+        reject_if(folder_.allow_empty && !folder_.prune && output_.empty(),
+                  "--allow-empty requires --prune or --output");
+        reject_if(folder_.dry_run && folder_.directory.empty() && output_.empty(),
+                  "--dry-run requires --dir or --output");
         std::error_code unknown;  // export_folder() reports a path that it can't use
-        require(output_.empty() || is_standard_output(output_) ||
-                    !(output_.ends_with('/') ||
-                      std::filesystem::is_other(std::filesystem::status(output_, unknown))),
-                "--output: needs a regular file; without the option, the document is printed");
+        reject_if(!output_.empty() && !is_standard_output(output_) &&
+                      (output_.ends_with('/') ||
+                       std::filesystem::is_other(std::filesystem::status(output_, unknown))),
+                  "--output: needs a regular file; without the option, the document is printed");
         prefixes_ = folders_by_precedence(request_.prefix, defaults_);
         folder_.prefix = prefixes_.front();
         check_exclude_patterns(folder_);

@@ -176,6 +176,12 @@ std::string as_folder(const std::string& prefix) {
     return prefix.empty() || prefix.ends_with('/') ? prefix : prefix + '/';
 }
 
+void reject_if(bool is_invalid, const char* message) {
+    if (is_invalid) {
+        throw CLI::ValidationError(message);
+    }
+}
+
 void check_name(const std::string& operand, const std::string& name, bool may_be_empty) {
     if (name.size() > fsm::any_name_bytes_max || (name.empty() && !may_be_empty)) {
         throw CLI::ValidationError(

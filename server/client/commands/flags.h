@@ -77,6 +77,7 @@ void add_plan_flags(
 std::string as_folder(const std::string& prefix);
 
 // These throw CLI::ValidationError.
+void reject_if(bool is_invalid, const char* message);
 void check_name(const std::string& operand, const std::string& name, bool may_be_empty);
 // Returns the folder of `prefix`, and then those of --defaults, the one that counts most first.
 std::vector<std::string> folders_by_precedence(const std::string& prefix,

@@ -105,9 +105,8 @@ class VerifyCommand final : public OfflineCommand<server::VerifyOptions> {
 
  private:
     void check(const CLI::App& app) override {
-        if (!options_.file.empty() && app.count("--data-dir") > 0) {
-            throw CLI::ValidationError("FILE and --data-dir: give only one");
-        }
+        reject_if(!options_.file.empty() && app.count("--data-dir") > 0,
+                  "FILE and --data-dir: give only one");
     }
 };
 
@@ -138,9 +137,7 @@ class DumpCommand final : public OfflineCommand<server::DumpOptions> {
 
  private:
     void check(const CLI::App& /*app*/) override {
-        if (options_.from > options_.to) {
-            throw CLI::ValidationError("--from", "must be at most --to");
-        }
+        reject_if(options_.from > options_.to, "--from: must be at most --to");
     }
 };
 
@@ -251,9 +248,8 @@ class RestoreCommand final : public OfflineCommand<server::RestoreOptions> {
     }
 
     void check(const CLI::App& app) override {
-        if (options_.file.empty() && !options_.join) {
-            throw CLI::ValidationError("FILE is required; see cairn restore --help");
-        }
+        reject_if(options_.file.empty() && !options_.join,
+                  "FILE is required; see cairn restore --help");
         if (!config_.empty()) {
             read_config(app);
         }
@@ -326,9 +322,8 @@ class CertsCommand final : public OfflineCommand<server::CertsOptions> {
 
  private:
     void check(const CLI::App& /*app*/) override {
-        if (options_.hosts.empty() && options_.client.empty() && !options_.renews) {
-            throw CLI::ValidationError("HOST is required; see cairn certs --help");
-        }
+        reject_if(options_.hosts.empty() && options_.client.empty() && !options_.renews,
+                  "HOST is required; see cairn certs --help");
     }
 };
 

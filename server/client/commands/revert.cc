@@ -58,9 +58,8 @@ class RevertCommand final : public ClusterCommand {
 
     void check(const CLI::App& /*app*/) override {
         // The cause is most likely a variable of the shell that isn't set.
-        if (name_.empty() && !reverts_all_) {
-            throw CLI::ValidationError("PREFIX", "name a folder, or revert every value with --all");
-        }
+        reject_if(name_.empty() && !reverts_all_,
+                  "PREFIX: name a folder, or revert every value with --all");
     }
 
     bool writes() const override { return !options_.dry_run; }

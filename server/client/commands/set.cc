@@ -42,16 +42,10 @@ class SetCommand final : public ClusterCommand {
     }
 
     void check(const CLI::App& app) override {
-        if (app.count("--file") > 0 && file_.empty()) {
-            throw CLI::ValidationError("--file", "the path is empty");
-        }
-        if (file_.empty() && app.count("VALUE") == 0) {
-            throw CLI::ValidationError(
-                "VALUE", "is missing; give a text, - for standard input, or --file FILE");
-        }
-        if (validates_ && is_curl()) {
-            throw CLI::ValidationError("--curl", "can't be used with --validate");
-        }
+        reject_if(app.count("--file") > 0 && file_.empty(), "--file: the path is empty");
+        reject_if(file_.empty() && app.count("VALUE") == 0,
+                  "VALUE: is missing; give a text, - for standard input, or --file FILE");
+        reject_if(validates_ && is_curl(), "--curl: can't be used with --validate");
         if (value_ == "-") {
             file_ = std::exchange(value_, {});
         }

@@ -267,9 +267,8 @@ class RestoreStoreCommand final : public StoreCommand {
     }
 
     void check(const CLI::App& /*app*/) override {
-        if (options_.backup_file.empty() && !options_.from_etcd) {
-            throw CLI::ValidationError("FILE", "is missing; name a backup, or use --from-etcd");
-        }
+        reject_if(options_.backup_file.empty() && !options_.from_etcd,
+                  "FILE: is missing; name a backup, or use --from-etcd");
     }
 
     bool needs_time() const override { return server::is_duration_moment(moment_); }

@@ -41,18 +41,15 @@ class SyncCommand final : public ClusterCommand {
         std::error_code unknown;  // reading reports a path that can't be used
         const auto found = std::filesystem::status(options_.directory, unknown);
         const bool has_file_options = !format_.empty() || !profiles_.empty();
-        if (std::filesystem::is_directory(found) && has_file_options) {
-            throw CLI::ValidationError("--format and --profile need a file, not a folder");
-        }
+        reject_if(std::filesystem::is_directory(found) && has_file_options,
+                  "--format and --profile need a file, not a folder");
         if (!std::filesystem::is_directory(found) &&
             (std::filesystem::exists(found) || options_.directory == "-" || has_file_options)) {
             options_.choose_file(options_.directory);
         }
         // The cause is most likely a variable of the shell that isn't set.
-        if (options_.prune && options_.prefix.empty()) {
-            throw CLI::ValidationError("--prune",
-                                       "needs a PREFIX, or it would delete all other values");
-        }
+        reject_if(options_.prune && options_.prefix.empty(),
+                  "--prune: needs a PREFIX, or it would delete all other values");
     }
 
     bool writes() const override { return !options_.dry_run; }

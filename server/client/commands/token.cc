@@ -66,11 +66,9 @@ class CreateTokenCommand final : public RequestCommand<CreateToken> {
     }
 
     void check(const CLI::App& /*app*/) override {
-        if (!request_.admin && !request_.backup && request_.readable.empty() &&
-            request_.writable.empty()) {
-            throw CLI::ValidationError(
-                "the token would allow nothing; add --read, --write, --backup or --admin");
-        }
+        reject_if(!request_.admin && !request_.backup && request_.readable.empty() &&
+                      request_.writable.empty(),
+                  "the token would allow nothing; add --read, --write, --backup or --admin");
     }
 
     int run(Session& session) override {

@@ -82,16 +82,13 @@ class UndoCommand final : public ClusterCommand {
     void check(const CLI::App& /*app*/) override {
         if (is_last_) {
             // An empty word is most likely a variable of the shell that isn't set.
-            if (operands_.size() > 1 || std::ranges::count(operands_, "") > 0) {
-                throw CLI::ValidationError("--last", "takes one folder or name, or none");
-            }
+            reject_if(operands_.size() > 1 || std::ranges::count(operands_, "") > 0,
+                      "--last: takes one folder or name, or none");
             operands_.resize(1);
             check_name("--last", operands_.front(), true);
             return;
         }
-        if (operands_.empty()) {
-            throw CLI::ValidationError("INDEX", "is required, unless you use --last");
-        }
+        reject_if(operands_.empty(), "INDEX: is required, unless you use --last");
         for (const std::string& operand : operands_) {
             ranges_.push_back(server::parse_or_throw("INDEX", parse_index_range, operand));
         }

@@ -63,17 +63,13 @@ class WatchCommand final : public ClusterCommand {
 
     void check(const CLI::App& /*app*/) override {
         const std::string& cluster = options_.stream.cluster;
-        if (!cluster.empty() && cluster != "0" &&
-            (cluster.size() != 16 ||
-             cluster.find_first_not_of("0123456789abcdef") != std::string::npos)) {
-            throw CLI::ValidationError("--cluster", "must be 0, or the id from an earlier message");
-        }
-        if (is_curl() && !cluster.empty()) {
-            throw CLI::ValidationError("--curl", "can't be used with --cluster");
-        }
-        if (is_curl() && options_.script.empty() && options_.limit != 0) {
-            throw CLI::ValidationError("--curl", "can't be used with --count");
-        }
+        reject_if(!cluster.empty() && cluster != "0" &&
+                      (cluster.size() != 16 ||
+                       cluster.find_first_not_of("0123456789abcdef") != std::string::npos),
+                  "--cluster: must be 0, or the id from an earlier message");
+        reject_if(is_curl() && !cluster.empty(), "--curl: can't be used with --cluster");
+        reject_if(is_curl() && options_.script.empty() && options_.limit != 0,
+                  "--curl: can't be used with --count");
     }
 
     std::optional<CurlRequest> curl_request() const override {
