@@ -30,40 +30,35 @@ std::size_t request_memory_bytes() {
     return bytes;
 }
 
-// Returns nullopt and sets errno on failure: EFBIG if the input exceeds `bytes_max`.
-std::optional<std::string> read_whole(int descriptor, std::size_t bytes_max) {
+server::Error too_large_input(const std::string& what, std::size_t bytes_max) {
+    return server::Error::refused(
+        server::printable(what) + ": too large; the limit is " + server::byte_size_text(bytes_max) +
+        (bytes_max == request_memory_bytes() ? " with the memory of this machine" : ""));
+}
+
+// Only input that exceeds `bytes_max` gives an error of the kind `refused`.
+server::Expected<std::string> read_whole(int descriptor, const std::string& what,
+                                         std::size_t bytes_max) {
     std::string bytes;
     if (struct stat status{}; ::fstat(descriptor, &status) == 0 && S_ISREG(status.st_mode)) {
         const off_t left = std::max<off_t>(status.st_size - ::lseek(descriptor, 0, SEEK_CUR), 0);
         if (std::cmp_greater(left, bytes_max)) {
-            errno = EFBIG;
-            return std::nullopt;
+            return too_large_input(what, bytes_max);
         }
         bytes.reserve(static_cast<std::size_t>(left));
     }
     std::array<char, 65536> piece;
     while (const ssize_t size = ::read(descriptor, piece.data(), piece.size())) {
         if (size > 0 && bytes.size() + static_cast<std::size_t>(size) > bytes_max) {
-            errno = EFBIG;
-            return std::nullopt;
+            return too_large_input(what, bytes_max);
         }
         if (size > 0) {
             bytes.append(piece.data(), static_cast<std::size_t>(size));
         } else if (errno != EINTR) {
-            return std::nullopt;
+            return system_failure(what);
         }
     }
     return bytes;
-}
-
-// Describes errno after read_whole().
-std::string read_failure_text(const std::string& what, std::size_t bytes_max) {
-    if (errno != EFBIG) {
-        return system_error(what);
-    }
-    return server::printable(what) + ": too large; the limit is " +
-           server::byte_size_text(bytes_max) +
-           (bytes_max == request_memory_bytes() ? " with the memory of this machine" : "");
 }
 
 }  // namespace
@@ -159,12 +154,7 @@ std::size_t sendable_bytes_max() {
 
 server::ParseResult<std::string> read_file(const std::string& path, std::size_t bytes_max) {
     const Descriptor file(::open(path.c_str(), O_RDONLY | O_NOCTTY | O_CLOEXEC));
-    std::optional<std::string> bytes =
-        file.is_open() ? read_whole(file.get(), bytes_max) : std::nullopt;
-    if (!bytes) {
-        return server::parse_error(read_failure_text(path, bytes_max));
-    }
-    return *std::move(bytes);
+    return file.is_open() ? read_whole(file.get(), path, bytes_max) : system_failure(path);
 }
 
 std::size_t transaction_bytes_max() {
@@ -173,15 +163,12 @@ std::size_t transaction_bytes_max() {
 }
 
 std::string read_value(const std::string& path, std::size_t bytes_max) {
-    const bool is_file = path != "-";
-    const std::string what = is_file ? path : "standard input";
-    const Descriptor file(is_file ? ::open(what.c_str(), O_RDONLY | O_NOCTTY | O_CLOEXEC) : -1);
-    std::optional<std::string> bytes =
-        is_file && !file.is_open() ? std::nullopt
-                                   : read_whole(is_file ? file.get() : STDIN_FILENO, bytes_max);
+    server::Expected<std::string> bytes =
+        path == "-" ? read_whole(STDIN_FILENO, "standard input", bytes_max)
+                    : read_file(path, bytes_max);
     if (!bytes) {
-        const Exit status = errno == EFBIG ? exit_refused : exit_usage;
-        throw Failure(read_failure_text(what, bytes_max), status);
+        const bool is_too_large = bytes.error().kind == server::Error::Kind::refused;
+        throw Failure(bytes.error().text, is_too_large ? exit_refused : exit_usage);
     }
     return *std::move(bytes);
 }
