@@ -93,11 +93,8 @@ bool parse_query(std::string_view query, std::vector<QueryParameter>& parameters
 }
 
 std::pair<std::string_view, std::string_view> split_target(std::string_view target) {
-    const auto mark = target.find('?');
-    if (mark == std::string_view::npos) {
-        return {target, {}};
-    }
-    return {target.substr(0, mark), target.substr(mark + 1)};
+    const std::string_view path = target.substr(0, target.find('?'));
+    return {path, target.substr(std::min(path.size() + 1, target.size()))};
 }
 
 }  // namespace cairn::server
