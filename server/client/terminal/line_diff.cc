@@ -75,17 +75,19 @@ void append_aligned(TextLines before, TextLines after, std::vector<DiffLine>& di
     append_lines('+', after.subspan(j), diff);
 }
 
+// These two count equal bytes of texts, or equal lines.
+std::size_t common_head_size(const auto& a, const auto& b) {
+    return static_cast<std::size_t>(std::ranges::mismatch(a, b).in1 - a.begin());
+}
+
+std::size_t common_tail_size(const auto& a, const auto& b) {
+    return static_cast<std::size_t>(
+        std::mismatch(a.rbegin(), a.rend(), b.rbegin(), b.rend()).first - a.rbegin());
+}
+
 std::vector<DiffLine> compare_lines(TextLines before, TextLines after) {
-    const std::size_t shorter = std::min(before.size(), after.size());
-    std::size_t head = 0;
-    while (head < shorter && before[head] == after[head]) {
-        ++head;
-    }
-    std::size_t tail = 0;
-    while (head + tail < shorter &&
-           before[before.size() - 1 - tail] == after[after.size() - 1 - tail]) {
-        ++tail;
-    }
+    const std::size_t head = common_head_size(before, after);
+    const std::size_t tail = common_tail_size(before.subspan(head), after.subspan(head));
     std::vector<DiffLine> diff;
     append_lines(' ', before.first(head), diff);
     append_aligned(before.subspan(head, before.size() - head - tail),
@@ -94,27 +96,15 @@ std::vector<DiffLine> compare_lines(TextLines before, TextLines after) {
     return diff;
 }
 
-bool is_near_change(const std::vector<DiffLine>& diff, std::size_t at) {
+bool is_near_change(std::span<const DiffLine> diff, std::size_t at) {
+    const std::size_t begin = at - std::min(at, diff_context_lines);
     const std::size_t end = std::min(at + diff_context_lines + 1, diff.size());
-    for (std::size_t i = at - std::min(at, diff_context_lines); i < end; ++i) {
-        if (diff[i].sign != ' ') {
-            return true;
-        }
-    }
-    return false;
+    return std::ranges::any_of(diff.subspan(begin, end - begin),
+                               [](const DiffLine& line) { return line.sign != ' '; });
 }
 
 std::string_view without_line_feed(std::string_view line) {
     return line.substr(0, line.size() - (line.ends_with('\n') ? 1 : 0));
-}
-
-std::size_t common_head_bytes(std::string_view a, std::string_view b) {
-    return static_cast<std::size_t>(std::ranges::mismatch(a, b).in1 - a.begin());
-}
-
-std::size_t common_tail_bytes(std::string_view a, std::string_view b) {
-    return static_cast<std::size_t>(
-        std::mismatch(a.rbegin(), a.rend(), b.rbegin(), b.rend()).first - a.rbegin());
 }
 
 // The most similar line on the other side of the same change; empty if there is none.
@@ -129,8 +119,8 @@ std::string_view counterpart_of(const std::vector<DiffLine>& diff, std::size_t a
         if (diff[i].sign == diff[at].sign) {
             continue;
         }
-        const std::size_t bytes = common_head_bytes(diff[i].text, diff[at].text) +
-                                  common_tail_bytes(diff[i].text, diff[at].text);
+        const std::size_t bytes = common_head_size(diff[i].text, diff[at].text) +
+                                  common_tail_size(diff[i].text, diff[at].text);
         if (best.empty() || bytes > best_bytes) {
             best = diff[i].text;
             best_bytes = bytes;
@@ -154,14 +144,14 @@ std::string diff_line_text(const std::vector<DiffLine>& diff, std::size_t at, bo
 
 // Drops the equal lines at both ends that are too far from a change to be shown.
 void trim_equal_lines(std::string_view& before, std::string_view& after) {
-    const std::size_t equal = common_head_bytes(before, after);
+    const std::size_t equal = common_head_size(before, after);
     std::size_t head = equal;
     for (std::size_t ends = 0; head > 0; --head) {
         if (before[head - 1] == '\n' && ++ends > diff_context_lines) {
             break;
         }
     }
-    std::size_t tail = common_tail_bytes(before.substr(equal), after.substr(equal));
+    std::size_t tail = common_tail_size(before.substr(equal), after.substr(equal));
     for (std::size_t ends = 0; tail > 0 && ends <= diff_context_lines; --tail) {
         ends += before[before.size() - tail] == '\n' ? 1U : 0U;
     }
@@ -175,7 +165,7 @@ std::string sizes_text(std::string_view what, std::string_view before, std::stri
         server::byte_size_text(after.size()),
         before.empty() || after.empty() || before == after
             ? ""
-            : fmt::format("; they differ from byte {}", common_head_bytes(before, after) + 1));
+            : fmt::format("; they differ from byte {}", common_head_size(before, after) + 1));
 }
 
 bool is_diffable(std::string_view bytes) {
