@@ -282,20 +282,15 @@ std::string members_text(const Json& cluster) {
 }
 
 std::string stores_text(const Json& stores) {
-    Rows rows{{"NAME", "LEADER", "VALUES", "SIZE"}};
     const bool has_suspended = std::any_of(stores.begin(), stores.end(), [](const Json& store) {
         return store.contains("suspended");
     });
-    if (has_suspended) {
-        rows.back().emplace_back("STATE");
-    }
+    Rows rows{{"NAME", "LEADER", "VALUES", "SIZE", has_suspended ? "STATE" : ""}};
     for (const Json& store : stores) {
         rows.push_back({shown(store, "name"),
                         number_of(store, "leader") == 0 ? "none" : shown(store, "leader"),
-                        shown(store, "values"), use_text(store)});
-        if (has_suspended) {
-            rows.back().push_back(store_state_text(store));
-        }
+                        shown(store, "values"), use_text(store),
+                        has_suspended ? store_state_text(store) : ""});
     }
     return table(rows);
 }
