@@ -7,7 +7,6 @@
 #include "server/base/printable.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/stop_signals.h"
-#include "server/client/terminal/text.h"
 
 namespace cairn::client {
 
@@ -29,10 +28,8 @@ int print_undo_line(const Session& session, std::span<const std::uint64_t> index
                         "changes shows it, add its index below",
                         indexes.back()));
     }
-    // printable() would double the backslashes that the shell needs.
-    const std::string& words = session.connection.words;
     complain("to take back what was applied: cairn undo" + ranges +
-             (is_plain_text(words, "") ? words : server::printable(words)));
+             server::printable(session.connection.words));
     return status;
 }
 
