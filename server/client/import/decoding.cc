@@ -138,10 +138,8 @@ void PieceLimit::check_now(std::string_view piece) {
     // Parsing holds several copies, each in a buffer that grows by doubling.
     constexpr std::uint64_t memory_share = 8;
     static const std::uint64_t memory_bytes = server::usable_memory_bytes();
-    for (std::size_t at = piece.find('\\', checked_bytes_); at != std::string_view::npos;
-         at = piece.find('\\', at + 1)) {
-        ++backslash_count_;
-    }
+    backslash_count_ +=
+        static_cast<std::size_t>(std::ranges::count(piece.substr(checked_bytes_), '\\'));
     checked_bytes_ = piece.size();
     // Base64 adds a third to a value, and an escape such as \u0001 five bytes.
     if (piece.size() > fsm::value_bytes_max / 3 * 4 + 5 * backslash_count_ + step_bytes) {

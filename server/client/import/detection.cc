@@ -166,8 +166,7 @@ void refuse_other_output(const Spool& text, bool may_be_properties, const InputR
 struct Signs {
     bool has_export = false;
     bool has_quotes = false;
-    bool has_upper_case_name = false;
-    bool has_other_name = false;
+    bool has_other_name = false;  // one that isn't in upper case
     bool has_dotted_name = false;
     bool has_java_comment = false;
     bool has_colon = false;             // after a name
@@ -178,7 +177,7 @@ struct Signs {
 
     bool suggests_env() const {
         return !has_dotted_name && !has_java_comment &&
-               (has_export || (has_upper_case_name && !has_other_name && !has_colon));
+               (has_export || (assignment_count > 0 && !has_other_name && !has_colon));
     }
     bool suggests_properties() const {
         return (has_dotted_name || has_java_comment) && !has_export && !has_quotes;
@@ -201,7 +200,6 @@ std::string_view note_assignment(std::string_view line, Signs& signs) {
     const bool is_upper_case =
         name.find_first_not_of("ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") == std::string_view::npos;
     signs.has_export = signs.has_export || is_exported;
-    signs.has_upper_case_name = signs.has_upper_case_name || is_upper_case;
     signs.has_other_name = signs.has_other_name || !is_upper_case;
     signs.has_dotted_name = signs.has_dotted_name || name.find('.') != std::string_view::npos;
     signs.has_colon = signs.has_colon || rest.starts_with(':');

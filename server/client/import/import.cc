@@ -33,10 +33,7 @@ namespace {
 class Import {
  public:
     Import(const ImportOptions& options, Session& session)
-        : options_(options),
-          session_(session),
-          report_(options.file == "-" ? "" : options.file),
-          tally_(std::in_place, options, Format::cairn) {}
+        : options_(options), session_(session), report_(options.file == "-" ? "" : options.file) {}
 
     int run();
 
@@ -51,7 +48,7 @@ class Import {
     const ImportOptions& options_;
     Session& session_;
     InputReport report_;
-    std::optional<Tally> tally_;  // always there; made again when the format is known
+    Tally tally_{options_};
 };
 
 int Import::run() {
@@ -72,7 +69,7 @@ int Import::run() {
     }
     return options_.dry_run && exit_status != exit_done
                ? exit_status
-               : print_undo_line(session_, tally_->indexes, tally_->print_summary(exit_status));
+               : print_undo_line(session_, tally_.indexes, tally_.print_summary(exit_status));
 }
 
 int Import::fail_request(const RequestFailure& failure) const {
@@ -94,7 +91,7 @@ Plan Import::read_plan() {
     if (!note.empty()) {
         complain(note);
     }
-    tally_.emplace(options_, format);
+    tally_.format = format;
     Plan plan(options_.prefix, format != Format::cairn || options_.replace,
               options_.stripped_prefix);
     PathWarnings warnings(options_, format);
@@ -110,7 +107,7 @@ Plan Import::read_plan() {
     if (may_be_settings && report_.error_count() > 0) {
         complain("reading the file as an export; if it has settings, add --format json");
     }
-    tally_->folders = report_.error_count() == 0 ? folders : 0;
+    tally_.folders = report_.error_count() == 0 ? folders : 0;
     return plan;
 }
 
@@ -121,7 +118,7 @@ void Import::apply(Plan& plan) {
     print_report(report_);
     check_quotas(plan, target);
     if (!options_.dry_run) {
-        write_plan(plan, options_.replace, target, *tally_, report_);
+        write_plan(plan, options_.replace, target, tally_, report_);
     }
 }
 
@@ -174,8 +171,8 @@ void Import::check_quotas(const Plan& plan, Target& target) {
     if (!options_.dry_run && forecast.has_free(totals.stored_bytes)) {
         return;
     }
-    Tally unused = *tally_;
-    preview(plan, options_, forecast, target, options_.dry_run ? *tally_ : unused);
+    Tally unused = tally_;
+    preview(plan, options_, forecast, target, options_.dry_run ? tally_ : unused);
     const std::optional<Excess> excess = forecast.certain_excess();
     if (!excess) {
         return;

@@ -11,7 +11,7 @@ namespace cairn::client::importing {
 
 void Tally::count_overruled() {
     // In Cairn's own format, each line counts as a write of its own.
-    ++(format_ != Format::cairn ? repeated_ : options_.replace ? imported : kept);
+    ++(format != Format::cairn ? repeated_ : options_.replace ? imported : kept);
 }
 
 void Tally::leave_out(const Entry& entry, bool lease_exists, const Plan& plan) {
@@ -25,7 +25,7 @@ void Tally::leave_out(const Entry& entry, bool lease_exists, const Plan& plan) {
     std::string reason = "the lease " + server::in_quotes(entry.lease) +
                          (lease_exists ? " is full, or a lease would have a lease itself"
                                        : " doesn't exist; create it and import again");
-    if (!lease_exists && format_ == Format::etcd) {
+    if (!lease_exists && format == Format::etcd) {
         reason =
             "etcdctl doesn't export leases; cairn backup --from-etcd copies them, and "
             "jq 'del(.kvs[].lease)' makes the keys permanent";

@@ -15,8 +15,9 @@ namespace cairn::client::importing {
 
 class Tally {
  public:
-    Tally(const ImportOptions& options, Format format) : options_(options), format_(format) {}
+    explicit Tally(const ImportOptions& options) : options_(options) {}
 
+    Format format = Format::cairn;
     std::uint64_t imported = 0;
     std::uint64_t created = 0;   // of those; only a dry run knows
     std::uint64_t replaced = 0;  // the same
@@ -43,7 +44,6 @@ class Tally {
     std::string summary() const;
 
     const ImportOptions& options_;
-    Format format_;
     std::uint64_t repeated_ = 0;
     std::uint64_t lease_expired_ = 0;
     std::uint64_t without_lease_ = 0;
