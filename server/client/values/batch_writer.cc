@@ -68,9 +68,6 @@ void append_batch_operation(const BatchOperation& operation, std::string& json) 
 
 }  // namespace
 
-BatchWriter::BatchWriter(Endpoints& endpoints)
-    : endpoints_(endpoints), operations_max_(batch_operations_max) {}
-
 BatchWriter::Batch BatchWriter::batch_at(const BatchSource& source, std::size_t first) const {
     Batch batch;
     for (std::size_t operations = 0; first + batch.count < source.count; ++batch.count) {

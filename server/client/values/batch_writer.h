@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 
+#include "fsm/transaction.h"
 #include "server/client/api/endpoints.h"
 #include "server/client/api/value_requests.h"
 
@@ -50,7 +51,7 @@ class BatchWriter {
     // Receives each applied transaction. Returns false if the response is malformed.
     using CommitSink = std::function<bool(std::size_t count, const CommitResult&)>;
 
-    explicit BatchWriter(Endpoints& endpoints);
+    explicit BatchWriter(Endpoints& endpoints) : endpoints_(endpoints) {}
 
     // How many operations from `first` on the next transaction would have.
     std::size_t fitting(const BatchSource& source, std::size_t first) const;
@@ -74,7 +75,7 @@ class BatchWriter {
     Batch batch_at(const BatchSource& source, std::size_t first) const;
 
     Endpoints& endpoints_;
-    std::size_t operations_max_;
+    std::size_t operations_max_ = fsm::transaction_operations_max;
     // What nodes accept, unless a small --max-value-bytes or a proxy makes them respond with 413.
     std::size_t bytes_max_ = std::size_t{6} << 20U;
 };
