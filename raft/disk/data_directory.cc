@@ -214,21 +214,12 @@ std::string read_identity(FileSystem& files, const std::string& path,
         }
         return {};
     }
-    IoResult<std::unique_ptr<File>> file = files.open(identity_path, FileSystem::OpenMode::read);
-    if (!file) {
-        return identity_path + ": " + file.error().message();
-    }
-    const IoResult<std::uint64_t> size = (*file)->size();
-    if (!size) {
-        return identity_path + ": " + size.error().message();
-    }
-    std::string bytes;
-    const std::size_t wanted_bytes = std::min<std::uint64_t>(*size, identity_bytes_max);
-    if (const IoResult<void> read = (*file)->read_at(0, wanted_bytes, bytes); !read) {
-        return identity_path + ": " + read.error().message();
+    const IoResult<std::string> bytes = read_file_head(files, identity_path, identity_bytes_max);
+    if (!bytes) {
+        return identity_path + ": " + bytes.error().message();
     }
     std::string error;
-    identity = decode_identity(bytes, error);
+    identity = decode_identity(*bytes, error);
     return identity ? "" : identity_path + ": " + error;
 }
 

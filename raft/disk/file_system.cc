@@ -445,6 +445,17 @@ bool is_missing(const error_code& error) {
     return error == boost::system::errc::no_such_file_or_directory;
 }
 
+IoResult<std::string> read_file_head(FileSystem& files, const std::string& path,
+                                     std::uint64_t bytes_max) {
+    const IoResult<std::unique_ptr<File>> file = files.open(path, FileSystem::OpenMode::read);
+    RAFT_RETURN_IF_FAILED(file);
+    const IoResult<std::uint64_t> size = (*file)->size();
+    RAFT_RETURN_IF_FAILED(size);
+    std::string head;
+    RAFT_RETURN_IF_FAILED((*file)->read_at(0, std::min(*size, bytes_max), head));
+    return head;
+}
+
 IoResult<void> write_file_atomically(FileSystem& files, const std::string& directory,
                                      const std::string& name, std::string_view bytes) {
     const std::string path = directory + "/" + name;

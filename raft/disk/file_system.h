@@ -112,6 +112,10 @@ bool is_disk_full(const boost::system::error_code& error);
 // Whether the error says that a file or its directory doesn't exist.
 bool is_missing(const boost::system::error_code& error);
 
+// Returns the file's content, but at most its first `bytes_max`.
+IoResult<std::string> read_file_head(FileSystem& files, const std::string& path,
+                                     std::uint64_t bytes_max);
+
 // Replaces the file's content with `bytes`. After a crash it has either the old or the new content.
 IoResult<void> write_file_atomically(FileSystem& files, const std::string& directory,
                                      const std::string& name, std::string_view bytes);

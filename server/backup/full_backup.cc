@@ -1,6 +1,5 @@
 #include "server/backup/full_backup.h"
 
-#include <algorithm>
 #include <functional>
 #include <memory>
 #include <utility>
@@ -19,13 +18,8 @@ namespace {
 // they are unknown.
 std::string other_kind_of(raft::FileSystem& files, const std::string& path) {
     constexpr std::uint64_t magic_bytes = 262;  // tar's magic bytes end here
-    const auto file = files.open(path, raft::FileSystem::OpenMode::read);
-    if (!file) {
-        return {};
-    }
-    const raft::IoResult<std::uint64_t> size = (*file)->size();
-    std::string head;
-    if (!size || !(*file)->read_at(0, std::min(*size, magic_bytes), head)) {
+    const raft::IoResult<std::string> head = raft::read_file_head(files, path, magic_bytes);
+    if (!head) {
         return {};
     }
     for (const auto& [magic, tool] : {std::pair("\x1f\x8b", "gunzip"),
@@ -35,18 +29,18 @@ std::string other_kind_of(raft::FileSystem& files, const std::string& path) {
                                       {"PK\x03\x04", "unzip"},
                                       {"\x04\x22\x4d\x18", "unlz4"},
                                       {"7z\xbc\xaf", "7z x"}}) {
-        if (head.starts_with(magic)) {
+        if (head->starts_with(magic)) {
             return fmt::format("the file is compressed; decompress it first, with {}", tool);
         }
     }
-    if (head.size() == magic_bytes && head.ends_with("ustar")) {
+    if (head->size() == magic_bytes && head->ends_with("ustar")) {
         return "the file is an archive; unpack it first, with tar -xf";
     }
-    if (head.starts_with('{')) {
+    if (head->starts_with('{')) {
         return "the file has JSON, such as an error or the output of cairn export, and is no "
                "backup";
     }
-    return head.empty() ? "the file is empty" : "";
+    return head->empty() ? "the file is empty" : "";
 }
 
 // Reads a backup that has no trailer (backup_trailer.h).

@@ -185,12 +185,11 @@ void Dump::name_stores() {
     if (!path || path->empty()) {
         return;
     }
-    const auto file = files_.open(*path, raft::FileSystem::OpenMode::read);
-    std::string head;
-    if (!file || !(*file)->read_at(0, backup_head_bytes, head)) {
+    const raft::IoResult<std::string> head = raft::read_file_head(files_, *path, backup_head_bytes);
+    if (!head) {
         return;
     }
-    const fsm::Catalog catalog = catalog_in_head(head).value_or(fsm::Catalog());
+    const fsm::Catalog catalog = catalog_in_head(*head).value_or(fsm::Catalog());
     for (const auto& [id, store] : catalog.stores()) {
         store_names_[id] = store.name;
     }

@@ -133,10 +133,8 @@ bool Recovery::is_interrupted() {
     if (!exists(marker)) {
         return false;
     }
-    const std::unique_ptr<raft::File> file =
-        check(marker, files_.open(marker, raft::FileSystem::OpenMode::read));
-    std::string bytes;
-    check(marker, file->read_at(0, identity_bytes_max, bytes));
+    const std::string bytes =
+        check(marker, raft::read_file_head(files_, marker, identity_bytes_max));
     std::string error;
     const std::optional<raft::Identity> next = raft::decode_identity(bytes, error);
     if (!next) {
