@@ -224,7 +224,7 @@ Awaitable<Reply> read_auth(Call& call, Status parsed, ReadUsers read, RenderUser
     if (parsed.code != GrpcCode::ok) {
         co_return Reply{std::move(parsed)};
     }
-    const Result<fsm::SharedTokens> tokens = co_await ask(call.service, call.context, read);
+    const Result<fsm::SharedTokens> tokens = co_await ask(call, read);
     co_return tokens ? render(call, read, (*tokens)->users()) : failure(call, tokens.error());
 }
 

@@ -44,8 +44,7 @@ Awaitable<Reply> member_list(Call& call, const etcdserverpb::MemberListRequest& 
 }
 
 Awaitable<Reply> node_status(Call& call, const etcdserverpb::StatusRequest& /*request*/) {
-    const Result<ClusterStatus> cluster =
-        co_await ask(call.service, call.context, GetStatus{{Consistency::local}});
+    const Result<ClusterStatus> cluster = co_await ask(call, GetStatus{{Consistency::local}});
     if (!cluster) {
         co_return failure(call, cluster.error());
     }
@@ -81,8 +80,7 @@ Awaitable<Reply> alarm(Call& call, const etcdserverpb::AlarmRequest& request) {
 
 // Cairn has nothing to defragment. It succeeds so that the maintenance jobs of etcd go on.
 Awaitable<Reply> defragment(Call& call, const etcdserverpb::DefragmentRequest& /*request*/) {
-    const Result<ClusterStatus> cluster =
-        co_await ask(call.service, call.context, GetStatus{{Consistency::local}});
+    const Result<ClusterStatus> cluster = co_await ask(call, GetStatus{{Consistency::local}});
     if (!cluster) {
         co_return failure(call, cluster.error());
     }

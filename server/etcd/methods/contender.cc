@@ -157,7 +157,7 @@ void Contender::report(Status status) {
 Contender::Step Contender::contend() {
     result_.lease = candidacy_.lease;
     if (result_.lease == 0 && !is_given_up_) {
-        const Result<fsm::LeaseId> granted = co_await grant_session(*service_, context_);
+        const Result<fsm::LeaseId> granted = co_await grant_session(call_);
         if (!granted) {
             co_return granted.error();
         }

@@ -66,7 +66,7 @@ Task KeepAliveStream::renew(std::shared_ptr<KeepAliveStream> self, fsm::LeaseId 
     const Call call{*self->service_, context};
     WriteEtcd write;
     write.command->mutable_etcd()->set_renew_lease(id);
-    const Result<EtcdWritten> written = co_await ask(call.service, context, std::move(write));
+    const Result<EtcdWritten> written = co_await ask(call, std::move(write));
     etcdserverpb::LeaseKeepAliveResponse response;
     response.set_id(id);
     if (written) {

@@ -114,12 +114,11 @@ Awaitable<Reply> read_txn(Call& call, std::shared_ptr<const TxnRequest> request,
     for (const bool is_second : {false, true}) {
         room.formatted_bytes_max = is_second ? pool_bytes : pool_bytes / 8;
         Result<fsm::TxnReading> reading =
-            co_await ask(call.service, call.context,
-                         ReadEtcd{.txn = request,
-                                  .consistency = consistency_of(call, *request),
-                                  .bytes = bytes,
-                                  .is_later_page = is_second,
-                                  .ops_max = call.service.options().max_txn_ops});
+            co_await ask(call, ReadEtcd{.txn = request,
+                                        .consistency = consistency_of(call, *request),
+                                        .bytes = bytes,
+                                        .is_later_page = is_second,
+                                        .ops_max = call.service.options().max_txn_ops});
         if (!reading) {
             co_return failure(call, reading.error());
         }
@@ -189,8 +188,7 @@ Awaitable<Reply> run_txn(Call& call, std::string_view bytes, std::shared_ptr<v1:
         }
     }
     WriteEtcd write{std::move(command), bytes.size(), call.service.options().max_txn_ops};
-    co_return reply_to_write<Request>(call,
-                                      co_await ask(call.service, call.context, std::move(write)));
+    co_return reply_to_write<Request>(call, co_await ask(call, std::move(write)));
 }
 
 }  // namespace
@@ -230,7 +228,7 @@ Awaitable<Reply> txn(Call& call, std::string_view bytes) {
 Awaitable<Reply> compact(Call& call, const etcdserverpb::CompactionRequest& request) {
     WriteEtcd write;
     write.command->mutable_etcd()->set_compact(request.revision());
-    const Result<EtcdWritten> written = co_await ask(call.service, call.context, std::move(write));
+    const Result<EtcdWritten> written = co_await ask(call, std::move(write));
     co_return written ? success(call, written->revision, etcdserverpb::CompactionResponse())
                       : failure(call, written.error());
 }

@@ -17,7 +17,7 @@ Awaitable<Reply> grant_lease(Call& call, const etcdserverpb::LeaseGrantRequest& 
     WriteEtcd write;
     write.command->mutable_etcd()->mutable_grant_lease()->set_id(response.id());
     write.command->mutable_etcd()->mutable_grant_lease()->set_ttl_s(request.ttl());
-    const Result<EtcdWritten> written = co_await ask(call.service, call.context, std::move(write));
+    const Result<EtcdWritten> written = co_await ask(call, std::move(write));
     if (!written) {
         co_return failure(call, written.error());
     }
@@ -28,15 +28,14 @@ Awaitable<Reply> grant_lease(Call& call, const etcdserverpb::LeaseGrantRequest& 
 Awaitable<Reply> revoke_lease(Call& call, const etcdserverpb::LeaseRevokeRequest& request) {
     WriteEtcd write;
     write.command->mutable_etcd()->set_revoke_lease(request.id());
-    const Result<EtcdWritten> written = co_await ask(call.service, call.context, std::move(write));
+    const Result<EtcdWritten> written = co_await ask(call, std::move(write));
     co_return written ? success(call, written->revision, etcdserverpb::LeaseRevokeResponse())
                       : failure(call, written.error());
 }
 
 Awaitable<Reply> lease_time_to_live(Call& call,
                                     const etcdserverpb::LeaseTimeToLiveRequest& request) {
-    Result<GetLease::Answer> lease =
-        co_await ask(call.service, call.context, GetLease{request.id(), request.keys()});
+    Result<GetLease::Answer> lease = co_await ask(call, GetLease{request.id(), request.keys()});
     if (!lease) {
         co_return failure(call, lease.error());
     }
@@ -58,8 +57,7 @@ Awaitable<Reply> list_leases(Call& call, const etcdserverpb::LeaseLeasesRequest&
     std::vector<ListLeases::Lease> leases;
     std::string after;
     do {
-        Result<ListLeases::Answer> page =
-            co_await ask(call.service, call.context, ListLeases{std::move(after)});
+        Result<ListLeases::Answer> page = co_await ask(call, ListLeases{std::move(after)});
         if (!page) {
             co_return failure(call, page.error());
         }

@@ -41,8 +41,7 @@ Awaitable<Reply> take_lock(Call& call, v3lockpb::LockRequest& request) {
 Awaitable<Reply> release_lock(Call& call, const v3lockpb::UnlockRequest& request) {
     etcdserverpb::TxnRequest transaction;
     add_delete(request.key(), *transaction.mutable_success());
-    const Result<EtcdWritten> written =
-        co_await ask(call.service, call.context, write_of(std::move(transaction)));
+    const Result<EtcdWritten> written = co_await ask(call, write_of(std::move(transaction)));
     co_return written ? success(call, written->revision, v3lockpb::UnlockResponse())
                       : lock_failure(call, written.error());
 }
@@ -70,7 +69,7 @@ Awaitable<Reply> proclaim(Call& call, v3electionpb::ProclaimRequest& request) {
     const v3electionpb::LeaderKey& leader = request.leader();
     Result<fsm::LeaseId> lease = leader.lease();
     if (leader.lease() == 0) {
-        lease = co_await grant_session(call.service, call.context);
+        lease = co_await grant_session(call);
     }
     if (!lease) {
         co_return lock_failure(call, lease.error());
@@ -79,8 +78,7 @@ Awaitable<Reply> proclaim(Call& call, v3electionpb::ProclaimRequest& request) {
     etcdserverpb::PutRequest& change = add_put(leader.key(), *transaction.mutable_success());
     change.set_value(std::move(*request.mutable_value()));
     change.set_lease(*lease);
-    const Result<EtcdWritten> written =
-        co_await ask(call.service, call.context, write_of(std::move(transaction)));
+    const Result<EtcdWritten> written = co_await ask(call, write_of(std::move(transaction)));
     if (!written) {
         co_return lock_failure(call, written.error());
     }
@@ -97,8 +95,7 @@ Awaitable<Reply> resign(Call& call, const v3electionpb::ResignRequest& request) 
     const v3electionpb::LeaderKey& leader = request.leader();
     etcdserverpb::TxnRequest transaction = if_created_at(leader.key(), leader.rev());
     add_delete(leader.key(), *transaction.mutable_success());
-    const Result<EtcdWritten> written =
-        co_await ask(call.service, call.context, write_of(std::move(transaction)));
+    const Result<EtcdWritten> written = co_await ask(call, write_of(std::move(transaction)));
     co_return written ? success(call, written->revision, v3electionpb::ResignResponse())
                       : lock_failure(call, written.error());
 }
@@ -108,7 +105,7 @@ Awaitable<Reply> election_leader(Call& call, const v3electionpb::LeaderRequest& 
     const std::string prefix = queue_prefix(request.name());
     const etcdserverpb::RangeRequest& first =
         add_first_of_queue(prefix, *ranges->mutable_success());
-    Result<fsm::TxnReading> reading = co_await ask(call.service, call.context, ReadEtcd{ranges});
+    Result<fsm::TxnReading> reading = co_await ask(call, ReadEtcd{ranges});
     if (!reading) {
         co_return lock_failure(call, reading.error());
     }

@@ -44,13 +44,13 @@ WriteEtcd write_of(etcdserverpb::TxnRequest transaction) {
     return write;
 }
 
-Awaitable<Result<fsm::LeaseId>> grant_session(Service& service, Context& context) {
+Awaitable<Result<fsm::LeaseId>> grant_session(const Call& call) {
     constexpr std::int64_t session_ttl_s = 60;
     const auto id = static_cast<fsm::LeaseId>(random_number() >> 1U | std::uint64_t{1} << 62U);
     WriteEtcd write;
     write.command->mutable_etcd()->mutable_grant_lease()->set_id(id);
     write.command->mutable_etcd()->mutable_grant_lease()->set_ttl_s(session_ttl_s);
-    const Result<EtcdWritten> written = co_await ask(service, context, std::move(write));
+    const Result<EtcdWritten> written = co_await ask(call, std::move(write));
     co_return written ? Result<fsm::LeaseId>(id) : written.error();
 }
 

@@ -29,7 +29,7 @@ etcdserverpb::TxnRequest if_created_at(const std::string& key, std::int64_t crea
 WriteEtcd write_of(etcdserverpb::TxnRequest transaction);
 
 // For a request with lease 0: grants a lease as etcd does. Nobody renews it.
-Awaitable<Result<fsm::LeaseId>> grant_session(Service& service, Context& context);
+Awaitable<Result<fsm::LeaseId>> grant_session(const Call& call);
 
 // In these services etcd's errors have the code Unknown. Those that a retry can help keep theirs.
 Status lock_status_for(const Problem& problem, const Caller& caller);

@@ -62,12 +62,12 @@ Awaitable<std::optional<Problem>> confirm_caller(Service& service, Context& cont
 
 // Service::call(), for a caller in any state.
 template <class ServiceCall>
-Awaitable<ResultOf<ServiceCall>> ask(Service& service, Context& context, ServiceCall call) {
-    std::optional<Problem> problem = co_await confirm_caller(service, context);
+Awaitable<ResultOf<ServiceCall>> ask(const Call& call, ServiceCall request) {
+    std::optional<Problem> problem = co_await confirm_caller(call.service, call.context);
     if (problem) {
         co_return std::move(*problem);
     }
-    co_return co_await service.call(context, std::move(call));
+    co_return co_await call.service.call(call.context, std::move(request));
 }
 
 inline Reply failure(const Call& call, const Problem& problem) {

@@ -41,8 +41,7 @@ Awaitable<std::optional<Problem>> RangeReader::read(Call call, std::size_t bytes
     const Consistency consistency =
         head.has_header() ? Consistency::local : consistency_of(call, *txn);
     Result<fsm::TxnReading> reading =
-        co_await ask(call.service, call.context,
-                     ReadEtcd{txn, consistency, 0, head.has_header(), !is_one_page_});
+        co_await ask(call, ReadEtcd{txn, consistency, 0, head.has_header(), !is_one_page_});
     if (!reading) {
         co_return reading.error();
     }

@@ -120,7 +120,7 @@ void WatchStream::cancel(WatchId id) {
 
 Awaitable<Result<fsm::TxnReading>> WatchStream::read_revisions(Consistency consistency) {
     static const auto nothing = std::make_shared<const etcdserverpb::TxnRequest>();
-    return ask(*service_, context_, ReadEtcd{nothing, consistency});
+    return ask(call_, ReadEtcd{nothing, consistency});
 }
 
 Task WatchStream::create(const etcdserverpb::WatchCreateRequest& request) {
