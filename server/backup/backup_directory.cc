@@ -175,6 +175,12 @@ void BackupDirectory::accept(const BackupFile& file) {
     }
 }
 
+std::vector<BackupFile> BackupDirectory::all_files() const {
+    std::vector<BackupFile> files = bases_;
+    files.insert(files.end(), changes_.begin(), changes_.end());
+    return files;
+}
+
 std::vector<BackupRange> BackupDirectory::ranges() const {
     std::vector<BackupRange> found;
     auto next = changes_.begin();

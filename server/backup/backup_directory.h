@@ -90,6 +90,9 @@ class BackupDirectory {
     // These are sorted, oldest first, and leave out the files that are known to be damaged.
     const std::vector<BackupFile>& bases() const { return bases_; }
     const std::vector<BackupFile>& changes() const { return changes_; }
+    // Returns bases() followed by changes().
+    std::vector<BackupFile> all_files() const;
+
     std::vector<BackupRange> ranges() const;
     bool has_index(fsm::Index index) const;
     // Among the files that have the record after `place`, returns the one that ends last.

@@ -35,8 +35,7 @@ nlohmann::ordered_json verify_generations(BackupListing& listing, const std::str
         const bool has_expired =
             !listing.checkpoint().empty() &&
             (mark == listing.checkpoint().end() || number < mark->second.generation) &&
-            std::ranges::all_of(directory.bases(), is_old) &&
-            std::ranges::all_of(directory.changes(), is_old);
+            std::ranges::all_of(directory.all_files(), is_old);
         nlohmann::ordered_json one =
             verify_backup_directory(directory, since_ns, lifetimes, warnings);
         if (has_expired) {

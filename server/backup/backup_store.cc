@@ -199,8 +199,7 @@ std::int64_t BackupStore::covered_ns(std::int64_t since_ns) const {
 
 Expected<> BackupStore::remove_all_if(const std::function<bool(std::int64_t)>& has_expired) {
     RAFT_RETURN_IF_FAILED(directory_.list());
-    std::vector<BackupFile> files = directory_.bases();
-    files.insert(files.end(), directory_.changes().begin(), directory_.changes().end());
+    std::vector<BackupFile> files = directory_.all_files();
     // The newest go first, so that a crash leaves no hole.
     std::ranges::sort(files, std::greater(),
                       [](const BackupFile& file) { return std::tie(file.last, file.time_ns); });
@@ -223,19 +222,11 @@ Expected<> BackupStore::prune() {
         }
         needed = base;
     }
-    std::vector<BackupFile> expired;
-    for (const std::vector<BackupFile>* files : {&directory_.bases(), &directory_.changes()}) {
-        for (const BackupFile& file : *files) {
-            if (file.last < needed.last) {
-                expired.push_back(file);
-            }
-        }
-    }
+    std::vector<BackupFile> expired = directory_.all_files();
     for (const auto& [file, what] : directory_.damage()) {
-        if (file.last < needed.last) {
-            expired.push_back(file);
-        }
+        expired.push_back(file);
     }
+    std::erase_if(expired, [&needed](const BackupFile& file) { return file.last >= needed.last; });
     // The older files are the only substitute for a base that has been damaged since.
     if (expired.empty() || !directory_.read_base(needed)) {
         return {};

@@ -317,8 +317,7 @@ void verify_from_base(BackupDirectory& directory, const BackupFile& base,
 }  // namespace
 
 bool has_doubtful_times(const BackupDirectory& directory) {
-    std::vector<BackupFile> files = directory.changes();
-    files.insert(files.end(), directory.bases().begin(), directory.bases().end());
+    std::vector<BackupFile> files = directory.all_files();
     std::ranges::sort(files, {},
                       [](const BackupFile& file) { return std::pair(file.last, file.time_ns); });
     const auto goes_back = [](const BackupFile& file, const BackupFile& next) {
