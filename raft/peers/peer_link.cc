@@ -52,7 +52,7 @@ void PeerLink::start() {
 
 void PeerLink::stop() {
     stopped_ = true;
-    state_ = State::down;
+    is_up_ = false;
     dropped_frames_ += outbox_.clear();
     close_socket();
     if (const std::shared_ptr<Dialing> dialing = dialing_.lock()) {
@@ -63,7 +63,7 @@ void PeerLink::stop() {
 }
 
 void PeerLink::send(const Message& message) {
-    if (state_ != State::up) {
+    if (!is_up_) {
         ++dropped_frames_;
         return;
     }
@@ -83,7 +83,7 @@ bool PeerLink::send_application(std::string_view bytes) {
 bool PeerLink::has_room(std::size_t bytes) {
     const bool fits = outbox_.fits_application(frame_header_bytes + bytes);
     refused_ = refused_ || !fits;
-    return state_ == State::up && fits;
+    return is_up_ && fits;
 }
 
 void PeerLink::count_dropped(EncodeOutcome outcome) {
@@ -99,7 +99,7 @@ void PeerLink::count_dropped(EncodeOutcome outcome) {
 }
 
 void PeerLink::flush() {
-    if (state_ != State::up || draining_ || outbox_.empty()) {
+    if (!is_up_ || draining_ || outbox_.empty()) {
         return;
     }
     if (write_now() == WriteOutcome::would_block) {
@@ -166,7 +166,7 @@ void PeerLink::tell_room() {
 net::awaitable<void> PeerLink::drain(std::uint64_t connection) {
     while (true) {
         const auto [error] = co_await socket_.async_wait(net::socket_base::wait_write, as_value);
-        if (state_ != State::up || connection_ != connection) {
+        if (!is_up_ || connection_ != connection) {
             co_return;
         }
         if (error) {
@@ -182,7 +182,7 @@ net::awaitable<void> PeerLink::drain(std::uint64_t connection) {
 
 // May be called by send() or flush(), so it only closes the socket. run() tells the transport.
 void PeerLink::break_connection(std::string reason) {
-    state_ = State::broken;
+    is_up_ = false;
     failure_ = std::move(reason);
     dropped_frames_ += outbox_.clear();
     close_socket();
@@ -200,7 +200,6 @@ net::awaitable<void> PeerLink::run() {
             if (stopped_) {
                 co_return;
             }
-            state_ = State::down;
             spdlog::info("lost connection to node {} at {}: {}; reconnecting", peer_.id, address_,
                          failure_);
             transport_.receiver_->on_peer_disconnected(peer_.id);
@@ -319,19 +318,19 @@ net::awaitable<PeerLink::DialOutcome> PeerLink::shake_hands() {
                       .disk = transport_.receiver_->disk_record()});
     error_code error;  // if the write fails, the read below reports the error
     co_await write_peer(socket_, tls_.get(), bytes, error);
-    reply_ = HandshakeBuffer(HandshakeKind::hello_reply);
+    HandshakeBuffer input(HandshakeKind::hello_reply);
     HandshakeStatus status = HandshakeStatus::incomplete;
     while (status == HandshakeStatus::incomplete) {
         const std::size_t bytes_read =
-            co_await read_peer(socket_, tls_.get(), reply_.space(), error);
+            co_await read_peer(socket_, tls_.get(), input.space(), error);
         if (error || stopped_) {
             failure_ = failure_text("handshake", error);
             co_return DialOutcome::failed;
         }
-        status = reply_.commit(bytes_read);
+        status = input.commit(bytes_read);
     }
     HelloReply reply;
-    if (status != HandshakeStatus::complete || !decode_hello_reply(reply_.body(), reply)) {
+    if (status != HandshakeStatus::complete || !decode_hello_reply(input.body(), reply)) {
         failure_ = status == HandshakeStatus::complete ? "malformed handshake" : to_string(status);
         co_return DialOutcome::failed;
     }
@@ -364,7 +363,7 @@ net::awaitable<PeerLink::DialOutcome> PeerLink::shake_hands() {
 }
 
 void PeerLink::begin_connection() {
-    state_ = State::up;
+    is_up_ = true;
     ++connection_;
     draining_ = false;
     refused_ = false;
@@ -377,13 +376,13 @@ void PeerLink::begin_connection() {
 
 // The peer never sends anything here. Reading notices the end of the connection.
 net::awaitable<void> PeerLink::read_until_broken() {
-    if (state_ != State::up) {
+    if (!is_up_) {
         co_return;
     }
     std::array<char, 16> bytes;
     error_code error;
     co_await read_peer(socket_, tls_.get(), bytes, error);
-    if (!stopped_ && state_ == State::up) {
+    if (!stopped_ && is_up_) {
         break_connection(error ? error.message() : "unexpected data from the peer");
     }
 }

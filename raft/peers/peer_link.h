@@ -48,14 +48,13 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     std::string peer_address() const { return address_; }
     // Where it was connected last; unspecified: never.
     boost::asio::ip::address remote_ip() const { return remote_.address(); }
-    bool is_up() const { return state_ == State::up; }
+    bool is_up() const { return is_up_; }
     const std::string& rejection() const { return rejection_; }  // see PeerStatus
     std::uint64_t dropped_frames() const { return dropped_frames_; }
     std::uint64_t sent_bytes() const { return sent_bytes_; }
     const Outbox& outbox() const { return outbox_; }
 
  private:
-    enum class State { down, up, broken };
     enum class DialOutcome { connected, failed, refused };
     enum class WriteOutcome { done, would_block, failed };
 
@@ -97,7 +96,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     boost::asio::steady_timer timeout_;  // closes the socket when the handshake takes too long
     bool timed_out_ = false;
 
-    State state_ = State::down;
+    bool is_up_ = false;
     bool stopped_ = false;
     std::uint64_t connection_ = 0;  // counts connections, for coroutines that outlive theirs
     bool draining_ = false;         // drain() waits until the socket takes more
@@ -107,7 +106,6 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     std::string rejection_;
     std::string peer_http_address_;
     std::string peer_etcd_url_;
-    HandshakeBuffer reply_{HandshakeKind::hello_reply};
     FrameEncoder encoder_;
     Outbox outbox_;
     std::uint64_t dropped_frames_ = 0;
