@@ -375,9 +375,7 @@ IoResult<bool> DataDirectory::is_log_gone() const {
         return exists ? IoResult<bool>(true) : exists;
     }
     const IoResult<std::vector<std::string>> names = files_.list(wal_directory());
-    if (!names) {
-        return {boost::system::in_place_error, names.error()};
-    }
+    RAFT_RETURN_IF_FAILED(names);
     return std::ranges::none_of(
         *names, [](const std::string& name) { return parse_wal_segment_name(name).has_value(); });
 }

@@ -92,8 +92,7 @@ bool SnapshotStore::inspect(const SnapshotId& id, SnapshotFailure& failure) {
     return true;
 }
 
-// Why no such snapshot can be committed, if so.
-error_code SnapshotStore::refusal_of(const SnapshotMeta& meta) const {
+IoResult<void> SnapshotStore::check_committable(const SnapshotMeta& meta) const {
     if (meta.cluster_id != options_.cluster_id || meta.group != options_.group ||
         !validate(meta).empty()) {
         return errc::make_error_code(errc::invalid_argument);
@@ -112,9 +111,7 @@ error_code SnapshotStore::refusal_of(const SnapshotMeta& meta) const {
 // The synced temporary file becomes the snapshot. Clears the name once it is gone.
 IoResult<void> SnapshotStore::publish(std::string& temporary_name, SnapshotFile file) {
     // Checked again, because writer and receiver may both have finished one.
-    if (const error_code refusal = refusal_of(file.meta)) {
-        return refusal;
-    }
+    RAFT_RETURN_IF_FAILED(check_committable(file.meta));
     const SnapshotId id = id_of(file);
     const std::string path = path_of(snapshot_name(id));
     RAFT_RETURN_IF_FAILED(files_.rename(path_of(temporary_name), path));
@@ -239,9 +236,7 @@ void SnapshotStore::mark_damaged(const SnapshotId& id, const std::string& detail
 
 IoResult<void> SnapshotWriter::create(const SnapshotMeta& meta, std::uint64_t expected_bytes) {
     abandon();
-    if (const error_code refusal = store_.refusal_of(meta)) {
-        return refusal;
-    }
+    RAFT_RETURN_IF_FAILED(store_.check_committable(meta));
     // The log and other stores need space meanwhile.
     if (expected_bytes != 0 &&
         store_.files_.free_bytes(store_.path_).value_or(UINT64_MAX) / 2 < expected_bytes) {

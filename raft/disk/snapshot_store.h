@@ -172,7 +172,7 @@ class SnapshotStore {
     std::string path_of(const std::string& name) const { return path_ + "/" + name; }
     bool load(SnapshotFailure& failure);
     bool inspect(const SnapshotId& id, SnapshotFailure& failure);
-    boost::system::error_code refusal_of(const SnapshotMeta& meta) const;
+    IoResult<void> check_committable(const SnapshotMeta& meta) const;
     IoResult<void> publish(std::string& temporary_name, SnapshotFile file);
     void keep_newest(std::size_t count);
     bool remove_or_warn(const SnapshotId& id);
