@@ -1,11 +1,10 @@
 #include "server/tools/dump.h"
 
-#include <algorithm>
 #include <array>
-#include <cctype>
 #include <optional>
 #include <utility>
 
+#include <boost/algorithm/string/case_conv.hpp>
 #include <nlohmann/json.hpp>
 
 #include "cairn/server/v1/command.pb.h"
@@ -95,11 +94,8 @@ void describe_token_command(const v1::TokenCommand& command, Json& json) {
 
 // The description leaves out hashes and salts.
 void describe_user_command(const v1::UserCommand& command, Json& json) {
-    std::string action = v1::UserCommand::Action_Name(command.action());
-    std::ranges::transform(action, action.begin(),
-                           [](unsigned char c) { return static_cast<char>(std::tolower(c)); });
     json["does"] = "change_users";
-    json["action"] = action;
+    json["action"] = boost::to_lower_copy(v1::UserCommand::Action_Name(command.action()));
     for (const auto& [key, text] : {std::pair("user", &command.user()),
                                     {"role", &command.role()},
                                     {"key", &command.permission().key()},

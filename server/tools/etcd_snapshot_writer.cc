@@ -2,6 +2,7 @@
 #include <map>
 #include <utility>
 
+#include <boost/endian/conversion.hpp>
 #include <google/protobuf/unknown_field_set.h>
 #include <spdlog/fmt/fmt.h>
 
@@ -24,10 +25,8 @@ constexpr std::size_t etcd_default_request_bytes = std::size_t{1536} << 10;
 constexpr std::uint64_t etcd_default_quota_bytes = std::uint64_t{2} << 30;
 
 std::string encode_etcd_number(std::uint64_t number) {
-    std::string bytes;
-    for (int shift = 56; shift >= 0; shift -= 8) {
-        bytes += static_cast<char>(number >> shift);
-    }
+    std::string bytes(sizeof number, '\0');
+    boost::endian::store_big_u64(reinterpret_cast<unsigned char*>(bytes.data()), number);
     return bytes;
 }
 

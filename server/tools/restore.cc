@@ -6,6 +6,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "fsm/state_editor.h"
+#include "raft/core/little_endian.h"
 #include "raft/disk/data_directory.h"
 #include "server/base/progress_line.h"
 #include "server/node/stored_data.h"
@@ -36,9 +37,7 @@ std::uint64_t restored_cluster_id(const InitialCluster& founders, const raft::Sn
     for (const std::uint64_t number :
          {std::uint64_t{fsm::latest_version}, meta.cluster_id, meta.last_included_index,
           meta.last_included_term, content.bytes, std::uint64_t{content.crc}}) {
-        for (int shift = 0; shift < 64; shift += 8) {
-            text += static_cast<char>(number >> shift);
-        }
+        text += raft::little_endian(number);
     }
     return cluster_id_of(text + initial_cluster_text(founders));
 }

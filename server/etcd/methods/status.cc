@@ -2,9 +2,10 @@
 // has start with "cairn: ".
 #include <algorithm>
 #include <array>
-#include <cctype>
 #include <iterator>
 #include <string>
+
+#include <boost/algorithm/string/case_conv.hpp>
 
 #include "server/etcd/methods/method_support.h"
 
@@ -174,10 +175,7 @@ Status stream_status_for(const Problem& problem, const Caller& caller) {
 
 Status unimplemented(std::string_view path) {
     constexpr std::size_t path_bytes_max = 100;
-    std::string words(path.substr(0, path_bytes_max));
-    std::ranges::transform(words, words.begin(), [](unsigned char each) {
-        return static_cast<char>(std::tolower(each));
-    });
+    const std::string words = boost::to_lower_copy(std::string(path.substr(0, path_bytes_max)));
     const auto* const hint = std::ranges::find_if(
         hints, [&words](const Hint& each) { return words.find(each.word) != std::string::npos; });
     return {
