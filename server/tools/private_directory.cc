@@ -39,20 +39,18 @@ void remove_private_directory(const std::string& path) {
 void remove_abandoned_directories(const std::filesystem::path& parent) {
     const auto names = raft::posix_file_system().list(parent);
     for (const std::string& name : names ? *names : std::vector<std::string>()) {
-        const int directory =
-            name.starts_with(private_directory_prefix) ? open_private_directory(parent / name) : -1;
-        if (directory < 0) {
+        if (!name.starts_with(private_directory_prefix)) {
             continue;
         }
+        const Descriptor directory(open_private_directory(parent / name));
         struct stat status{};
         std::error_code error;
         // An empty directory may be so new that its process hasn't locked it yet.
-        if (::fstat(directory, &status) == 0 && status.st_uid == ::geteuid() &&
-            !std::filesystem::is_empty(parent / name, error) && !error &&
-            ::flock(directory, LOCK_EX | LOCK_NB) == 0) {
+        if (directory.is_open() && ::fstat(directory.get(), &status) == 0 &&
+            status.st_uid == ::geteuid() && !std::filesystem::is_empty(parent / name, error) &&
+            !error && ::flock(directory.get(), LOCK_EX | LOCK_NB) == 0) {
             remove_private_directory(parent / name);
         }
-        ::close(directory);
     }
 }
 
@@ -74,7 +72,7 @@ void remove_abandoned_directories(const std::filesystem::path& parent) {
 
 PrivateDirectory::PrivateDirectory(std::string path)
     : path_(std::move(path)), lock_(open_private_directory(path_)) {
-    ::flock(lock_, LOCK_EX);  // where locks fail, no directory counts as abandoned
+    ::flock(lock_.get(), LOCK_EX);  // where locks fail, no directory counts as abandoned
 }
 
 Expected<std::unique_ptr<PrivateDirectory>> PrivateDirectory::create(const std::string& place) {
@@ -102,10 +100,10 @@ bool PrivateDirectory::start_cleaner() {
     if (::pipe(ends.data()) != 0) {
         return false;
     }
-    pipe_ = ends[1];
+    pipe_ = Descriptor(ends[1]);
     cleaner_ = ::fork();
     if (cleaner_ == 0) {
-        ::close(pipe_);
+        pipe_.close();
         remove_when_closed(ends[0], path_);
     }
     ::close(ends[0]);
@@ -118,8 +116,6 @@ PrivateDirectory::~PrivateDirectory() {
         ::kill(cleaner_, SIGKILL);
         ::waitpid(cleaner_, nullptr, 0);
     }
-    ::close(pipe_);
-    ::close(lock_);
 }
 
 }  // namespace cairn::server

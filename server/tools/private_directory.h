@@ -9,6 +9,7 @@
 
 #include <sys/types.h>
 
+#include "raft/base/descriptor.h"
 #include "server/base/expected.h"
 
 namespace cairn::server {
@@ -30,8 +31,8 @@ class PrivateDirectory {
     bool start_cleaner();
 
     const std::string path_;
-    const int lock_;  // shows other processes that the directory is in use
-    int pipe_ = -1;   // the cleaner waits until it is closed
+    const Descriptor lock_;  // shows other processes that the directory is in use
+    Descriptor pipe_;        // the cleaner waits until it is closed
     pid_t cleaner_ = -1;
 };
 
