@@ -478,11 +478,7 @@ net::awaitable<void> PeerAcceptor::receive_frames(ConnectionPointer connection) 
         error_code error;
         const std::size_t bytes_read =
             co_await read_peer(connection->socket, connection->tls.get(), space, error);
-        if (error || !connection->is_open) {
-            co_return;
-        }
-        const bool good = take_bytes(*connection, bytes_read);
-        if (!good) {
+        if (error || !connection->is_open || !take_bytes(*connection, bytes_read)) {
             co_return;
         }
     }

@@ -220,18 +220,15 @@ void StoreVerifier::check_fit(raft::WalGroupState logged, bool is_log_sound) {
     result_.hard_state = log->start.hard_state;
     log_replaced_ = log->log_replaced;
     const std::deque<raft::Entry>& entries = log->start.entries;
-    std::string wrong;
     if (!entries.empty() && entries.back().term > result_.hard_state.term) {
-        wrong = fmt::format("entry {} has term {}, but the node is only in term {}",
-                            entries.back().index, entries.back().term, result_.hard_state.term);
-    } else if (!entries.empty() && newest_snapshot_ &&
-               (entries.front().stamp_ns < base.stamp_ns || entries.front().term < base.term)) {
-        wrong = fmt::format("entry {} is older than the snapshot that it follows",
-                            entries.front().index);
+        return log_damage(fmt::format("entry {} has term {}, but the node is only in term {}",
+                                      entries.back().index, entries.back().term,
+                                      result_.hard_state.term));
     }
-    if (!wrong.empty()) {
-        log_damage(wrong);
-        return;
+    if (!entries.empty() && newest_snapshot_ &&
+        (entries.front().stamp_ns < base.stamp_ns || entries.front().term < base.term)) {
+        return log_damage(fmt::format("entry {} is older than the snapshot that it follows",
+                                      entries.front().index));
     }
     result_.fits = true;
     result_.state = std::move(state);
