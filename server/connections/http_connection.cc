@@ -66,6 +66,11 @@ bool HttpConnection::charge_response(std::size_t bytes) {
     return has_room;
 }
 
+std::string_view HttpConnection::write_at_once(std::string_view bytes) {
+    boost::system::error_code ignored;  // write() meets it again
+    return bytes.substr(socket_.write_some(net::buffer(bytes), ignored));
+}
+
 Awaitable<bool> HttpConnection::write(std::string_view head, std::string_view body) {
     set_write_deadline(head.size() + body.size());
     const std::array parts{net::buffer(head), net::buffer(body)};

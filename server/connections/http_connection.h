@@ -29,6 +29,8 @@ class HttpConnection : public Connection {
     // Counts a response that exists now, instead of the room that was made for it. False if its
     // account has too much, and had made no room.
     bool charge_response(std::size_t bytes);
+    // Sends what the socket takes at once, and returns the rest.
+    std::string_view write_at_once(std::string_view bytes);
     // False if the connection is lost.
     Awaitable<bool> write(std::string_view head, std::string_view body);
 

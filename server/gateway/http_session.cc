@@ -19,6 +19,9 @@
 namespace cairn::server {
 namespace {
 
+// The kernel sends one buffer faster than two.
+constexpr std::size_t copied_body_bytes_max = 1024;
+
 ExcessConnections::Purpose purpose_of(const ApiRequest& request) {
     using Purpose = ExcessConnections::Purpose;
     const std::string_view path = request.context.route;
@@ -95,10 +98,22 @@ Task HttpSession::run(std::shared_ptr<HttpSession> self) {
         }
         reader.end_request();
 
-        std::string head;
-        append_head(*response, head);
-        const std::string_view body = has_body ? response->body : std::string_view();
-        bool is_sent = co_await session.write(head, body);
+        session.head_.clear();
+        append_head(*response, session.head_);
+        std::string_view body = has_body ? response->body : std::string_view();
+        if (body.size() <= copied_body_bytes_max) {
+            session.head_ += std::exchange(body, {});
+        }
+        const std::string_view head =
+            body.empty() ? session.write_at_once(session.head_) : session.head_;
+        bool is_sent = true;
+        if (head.empty()) {
+            // Other connections have their turn. The next request often arrives meanwhile, which
+            // saves a read that finds nothing.
+            co_await net::post(session.gateway_->executor, net::deferred);
+        } else {
+            is_sent = co_await session.write(head, body);
+        }
         if (is_sent && response->download) {
             is_sent = co_await session.write_download(response->download);
         }

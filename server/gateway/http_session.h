@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <string>
 #include <string_view>
 
 #include "server/connections/http_connection.h"
@@ -45,6 +46,7 @@ class HttpSession : public HttpConnection, public std::enable_shared_from_this<H
     // False if the connection is lost.
     Awaitable<bool> write_download(std::shared_ptr<const Download> download);
 
+    std::string head_;  // of the response, with a small body; keeps its memory
     bool is_polling_ = false;
 };
 
