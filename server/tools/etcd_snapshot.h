@@ -45,8 +45,8 @@ struct ReadEtcdSnapshot {
 bool is_etcd_snapshot(raft::FileSystem& files, const std::string& path);
 
 // With a prefix, reads only the keys that start with it, and their leases. Needs memory for the
-// state and the names of deleted keys. An error's text can contain any bytes. Its kind is `damaged`
-// if it is the file's fault, and not one of Cairn's limits.
+// state, the names of deleted keys, and about 50 MiB for sorting. An error's text can contain any
+// bytes. Its kind is `damaged` if it is the file's fault, and not one of Cairn's limits.
 Expected<ReadEtcdSnapshot> read_etcd_snapshot(raft::FileSystem& files, const std::string& path,
                                               std::string_view prefix);
 

@@ -1,9 +1,11 @@
 #include <algorithm>
+#include <deque>
 #include <functional>
 #include <map>
 #include <optional>
 #include <unordered_set>
 #include <utility>
+#include <vector>
 
 #include <boost/endian/conversion.hpp>
 #include <google/protobuf/unknown_field_set.h>
@@ -20,6 +22,8 @@ namespace cairn::server {
 namespace {
 
 constexpr std::size_t etcd_revision_bytes = 17;
+constexpr std::size_t etcd_batch_bytes_max = std::size_t{48} << 20;
+constexpr std::size_t etcd_change_overhead_bytes = 200;  // in memory, beyond its encoded size
 
 std::int64_t decode_etcd_number(std::string_view bytes) {
     return boost::endian::load_big_s64(reinterpret_cast<const unsigned char*>(bytes.data()));
@@ -45,10 +49,13 @@ class EtcdSnapshotReader {
     Expected<> read_lease(std::string_view id, std::string_view message);
     Expected<> read_change(std::string_view revision_bytes, std::string_view message);
     Expected<> begin_once(std::int64_t last_revision);
-    Expected<> import_if_newest(mvccpb::KeyValue& change, bool is_deletion);
+    Expected<> import_batch();
+    Expected<> import_if_newest(mvccpb::KeyValue& change);
 
     std::string_view prefix_;
     ReadEtcdSnapshot& result_;
+    std::deque<mvccpb::KeyValue> batch_;  // the newest first; a deletion has version 0
+    std::size_t batch_bytes_ = 0;
     EtcdImport import_;
     std::int64_t compacted_revision_ = 0;
     std::map<fsm::LeaseId, std::int64_t> lease_ttls_s_;
@@ -63,6 +70,7 @@ Expected<> EtcdSnapshotReader::read(BoltReader& database) {
         RAFT_RETURN_IF_FAILED(database.read_backward(bucket, std::bind_front(visit, this)));
     }
     RAFT_RETURN_IF_FAILED(begin_once(1));
+    RAFT_RETURN_IF_FAILED(import_batch());
     if (prefix_.empty()) {
         for (const auto& [id, ttl_s] : lease_ttls_s_) {
             import_.add_lease(id, ttl_s);
@@ -148,17 +156,42 @@ Expected<> EtcdSnapshotReader::read_change(std::string_view revision_bytes,
             fmt::format("corrupt: the change at revision {} is invalid", *revision));
     }
     RAFT_RETURN_IF_FAILED(begin_once(*revision));
-    return change.key().starts_with(prefix_) ? import_if_newest(change, is_deletion) : Expected<>();
+    if (!change.key().starts_with(prefix_)) {
+        return {};
+    }
+    if (is_deletion) {
+        change.set_version(0);
+    }
+    batch_.push_back(std::move(change));
+    batch_bytes_ += message.size() + etcd_change_overhead_bytes;
+    return batch_bytes_ < etcd_batch_bytes_max ? Expected<>() : import_batch();
 }
 
-Expected<> EtcdSnapshotReader::import_if_newest(mvccpb::KeyValue& change, bool is_deletion) {
+// A state takes keys much faster by name than in the order of their writes, and then has neighbors
+// close together in memory. The position keeps the newest change of each key first.
+Expected<> EtcdSnapshotReader::import_batch() {
+    std::vector<std::pair<std::string_view, std::size_t>> sorted;
+    sorted.reserve(batch_.size());
+    for (const mvccpb::KeyValue& change : batch_) {
+        sorted.emplace_back(change.key(), sorted.size());
+    }
+    std::ranges::sort(sorted);
+    for (const auto& [name, position] : sorted) {
+        RAFT_RETURN_IF_FAILED(import_if_newest(batch_[position]));
+    }
+    batch_.clear();
+    batch_bytes_ = 0;
+    return {};
+}
+
+Expected<> EtcdSnapshotReader::import_if_newest(mvccpb::KeyValue& change) {
     // The state also has the leases, whose names must not hide a key.
     if ((import_.machine.values().find(change.key()) != nullptr &&
          fsm::lease_id_of(change.key()) == 0) ||
         deleted_keys_.contains(change.key())) {
         return {};
     }
-    if (is_deletion) {
+    if (change.version() == 0) {
         deleted_keys_.emplace(change.key());
         return {};
     }
