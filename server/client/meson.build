@@ -53,7 +53,6 @@ client_data_sources = files(
   'import/writer.cc',
   'terminal/cluster_text.cc',
   'terminal/line_diff.cc',
-  'terminal/line_excerpt.cc',
   'terminal/output.cc',
   'terminal/progress.cc',
   'terminal/stop_signals.cc',
