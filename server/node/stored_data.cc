@@ -13,11 +13,10 @@ namespace cairn::server {
 
 namespace {
 
-using OpenResult = std::optional<OpenFailure>;
+using OpenResult = std::optional<Error>;
 
-OpenFailure open_failure(std::string reason, bool is_damage = false) {
-    return {is_damage ? OpenFailure::Kind::damaged : OpenFailure::Kind::unusable,
-            std::move(reason)};
+Error open_failure(std::string reason, bool is_damage = false) {
+    return {is_damage ? Error::Kind::damaged : Error::Kind::unavailable, std::move(reason)};
 }
 
 std::string snapshots_of(const raft::DataDirectory& directory, fsm::StoreId store) {
@@ -33,9 +32,8 @@ OpenResult open_snapshots(const raft::DataDirectory& directory, raft::SnapshotOp
     data.snapshots = raft::SnapshotStore::open(directory.files(), snapshots_of(directory, store),
                                                options, failure);
     if (!data.snapshots) {
-        return failure.error == raft::SnapshotError::foreign
-                   ? OpenFailure{OpenFailure::Kind::foreign, failure.detail}
-                   : open_failure(failure.detail);
+        return failure.error == raft::SnapshotError::foreign ? Error::invalid(failure.detail)
+                                                             : open_failure(failure.detail);
     }
     if (data.snapshots->is_newest_damaged()) {
         return open_failure(data.snapshots->damaged().back().detail, true);
@@ -198,7 +196,7 @@ class Opener {
         data_.wal = opened.get();
         if (!data_.wal) {
             return failure.error == raft::WalOpenError::foreign
-                       ? OpenFailure{OpenFailure::Kind::foreign, failure.detail}
+                       ? Error::invalid(failure.detail)
                        : open_failure(failure.detail,
                                       failure.error == raft::WalOpenError::corruption);
         }
@@ -233,7 +231,7 @@ class Opener {
         const raft::LogEnd end = end_of_log(logs_[id], *store.snapshots);
         failure = failure ? failure : load_newest_snapshot(directory_, id, store);
         failure = failure ? failure : restore_log(directory_, id, {}, std::move(logs_[id]), store);
-        if (failure && failure->kind != OpenFailure::Kind::damaged) {
+        if (failure && failure->kind != Error::Kind::damaged) {
             return failure;
         }
         if (failure) {
@@ -241,11 +239,11 @@ class Opener {
             while (const raft::SnapshotFile* const latest = store.snapshots->latest()) {
                 store.snapshots->mark_damaged(
                     {latest->meta.last_included_index, latest->meta.last_included_term},
-                    failure->reason);
+                    failure->text);
             }
             store.state = {};
             store.log.start.hard_state = hard_state;
-            store.damage = failure->reason;
+            store.damage = failure->text;
             lost_[id] = std::max(lost_[id], end);
         }
         store.log.start.lost_end = lost_.contains(id) ? lost_[id] : raft::LogEnd();
@@ -276,8 +274,8 @@ std::string store_directory_of(const std::string& path, fsm::StoreId store) {
                : raft::stores_directory_of(path) + "/" + std::to_string(store);
 }
 
-std::optional<OpenFailure> open_stored_data(raft::DataDirectory& directory,
-                                            const StorageOptions& options, StoredData& data) {
+std::optional<Error> open_stored_data(raft::DataDirectory& directory, const StorageOptions& options,
+                                      StoredData& data) {
     if (const raft::IoResult<bool> lost = directory.is_log_gone(); !lost || *lost) {
         return open_failure(directory.wal_directory() + ": " +
                                 (lost ? "the log is missing" : lost.error().message()),
@@ -286,15 +284,15 @@ std::optional<OpenFailure> open_stored_data(raft::DataDirectory& directory,
     return Opener(directory, options, data).run();
 }
 
-std::optional<OpenFailure> open_or_start_afresh(raft::DataDirectory& directory,
-                                                const StorageOptions& options, StoredData& data,
-                                                Lifecycle& life) {
+std::optional<Error> open_or_start_afresh(raft::DataDirectory& directory,
+                                          const StorageOptions& options, StoredData& data,
+                                          Lifecycle& life) {
     OpenResult failure = open_stored_data(directory, options, data);
-    if (!failure || failure->kind != OpenFailure::Kind::damaged ||
-        life.on_damage(failure->reason).action != LifeStep::Action::set_aside) {
+    if (!failure || failure->kind != Error::Kind::damaged ||
+        life.on_damage(failure->text).action != LifeStep::Action::set_aside) {
         return failure;
     }
-    spdlog::error("{}", failure->reason);
+    spdlog::error("{}", failure->text);
     data = {};
     data.was_damaged = true;
     if (const std::string error = directory.start_afresh(options.next_disk_id); !error.empty()) {

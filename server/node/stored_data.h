@@ -22,6 +22,7 @@
 #include "raft/disk/snapshot_store.h"
 #include "raft/disk/wal.h"
 #include "raft/disk/wal_entry_reader.h"
+#include "server/base/expected.h"
 #include "server/lifecycle/lifecycle.h"
 
 namespace cairn::server {
@@ -55,26 +56,17 @@ struct StorageOptions {
     std::launch log_reading = std::launch::async;
 };
 
-struct OpenFailure {
-    enum class Kind : std::uint8_t {
-        unusable,  // an I/O error, or a newer format
-        foreign,   // of another node or cluster
-        damaged,
-    };
-    Kind kind = Kind::unusable;
-    std::string reason;  // one line
-};
-
 // Returns the folder with the store's snapshots and history. `path` is the data directory.
 std::string store_directory_of(const std::string& path, fsm::StoreId store);
 
-// Opens the data as it is. The directory must have an identity.
-std::optional<OpenFailure> open_stored_data(raft::DataDirectory& directory,
-                                            const StorageOptions& options, StoredData& data);
+// Opens the data as it is. The directory must have an identity. An error is `invalid` for the data
+// of another node or cluster, and `unavailable` for an I/O error or a newer format.
+std::optional<Error> open_stored_data(raft::DataDirectory& directory, const StorageOptions& options,
+                                      StoredData& data);
 // Works like open_stored_data(), but starts empty if the data is damaged and `life` decides so.
-std::optional<OpenFailure> open_or_start_afresh(raft::DataDirectory& directory,
-                                                const StorageOptions& options, StoredData& data,
-                                                Lifecycle& life);
+std::optional<Error> open_or_start_afresh(raft::DataDirectory& directory,
+                                          const StorageOptions& options, StoredData& data,
+                                          Lifecycle& life);
 
 // Returns the last configuration in the metadata's log, committed or not.
 raft::Configuration newest_configuration(const StoredData& data);

@@ -82,8 +82,7 @@ Expected<> NodeData::open(const ServeOptions& options) {
     }
     if (const auto failure =
             open_or_start_afresh(*directory_, storage_options(options), data_, *life_)) {
-        return failure->kind == OpenFailure::Kind::foreign ? Error::invalid(failure->reason)
-                                                           : Error::unavailable(failure->reason);
+        return *failure;
     }
     step_ = life_->on_open(identity(), newest_configuration(data_));
     if (step_.action == LifeStep::Action::exit) {

@@ -334,7 +334,7 @@ std::string SimNode::open_data(server::StoredData& data) {
     if (newest && newest == newest_segment() && files_->content(*newest) != before) {
         world_.trace.sometimes("torn tail cut");
     }
-    if (data.was_damaged || (failure && failure->kind == server::OpenFailure::Kind::damaged)) {
+    if (data.was_damaged || (failure && failure->kind == server::Error::Kind::damaged)) {
         require(flipped_, "node ", id_, " finds damage that nobody did");
         world_.trace.note(id_, "damaged");
         world_.trace.sometimes("damage found at start");
@@ -349,7 +349,7 @@ std::string SimNode::open_data(server::StoredData& data) {
     if (!failure && on_open) {
         on_open(identity_, server::newest_configuration(data));
     }
-    return failure ? failure->reason : std::string();
+    return failure ? failure->text : std::string();
 }
 
 void SimNode::put_back(const DirectoryCopy& copy) {

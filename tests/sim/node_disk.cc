@@ -239,8 +239,7 @@ SimNode::Files SimNode::examine_files() const {
     }
     server::StoredData data;
     if (const auto failure = server::open_stored_data(*directory, storage_options(), data)) {
-        return failure->kind == server::OpenFailure::Kind::damaged ? Files::damaged
-                                                                   : Files::incomplete;
+        return failure->kind == server::Error::Kind::damaged ? Files::damaged : Files::incomplete;
     }
     const bool has_all = std::ranges::all_of(durable_.stores, [&data](const auto& each) {
         const auto& [store, durable] = each;
