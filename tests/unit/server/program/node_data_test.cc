@@ -358,7 +358,7 @@ TEST_CASE("node data: what can't be trusted stays where nobody else has it") {
     }
     const Expected<> opened = rig.open();
     REQUIRE(opened.has_error());
-    CHECK(opened.error().kind == Error::Kind::unavailable);
+    CHECK(opened.error().kind == Error::Kind::damaged);
     CHECK(opened.error().text.find(rig.options.data_dir) != std::string::npos);
     CHECK(opened.error().text.find(expected) != std::string::npos);
     CHECK_FALSE(fs::exists(rig.data() / "damaged-1"));
@@ -373,7 +373,7 @@ TEST_CASE("node data: one of two isn't put aside: the other is no majority to ta
     rig.damage("wal", "payload-3-");
     const Expected<> opened = rig.open();
     REQUIRE(opened.has_error());
-    CHECK(opened.error().kind == Error::Kind::unavailable);
+    CHECK(opened.error().kind == Error::Kind::damaged);
     CHECK_FALSE(fs::exists(rig.data() / "damaged-1"));
     CHECK(Rig::content(rig.data() / "identity") == identity);
 }
