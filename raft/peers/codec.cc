@@ -100,10 +100,10 @@ class FrameWriter {
  private:
     struct Piece {
         std::string copied;
-        Payload referenced = {};  // follows the copied bytes
+        Payload referenced;  // follows the copied bytes
     };
 
-    std::vector<Piece> pieces_ = {{std::string(frame_header_bytes, '\0')}};
+    std::vector<Piece> pieces_ = {{.copied = std::string(frame_header_bytes, '\0')}};
     std::uint64_t bytes_ = frame_header_bytes;
 };
 

@@ -15,6 +15,7 @@
 #include "server/gateway/streams/single_stream.h"
 #include "server/gateway/streams/stream_multiplexer.h"
 #include "server/gateway/streams/stream_transport.h"
+#include "server/service/cluster_calls.h"
 
 namespace cairn::server {
 namespace {

@@ -24,7 +24,7 @@ std::string confirm_backups(const SavedTimes& saved, const Endpoints& endpoints)
             ages_ms[server::hexadecimal(founding_id)] =
                 (server::system_clock().steady_ns() - steady_ns) / server::ns_per_ms;
         }
-        const server::HttpQuestion request =
+        server::HttpQuestion request =
             json_request("POST", "/v1/cluster/backup/confirm", {{"ages_ms", ages_ms}});
         // It is sent only once, because a retry would make the backups look newer than they are.
         asked = nodes.ask([&] { return request; }, Repeat::harmless, {},
