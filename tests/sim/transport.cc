@@ -4,6 +4,8 @@
 #include <array>
 #include <utility>
 
+#include "cairn/server/v1/command.pb.h"
+
 namespace cairn::sim {
 
 namespace {
@@ -139,7 +141,11 @@ void SimTransport::send(const raft::Message& message) {
 }
 
 bool SimTransport::send_application(raft::NodeId to, std::string_view bytes) {
-    ++application_sends;
+    server::v1::PeerNote note;
+    if (!note.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ||
+        !note.has_log_room()) {
+        ++application_sends;
+    }
     return has_room(to, bytes.size()) &&
            link_to(to)->encoder->encode_application(bytes, *link_to(to)->outbox) ==
                raft::EncodeOutcome::queued;

@@ -65,7 +65,9 @@ class SimTransport final : public raft::Transport {
     // Raft's messages are lost, doubled and overtake each other only until then.
     void stop_mischief() { mischief_ = false; }
 
-    std::uint64_t application_sends = 0;  // counts the calls of send_application()
+    // Counts the calls of send_application(), except reports of a nearly full log. Other stores can
+    // cause that state, and a quiescent store need not report it before an append wakes it.
+    std::uint64_t application_sends = 0;
 
  private:
     enum class State : std::uint8_t { down, dialling, up };
