@@ -160,7 +160,7 @@ class Stream:
 
     def __init__(self):
         self.cursor = None
-        self.close_code = None  # of a WebSocket
+        self.close_code = self.close_text = None  # of a WebSocket
 
     def read_message(self, deadline):
         """The next one, or None when the server ended the stream. TimeoutError when there is none until then."""
@@ -224,6 +224,7 @@ class WebSocketStream(Stream):
                 raise TimeoutError from error
             if opcode == websocket.ABNF.OPCODE_CLOSE:
                 self.close_code = struct.unpack("!H", data[:2])[0] if len(data) >= 2 else None
+                self.close_text = data[2:].decode()
                 return None
             if opcode == websocket.ABNF.OPCODE_TEXT:
                 return json.loads(data)

@@ -16,7 +16,7 @@ class Socket:
         self.socket = websocket.create_connection(
             f"ws://127.0.0.1:{node.http_port}/v1/stream", timeout=10 * harness.slowness,
             skip_utf8_validation=True, **options)  # hear() checks it much faster
-        self.close_code = None
+        self.close_code = self.close_text = None
 
     def say(self, **message):
         self.socket.send(json.dumps(message))
@@ -27,6 +27,7 @@ class Socket:
             opcode, data = self.socket.recv_data()
             if opcode == websocket.ABNF.OPCODE_CLOSE:
                 self.close_code = struct.unpack("!H", data[:2])[0]
+                self.close_text = data[2:].decode()
                 return None
             message = json.loads(data.decode())
             contract.check_socket_message(message)

@@ -89,6 +89,18 @@ def test_losing_a_right_ends_only_the_affected_streams_and_polls(etcd_cluster):
         assert socket.hear()["name"] == "s/kept"
 
 
+@harness.store_variant
+def test_a_websocket_that_loses_its_right_says_why_it_closes(etcd_cluster):
+    permission = on_key(READ, "closed")
+    admin, token = add_user(etcd_cluster, "closed", permission)
+    streams = [etcd_cluster.nodes[0].stream(f"/v1/{kind}/closed", bearer(token)) for kind in ("watch", "events")]
+    users.revoke(admin, "closed", permission)
+    admin.put("closed", "secret")
+    for stream in streams:
+        assert "secret" not in str(stores.rest_of(stream))
+        assert (stream.close_code, stream.close_text) == (1008, "your roles no longer allow reading this")
+
+
 @harness.regular_store_variant
 def test_a_waiter_that_loses_its_right_gets_no_lock(etcd_cluster):
     permission = on_prefix(READWRITE, "lock/")
