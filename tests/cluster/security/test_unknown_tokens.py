@@ -15,6 +15,7 @@ from relay import Relay
 from stream_socket import Socket
 
 KINDS = (etcd.Json, Grpc)
+WRITES = ["Put", "Put", "Lock", "Campaign", "RoleAdd"]  # the methods of calls_for() that write
 
 
 @contextlib.contextmanager
@@ -73,7 +74,16 @@ def test_a_cut_off_node_asks_etcd_clients_with_a_new_token_to_retry(make_cluster
         assert admin.values("new/") == {} and "roles" not in admin.call("RoleList")
         assert outcomes_on(behind, token, lease) == dict.fromkeys(refused)
         written = [line["route"].rpartition("/")[2] for line in log.lines('"token_name":"new"')]
-        assert sorted(written) == sorted(["Put", "Put", "Lock", "Campaign", "RoleAdd"] * len(KINDS)), written
+        assert sorted(written) == sorted(WRITES * len(KINDS)), written
+
+
+def test_a_write_with_an_unconfirmed_token_is_audited(make_cluster):
+    with missed_token(make_cluster) as (behind, log, token, _):
+        earlier = len(log.lines())
+        stores.expect(users.http_client(behind, token).put("a", ""), 503)
+        outcomes_on(behind, token, lease=1)
+        written = [line["route"].rpartition("/")[2] for line in log.lines()[earlier:] if line["status"] == 503]
+        assert sorted(written) == sorted(["{name}", *WRITES * len(KINDS)]), written
 
 
 def test_etcd_calls_with_too_many_wrong_tokens_are_throttled_and_audited(make_cluster):
