@@ -97,15 +97,16 @@ class StoreMover {
     }
 
     // Only the cluster's administrators may read a store's status, so this checks the rights too.
+    // A failed request leaves what is known of the side, because cancel() needs it.
     bool read_side(Side& side) {
         const auto store = call(side.session.endpoints, GetStore{name_});
         side.is_known = store || store.status() == exit_not_found;
-        side.store = store.result;
+        side.store = side.is_known ? store.result : side.store;
         if (!store && (&side == &source_ || !side.is_known)) {
             return check(side, store.asked);
         }
         const auto cluster = call(side.session.endpoints, GetCluster());
-        side.cluster = cluster.result;
+        side.cluster = cluster ? cluster.result : side.cluster;
         return check(side, cluster.asked);
     }
 

@@ -56,6 +56,41 @@ def test_a_stalled_request_cancels_the_move(make_cluster, directory):
         both.move("shop")
 
 
+def test_a_failed_read_after_the_restore_cancels_the_move(make_cluster, directory):
+    def lose_response(side, request):
+        if is_restore(request):
+            is_restored.set()
+        return is_restored.is_set() and side is both.b and request.command == "GET" and request.path.startswith(path)
+
+    with Clusters(make_cluster, directory) as both:
+        new_store(both.a, "shop")
+        both.intervene = lose_response
+        for path in ("/v1/stores/", "/v1/cluster"):
+            is_restored = threading.Event()
+            output = both.move("shop", f"--timeout={int(700 * harness.slowness)}ms", status=5)
+            assert is_restored.is_set() and "and serves it" in output and both.serving("shop") == [both.a], output
+
+
+def test_a_failed_read_after_a_refused_step_cancels_the_move(make_cluster, directory):
+    def refuse_decision(node, request):
+        if is_step("left")(request):
+            is_refused.set()
+            request.answer(403, {"status": 403, "detail": "The proxy refuses."})
+        elif is_refused.is_set() and request.command == "GET" and not is_cancelled.is_set():
+            request.answer(403, {"status": 403, "detail": "The proxy refuses."})
+        else:
+            if is_step("cancelled")(request):
+                is_cancelled.set()
+            pass_on(node, request)
+
+    is_refused, is_cancelled = threading.Event(), threading.Event()
+    with Clusters(make_cluster, directory) as both:
+        new_store(both.a, "shop")
+        pass_on, both.pass_on = both.pass_on, refuse_decision
+        output = both.move("shop", status=None)
+        assert is_refused.is_set() and "and serves it" in output and both.serving("shop") == [both.a], output
+
+
 def test_blocked_output_cancels_the_move(make_cluster, directory):
     def fill_pipe(_side, request):
         if is_step("leaving")(request):
