@@ -1,4 +1,5 @@
 // HTTP connections of a gateway, and its start and end.
+#include <algorithm>
 #include <cstdio>
 #include <string>
 
@@ -130,6 +131,25 @@ TEST_CASE("http session: a client that reads slowly gets the whole answer") {
     fixture.context.poll();
     client.receive();
     CHECK(fixture.wait_for_answers(client, 16).back().body == value);
+}
+
+TEST_CASE("http session: small answers that fill the socket all arrive whole") {
+    GatewayFixture fixture;
+    const std::string value(1000, 'v');
+    fixture.node.answer_at_once(value);
+    TestClient client = fixture.connect(false);
+    client.socket().set_option(net::ip::tcp::no_delay(true));
+    // The client sends without reading, until the server can't write and so takes no request.
+    std::size_t sent = 0;
+    do {
+        client.send("GET /v1/raw/a HTTP/1.1\r\nHost: localhost\r\n\r\n");
+        ++sent;
+        REQUIRE(sent < 100'000);
+        fixture.context.poll();
+    } while (sent < fixture.node.requests.size() + 100);
+    client.receive();
+    const std::vector<Answer>& answers = fixture.wait_for_answers(client, sent);
+    CHECK(std::ranges::all_of(answers, [&](const Answer& each) { return each.body == value; }));
 }
 
 TEST_CASE("http session: a chunked body is decoded, whatever its pieces") {
