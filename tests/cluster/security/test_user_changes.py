@@ -138,7 +138,8 @@ def test_a_retry_gets_no_result_that_the_user_may_no_longer_read(etcd_cluster):
 
 def requests_for(node, token, key):
     """Functions that return whether the node allows a request for the key."""
-    client, api = etcd.client(node, token=token), users.http_client(node, token)
+    # A watch that needs no leader begins with the rights that the node knows, like a local read.
+    client, api = etcd.client(node, token=token, needs_leader=True), users.http_client(node, token)
     return [lambda: outcome(client.get, key) is None, lambda: outcome(client.put, key, "") is None,
             lambda: users.watch_refusal(client, key=key) is None, lambda: api.get(key).status in (200, 404),
             lambda: api.put(key, "").status in (200, 201),
@@ -159,6 +160,32 @@ def test_a_change_of_rights_applies_at_once_on_a_node_that_is_behind(etcd_cluste
             finally:
                 follower.resume()
             assert finish() == expected, (number, change)
+
+
+@harness.regular_store_variant
+def test_a_watch_on_a_node_that_is_behind_shows_nothing_after_the_loss_of_its_right(etcd_cluster):
+    permission = on_key(READ, "late")
+    _, token = add_user(etcd_cluster, "late", permission)
+    admin, follower = etcd.client(etcd_cluster.leader()), etcd_cluster.followers()[0]
+    client = etcd.client(follower, token=token)
+
+    def read_watch():
+        with client.stream("Watch", {"create_request": {"key": "late"}}) as stream:
+            while not (message := stream.receive()).get("canceled"):
+                assert "events" not in message, message
+            return message["cancel_reason"]
+
+    for _ in range(10):
+        assert outcome(client.get, "late") is None
+        follower.pause()
+        try:
+            users.revoke(admin, "late", permission)
+            admin.put("late", "secret")
+            finish = harness.in_background(read_watch)
+        finally:
+            follower.resume()
+        assert DENIED[1] in finish()
+        users.grant(admin, "late", permission)
 
 
 @harness.regular_store_variant
