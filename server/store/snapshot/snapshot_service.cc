@@ -285,6 +285,7 @@ void SnapshotService::finish_taking(const Taking& taking, std::int64_t began_ns)
 void SnapshotService::note_written(raft::Index index) {
     last_index_ = std::max(last_index_, index);
     has_failed_ = false;
+    retry_at_ns_ = 0;  // only a store whose snapshots fail is woken for a retry
     receiving_fails_until_ns_ = 0;
     if (std::exchange(is_damaged_, false)) {
         spdlog::warn("{}replaced the damaged snapshot", log_prefix);

@@ -500,6 +500,31 @@ TEST_CASE("snapshots: who asked for one is answered by one that came from the le
     CHECK(rig.taken.index == 9);
 }
 
+TEST_CASE("snapshots: one from the leader ends the pause after a failure") {
+    Rig rig({1, 2, 3}, small_limits());
+    rig.node.follow(1);
+    const auto commit = [&rig](raft::Index index) {
+        raft::AppendEntries append;
+        append.header = rig.node.from(2, 1);
+        append.prev_log_index = index - 1;
+        append.prev_log_term = index > 1 ? 1 : 0;
+        append.leader_commit = index;
+        append.entries = {{index, 1, 1, raft::EntryKind::no_op, {}}};
+        rig.node.step(append);
+        rig.service.take_including(index);
+        rig.settle();
+    };
+    rig.files.set_capacity_bytes(1);
+    commit(1);
+    REQUIRE(rig.service.is_failing());
+    rig.files.set_capacity_bytes(1U << 20);
+    rig.node.step(chunk_of(state_bytes(9), 9));
+    rig.settle();
+    REQUIRE(rig.installs == 1);
+    commit(10);
+    CHECK(rig.service.last_index() == 10);
+}
+
 TEST_CASE("snapshots: one that is being taken gives way to a newer one from the leader") {
     SnapshotLimits limits = small_limits();
     limits.slice_bytes = 8;
