@@ -21,7 +21,8 @@ using Outcome = HistoryOperation::Outcome;
 using server::Failure;
 
 constexpr int timeout_ms = 2000;
-constexpr std::int64_t patience_ns = 3 * second;  // then the client hangs up
+constexpr int slow_read_timeout_ms = 8000;
+constexpr std::int64_t patience_ns = 1 * second;  // after its timeout; then the client hangs up
 constexpr int times_full_max = 3;
 
 bool is_write(Kind kind) {
@@ -71,7 +72,7 @@ void Clients::next(Client& client) {
     operation.name = name_of(client.random.below(static_cast<std::uint64_t>(world_.swarm.names)));
     operation.invoke_ns = world_.queue.now_ns();
     client.maybe_applied = false;
-    client.only_reads = false;
+    client.only_reads = client.is_slow_read = false;
     client.times_full = 0;
     client.floor_index = newest_told_index_;
     client.consistency = choice.consistency;
@@ -187,7 +188,7 @@ void Clients::send(Client& client, Query query) {
         ids.push_back(id);
     }
     const auto asked = make_asked(std::move(query), world_.store());
-    asked->timeout_ms = timeout_ms;
+    asked->timeout_ms = client.is_slow_read ? slow_read_timeout_ms : timeout_ms;
     asked->on_done = [this, &client, &answered = *asked, number = ++client.attempt] {
         if (!client.waits || client.attempt != number) {
             return;
@@ -218,7 +219,8 @@ void Clients::send(Client& client, Query query) {
         attempt_later(client, 30 * ms);
         return;
     }
-    world_.queue.after(patience_ns, [this, &client, number = client.attempt] {
+    const std::int64_t hang_up_ns = asked->timeout_ms * ms + patience_ns;
+    world_.queue.after(hang_up_ns, [this, &client, number = client.attempt] {
         if (client.waits && client.attempt == number) {
             world_.trace.sometimes("client hung up");
             on_no_answer(client);
@@ -365,6 +367,8 @@ void Clients::on_read(Client& client, const server::Asked<Query>& read) {
     }
     if (read.failure != Failure::none) {
         world_.trace.sometimes("read failed");
+        // With the smallest limits on the work of a step, a read of the past can take seconds.
+        client.is_slow_read = finishing_ && client.etcd && read.failure == Failure::timeout;
         attempt_later(client, 20 * ms);
         return;
     }

@@ -301,7 +301,7 @@ TEST_CASE("sim: a cluster that lost its majority for good does not pass as at re
 TEST_CASE("sim: what streams were told is judged, and so are idempotency keys") {
     std::size_t lost = 0;
     std::size_t replays = 0;
-    for (std::uint64_t seed = 1; seed <= 12; ++seed) {
+    for (std::uint64_t seed = 1; seed <= 12 || (replays == 0 && seed <= 60); ++seed) {
         CAPTURE(seed);
         const Report report = run(seed);
         CHECK(report.violation == "");

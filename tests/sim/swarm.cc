@@ -206,6 +206,13 @@ Swarm Swarm::of(std::uint64_t seed) {
     draw_disk(swarm, random.stream("disk"));
     draw_faults(swarm, random.stream("faults"));
     swarm.only_core_heals = random.stream("core").chance(3500);
+    // A bare majority loses its leader whenever one retransmission outlasts the election timeout.
+    if (swarm.only_core_heals && swarm.slow_of_10000 != 0) {
+        const std::int64_t round_trip_ns = 11 * (swarm.delay_ns + swarm.jitter_ns);
+        const auto round_trip_ticks = static_cast<int>(round_trip_ns / (swarm.tick_ms * ms)) + 1;
+        swarm.election_ticks =
+            std::max(swarm.election_ticks, round_trip_ticks + swarm.heartbeat_ticks);
+    }
     draw_clients(swarm, random.stream("clients"));
     Random transactions = random.stream("transactions");
     swarm.weight_transaction =
