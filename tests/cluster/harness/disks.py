@@ -40,6 +40,14 @@ class SmallDisk:
         self.filler = os.path.join(path, "something-else")
 
     def fill(self):
+        for _ in range(10):  # a node can delete files meanwhile
+            self._append_until_full()
+            status = os.statvfs(self.path)
+            if status.f_bavail * status.f_frsize < MEBIBYTE:
+                return
+        raise AssertionError(f"the disk doesn't stay full: {status}")
+
+    def _append_until_full(self):
         with open(self.filler, "ab", buffering=0) as file:
             # btrfs finds some more room after a sync.
             for piece_bytes in (MEBIBYTE, 4096, 4096):
@@ -49,8 +57,6 @@ class SmallDisk:
                 except OSError as error:
                     assert error.errno == errno.ENOSPC, error
                 self.sync()
-        status = os.statvfs(self.path)
-        assert status.f_bavail * status.f_frsize < MEBIBYTE, status
 
     def empty(self):
         os.unlink(self.filler)
