@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "fsm/snapshot/snapshot.h"
 #include "fsm/stores/catalog.h"
 
 namespace cairn::sim {
@@ -12,6 +13,22 @@ namespace {
 constexpr std::int64_t full_retry_ns = 200 * ms;
 constexpr std::size_t jobs_max = 1024;
 constexpr std::size_t record_overhead_bytes = 80;
+
+// Few snapshots are ever loaded by a node. Other checks deal with files that can't be read.
+void check_new_snapshot(raft::SnapshotStore& store) {
+    raft::SnapshotFailure unreadable;
+    const std::unique_ptr<raft::SnapshotReader> reader = store.open_latest(unreadable);
+    std::string content;
+    if (reader == nullptr || !reader->read(0, reader->content_bytes(), content)) {
+        return;
+    }
+    fsm::SnapshotLoader loader;
+    loader.feed(content);
+    fsm::LoadFailure failure;
+    const bool is_loaded = loader.finish(failure).has_value();
+    require(is_loaded, "the snapshot at ", reader->meta().last_included_index,
+            " can't be loaded: ", failure.text);
+}
 
 }  // namespace
 
@@ -358,9 +375,10 @@ void SimRunner::pump() {
         Job job = std::move(jobs_.front());
         jobs_.pop_front();
         job.work();
-        if (const raft::SnapshotFile* latest = store_->latest()) {
-            durable_.snapshot_index =
-                std::max(durable_.snapshot_index, latest->meta.last_included_index);
+        const raft::SnapshotFile* const latest = store_->latest();
+        if (latest != nullptr && latest->meta.last_included_index > durable_.snapshot_index) {
+            durable_.snapshot_index = latest->meta.last_included_index;
+            check_new_snapshot(*store_);
         }
         schedule_(0, job.done);
         pump();

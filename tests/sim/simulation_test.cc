@@ -215,6 +215,27 @@ TEST_CASE("sim: clients reach all limits, and the limits hold") {
     }
 }
 
+// Most runs have so little data that a snapshot has all values before it first waits for the disk.
+TEST_CASE("sim: snapshots that are written while the values change can be loaded") {
+    Overrides overrides;
+    overrides.change_swarm = [](Swarm& swarm) {
+        only_power_losses(swarm);
+        swarm.snapshot_entries = 10;
+        swarm.snapshot_chunk_bytes = 64;
+        swarm.write_ns = 300 * us;
+        swarm.delay_ns = swarm.jitter_ns = 50 * us;
+        swarm.value_bytes_max = 6000;
+        swarm.data_bytes = swarm.grant_bytes = 0;
+        swarm.names = 6;
+        swarm.think_ns = 5 * ms;
+        swarm.faults_until_ns = 2 * second;
+    };
+    for (std::uint64_t seed = 1; seed <= 4; ++seed) {
+        CAPTURE(seed);
+        CHECK(run(seed, overrides).violation == "");
+    }
+}
+
 TEST_CASE("sim: the etcd API's transactions, ranges, leases and progress hold under all faults") {
     Overrides overrides;
     overrides.change_swarm = [](Swarm& swarm) {
