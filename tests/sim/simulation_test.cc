@@ -174,6 +174,13 @@ TEST_CASE("sim: fixed seeds pass, and use the history and stores in every way") 
 
 TEST_CASE("sim: leases hold while leaders are cut off and voters restart at once") {
     Overrides overrides;
+    // Random faults rarely restart just the voters on which a leader's lease rests.
+    overrides.change_swarm = [](Swarm& swarm) {
+        lease_trouble(swarm);
+        swarm.every = {.trap_ns = 1 * second};
+        swarm.transfer_every_ns = 0;
+    };
+    REQUIRE(first_violation(overrides, 6) == "");
     overrides.change_swarm = lease_trouble;
     CHECK(first_violation(overrides, 60) == "");
 }
