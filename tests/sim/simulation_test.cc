@@ -85,6 +85,16 @@ void little_room(Swarm& swarm) {
     swarm.uses_history = swarm.forgets = false;
 }
 
+// Three nodes with one store and busy clients, and no faults yet. Each test adds its own kind.
+void small_and_busy(Swarm& swarm) {
+    swarm = Swarm();
+    swarm.weight_list = swarm.weight_transaction = swarm.weight_etcd = 0;
+    swarm.weight_local = swarm.weight_lease = 0;
+    swarm.ttl_of_10000 = 0;
+    swarm.fault_lasts_ns = 500 * ms;
+    swarm.faults_until_ns = 15 * second;
+}
+
 std::string first_violation(const Overrides& overrides, std::uint64_t seeds) {
     for (std::uint64_t seed = 1; seed <= seeds; ++seed) {
         const Report report = run(seed, overrides);
@@ -200,6 +210,72 @@ TEST_CASE("sim: leases hold while replies come late and connections break") {
         swarm.transfer_every_ns = 0;
     };
     CHECK(first_violation(overrides, 30) == "");
+}
+
+TEST_CASE("sim: no read is stale on a new leader") {
+    Overrides overrides;
+    overrides.change_swarm = [](Swarm& swarm) {
+        small_and_busy(swarm);
+        swarm.lease_reads = false;
+        // A new leader then needs a while to commit its first entry.
+        swarm.write_ns = 10 * ms;
+        swarm.delay_ns = 5 * ms;
+        swarm.clients = 8;
+        swarm.weight_get = 100;
+        swarm.every.crash_ns = 700 * ms;
+    };
+    CHECK(first_violation(overrides, 10) == "");
+}
+
+TEST_CASE("sim: no read is stale on a leader that is cut off and has a slow clock") {
+    Overrides overrides;
+    overrides.change_swarm = [](Swarm& swarm) {
+        small_and_busy(swarm);
+        swarm.lease_reads = false;
+        swarm.drift_per_mille = 400;
+        swarm.clients = 8;
+        swarm.weight_get = 100;
+        swarm.every.partition_ns = 500 * ms;
+        swarm.fault_lasts_ns = 1 * second;
+    };
+    CHECK(first_violation(overrides, 10) == "");
+}
+
+TEST_CASE("sim: late and doubled messages delete no entry") {
+    Overrides overrides;
+    overrides.change_swarm = [](Swarm& swarm) {
+        small_and_busy(swarm);
+        swarm.duplicate_of_10000 = 3000;
+        swarm.write_ns = 2 * ms;
+        swarm.think_ns = 1 * ms;
+        swarm.faults_until_ns = 2 * second;
+    };
+    CHECK(first_violation(overrides, 5) == "");
+}
+
+TEST_CASE("sim: a flipped bit in the log is never taken for its end") {
+    Overrides overrides;
+    overrides.change_swarm = [](Swarm& swarm) {
+        small_and_busy(swarm);
+        swarm.every.crash_ns = 500 * ms;
+        swarm.flips_bits = true;
+        swarm.snapshot_entries = 100'000;
+        swarm.think_ns = 100 * ms;
+    };
+    CHECK(first_violation(overrides, 10) == "");
+}
+
+TEST_CASE("sim: streams hear of a gap on nodes that started from a snapshot") {
+    Overrides overrides;
+    overrides.change_swarm = [](Swarm& swarm) {
+        small_and_busy(swarm);
+        swarm.every.crash_ns = 500 * ms;
+        swarm.every.storm_ns = 2 * second;
+        swarm.snapshot_entries = 10;
+        swarm.history_events_max = 3;
+        swarm.watchers = 6;
+    };
+    CHECK(first_violation(overrides, 5) == "");
 }
 
 TEST_CASE("sim: clients reach all limits, and the limits hold") {
