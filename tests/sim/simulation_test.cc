@@ -265,6 +265,21 @@ TEST_CASE("sim: a flipped bit in the log is never taken for its end") {
     CHECK(first_violation(overrides, 10) == "");
 }
 
+TEST_CASE("sim: entries that a later leader replaced stay gone after a restart") {
+    Overrides overrides;
+    overrides.change_swarm = [](Swarm& swarm) {
+        small_and_busy(swarm);
+        swarm.every = {.crash_ns = 1 * second, .partition_ns = 1 * second};
+        swarm.fault_lasts_ns = 1 * second;
+        swarm.faults_until_ns = 60 * second;
+        swarm.election_ticks = 15;
+        swarm.snapshot_entries = 100'000;
+        swarm.think_ns = 300 * ms;  // so that a former leader often has just one entry too many
+        swarm.weight_get = swarm.watchers = 0;
+    };
+    CHECK(first_violation(overrides, 10) == "");
+}
+
 TEST_CASE("sim: streams hear of a gap on nodes that started from a snapshot") {
     Overrides overrides;
     overrides.change_swarm = [](Swarm& swarm) {
