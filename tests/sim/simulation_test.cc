@@ -280,6 +280,37 @@ TEST_CASE("sim: entries that a later leader replaced stay gone after a restart")
     CHECK(first_violation(overrides, 10) == "");
 }
 
+TEST_CASE("sim: a deleted store keeps its files until a snapshot has the deletion") {
+    Overrides overrides;
+    overrides.change_swarm = [](Swarm& swarm) {
+        small_and_busy(swarm);
+        swarm.store_names = 2;
+        swarm.stores_every_ns = 100 * ms;
+        swarm.every.crash_ns = 500 * ms;
+        swarm.fault_lasts_ns = 100 * ms;
+        swarm.write_ns = 10 * ms;
+        swarm.snapshot_entries = 10;
+        swarm.clients = 1;
+        swarm.watchers = 0;
+        swarm.think_ns = 200 * ms;
+        swarm.faults_until_ns = 30 * second;
+    };
+    CHECK(first_violation(overrides, 4) == "");
+}
+
+TEST_CASE("sim: streams miss nothing on a node that installs a snapshot") {
+    Overrides overrides;
+    overrides.change_swarm = [](Swarm& swarm) {
+        small_and_busy(swarm);
+        swarm.every.partition_ns = 1 * second;
+        swarm.fault_lasts_ns = 1 * second;
+        swarm.snapshot_entries = 10;
+        swarm.history_events_max = 3;
+        swarm.watchers = 6;
+    };
+    CHECK(first_violation(overrides, 4) == "");
+}
+
 TEST_CASE("sim: streams hear of a gap on nodes that started from a snapshot") {
     Overrides overrides;
     overrides.change_swarm = [](Swarm& swarm) {
