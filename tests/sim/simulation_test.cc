@@ -11,6 +11,7 @@
 
 #include "tests/sim/lives.h"
 #include "tests/sim/mistakes.h"
+#include "tests/sim/pace.h"
 #include "tests/sim/world.h"
 
 using namespace cairn::sim;
@@ -309,6 +310,14 @@ TEST_CASE("sim: streams miss nothing on a node that installs a snapshot") {
         swarm.watchers = 6;
     };
     CHECK(first_violation(overrides, 4) == "");
+}
+
+// Consecutive seeds have each kind of sickness once.
+TEST_CASE("sim: the majority keeps its pace beside a sick member") {
+    for (std::uint64_t seed = 0; seed < 5; ++seed) {
+        CAPTURE(seed);
+        REQUIRE(run_sick_member(seed) == "");
+    }
 }
 
 TEST_CASE("sim: streams hear of a gap on nodes that started from a snapshot") {
