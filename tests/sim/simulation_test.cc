@@ -320,6 +320,21 @@ TEST_CASE("sim: the majority keeps its pace beside a sick member") {
     }
 }
 
+TEST_CASE("sim: a write that commits after its deadline has an unknown outcome") {
+    Overrides overrides;
+    overrides.change_swarm = [](Swarm& swarm) {
+        small_and_busy(swarm);
+        swarm.heartbeat_ticks = 40;
+        swarm.election_ticks = 400;  // the leader outlasts the clients' timeout
+        swarm.every = {.partition_ns = 4 * second, .disk_stall_ns = 1 * second};
+        swarm.fault_lasts_ns = 3 * second;
+        swarm.faults_until_ns = 60 * second;
+        swarm.think_ns = 200 * ms;
+        swarm.keyed_of_10000 = 0;
+    };
+    CHECK(first_violation(overrides, 10) == "");
+}
+
 TEST_CASE("sim: streams hear of a gap on nodes that started from a snapshot") {
     Overrides overrides;
     overrides.change_swarm = [](Swarm& swarm) {
