@@ -316,10 +316,12 @@ class Copy:
     def baseline(self, faults, seeds):
         """Without a fault everything passes, or nothing that follows means anything."""
         checks = {check for fault in faults for check in checks_of(fault)}
-        if any(fault.get("simulation", "").startswith("sim: ") for fault in faults):
-            checks.add("sim_tests")
         for check in sorted(checks):
             if found := self.check(check).by:
+                raise Problem(f"without a fault there is a failure already: {found}")
+        # One at a time, because all of them together take longer than a test program may.
+        for case in sorted({fault.get("simulation", "") for fault in faults}):
+            if case.startswith("sim: ") and (found := self.simulate_directed(case).by):
                 raise Problem(f"without a fault there is a failure already: {found}")
         if any(map(is_simulated, faults)):
             if found := self.simulate(seeds).by:

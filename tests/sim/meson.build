@@ -62,7 +62,7 @@ sim = declare_dependency(link_with: sim_library, dependencies: [server, checkers
 executable('cairn_sim', 'sim_main.cc', dependencies: sim, override_options: ['optimization=1'])
 
 sim_tests = executable('sim_tests', 'simulation_test.cc', dependencies: [sim, doctest])
-test('sim_tests', sim_tests, suite: 'long', timeout: 300)
+test('sim_tests', sim_tests, suite: 'long', timeout: 900)
 
 backup_sim_tests = executable(
   'backup_sim_tests',
