@@ -14,6 +14,7 @@ import {
   put,
   quickScenario,
   scenario,
+  slowness,
   startCluster,
   until,
 } from "./harness.mjs";
@@ -341,18 +342,19 @@ quickScenario("client: a lock is renewed with the same index, and released when 
   const cluster = await startCluster();
   const cairn = connect(Object.values(cluster.bases));
   const refused = (error) => [error.status, error.message];
+  const ttl_ms = Math.round(3000 * slowness);
   const held = cairn.lock(
     "lock",
     async ({ index, signal }) => {
       const began = performance.now();
-      while (performance.now() - began < 4500) {
+      while (performance.now() - began < 1.5 * ttl_ms) {
         equal((await cairn.get("lock"))?.index, index, "its index");
         same(await cairn.lock("lock", () => {}).catch(refused), [412, '"lock" is locked.'], "another holder");
       }
       good(!signal.aborted, "it was lost");
       throw new Error("failed");
     },
-    { ttl: "3s", holder: "me" },
+    { ttl: `${ttl_ms}ms`, holder: "me" },
   );
   await until("it is held", async () => (await cairn.get("lock"))?.value === "me");
   const waiting = cairn.lock("lock", ({ index }) => index, { wait: "1m" });
