@@ -86,6 +86,38 @@ def test_a_write_with_an_unconfirmed_token_is_audited(make_cluster):
         assert sorted(written) == sorted(["{name}", *WRITES * len(KINDS)]), written
 
 
+def test_a_change_that_fails_in_its_preliminary_read_is_audited(make_cluster):
+    def attempt(kind, method, fields):
+        with etcd.client(behind, kind) as admin:
+            return users.outcome(lambda client: client.call(method, **fields), admin)
+
+    def forget(before):
+        admin = users.http_client(behind, behind.cluster.token)
+        return admin.request("POST", "/v1/cluster/forget?timeout=500ms", {"before": before})
+
+    def new_lines():
+        return sorted((line["route"].rpartition("/")[2], line["status"]) for line in log.lines()[earlier:])
+
+    user = {"name": "ada", "password": "correct horse"}
+    changes = {"UserAdd": user, "UserChangePassword": user, "AuthEnable": {}, "AuthDisable": {}}
+    with missed_token(make_cluster) as (behind, log, _, relay):
+        earlier = len(log.lines())
+        pending = [harness.in_background(functools.partial(attempt, kind, *change))
+                   for kind in KINDS for change in changes.items()]
+        stores.expect(forget("1s"), 503)
+        stores.expect(users.http_client(behind, behind.cluster.token).request("GET", "/v1/values/a?timeout=100ms"), 503)
+        assert all(finish() for finish in pending)
+        assert new_lines() == sorted((route, 503) for route in ["forget", *list(changes) * len(KINDS)]), new_lines()
+
+        relay.heal()
+        behind.cluster.wait_caught_up()
+        stores.eventually(behind.ready, "the node is ready")
+        earlier = len(log.lines())
+        assert attempt(Grpc, "Txn", {"success": [{"request_range": {"key": "a"}}]}) is None
+        stores.expect(forget("1000h"), 410)
+        assert new_lines() == [("forget", 410)], new_lines()
+
+
 def test_etcd_calls_with_too_many_wrong_tokens_are_throttled_and_audited(make_cluster):
     cluster = make_cluster(1, start=False, etcd=True)
     log = AuditLog(cluster.nodes[0])
