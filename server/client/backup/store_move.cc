@@ -203,7 +203,9 @@ class StoreMover {
         if (!check(side, store.asked)) {
             side.is_known = !store.asked.verdict.unknown;
             if (!store.asked.verdict.again) {  // somebody else has changed the store
+                const int step_status = exit_status_;
                 read_side(side);
+                exit_status_ = step_status;
             }
             return false;
         }
@@ -327,6 +329,8 @@ class StoreMover {
                                   .move = step_of(target_, Stage::arriving)};
         const auto store = restore_from_file(request, *backup->file, backup->file_bytes,
                                              target_.session.endpoints, on_progress);
+        target_.is_known = !store.asked.verdict.unknown;
+        target_.store = store ? store.result : target_.store;
         if (store.asked.verdict.again) {  // the source must not wait for a second timeout
             return check(target_, store.asked);
         }
@@ -355,7 +359,7 @@ class StoreMover {
         }
         source_.store.suspension = store->suspension;
         source_.is_known = is_cancelled_ = true;
-        if (has_copy() && !send_cancellation(target_, move_id_)) {
+        if (has_copy() ? !send_cancellation(target_, move_id_) : !target_.is_known) {
             complain("the target may still have a suspended copy; the next move there deletes it");
         }
     }

@@ -51,7 +51,9 @@ def test_a_stalled_request_cancels_the_move(make_cluster, directory):
         new_store(both.a, "shop")
         for stalls in (lambda request: "/backup" in request.path, is_restore):
             both.intervene = lambda _side, request, stalls=stalls: stalls(request) and both.process.wait()
-            assert "and serves it" in both.move("shop", timeout, status=5) and both.serving("shop") == [both.a]
+            output = both.move("shop", timeout, status=5)
+            assert "and serves it" in output and both.serving("shop") == [both.a], output
+            assert ("may still have a suspended copy" in output) == (stalls is is_restore), output
         both.intervene = lambda side, request: None
         both.move("shop")
 
@@ -69,6 +71,29 @@ def test_a_failed_read_after_the_restore_cancels_the_move(make_cluster, director
             is_restored = threading.Event()
             output = both.move("shop", f"--timeout={int(700 * harness.slowness)}ms", status=5)
             assert is_restored.is_set() and "and serves it" in output and both.serving("shop") == [both.a], output
+            assert "shop" not in both.run("store", "list", "--context", "b"), "the target has kept its copy"
+
+
+def test_a_failed_read_keeps_the_outcome_of_a_step_unknown(make_cluster, directory):
+    def lose_response(_side, request):
+        if is_step("leaving")(request):
+            is_lost.set()
+        return is_lost.is_set()
+
+    def refuse(node, request):
+        if not is_lost.is_set():
+            pass_on(node, request)
+        elif is_step("leaving")(request):
+            request.answer(403, {"status": 403, "detail": "The proxy refuses."})
+        else:
+            request.answer(503, {"status": 503, "detail": "No leader.", "outcome": "not_applied"})
+
+    is_lost = threading.Event()
+    with Clusters(make_cluster, directory) as both:
+        new_store(both.a, "shop")
+        pass_on, both.pass_on, both.intervene = both.pass_on, refuse, lose_response
+        output = both.move("shop", f"--timeout={int(700 * harness.slowness)}ms", status=6)
+        assert "may be suspended" in output and both.serving("shop") == [], output
 
 
 def test_a_failed_read_after_a_refused_step_cancels_the_move(make_cluster, directory):
