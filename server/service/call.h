@@ -34,6 +34,13 @@ class NodeWait;
 
 // What the service says about a call, beside its result or problem.
 struct Receipt {
+    // Call this if a read that prepares a request has failed with this HTTP status. The request was
+    // never sent, and the front end still has to audit it. Only a denial has its line already.
+    void discard_preparation(int status) {
+        served.reset();
+        is_settled = status == 401 || status == 403 || status == 429;
+    }
+
     std::optional<Served> served;       // none: the node wasn't asked
     std::optional<WriteTiming> timing;  // of a write
     bool is_replayed = false;      // the result is that of an earlier call with its idempotency key

@@ -282,8 +282,7 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
             result = std::move(*problem);
         }
     }
-    // A failed read can end a request that is a change. Only the front end knows that.
-    context.receipt.is_settled = result || auditor_.is_due(claim, status);
+    context.receipt.is_settled = true;
     if (!result && claim.is_change && result.error().outcome == Outcome::none) {
         Problem refusal = result.error();
         refusal.outcome = Outcome::not_applied;

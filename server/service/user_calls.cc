@@ -166,6 +166,7 @@ Awaitable<Result<EtcdWritten>> change_users(Service& service, Context& context,
         const Result<fsm::SharedTokens> tokens =
             co_await service.call(context, ReadUsers{.is_continuation = true});
         if (!tokens) {
+            context.receipt.discard_preparation(status_of(tokens.error().cause));
             co_return tokens.error();
         }
         const std::optional<Problem> problem = co_await prepare_change(

@@ -117,8 +117,7 @@ Awaitable<std::optional<Problem>> confirm_caller(Service& service, Context& cont
     if (problem) {
         std::optional<Problem> unaudited =
             co_await service.settle(context, {}, status_of(problem->cause), false);
-        // Only a denial has its line now. The transport knows whether the call is a write.
-        context.receipt.is_settled = problem->cause == Cause::too_many_attempts;
+        context.receipt.discard_preparation(status_of(problem->cause));
         problem = unaudited ? std::move(unaudited) : std::move(problem);
     }
     co_return problem;

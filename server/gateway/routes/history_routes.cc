@@ -82,6 +82,7 @@ Awaitable<HttpResponse> post_forget(ApiRequest& request) {
         if (!found) {
             Problem problem = found.error();
             problem.outcome = Outcome::not_applied;
+            request.context.receipt.discard_preparation(status_of(problem.cause));
             co_return problem;
         }
         forget.index = request.context.receipt.served.value_or(Served()).index;

@@ -87,9 +87,9 @@ def test_a_write_with_an_unconfirmed_token_is_audited(make_cluster):
 
 
 def test_a_change_that_fails_in_its_preliminary_read_is_audited(make_cluster):
-    def attempt(kind, method, fields):
-        with etcd.client(behind, kind) as admin:
-            return users.outcome(lambda client: client.call(method, **fields), admin)
+    def attempt(kind, method, fields, **credentials):
+        with etcd.client(behind, kind, **credentials) as client:
+            return users.outcome(lambda each: each.call(method, **fields), client)
 
     def forget(before):
         admin = users.http_client(behind, behind.cluster.token)
@@ -114,8 +114,14 @@ def test_a_change_that_fails_in_its_preliminary_read_is_audited(make_cluster):
         stores.eventually(behind.ready, "the node is ready")
         earlier = len(log.lines())
         assert attempt(Grpc, "Txn", {"success": [{"request_range": {"key": "a"}}]}) is None
+        assert attempt(Grpc, "Txn", {"success": [{"request_range": {"key": "a", "revision": 1 << 50}}]})
         stores.expect(forget("1000h"), 410)
-        assert new_lines() == [("forget", 410)], new_lines()
+        assert new_lines() == [("forget", 410)] and "index" not in log.lines()[-1], log.lines()[earlier:]
+
+        reader = create_token(behind, "reader", {"access": "read", "prefix": ""})
+        earlier = len(log.lines())
+        assert attempt(Grpc, "AuthEnable", {}, token=reader)
+        assert new_lines() == [("AuthEnable", 403)], new_lines()
 
 
 def test_etcd_calls_with_too_many_wrong_tokens_are_throttled_and_audited(make_cluster):
