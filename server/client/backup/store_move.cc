@@ -329,7 +329,7 @@ class StoreMover {
                                   .move = step_of(target_, Stage::arriving)};
         const auto store = restore_from_file(request, *backup->file, backup->file_bytes,
                                              target_.session.endpoints, on_progress);
-        target_.is_known = !store.asked.verdict.unknown;
+        is_restore_unknown_ = store.asked.verdict.unknown;
         target_.store = store ? store.result : target_.store;
         if (store.asked.verdict.again) {  // the source must not wait for a second timeout
             return check(target_, store.asked);
@@ -359,7 +359,7 @@ class StoreMover {
         }
         source_.store.suspension = store->suspension;
         source_.is_known = is_cancelled_ = true;
-        if (has_copy() ? !send_cancellation(target_, move_id_) : !target_.is_known) {
+        if (has_copy() ? !send_cancellation(target_, move_id_) : is_restore_unknown_) {
             complain("the target may still have a suspended copy; the next move there deletes it");
         }
     }
@@ -477,6 +477,7 @@ class StoreMover {
     std::uint64_t move_id_ = server::random_number() | 1U;
     bool can_continue_ = true;  // false: running the command again doesn't help
     bool is_cancelled_ = false;
+    bool is_restore_unknown_ = false;  // the target may have created the copy without a response
     // An operator has resumed the copy by hand, so the source must stay suspended.
     std::atomic<bool> is_copy_serving_ = false;
     int exit_status_ = exit_refused;

@@ -116,6 +116,23 @@ def test_a_failed_read_after_a_refused_step_cancels_the_move(make_cluster, direc
         assert is_refused.is_set() and "and serves it" in output and both.serving("shop") == [both.a], output
 
 
+def test_a_target_that_refuses_the_upload_has_no_copy(make_cluster, directory):
+    def refuse_from_upload_on(node, request):
+        if "/uploads/" in request.path:
+            is_refused.set()
+        if is_refused.is_set() and node.cluster is both.b:
+            request.answer(403, {"status": 403, "detail": "The proxy refuses."})
+        else:
+            pass_on(node, request)
+
+    is_refused = threading.Event()
+    with Clusters(make_cluster, directory) as both:
+        new_store(both.a, "shop")
+        pass_on, both.pass_on = both.pass_on, refuse_from_upload_on
+        output = both.move("shop", status=1)
+        assert is_refused.is_set() and "and serves it" in output and "suspended copy" not in output, output
+
+
 def test_blocked_output_cancels_the_move(make_cluster, directory):
     def fill_pipe(_side, request):
         if is_step("leaving")(request):
