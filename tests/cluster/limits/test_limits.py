@@ -221,7 +221,8 @@ test_values_that_take_longer_than_an_election_timeout.deadline_seconds = 240
 
 def test_values_larger_than_the_nodes_allow_now(make_cluster, name):
     """Of a size that is no round number. They stay, and reach a node that was away while the bound was lowered."""
-    cluster = make_cluster(options=("--max-value-bytes", "20000001"))
+    patient = ["--election-timeout-ms", str(int(500 * harness.slowness))]  # a slow leader is busy with such a value
+    cluster = make_cluster(options=(*patient, "--max-value-bytes", "20000001"))
     leader, away = cluster.leader(), cluster.followers()[0]
     away.kill()
     values = [os.urandom(size) for size in (9 * MEBIBYTE, 20000001)]
@@ -231,7 +232,7 @@ def test_values_larger_than_the_nodes_allow_now(make_cluster, name):
     for node in cluster.nodes:
         if node.running:
             node.terminate()
-    cluster.options = []
+    cluster.options = patient
     for node in cluster.nodes:
         node.start()
     cluster.wait_ready()
