@@ -76,11 +76,10 @@ class StoreMover {
     }
 
     bool check(const Side& side, const Asked& asked) {
-        if (asked.verdict.exit_status != exit_done && !is_interrupted()) {
-            exit_status_ = side.report(asked);
-        }
         if (asked.verdict.exit_status == exit_done) {
             record_progress();
+        } else if (!is_interrupted()) {
+            exit_status_ = side.report(asked);
         }
         return asked.verdict.exit_status == exit_done;
     }
