@@ -21,6 +21,10 @@ constexpr std::size_t index_name_bytes_max = std::size_t{2} << 20;
 constexpr fsm::WorkLimit index_page_names(128, 1);
 constexpr std::size_t write_buffer_bytes = std::size_t{128} << 10;
 
+// The writers of all stores share one buffer between their jobs. On a small machine, a new one for
+// each job would cost a page fault for every 4 KiB.
+thread_local std::string spare_write_buffer;
+
 }  // namespace
 
 FileWriter::FileWriter(const FileOptions& options, std::string_view name,
@@ -56,6 +60,9 @@ std::size_t FileWriter::index_bytes() const {
 
 // Before its bytes are appended.
 void FileWriter::note(const Record& record) {
+    if (buffer_.empty() && buffer_.capacity() < spare_write_buffer.capacity()) {
+        buffer_.swap(spare_write_buffer);
+    }
     if (is_section_full() && section_count() < sections_max) {
         server::v1::HistoryFooter::Section& section = *footer_.add_sections();
         section.set_offset(static_cast<std::uint32_t>(bytes()));
@@ -137,6 +144,10 @@ IoResult<void> FileWriter::open_for_reading() {
 
 void FileWriter::close() {
     ChangeFile::close();
+    if (buffer_.empty() && buffer_.capacity() > spare_write_buffer.capacity() &&
+        buffer_.capacity() <= 4 * write_buffer_bytes) {
+        buffer_.swap(spare_write_buffer);
+    }
     buffer_.shrink_to_fit();
 }
 
