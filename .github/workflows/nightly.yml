@@ -52,6 +52,21 @@ jobs:
           path: build/fuzz/*/*-*
           if-no-files-found: ignore
 
+  speed:
+    name: speed against the last release
+    runs-on: ubuntu-24.04
+    # strace needs privileges to count the flushes of a running node.
+    container: {image: 'debian:12', options: --privileged}
+    timeout-minutes: 90
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0  # it builds an earlier commit
+      - run: git config --global --add safe.directory "$PWD"
+      - run: deploy/install-packages test && deploy/build -- server/cairn
+      - run: tests/bench/against 75b71f2 --binary build/server/cairn --no-install
+
   gcc:
     runs-on: ubuntu-24.04
     container: 'debian:13'

@@ -94,7 +94,7 @@ class Grpc(Connection):
     FRAME_BYTES_MAX = 16384
     WINDOW_BYTES = (1 << 31) - 1
     HEAD = struct.Struct(">IBI")  # length and type, flags, stream
-    METHODS = {"put": b"KV/Put", "get": b"KV/Range", "txn": b"KV/Txn"}
+    METHODS = {"put": b"KV/Put", "get": b"KV/Range", "txn": b"KV/Txn", "delete": b"KV/DeleteRange"}
 
     def __init__(self, port, kind, metadata=()):
         super().__init__(port)

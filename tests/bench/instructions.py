@@ -151,6 +151,15 @@ def count(selection, options, profiles):
                 counted.cluster.stop()
 
 
+def record_count(recorded, row, instructions):
+    """Never raises a count: a record that follows each small loss lets the losses add up."""
+    rounded = round(instructions, -2)
+    if rounded > recorded.get(row, rounded):
+        print(f"--record doesn't raise '{row}' from {recorded[row]:,} to {rounded:,}; find the cause with --profiles")
+    else:
+        recorded[row] = rounded
+
+
 def report(arguments):
     """Prints a test's result for each row, and returns the exit status."""
     with open(RECORD, encoding="utf-8") as file:
@@ -159,7 +168,7 @@ def report(arguments):
     results = {"PASS": 0, "FAIL": 0, "SKIP": 0}
     for row, instructions in count(arguments.rows, arguments.option, arguments.profiles):
         if arguments.record:
-            recorded[row] = round(instructions, -2)
+            record_count(recorded, row, instructions)
         result = "SKIP" if row not in recorded else "PASS" if instructions <= RISE_MAX * recorded[row] else "FAIL"
         results[result] += 1
         print(f"{result:4} {row:36} {instructions:7,} instructions; recorded for {system_name()}: {recorded.get(row)}",

@@ -10,7 +10,7 @@ import cluster as harness
 from program import MissingTool, needs
 
 BENCH = Path(harness.ROOT, "tests", "bench")
-RUN_ELSEWHERE = {"counts"}  # by tests/run --long
+RUN_ELSEWHERE = {"counts"}  # by tests/run --regular and --long
 PARTS = {"skeleton.cc", "slow_sync.cc", "small_calls.cc"}  # the benchmarks start or load these
 
 
@@ -26,18 +26,18 @@ def built(name):
     return path
 
 
-def output_of(name, arguments, *more):
+def output_of(name, arguments, *more, statuses=(0,)):
     """`arguments` are separated by spaces, so paths go into `more`."""
     command = [sys.executable, "-B", BENCH / name, "--binary", harness.binary, *arguments.split(), *more]
     result = subprocess.run(harness.dying_with_parent(command), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                             stderr=subprocess.STDOUT, text=True, env=harness.clean_environment(), check=False)
-    assert result.returncode == 0, f"{result.stdout}\n{name} exited with status {result.returncode}"
+    assert result.returncode in statuses, f"{result.stdout}\n{name} exited with status {result.returncode}"
     return result.stdout
 
 
-def run(name, directory, arguments, *more):
+def run(name, directory, arguments, *more, statuses=(0,)):
     """For the programs with the options of common.py."""
-    return output_of(name, arguments, *more, "--no-install", "--directory", directory)
+    return output_of(name, arguments, *more, "--no-install", "--directory", directory, statuses=statuses)
 
 
 def check_figures(output, *labels):
@@ -51,6 +51,21 @@ def test_every_benchmark_has_a_test():
                 if path.is_file() and (path.suffix == ".cc" or os.access(path, os.X_OK))}
     untested = {name for name in programs - RUN_ELSEWHERE - PARTS if f"test_{name}" not in globals()}
     assert not untested, f"add a test to {__file__} for {', '.join(sorted(untested))}"
+
+
+@benchmark
+def test_against(directory):
+    """So short a run can show a loss by chance, which is status 1."""
+    output = run("against", directory, "--scale 0.02 --rounds 1 --old-binary", harness.binary, statuses=(0, 1))
+    check_figures(output, "small: gRPC get, CPU time", "names: range delete, longest pause", "large: snapshot, CPU time",
+                  "5 KB values, CPU time", "cairn export, CPU time", "disk writes in 0.3 s", "overload: peak memory")
+    assert re.match(r"\d+ passed, \d+ failed", output.splitlines()[-1]), output
+
+
+@benchmark
+def test_against_tells_a_failed_load_from_a_loss(directory):
+    output = run("against", directory, "--only idle --option=--no-such-option --old-binary", harness.binary, statuses=(2,))
+    assert output.endswith("FAIL idle: the load failed\n0 passed, 1 failed\n"), output
 
 
 @benchmark
