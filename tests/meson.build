@@ -296,6 +296,9 @@ endforeach
 # The load of tests/bench/etcd_api.
 executable('small_calls', 'bench/small_calls.cc', build_by_default: false)
 
+# The subscribers of tests/bench/websockets.
+executable('websocket_load', 'bench/websocket_load.cc', build_by_default: false)
+
 # The upper bound in tests/bench/compare.
 executable('skeleton', 'bench/skeleton.cc', dependencies: threads, build_by_default: false)
 

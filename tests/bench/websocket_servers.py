@@ -1,0 +1,117 @@
+"""The servers of tests/bench/websockets. Each pushes the same messages from one thread.
+
+instances() lists the processes of a system, Cairn's leader first. publish() sets the value on one of them.
+"""
+import contextlib
+import glob
+import http.client
+import io
+import json
+import os
+import socket
+import sys
+from typing import NamedTuple
+
+import common
+import greedy
+import systems
+from client import wait_until
+
+sys.path.append(os.path.dirname(common.HERE))
+import npm_packages  # noqa: E402
+
+NAME = "watched"
+WATCH_PATH = f"/v1/watch/{NAME}"
+VALUE_PATH = f"/v1/values/{NAME}"
+VALUE_BYTES = 100
+
+
+class Instance(NamedTuple):
+    pid: int
+    port: int
+
+
+def value_of(change: int) -> str:
+    return f"#{change}".ljust(VALUE_BYTES, "x")
+
+
+def put(port: int, body: dict) -> None:
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=30)) as connection:
+        connection.request("PUT", VALUE_PATH, json.dumps(body, separators=(",", ":")), {"Content-Type": "application/json"})
+        response = connection.getresponse()
+        text = response.read()
+        assert response.status in (200, 201, 202), (response.status, text)
+
+
+class Cairn(systems.Cairn):
+    def __init__(self, program: str, options: list[str]):
+        super().__init__(program, options)
+        for node in self.cluster.nodes:
+            node.environment["CAIRN_GATEWAY_THREADS"] = "0"  # a variable, so that --option overrides it
+
+    def start(self) -> None:
+        with contextlib.redirect_stdout(io.StringIO()):  # it would print the limit in every round
+            greedy.start_with_memory(self.cluster, 2048 * greedy.MIB)
+
+    def instances(self) -> list[Instance]:
+        return [Instance(node.process.pid, node.http_port) for node in (self.cluster.leader(), *self.cluster.followers())]
+
+    def publish(self, instance: Instance, change: int) -> None:
+        put(instance.port, {"value": value_of(change)})
+
+    def kill(self, instance: Instance) -> None:
+        next(node for node in self.cluster.nodes if node.http_port == instance.port).kill()
+
+
+class Pair(systems.Peer):
+    """Two independent processes. A subclass provides their command()."""
+
+    def start(self) -> None:
+        for port in self.client_ports[:2]:
+            self.spawn(*self.command(port))
+            wait_until(lambda: socket.create_connection(("127.0.0.1", port)), 20, f"{type(self).__name__} listens").close()
+
+    def instances(self) -> list[Instance]:
+        return list(map(Instance, self.pids(), self.client_ports))
+
+    def publish(self, instance: Instance, change: int) -> None:
+        """Sends the message that Cairn makes of the value."""
+        put(instance.port,
+            {"type": "value", "name": NAME, "value": value_of(change), "index": change, "cursor": str(change)})
+
+    def kill(self, instance: Instance) -> None:
+        self.processes[self.pids().index(instance.pid)].kill()
+
+
+class Nchan(Pair):
+    def __init__(self, connections_max: int):
+        super().__init__()
+        self.connections_max = connections_max
+
+    def command(self, port: int) -> list[str]:
+        path = os.path.join(self.directory, str(port))
+        os.makedirs(path)
+        with open(f"{path}/nginx.conf", "w", encoding="utf-8") as file:
+            # A master process would restart the worker after its kill.
+            file.write(f"""load_module /usr/lib/nginx/modules/ngx_nchan_module.so;
+                daemon off; master_process off; pid pid; error_log stderr;
+                events {{ worker_connections {self.connections_max}; multi_accept on; }}
+                http {{ access_log off; client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path fcgi;
+                  uwsgi_temp_path uwsgi; scgi_temp_path scgi;
+                  server {{ listen 127.0.0.1:{port}; nchan_message_buffer_length 1;
+                    location = {VALUE_PATH} {{ nchan_publisher http; nchan_channel_id {NAME}; }}
+                    location = {WATCH_PATH} {{ nchan_subscriber websocket; nchan_channel_id {NAME};
+                      nchan_subscriber_first_message oldest; }} }} }}""")
+        return ["/usr/sbin/nginx", "-p", path, "-c", "nginx.conf"]
+
+
+class UWebSockets(Pair):
+    def __init__(self, packages_directory: str):
+        npm_packages.install(os.path.join(common.HERE, "uwebsockets"), packages_directory)
+        super().__init__()
+        # npm runs no install script, so the program stays in its platform's package. The shortest name is for glibc.
+        self.program = min(glob.glob(f"{packages_directory}/node_modules/@oven/bun-linux-*/bin/bun"), key=len)
+        self.script = os.path.join(packages_directory, "server.mjs")
+
+    def command(self, port: int) -> list[str]:
+        return ["env", "DO_NOT_TRACK=1", self.program, self.script, str(port)]  # uploads no crash reports
