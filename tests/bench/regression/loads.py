@@ -24,7 +24,7 @@ def small_requests(comparison):
 
 
 def large_values(comparison):
-    names, puts = names_of(comparison.scaled(4000)), comparison.scaled(1000)
+    names, puts = names_of(comparison.scaled(2000)), comparison.scaled(500)
 
     def overwrite(side, number):
         choices = random.Random(number)
@@ -35,13 +35,13 @@ def large_values(comparison):
             calls.grpc_puts(side, names, random.Random(1).randbytes(10_000), in_flight=32)
         comparison.cpu_row("overwrite 10 KB", overwrite, (puts, "call"), rounds=15)
         comparison.cpu_row("snapshot", lambda side, _: side.take_snapshot(), (len(names), "value"))
-        comparison.pause_row("snapshot", lambda side, _: side.take_snapshot())
+        comparison.pause_row("snapshot", lambda side, _: side.take_snapshot(), rounds=3)
         comparison.memory_row()
 
 
 def pages(comparison):
     """Over gRPC, it lists as Kubernetes does: each page also counts the remaining keys."""
-    names = sorted(names_of(PAGE_VALUES * comparison.scaled(20)))
+    names = sorted(names_of(PAGE_VALUES * comparison.scaled(10)))
     value = random.Random(1).randbytes(5000)
     requests = [grpc_load.counted(field(1, names[first]) + field(2, b"bench.") + field(3, PAGE_VALUES),
                                   len(names) - first, PAGE_VALUES * len(value))
@@ -49,8 +49,8 @@ def pages(comparison):
     with comparison.clusters() as sides:
         for side in sides:
             calls.grpc_puts(side, calls.shuffled(names), value)
-        comparison.cpu_row("gRPC list of 5 KB values", lambda side, _: calls.grpc_calls(side, "get", 3 * requests, 1),
-                           (3 * len(names), "value"))
+        comparison.cpu_row("gRPC list of 5 KB values", lambda side, _: calls.grpc_calls(side, "get", 2 * requests, 1),
+                           (2 * len(names), "value"))
         comparison.cpu_row("HTTP list of 5 KB values",
                            lambda side, _: calls.http_list(side, b"bench-", len(names), PAGE_VALUES), (len(names), "value"))
         comparison.memory_row()
@@ -71,7 +71,7 @@ def commands(comparison):
             calls.grpc_calls(side, "txn", calls.transactions(names), 8)
         backup = os.path.join(old.cluster.directory, "backup")
         old.run_command("backup", backup)
-        row("get", names[0].decode(), runs=10, output_bytes_min=len(calls.SMALL_VALUE))
+        row("get", names[0].decode(), runs=5, output_bytes_min=len(calls.SMALL_VALUE))
         row("backup", "backup")
         row("verify", backup)
         row("restore", backup, "--data-dir", "restored")

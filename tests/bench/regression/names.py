@@ -1,4 +1,4 @@
-"""The group for bulk work on a node with a million names, which don't fit into the processor's caches."""
+"""The group for bulk work on a node with 400,000 names, which don't fit into the processor's caches."""
 import functools
 import random
 
@@ -37,7 +37,7 @@ def compare_writes(comparison, names):
 
 
 def compare_lists(comparison, folder_size):
-    grpc_folders, http_folders = 100, 50
+    grpc_folders, http_folders = 200, 100
 
     def grpc_list(side, number):
         requests = [range_request(folder(number * grpc_folders + offset), folder_size) for offset in range(grpc_folders)]
@@ -59,17 +59,17 @@ def compare_deletes(comparison, folder_size):
         return delete
 
     comparison.cpu_row("range delete", deleting(0, 10), (10 * folder_size, "name"), rounds=20, is_repeatable=False)
-    comparison.pause_row("range delete", deleting(200, 50), rounds=10, is_repeatable=False)
+    comparison.pause_row("range delete", deleting(200, 100), rounds=7, is_repeatable=False)
 
 
 def compare(comparison):
-    folder_size = comparison.scaled(1000)
+    folder_size = comparison.scaled(400)
     names = calls.shuffled([folder(number) + b"pod-%07d" % number for number in range(FOLDERS * folder_size)])
     everything = [range_request(b"pods/", len(names))]
     with comparison.clusters():
         compare_writes(comparison, names)
         compare_lists(comparison, folder_size)
-        comparison.cpu_row("snapshot", lambda side, _: side.take_snapshot(), (len(names), "name"), rounds=5)
+        comparison.cpu_row("snapshot", lambda side, _: side.take_snapshot(), (len(names), "name"))
         comparison.memory_row()
         comparison.row("start, CPU time", verdict.CPU_TIME, lambda side, _: side.restart_cpu_us(), 5, (len(names), "name"))
         comparison.memory_row("start, peak memory")

@@ -33,7 +33,7 @@ def flood_with_large_puts(side, clients):
 
 
 def compare(comparison):
-    requests = list(grpc_load.puts(names_of(comparison.scaled(20_000)), calls.SMALL_VALUE))
+    requests = list(grpc_load.puts(names_of(comparison.scaled(10_000)), calls.SMALL_VALUE))
     with comparison.clusters(3):
         comparison.pause_row("small puts", lambda side, _: flood_with_small_puts(side, requests))
         comparison.cpu_row("small puts", lambda side, _: flood_with_small_puts(side, requests), (len(requests), "call"))
