@@ -11,7 +11,7 @@ from program import MissingTool, needs
 
 BENCH = Path(harness.ROOT, "tests", "bench")
 RUN_ELSEWHERE = {"counts"}  # by tests/run --regular and --long
-PARTS = {"skeleton.cc", "slow_sync.cc", "small_calls.cc"}  # the benchmarks start or load these
+PARTS = {"skeleton.cc", "slow_sync.cc", "small_calls.cc", "websocket_load.cc"}  # the benchmarks start or load these
 
 
 def benchmark(test):
@@ -185,3 +185,12 @@ def test_users(directory):
 @benchmark
 def test_watches(directory):
     check_figures(run("watches", directory, "--connections 1"), "over gRPC", "`/v1/stream`")
+
+
+@benchmark
+def test_websockets(directory):
+    needs("nginx", "npm")
+    output = run("websockets", directory, "--subscribers 200 --rounds 1 --changes 5",
+                 "--load-generator", built("websocket_load"))
+    check_figures(output, "delivery, cairn", "connection, nchan", "delivery, uwebsockets", "kill-leader, cairn")
+    assert "cairn / better peer" in output, output
