@@ -346,7 +346,7 @@ library_options = {
   'dependencies': [boost_asio, openssl, nghttp2, libyaml, proto, nlohmann_json, cli11, spdlog],
 }
 
-# What reads options, or waits for a cluster or a process, isn't optimized. That halves the time to compile it.
+# What reads options, or waits for a cluster or a process, is optimized only in packages. That halves the time to compile it.
 # Only these files of it are busy: they run a node, or work on every change of a backup or every key of etcd.
 busy_names = ['allocator.cc', 'app.cc', 'heap_compactor.cc', 'node_data.cc', 'raft_thread.cc']
 busy_names += ['backup_directory.cc', 'point_in_time.cc', 'store_follower.cc', 'bolt_file.cc']
@@ -375,11 +375,12 @@ parts = {
   },
   'commands': {'sources': [command_sources, completion_source], 'split_size': 40},
 }
+command_optimization = [get_option('optimize_commands') ? 'optimization=s' : 'optimization=0']
 libraries = []
 foreach name, part : parts
   options = optimization
   if is_release
-    options = name == 'commands' ? ['optimization=0'] : optimization
+    options = name == 'commands' ? command_optimization : optimization
     options += 'unity_size=@0@'.format(get_option('split_units') ? part['split_size'] : 1000)
   endif
   libraries += static_library('cairn_' + name, part['sources'], override_options: options, kwargs: library_options)

@@ -99,6 +99,20 @@ void add_other_sources(CLI::App& app, const Environment& environment, const std:
     result.err.clear();
 }
 
+// Declares only the options of the command that comes first, if nothing needs the others.
+void declare_options(const CLI::App& app, client::UndeclaredOptions undeclared,
+                     const std::vector<std::string>& arguments, const Environment& environment) {
+    const CLI::App* const command = arguments.empty() ? nullptr : find_command(app, arguments[0]);
+    if (command != nullptr) {
+        undeclared.declare(*command);
+        undeclared.declare(*find_command(app, "status"));  // for sort_arguments()
+    }
+    // A variable that seems unknown may belong to another command.
+    if (command == nullptr || !variable_warnings(app, *command, environment, true).empty()) {
+        undeclared.declare(app);
+    }
+}
+
 void describe_program(CLI::App& app, CommandLineResult& result, std::string& config) {
     app.name("cairn");
     app.description(
@@ -115,7 +129,6 @@ void describe_program(CLI::App& app, CommandLineResult& result, std::string& con
     app.require_subcommand(0, 1);
     app.get_formatter()->column_width(34);
     add_serve(app, result, config);
-    client::add_commands(app, result.client);
 }
 
 // Returns the message for invalid arguments.
@@ -144,6 +157,7 @@ CommandLineResult parse_command_line(const std::vector<std::string>& arguments,
     std::string config;
     CLI::App app;
     describe_program(app, result, config);
+    declare_options(app, client::add_commands(app, result.client), arguments, environment);
     std::optional<SortedArguments> sorted;  // only while CLI11 parses them
     try {
         if (!arguments.empty() && arguments.front() == "complete") {

@@ -102,8 +102,8 @@ class RequestCommand : public Base {
 
 class CommandSet {
  public:
-    CommandSet(CLI::App& program, std::shared_ptr<Command>& chosen)
-        : program_(program), chosen_(chosen) {}
+    CommandSet(CLI::App& program, std::shared_ptr<Command>& chosen, UndeclaredOptions& undeclared)
+        : program_(program), chosen_(chosen), undeclared_(undeclared) {}
 
     // `group` is its heading in the program's help.
     template <class Type, class... Arguments>
@@ -125,6 +125,7 @@ class CommandSet {
 
     CLI::App& program_;
     std::shared_ptr<Command>& chosen_;
+    UndeclaredOptions& undeclared_;
 };
 
 }  // namespace cairn::client

@@ -39,14 +39,28 @@ void add_connection_help(CLI::App& program) {
 
 }  // namespace
 
-void add_commands(CLI::App& program, std::shared_ptr<Command>& chosen) {
+void UndeclaredOptions::declare(const CLI::App& app) {
+    for (auto& [own, command] : commands_) {
+        const CLI::App* above = own;
+        while (above != nullptr && above != &app) {
+            above = above->get_parent();
+        }
+        if (above != nullptr && command != nullptr) {
+            std::exchange(command, nullptr)->declare(*own);
+        }
+    }
+}
+
+UndeclaredOptions add_commands(CLI::App& program, std::shared_ptr<Command>& chosen) {
     const auto formatter = std::make_shared<HelpFormatter>();
     formatter->column_width(program.get_formatter()->get_column_width());
     program.formatter(formatter);
-    CommandSet commands(program, chosen);
+    UndeclaredOptions undeclared;
+    CommandSet commands(program, chosen, undeclared);
 #define CAIRN_ADD(name) add_##name##_commands(commands);
     CAIRN_COMMAND_FILES(CAIRN_ADD)
     add_connection_help(program);
+    return undeclared;
 }
 
 CLI::App& CommandSet::add_parent(const char* group, const char* name, const char* help) {
@@ -56,7 +70,7 @@ CLI::App& CommandSet::add_parent(const char* group, const char* name, const char
 CLI::App& CommandSet::attach(CLI::App& parent, const char* name, const char* help,
                              const std::shared_ptr<Command>& command) {
     CLI::App& app = *parent.add_subcommand(name, help);
-    command->declare(app);
+    undeclared_.add(app, *command);
     app.callback([&app, &chosen = chosen_, command] {
         if (app.get_subcommands().empty()) {  // `members` is both a command and a parent
             chosen = command;

@@ -2,6 +2,8 @@
 #pragma once
 
 #include <memory>
+#include <utility>
+#include <vector>
 
 #include "server/settings/environment.h"
 namespace cairn::client {
@@ -20,7 +22,19 @@ class Command {
     virtual int execute() = 0;
 };
 
-// Declares all commands. While CLI11 parses, it sets `chosen` to the one that is named.
-void add_commands(CLI::App& program, std::shared_ptr<Command>& chosen);
+// The commands whose options CLI11 doesn't know yet. Declaring the options of all commands takes
+// longer than the rest of `cairn get`. It must not outlive the CLI::App.
+class UndeclaredOptions {
+ public:
+    void add(CLI::App& app, Command& command) { commands_.emplace_back(&app, &command); }
+    // Declares the options of `app` and of all commands below it, unless that is done.
+    void declare(const CLI::App& app);
+
+ private:
+    std::vector<std::pair<CLI::App*, Command*>> commands_;
+};
+
+// Adds all commands. While CLI11 parses, it sets `chosen` to the one that is named.
+[[nodiscard]] UndeclaredOptions add_commands(CLI::App& program, std::shared_ptr<Command>& chosen);
 
 }  // namespace cairn::client
