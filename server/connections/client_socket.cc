@@ -33,6 +33,8 @@ std::size_t ClientSocket::count_received(std::size_t bytes) {
 
 std::size_t ClientSocket::count_sent(std::size_t bytes) {
     is_active_ = true;
+    // A read, or a write that sends nothing, can mean full buffers.
+    unmeasured_bytes_ += bytes > 0 ? bytes : unmeasured_bytes_max;
     if (const SharedAccount& account = slot_.account(); account && bytes + uncounted_bytes_ > 0) {
         const Period now = current_period();
         account->activity.bytes_in.add(std::exchange(uncounted_bytes_, 0), now);
@@ -73,6 +75,7 @@ std::size_t ClientSocket::buffer_bytes() {
     constexpr std::size_t tls_buffer_bytes = 20 * 1024;
     std::array<std::uint32_t, SK_MEMINFO_VARS> kernel{};
     socklen_t size = sizeof kernel;
+    unmeasured_bytes_ = 0;
     if (::getsockopt(socket_.native_handle(), SOL_SOCKET, SO_MEMINFO, kernel.data(), &size) != 0) {
         spdlog::debug("can't get the memory of a client's socket: errno {}", errno);
     }

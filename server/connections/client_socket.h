@@ -4,7 +4,9 @@
 // with the same meaning. Without TLS they are those of the socket itself.
 #pragma once
 
+#include <array>
 #include <cstddef>
+#include <iterator>
 #include <memory>
 #include <string>
 #include <utility>
@@ -50,6 +52,8 @@ class ClientSocket {
 
     // The memory of unsent and unread bytes, in the kernel and in OpenSSL. Costs a system call.
     std::size_t buffer_bytes();
+    // Returns false if it has only sent a few small messages since the last buffer_bytes().
+    bool may_have_filled() const { return unmeasured_bytes_ >= unmeasured_bytes_max; }
     // Whether it has sent or received anything since the last call.
     bool take_activity() { return std::exchange(is_active_, false); }
     // Makes close() reset the connection, so that the kernel frees the unsent bytes at once.
@@ -60,6 +64,15 @@ class ClientSocket {
     template <class Buffers>
     std::size_t write_some(const Buffers& from, error_code& error) {
         if (!tls_) {
+            // The kernel sends one small buffer faster than several.
+            std::array<char, 1024> joined;
+            if (std::distance(net::buffer_sequence_begin(from), net::buffer_sequence_end(from)) >
+                    1 &&
+                net::buffer_size(from) <= joined.size()) {
+                const std::size_t bytes = net::buffer_copy(net::buffer(joined), from);
+                return count_sent(
+                    socket_.write_some(net::const_buffer(joined.data(), bytes), error));
+            }
             return count_sent(socket_.write_some(from, error));
         }
         std::vector<iovec> parts;
@@ -105,6 +118,8 @@ class ClientSocket {
     void close();
 
  private:
+    static constexpr std::size_t unmeasured_bytes_max = 4096;
+
     // These count for the slot's account, and return `bytes`. Received bytes count at the next read
     // or write, because they may be the request that says whose connection this is.
     std::size_t count_received(std::size_t bytes);
@@ -184,7 +199,8 @@ class ClientSocket {
     ConnectionSlot slot_;
     std::unique_ptr<raft::TlsSession> tls_;  // null also after close()
     std::size_t uncounted_bytes_ = 0;        // of the last read
-    bool is_drained_ = false;                // the last read would have blocked
+    std::size_t unmeasured_bytes_ = unmeasured_bytes_max;
+    bool is_drained_ = false;  // the last read would have blocked
     bool is_active_ = true;
 };
 

@@ -102,10 +102,12 @@ void Connection::review_memory(bool is_measured) {
     if (idle_sweeps_ == sweeps_before_trim) {
         trim();
     }
-    // The kernel also receives for a connection that the node doesn't read.
+    // The kernel also receives for a connection that the node doesn't read. Measuring after
+    // each small message would add a tenth to the cost of a broadcast.
+    ++sweeps_;
     if (!is_measured || is_closed_) {
         socket_.slot().set_buffer_bytes(0);
-    } else if (idle_sweeps_ == 0 || (idle_sweeps_ + place_) % sweeps_per_review == 0) {
+    } else if (socket_.may_have_filled() || (sweeps_ + place_) % sweeps_per_review == 0) {
         socket_.slot().set_buffer_bytes(socket_.buffer_bytes() + buffer_bytes());
     }
 }

@@ -165,6 +165,7 @@ class Connection {
     std::size_t place_;  // in gateway_->connections
     TimePoint deadline_ = TimePoint::max();
     const TimePoint opened_at_ = gateway_->now;
+    std::uint32_t sweeps_ = 0;
     std::uint32_t idle_sweeps_ = 0;
     bool is_closed_ = false;
 };

@@ -321,6 +321,11 @@ void Subscription::beat(const Beat& beat) {
 }
 
 void Subscription::check_access() {
+    // With thousands of subscribers, reading the caller is a cache miss in each delivery.
+    const std::uint64_t tokens = hub_->view_.tokens.version();
+    if (state_ == State::open && std::exchange(checked_tokens_, tokens) == tokens) {
+        return;
+    }
     caller_->refresh(hub_->view_.tokens);
     if (!caller_->allows(request_.needed_right()) &&
         (state_ != State::failed || failure_ != Failure::none)) {

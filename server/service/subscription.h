@@ -183,6 +183,7 @@ class Subscription : public AutoUnlinkHook {
     std::optional<fsm::Cursor> cursor_;
     std::uint64_t cluster_ = 0;  // the founding id that its messages name; 0: none
     std::chrono::steady_clock::time_point quiet_since_{};
+    std::uint64_t checked_tokens_ = UINT64_MAX;  // the TokenView::version() at which it had access
     State state_ = State::opening;
     Failure failure_ = Failure::none;
     bool has_lost_right_ = false;

@@ -23,6 +23,9 @@ class Sender : public AutoUnlinkHook {
     virtual ~Sender() = default;
     // Sends a bounded amount. It may line up again, or end.
     virtual void take_turn() = 0;
+    // Its turn comes next. Thousands of connections don't fit into the CPU's cache, so it may load
+    // its state while the kernel sends for the one before it.
+    virtual void prefetch() const {}
 };
 
 class SendTurns {
@@ -45,8 +48,12 @@ class SendTurns {
         is_scheduled_ = false;
         const std::int64_t ends_ns = system_clock().steady_ns() + turn_ns_max;
         for (std::size_t sent = 0; sent < sends_per_turn && !queues_.empty(); ++sent) {
-            Sender& sender = queues_.next().front();
+            AutoUnlinkList<Sender>& queue = queues_.next();
+            Sender& sender = queue.front();
             sender.unlink();
+            if (!queue.empty()) {
+                queue.front().prefetch();
+            }
             sender.take_turn();
             if (system_clock().steady_ns() > ends_ns) {
                 break;

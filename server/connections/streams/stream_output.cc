@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <functional>
 
+#include "raft/core/invariant.h"
 #include "server/budget/account.h"
 
 namespace cairn::server {
@@ -22,6 +23,11 @@ void StreamOutput::add(std::string_view bytes, const SharedMessage& message) {
     } else {
         shared_.push_back({own_.size(), message, bytes});
     }
+}
+
+void StreamOutput::remove_suffix(std::string_view bytes) {
+    RAFT_ASSERT(own_.ends_with(bytes) && shared_.empty() && sent_bytes_ == 0);
+    own_.resize(own_.size() - bytes.size());
 }
 
 bool StreamOutput::is_full() const {
@@ -62,6 +68,7 @@ void StreamOutput::get(std::vector<boost::asio::const_buffer>& buffers) const {
 void StreamOutput::consume(std::size_t bytes) {
     sent_bytes_ += bytes;
     if (unsent_bytes() == 0) {
+        std::string().swap(own_);  // an assignment would keep its memory
         *this = StreamOutput();
     }
 }

@@ -19,6 +19,8 @@ class StreamOutput {
  public:
     // Copies the bytes, unless they are a part of `message`, which may be null.
     void add(std::string_view bytes, const SharedMessage& message = nullptr);
+    // Takes back the last bytes, which must be these, copied and unsent.
+    void remove_suffix(std::string_view bytes);
 
     bool empty() const { return own_.empty() && shared_.empty(); }
     // Whether this is enough for one write.

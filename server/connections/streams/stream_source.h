@@ -44,6 +44,8 @@ class StreamSource {
 
     // The next message; none if there is none now.
     virtual std::optional<Outgoing> take() = 0;
+    // See Sender::prefetch().
+    virtual void prefetch() const {}
     // Why the connection must end. Asked when take() has none.
     virtual std::optional<CloseReason> end_reason() const = 0;
     // Handles a message from the client; one at a time. Returns why the connection must end, if it

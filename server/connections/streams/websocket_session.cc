@@ -11,6 +11,7 @@
 #include <boost/beast/websocket/stream.hpp>
 
 #include "fsm/text.h"
+#include "server/base/prefetch.h"
 #include "server/connections/streams/stream_session.h"
 #include "server/connections/streams/websocket_layer.h"
 
@@ -66,6 +67,10 @@ class WebSocketSession : public StreamSession,
     void evict(const Pressure& pressure) override;
     void drain() override;
     void review_access() override { wake(); }
+    void prefetch() const override {
+        prefetch_object(*this);
+        source_->prefetch();
+    }
 
  private:
     static Task read_all(std::shared_ptr<WebSocketSession> self);
@@ -127,21 +132,23 @@ void WebSocketSession::start(std::string_view key, HttpResponse& response, bool 
     request.set(http::field::upgrade, "websocket");
     request.set(http::field::sec_websocket_version, "13");
     request.set(http::field::sec_websocket_key, key);
-    stream_.set_option(
-        websocket::stream_base::decorator([&response](websocket::response_type& head) {
-            for (const auto& [name, value] : response.headers()) {
-                head.insert(name, value);
-            }
-            head.set(http::field::date, http_date());
-            head.set(http::field::server, "cairn");  // otherwise Beast would add its own name
-        }));
+    stream_.set_option(websocket::stream_base::decorator([](websocket::response_type& head) {
+        head.set(http::field::server, "cairn");  // otherwise Beast would add its own name
+    }));
     stream_.accept(request);
+    // The other headers replace Beast's empty last line. It would allocate and sort each of them.
+    output_.remove_suffix("\r\n");
+    output_.add(response.header_lines());
+    output_.add("Date: ");
+    output_.add(http_date());
+    output_.add("\r\n\r\n");
     stream_.auto_fragment(false);
     stream_.text(sends_text);
     stream_.read_message_max(source_->message_bytes_max());
     if (gateway_->draining) {
         drain();
     }
+    gather();  // the first message leaves together with the response
     update_deadline();
     spawn(gateway_->executor, write_all(shared_from_this()), "WebSocket");
     spawn(gateway_->executor, read_all(shared_from_this()), "WebSocket");

@@ -3,6 +3,8 @@
 #include <string>
 #include <utility>
 
+#include "server/base/prefetch.h"
+
 namespace cairn::server {
 
 SingleStream::SingleStream(std::unique_ptr<Subscription> subscription,
@@ -18,6 +20,12 @@ std::optional<Outgoing> SingleStream::take() {
     }
     const std::string_view whole = *message;
     return Outgoing{{}, whole, std::move(message)};
+}
+
+void SingleStream::prefetch() const {
+    if (subscription_) {
+        prefetch_object(*subscription_);
+    }
 }
 
 std::optional<CloseReason> SingleStream::end_reason() const {

@@ -18,6 +18,7 @@ class SingleStream : public StreamSource {
     SingleStream(std::unique_ptr<Subscription> subscription, std::size_t message_bytes_max);
 
     std::optional<Outgoing> take() override;
+    void prefetch() const override;
     std::optional<CloseReason> end_reason() const override;
     Awaitable<std::optional<CloseReason>> receive(std::shared_ptr<void> owner,
                                                   std::string_view message, bool is_text) override;
