@@ -12,6 +12,18 @@
 
 namespace cairn::fsm {
 
+// Says which allocations are worth moving to new memory (StateMachine::relocate()).
+struct RelocationFilter {
+    std::size_t allocation_bytes_max = 0;
+    // Returns whether the pages of an allocation also have unused slots. Null: assume so.
+    bool (*is_beside_hole)(const void* allocation) = nullptr;
+
+    bool accepts(const void* allocation, std::size_t bytes) const {
+        return bytes <= allocation_bytes_max &&
+               (is_beside_hole == nullptr || is_beside_hole(allocation));
+    }
+};
+
 class Bytes {
  public:
     Bytes() = default;
@@ -43,10 +55,15 @@ class Bytes {
     explicit operator bool() const { return block_ != nullptr; }
     friend bool operator==(const Bytes& bytes, std::nullptr_t) { return bytes.block_ == nullptr; }
 
-    // Replaces them by a copy, unless that needs an allocation of more than `allocation_bytes_max`.
-    // Returns how many bytes it has copied.
-    std::size_t relocate(std::size_t allocation_bytes_max) {
-        if (block_ == nullptr || sizeof(Block) + size() > allocation_bytes_max) {
+    // Starts to load the size and the first bytes into the CPU's cache.
+    void prefetch() const { __builtin_prefetch(block_); }
+
+    bool is_worth_moving(const RelocationFilter& filter) const {
+        return block_ != nullptr && filter.accepts(block_, sizeof(Block) + size());
+    }
+    // Replaces them by a copy if that is worth it. Returns how many bytes it has copied.
+    std::size_t relocate(const RelocationFilter& filter) {
+        if (!is_worth_moving(filter)) {
             return 0;
         }
         *this = Bytes(**this);

@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <tuple>
 
 #include <google/protobuf/duration.pb.h>
+#include <google/protobuf/io/coded_stream.h>
 
 #include "cairn/server/v1/command.pb.h"
 #include "fsm/access/user_command.h"
@@ -27,25 +29,48 @@ void append_field(int number, std::string_view bytes, std::string& out) {
     append_text(bytes, out);
 }
 
+// Takes the header of a string or a message that is all that is left of `rest`, or with `more` at
+// least a part of it. None if there is another field.
+std::optional<std::size_t> take_header(int field, bool more, std::string_view& rest) {
+    if (rest.empty() || rest.front() != static_cast<char>(field << 3 | 2)) {
+        return std::nullopt;
+    }
+    std::size_t size = 0;
+    for (std::size_t at = 1; at < std::min<std::size_t>(rest.size(), 6); ++at) {
+        const auto part = static_cast<unsigned char>(rest[at]);
+        size |= std::size_t{part & 0x7fU} << 7 * (at - 1);
+        if (part < 0x80) {
+            rest.remove_prefix(at + 1);
+            const bool fits = more ? size <= rest.size() : size == rest.size();
+            return fits ? std::optional(size) : std::nullopt;
+        }
+    }
+    return std::nullopt;
+}
+
 void set_idempotency(const Idempotency& idempotency, auto& message) {
-    message.set_idempotency_key(idempotency.key.data(), idempotency.key.size());
+    message.mutable_idempotency_key()->assign(idempotency.key);
     message.set_idempotency_fingerprint(idempotency.fingerprint);
 }
 
-// The caller fills in its input.
-server::v1::Command value_command(std::string_view name, const Idempotency& idempotency) {
-    server::v1::Command command;
-    command.mutable_value()->set_name(name.data(), name.size());
+// Sets the fields that a set and an update have in common, and appends `command`. `input` is its
+// SetInput or UpdateInput. Callers reuse the command, so that a write needs no allocations.
+void append_write(std::string_view name, std::string_view value, std::optional<std::int64_t> ttl_ns,
+                  const Idempotency& idempotency, server::v1::Command& command, auto& input,
+                  std::string& out) {
+    constexpr std::size_t kept_bytes_max = std::size_t{16} << 10U;
+    command.mutable_value()->mutable_name()->assign(name);
     set_idempotency(idempotency, *command.mutable_value());
-    return command;
-}
-
-// `input` is a SetInput or an UpdateInput.
-void set_content(std::string_view value, std::optional<std::int64_t> ttl_ns, auto& input) {
-    input.set_value(value.data(), value.size());
+    input.mutable_value()->assign(value);
     if (ttl_ns) {
         input.mutable_ttl()->set_seconds(*ttl_ns / nanoseconds_per_second);
         input.mutable_ttl()->set_nanos(static_cast<std::int32_t>(*ttl_ns % nanoseconds_per_second));
+    } else {
+        input.clear_ttl();
+    }
+    append_serialized(command, out);
+    if (value.size() > kept_bytes_max) {
+        std::string().swap(*input.mutable_value());
     }
 }
 
@@ -76,20 +101,19 @@ void encode_seed_value(const Value& value, seed::Value& message) {
 
 void encode_set(std::string_view name, std::string_view value, std::optional<std::int64_t> ttl_ns,
                 bool create_only, std::string& out, const Idempotency& idempotency) {
-    server::v1::Command command = value_command(name, idempotency);
+    thread_local server::v1::Command command;
     command.mutable_value()->set_create_only(create_only);
-    set_content(value, ttl_ns, *command.mutable_value()->mutable_input()->mutable_set());
-    append_serialized(command, out);
+    append_write(name, value, ttl_ns, idempotency, command,
+                 *command.mutable_value()->mutable_input()->mutable_set(), out);
 }
 
 void encode_update(std::string_view name, std::string_view value,
                    std::optional<std::int64_t> ttl_ns, Index prev_index, std::string& out,
                    const Idempotency& idempotency) {
-    server::v1::Command command = value_command(name, idempotency);
+    thread_local server::v1::Command command;
     seed::UpdateInput& update = *command.mutable_value()->mutable_input()->mutable_update();
     update.set_prev_index(prev_index);
-    set_content(value, ttl_ns, update);
-    append_serialized(command, out);
+    append_write(name, value, ttl_ns, idempotency, command, update, out);
 }
 
 void encode_delete(std::string_view name, Index prev_index, std::string& out,
@@ -186,6 +210,38 @@ void encode_operator_token(const Token& token, std::string& out) {
     encode_token(token, *command.mutable_tokens()->add_create());
     command.mutable_tokens()->set_by_operator(true);
     append_serialized(command, out);
+}
+
+std::optional<PlainSet> read_plain_set(std::string_view command) {
+    using server::v1::Command;
+    using server::v1::ValueCommand;
+    PlainSet set;
+    const auto size = take_header(Command::kValueFieldNumber, true, command);
+    if (!size) {
+        return std::nullopt;
+    }
+    std::string_view rest = command.substr(0, *size);
+    command.remove_prefix(*size);
+    constexpr char sender_tag = Command::kSenderFieldNumber << 3 | 1;  // see append_sender()
+    if (command.size() == 1 + sizeof set.sender && command.front() == sender_tag) {
+        std::ignore = google::protobuf::io::CodedInputStream::ReadLittleEndian64FromArray(
+            reinterpret_cast<const std::uint8_t*>(command.data() + 1), &set.sender);
+    } else if (!command.empty()) {
+        return std::nullopt;
+    }
+    const auto name_size = take_header(ValueCommand::kNameFieldNumber, true, rest);
+    if (!name_size) {
+        return std::nullopt;
+    }
+    set.name = rest.substr(0, *name_size);
+    rest.remove_prefix(*name_size);
+    if (!take_header(ValueCommand::kInputFieldNumber, false, rest) ||
+        !take_header(seed::AtomicValueInput::kSetFieldNumber, false, rest) ||
+        (!rest.empty() && !take_header(seed::SetInput::kValueFieldNumber, false, rest))) {
+        return std::nullopt;
+    }
+    set.value = rest;
+    return set;
 }
 
 void append_sender(TokenId sender, std::string& command) {

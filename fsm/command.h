@@ -86,6 +86,15 @@ void encode_revoke_token(TokenId id, std::string& out);
 // all rights, and replaces one without. Status::forbidden if it was revoked.
 void encode_operator_token(const Token& token, std::string& out);
 
+// A set without ttl, condition and idempotency key. Views of the command.
+struct PlainSet {
+    std::string_view name;
+    std::string_view value;
+    TokenId sender = 0;
+};
+// Reads a command without protobuf if it is one, written as encode_set() does.
+std::optional<PlainSet> read_plain_set(std::string_view command);
+
 // Adds to a complete command which token sent it. The state machine decides whether it may.
 void append_sender(TokenId sender, std::string& command);
 // Instead of a sender, for a cluster administrator's command in another store than the default one.

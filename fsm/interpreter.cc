@@ -8,6 +8,7 @@
 
 #include "fsm/access/token_command.h"
 #include "fsm/access/user_command.h"
+#include "fsm/arena_message.h"
 #include "fsm/etcd/commands.h"
 #include "fsm/text.h"
 #include "fsm/transaction.h"
@@ -103,8 +104,18 @@ Status check_freeze(const Freeze& freeze, const server::v1::Command& command) {
 }  // namespace
 
 Output StateMachine::Interpreter::run(std::string_view bytes, bool is_awaited) {
+    // Every node runs this most common command, for which protobuf's parser is much slower.
+    const std::optional<PlainSet> set = read_plain_set(bytes);
+    if (set && !machine_.freeze_.is_frozen() && !machine_.is_suspended() &&
+        is_storable_name(set->name, machine_.version_) && set->value.size() <= value_bytes_max) {
+        set_sender(set->sender, {});
+        return run(
+            single_write(Output::Kind::set,
+                         {.action = Write::Action::put, .name = set->name, .value = set->value}));
+    }
     Output invalid{.status = Status::invalid};
-    server::v1::Command command;
+    ArenaMessage<server::v1::Command, 2048> parsed;
+    server::v1::Command& command = parsed.get();
     if (bytes.size() > static_cast<std::size_t>(std::numeric_limits<int>::max()) ||
         !command.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
         return invalid;

@@ -226,21 +226,28 @@ std::unique_ptr<Stored> StateMachine::extract(const Stored& stored) {
 }
 
 std::string StateMachine::relocate(std::string_view after, std::size_t count,
-                                   std::size_t allocation_bytes_max) {
+                                   std::size_t allocation_bytes_max,
+                                   bool (*is_beside_hole)(const void*)) {
     constexpr std::size_t bytes_per_value = std::size_t{16} << 10U;
+    const RelocationFilter filter{allocation_bytes_max, is_beside_hole};
     std::string last(after);
+    StoredValues::Iterator next = values_.upper_bound(last);
     for (std::size_t counted = 0; counted < count; ++counted) {
-        const StoredValues::Iterator next = values_.upper_bound(last);
         if (next == values_.end()) {
             return {};
         }
         last = next->name();
+        // A deadline or a lease also has a node in an index, which the filter can't see.
+        if (next->deadline_ns() == 0 && !next->lease() && !next->is_worth_moving(filter)) {
+            ++next;
+            continue;
+        }
         StoredValue value = extract(*next)->take();
-        const std::size_t copied_bytes = value.bytes.relocate(allocation_bytes_max) +
-                                         value.lease.relocate(allocation_bytes_max) +
-                                         value.past.relocate(allocation_bytes_max);
+        const std::size_t copied_bytes = value.bytes.relocate(filter) +
+                                         value.lease.relocate(filter) + value.past.relocate(filter);
         counted += copied_bytes / bytes_per_value;
         track(values_.insert(last, std::move(value)));
+        next = values_.upper_bound(last);
     }
     return last;
 }
@@ -289,6 +296,7 @@ void StateMachine::replace(Stored& stored, StoredValue&& value, std::vector<Even
 }
 
 Value StateMachine::remove(const Stored& stored, bool expired, std::vector<Event>& events) {
+    earlier_.deleted().prefetch(stored.name());
     note_change(stored.name());
     if (pinned_) {
         pinned_->preserve(stored, PinnedState::Change::ends);
@@ -332,8 +340,14 @@ void StateMachine::reserve_events(std::size_t count, std::vector<Event>& events)
 void StateMachine::remove_tied(std::string_view lease, bool expired, std::vector<Event>& events) {
     const std::vector<const Stored*> ending = leases_.take_tied(lease);
     reserve_events(ending.size(), events);
-    for (const Stored* const tied : ending) {
-        remove(*tied, expired, events);
+    for (std::size_t i = 0; i < ending.size(); ++i) {
+        if (i + 3 < ending.size()) {  // the values of a lease are scattered over the memory
+            ending[i + 3]->prefetch(0);
+            ending[i + 2]->prefetch(1);
+            ending[i + 1]->lease().prefetch();
+            values_.prefetch(ending[i + 1]->name());
+        }
+        remove(*ending[i], expired, events);
     }
 }
 
@@ -386,8 +400,11 @@ std::optional<Value> StateMachine::get(std::string_view name) const {
 }
 
 std::int64_t StateMachine::next_deadline_ns() const {
-    const std::int64_t value_ns =
-        deadlines_.empty() || is_suspended() ? 0 : deadlines_.begin()->at_ns;
+    return is_suspended() ? tokens_->next_deadline_ns() : earliest_deadline_ns();
+}
+
+std::int64_t StateMachine::earliest_deadline_ns() const {
+    const std::int64_t value_ns = deadlines_.empty() ? 0 : deadlines_.begin()->at_ns;
     const std::int64_t token_ns = tokens_->next_deadline_ns();
     return value_ns == 0 || token_ns == 0 ? value_ns + token_ns : std::min(value_ns, token_ns);
 }

@@ -123,6 +123,8 @@ class StateMachine : public StateSummary {
     // The next deadline, or 0 when nothing expires. Not after time_ns() if has_overdue(): then the
     // next entry is due at once.
     std::int64_t next_deadline_ns() const;
+    // The same, but also with the values of a suspended store, which expire when it resumes.
+    std::int64_t earliest_deadline_ns() const;
     // Whether the limit for one entry left values to expire.
     bool has_overdue() const {
         return !deadlines_.empty() && deadlines_.begin()->at_ns <= time_ns_;
@@ -145,9 +147,10 @@ class StateMachine : public StateSummary {
 
     // Copies the next `count` values after the name `after` to new memory, so that the allocator
     // can close its holes. Changes nothing else. Returns the next `after`; empty: that was all.
-    // A large value counts as several. Allocations above `allocation_bytes_max` stay in place.
+    // A large value counts as several. The last two arguments are those of RelocationFilter.
     std::string relocate(std::string_view after, std::size_t count,
-                         std::size_t allocation_bytes_max);
+                         std::size_t allocation_bytes_max,
+                         bool (*is_beside_hole)(const void*) = nullptr);
 
     // Hash of the whole state. O(n).
     std::uint64_t digest() const;

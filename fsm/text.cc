@@ -1,5 +1,6 @@
 #include "fsm/text.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <cstring>
 #include <string>
@@ -93,8 +94,11 @@ std::size_t valid_utf8_prefix(std::string_view bytes) {
 }
 
 bool valid_name(std::string_view name) {
+    // Most names are printable ASCII, for which one pass is enough.
+    const auto is_printable_ascii = [](char c) { return c >= ' ' && c < '\x7f'; };
     return !name.empty() && name.size() <= name_bytes_max && !has_bad_segment(name) &&
-           is_valid_utf8(name) && !has_control_character(name);
+           (std::ranges::all_of(name, is_printable_ascii) ||
+            (is_valid_utf8(name) && !has_control_character(name)));
 }
 
 bool valid_prefix(std::string_view prefix) {

@@ -140,22 +140,26 @@ class Past {
     PastValue take_oldest();
     void clear();
     // See StateMachine::relocate(). Returns how many bytes it has copied.
-    std::size_t relocate(std::size_t allocation_bytes_max);
-    std::size_t size() const { return versions_.size(); }
+    std::size_t relocate(const RelocationFilter& filter);
+    bool is_worth_moving(const RelocationFilter& filter) const;
+    std::size_t size() const { return ring_.size(); }
     // 0: the newest.
-    const PastValue& at(std::size_t age) const { return versions_[size() - 1 - age]; }
+    const PastValue& at(std::size_t age) const {
+        return ring_[(age < next_ ? next_ : next_ + ring_.size()) - 1 - age];
+    }
     // Whether the name had earlier versions, kept or not.
-    bool exists() const { return is_truncated || !versions_.empty(); }
+    bool exists() const { return is_truncated || !ring_.empty(); }
     // Whether there were older ones.
     bool is_truncated = false;
 
  private:
     friend class VersionShares;
 
+    std::uint8_t next_ = 0;  // where the next one goes once the ring is full
     // Where VersionShares has listed the name; since_ is 0 if it hasn't.
     std::uint32_t share_ = 0;
     Index since_ = 0;
-    std::vector<PastValue> versions_;  // oldest first
+    std::vector<PastValue> ring_;  // a ring, so that a write moves no other version
 };
 
 struct StoredValue : Value {

@@ -149,6 +149,10 @@ void StateMachine::WriteEngine::check(const Operation& operation) {
     } else if (operation.keeps_expiry) {
         check_kept_lease(operation);
     }
+    if (operation.action == Action::put && operation.condition == Write::Condition() &&
+        machine_.leases_.ties().empty()) {
+        return;  // nothing below can fail, so the name needn't be looked up
+    }
     const Index current = index_of(operation.name);
     if (!operation.condition.holds(current)) {
         fail(operation, operation.name, Reason::condition);

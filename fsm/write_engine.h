@@ -38,6 +38,7 @@ struct Write {
             return index == 0 ? Condition{1} : exactly(index);
         }
         bool holds(Index index) const { return min <= index && index <= max; }
+        friend bool operator==(const Condition&, const Condition&) = default;
     };
 
     enum class Action : std::uint8_t {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "cairn/server/v1/command.pb.h"
+#include "fsm/arena_message.h"
 #include "fsm/etcd/leases.h"
 #include "fsm/write_engine.h"
 
@@ -45,7 +46,8 @@ class StateMachine::EtcdCommands {
     const Token* sender_;
     std::int64_t stamp_ns_;
     std::vector<Event>& events_;
-    server::v1::EtcdOutput output_;
+    ArenaMessage<server::v1::EtcdOutput, 1024> arena_;
+    server::v1::EtcdOutput& output_ = arena_.get();
 };
 
 }  // namespace cairn::fsm

@@ -69,8 +69,6 @@ void TxnPlan::add_put(const etcdserverpb::PutRequest& put) {
         operation.shared_value = stored->bytes();
         operation.value = *operation.shared_value;
     }
-    has_written_ = true;
-    put_bytes_.emplace(operation.name, operation.value.size());
     if (stored != nullptr && put.prev_kv()) {
         count_returned(stored->name().size() + stored->bytes().size());
     }
@@ -78,7 +76,6 @@ void TxnPlan::add_put(const etcdserverpb::PutRequest& put) {
 
 void TxnPlan::add_delete(const etcdserverpb::DeleteRangeRequest& remove) {
     const NameRange names = range_of(remove);
-    has_written_ = true;
     write_.operations.push_back(
         {.action = Write::Action::remove_range, .name = names.first, .range_end = names.end});
     for (RangeCursor cursor(machine_.values(), names); cursor.get() != nullptr; cursor.next()) {
@@ -93,8 +90,19 @@ void TxnPlan::add_delete(const etcdserverpb::DeleteRangeRequest& remove) {
     }
 }
 
+void TxnPlan::index_writes() {
+    for (; indexed_ < write_.operations.size(); ++indexed_) {
+        const Write::Operation& operation = write_.operations[indexed_];
+        has_written_ = has_written_ || operation.writes();
+        if (operation.action == Write::Action::put) {
+            put_bytes_.emplace(operation.name, operation.value.size());
+        }
+    }
+}
+
 void TxnPlan::add_range(const etcdserverpb::RangeRequest& range) {
     refuse(revision_fault(range, machine_));
+    index_writes();
     if (range.revision() > 0 &&
         (has_written_ || std::cmp_less(range.revision(), machine_.revision()))) {
         refuse(Refusal::writes_and_reads_past);

@@ -34,6 +34,7 @@ class TxnPlan {
     void add_put(const etcdserverpb::PutRequest& put);
     void add_delete(const etcdserverpb::DeleteRangeRequest& remove);
     void add_range(const etcdserverpb::RangeRequest& range);
+    void index_writes();
     void count_returned(std::size_t bytes);
     void refuse(Refusal refusal) { refusal_ = refusal_ == Refusal::none ? refusal : refusal_; }
 
@@ -42,7 +43,8 @@ class TxnPlan {
     TxnPath path_;
     Write write_{.kind = Output::Kind::etcd, .sees_overdue = true};
     std::forward_list<std::string> lease_names_;  // that write_ has views of
-    // What the operations so far write.
+    // What the first `indexed_` operations write. Only ranges need that.
+    std::size_t indexed_ = 0;
     std::map<std::string_view, std::size_t> put_bytes_;  // the size of each key's value
     bool has_written_ = false;
     Refusal refusal_ = Refusal::none;

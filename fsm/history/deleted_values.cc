@@ -1,5 +1,6 @@
 #include "fsm/history/deleted_values.h"
 
+#include <iterator>
 #include <utility>
 
 namespace cairn::fsm {
@@ -24,6 +25,13 @@ DeletedValue DeletedValues::take(std::string_view name, PinnedDeletions* pinned)
     const std::uint64_t number = by_name_.find(name)->first;
     const bool is_oldest = number == in_order_.begin()->first;
     const auto found = is_oldest ? in_order_.begin() : in_order_.find(number);
+    // Once memory is short, every deletion takes an old one, so the next one is needed soon.
+    if (const auto next = std::next(found); is_oldest && next != in_order_.end()) {
+        prefetch(next->second.name);
+        if (next->second.past.size() > 0) {
+            __builtin_prefetch(&next->second.past.at(0));
+        }
+    }
     by_name_.erase(*found);
     auto taken = in_order_.extract(found);
     if (pinned != nullptr && pinned->read < taken.key() && taken.key() <= pinned->last) {

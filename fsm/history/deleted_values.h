@@ -40,6 +40,8 @@ class DeletedValues {
     DeletedValue* find(std::string_view name);
     // There is one.
     DeletedValue& oldest() { return in_order_.begin()->second; }
+    // Starts to load what add() or take() needs for this name into the CPU's cache.
+    void prefetch(std::string_view name) const { by_name_.key_of(name); }
 
     // The name isn't there yet.
     DeletedValue& add(DeletedValue deleted);

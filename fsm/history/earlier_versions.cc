@@ -8,41 +8,49 @@
 namespace cairn::fsm {
 
 std::optional<PastValue> Past::add(PastValue version) {
-    if (versions_.size() < versions_max) {
-        if (versions_.size() == versions_.capacity()) {
-            versions_.reserve(std::min(2 * versions_.size(), versions_max));
+    if (ring_.size() < versions_max) {
+        if (ring_.size() == ring_.capacity()) {
+            ring_.reserve(std::min(2 * ring_.size(), versions_max));
         }
-        versions_.push_back(std::move(version));
+        ring_.push_back(std::move(version));
         return std::nullopt;
     }
     is_truncated = true;
-    PastValue oldest = std::move(versions_.front());
-    versions_.erase(versions_.begin());
-    versions_.push_back(std::move(version));
+    std::optional<PastValue> oldest(std::exchange(ring_[next_], std::move(version)));
+    next_ = static_cast<std::uint8_t>((next_ + 1U) % versions_max);
     return oldest;
 }
 
 PastValue Past::take_oldest() {
-    PastValue oldest = std::move(versions_.front());
-    versions_.erase(versions_.begin());
-    if (2 * versions_.size() < versions_.capacity()) {
-        versions_.shrink_to_fit();
+    std::rotate(ring_.begin(), ring_.begin() + std::exchange(next_, 0), ring_.end());
+    PastValue oldest = std::move(ring_.front());
+    ring_.erase(ring_.begin());
+    if (2 * ring_.size() < ring_.capacity()) {
+        ring_.shrink_to_fit();
     }
     is_truncated = true;
     return oldest;
 }
 
 void Past::clear() {
-    is_truncated = is_truncated || !versions_.empty();
-    std::vector<PastValue>().swap(versions_);  // gives the memory back
+    is_truncated = is_truncated || !ring_.empty();
+    std::vector<PastValue>().swap(ring_);  // gives the memory back
+    next_ = 0;
 }
 
-std::size_t Past::relocate(std::size_t allocation_bytes_max) {
-    versions_ = std::vector<PastValue>(versions_);
+bool Past::is_worth_moving(const RelocationFilter& filter) const {
+    const auto has_bytes_to_move = [&filter](const PastValue& version) {
+        return version.bytes.is_worth_moving(filter) || version.lease.is_worth_moving(filter);
+    };
+    return (!ring_.empty() && filter.accepts(ring_.data(), ring_.capacity() * sizeof(PastValue))) ||
+           std::ranges::any_of(ring_, has_bytes_to_move);
+}
+
+std::size_t Past::relocate(const RelocationFilter& filter) {
+    ring_ = std::vector<PastValue>(ring_);
     std::size_t copied_bytes = 0;
-    for (PastValue& version : versions_) {
-        copied_bytes += version.bytes.relocate(allocation_bytes_max) +
-                        version.lease.relocate(allocation_bytes_max);
+    for (PastValue& version : ring_) {
+        copied_bytes += version.bytes.relocate(filter) + version.lease.relocate(filter);
     }
     return copied_bytes;
 }

@@ -12,6 +12,8 @@ namespace cairn::fsm {
 
 namespace {
 
+constexpr std::size_t prefetch_distance = 4;  // in events
+
 // An event is charged for its index entry in advance, so that a search never evicts events.
 std::size_t indexed_bytes_of(const Event& event) {
     return event.memory_bytes() + NameIndex::bytes_per_change;
@@ -103,6 +105,9 @@ void History::drop_excess() {
 }
 
 void History::drop_oldest() {
+    if (events_.size() > 2 * prefetch_distance) {
+        prefetch(prefetch_distance, 2 * prefetch_distance);
+    }
     const Event& event = events_.front();
     if (!large_.empty() && large_.front() == Cursor::before(event)) {
         drop_oldest_large_values();
@@ -145,7 +150,26 @@ Index History::lasting_index() const {
 }
 
 const Event* History::from_newest(std::size_t age) const {
-    return age < events_.size() ? &events_[events_.size() - 1 - age] : nullptr;
+    if (age >= events_.size()) {
+        return nullptr;
+    }
+    const std::size_t at = events_.size() - 1 - age;
+    if (at >= 2 * prefetch_distance) {
+        prefetch(at - prefetch_distance, at - 2 * prefetch_distance);
+    }
+    return &events_[at];
+}
+
+// Old events are no longer in the CPU's cache. Loads the one at `far`, and the values of the one at
+// `near`, which an earlier call has loaded.
+void History::prefetch(std::size_t near, std::size_t far) const {
+    __builtin_prefetch(&events_[far]);
+    __builtin_prefetch(&events_[far].prev_value);
+    const Event& event = events_[near];
+    event.value.bytes.prefetch();
+    if (event.prev_value) {
+        event.prev_value->bytes.prefetch();
+    }
 }
 
 bool History::restore(Event event, std::int64_t overdue_ns) {

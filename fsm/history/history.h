@@ -149,6 +149,7 @@ class History {
     void drop_excess();
     void drop_oldest();
     void drop_oldest_large_values();
+    void prefetch(std::size_t near, std::size_t far) const;
     std::deque<Event>::const_iterator first_after(Cursor place) const;
 
     HistoryOptions options_;

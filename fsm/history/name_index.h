@@ -108,7 +108,12 @@ class NameIndex {
         };
         const std::span<const Entry> rest(std::ranges::partition_point(entries_, is_before),
                                           entries_.end());
-        return {rest.begin(), std::ranges::partition_point(rest, is_inside)};
+        std::size_t reach = 1;  // most ranges are short, and each name is a cache miss
+        while (reach < rest.size() && is_inside(rest[reach - 1])) {
+            reach *= 4;
+        }
+        const std::span<const Entry> near = rest.first(std::min(reach, rest.size()));
+        return {near.begin(), std::ranges::partition_point(near, is_inside)};
     }
 
     std::vector<Entry> entries_;  // in the order of their names

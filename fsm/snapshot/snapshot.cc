@@ -27,13 +27,21 @@ SnapshotLoader SnapshotLoader::scanner() {
 }
 
 bool SnapshotLoader::feed(std::string_view bytes) {
+    record_ = carried_;
     while (failure_.text.empty() && !scanned_) {
-        const std::size_t taken = std::min(bytes.size(), wanted_ - buffer_.size());
-        buffer_.reserve(wanted_);
-        record_ = buffer_.append(bytes.substr(0, taken));
+        const std::size_t taken = std::min(bytes.size(), wanted_ - record_.size());
+        if (carried_.empty()) {  // a record within `bytes` needs no copy
+            record_ = {bytes.data() - record_.size(), record_.size() + taken};
+        } else {
+            record_ = carried_.append(bytes.substr(0, taken));
+        }
         bytes.remove_prefix(taken);
         bytes_taken_ += taken;
         if (record_.size() < wanted_) {
+            carried_.reserve(wanted_);
+            if (carried_.empty()) {
+                carried_ = record_;
+            }
             return true;
         }
         (this->*step_)();
@@ -60,7 +68,7 @@ void SnapshotLoader::expect(std::size_t bytes, Step step) {
 
 void SnapshotLoader::wait_for_tag() {
     record_ = {};
-    buffer_.clear();
+    carried_.clear();
     expect(1, &SnapshotLoader::on_tag);
 }
 
@@ -487,9 +495,11 @@ void SnapshotLoader::on_value() {
     } else {
         value.bytes = std::move(version.bytes);
         value.lease = std::move(version.lease);
-        machine_.track(machine_.values_.insert(
+        machine_.track(machine_.values_.load(
             last_name_, {std::move(value), std::move(version.notes), std::exchange(past_, {})}));
-        ++values_;
+        if (++values_ == header_.values) {
+            machine_.values_.finish_loading();
+        }
     }
     wait_for_tag();
 }

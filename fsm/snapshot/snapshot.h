@@ -97,7 +97,7 @@ class SnapshotLoader {
     bool is_event(const snapshot::EventHead& head) const;
 
     std::string_view record_;  // the part of the current one that has been read
-    std::string buffer_;       // holds it
+    std::string carried_;      // holds it if it began in an earlier feed(); otherwise empty
     std::size_t wanted_ = snapshot::header_bytes;
     Step step_ = &SnapshotLoader::on_header;
 

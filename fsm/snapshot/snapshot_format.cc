@@ -1,5 +1,6 @@
 #include "fsm/snapshot/snapshot_format.h"
 
+#include <array>
 #include <bit>
 #include <cstring>
 #include <utility>
@@ -26,10 +27,14 @@ static_assert(1 + sizeof(LimitsRecord) == limits_bytes && 1 + sizeof(Footer) == 
 template <std::size_t... sizes>
 void append(std::string& out, auto... numbers) {
     static_assert(std::endian::native == std::endian::little);
-    const auto put = [&out](std::size_t size, std::uint64_t number) {
-        out.append(reinterpret_cast<const char*>(&number), size);
+    std::array<char, (sizes + ...)> bytes;  // one append is faster than one for each number
+    char* next = bytes.data();
+    const auto put = [&next](std::size_t size, std::uint64_t number) {
+        std::memcpy(next, &number, size);
+        next += size;
     };
     (put(sizes, static_cast<std::uint64_t>(numbers)), ...);
+    out.append(bytes.data(), bytes.size());
 }
 
 // The size, index and deadline of a value; zeros if there is none.
@@ -53,6 +58,9 @@ Extras extras_of(const KeptOutcome& outcome) {
 }
 
 void take_older(const Past& past, std::vector<Record>& records) {
+    for (std::size_t age = 0; age < past.size(); ++age) {
+        past.at(age).bytes.prefetch();
+    }
     for (std::size_t age = 0; age < past.size(); ++age) {
         const PastValue& older = past.at(age);
         records.push_back({.bytes = older.bytes,

@@ -8,6 +8,7 @@
 // Not thread-safe. Iterated nowhere: the order differs between nodes (name_hash.h).
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <string_view>
@@ -22,6 +23,23 @@ namespace cairn::fsm {
 template <class Item, class NameOf>
 class NameTable {
  public:
+    // A name with its hash.
+    struct Key {
+        std::string_view name;
+        std::uint32_t part = 0;
+        std::uint32_t tag = 0;  // never 0
+    };
+    // Also starts to load its place into the CPU's cache. Making several keys before using them is
+    // therefore faster than one lookup after the other.
+    Key key_of(std::string_view name) const {
+        const std::uint64_t hash = hash_(name);
+        const Key key{name, static_cast<std::uint32_t>((hash >> 32U) % part_count),
+                      static_cast<std::uint32_t>(hash) | 1U};
+        const Part& part = parts_[key.part];
+        __builtin_prefetch(part.slots.data() + part.home_of(key.tag));
+        return key;
+    }
+
     // Null if there is none.
     Item* find(std::string_view name) const {
         const Key key = key_of(name);
@@ -32,21 +50,20 @@ class NameTable {
 
     // The name must be new.
     void insert(Item& item) {
-        const std::string_view name = NameOf()(item);
-        const Key key = key_of(name);
+        const Key key = key_of(NameOf()(item));
         Part& part = parts_[key.part];
         if (slots_for(++part.size) > part.slots.size()) {
             part.resize(slots_for(part.size + part.size / 2));
         }
         Slot& slot = part.slots[part.search(
-            key.tag, [name](const Item* other) { return NameOf()(*other) == name; })];
+            key.tag, [&key](const Item* other) { return NameOf()(*other) == key.name; })];
         FSM_INVARIANT(slot.tag == 0);
         slot = {&item, key.tag};
         ++size_;
     }
     // It must be in the table.
-    void erase(const Item& item) {
-        const Key key = key_of(NameOf()(item));
+    void erase(const Item& item) { erase(key_of(NameOf()(item)), item); }
+    void erase(const Key& key, const Item& item) {
         Part& part = parts_[key.part];
         FSM_INVARIANT(part.size > 0);
         part.erase(part.search(key.tag, [&item](const Item* other) { return other == &item; }));
@@ -55,14 +72,25 @@ class NameTable {
 
     std::size_t size() const { return size_; }
 
+    // Fills an empty table faster: items are only collected, and then arranged one part at a time,
+    // within the CPU's cache. The names must differ. No lookups before finish_loading().
+    void load(Item& item) {
+        const Key key = key_of(NameOf()(item));
+        parts_[key.part].slots.push_back({&item, key.tag});
+        ++size_;
+    }
+    void finish_loading() {
+        // With room to spare, or the next few names would make all parts grow at once.
+        const std::size_t share = (size_ + size_ / 10) / part_count;
+        for (Part& part : parts_) {
+            part.size = part.slots.size();
+            part.resize(slots_for(std::max(part.size, share)));
+        }
+    }
+
  private:
     static constexpr std::size_t part_count = 256;
 
-    // The parts of a name's hash.
-    struct Key {
-        std::uint32_t part = 0;
-        std::uint32_t tag = 0;  // never 0
-    };
     struct [[gnu::packed]] Slot {
         Item* item = nullptr;
         std::uint32_t tag = 0;  // 0: free
@@ -108,12 +136,6 @@ class NameTable {
 
     // A fifth stays free.
     static std::size_t slots_for(std::size_t items) { return items + items / 4 + 1; }
-
-    Key key_of(std::string_view name) const {
-        const std::uint64_t hash = hash_(name);
-        return {static_cast<std::uint32_t>((hash >> 32U) % part_count),
-                static_cast<std::uint32_t>(hash) | 1U};
-    }
 
     NameHash hash_;
     std::vector<Part> parts_{part_count};

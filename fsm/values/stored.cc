@@ -34,6 +34,13 @@ std::unique_ptr<Stored> Stored::copy() const {
     return create(name(), {value(), notes(), past()});
 }
 
+bool Stored::is_worth_moving(const RelocationFilter& filter) const {
+    return filter.accepts(this, offsetof(Stored, name_) + name_bytes_) ||
+           (has_details_ && filter.accepts(details_, sizeof(Details))) ||
+           bytes_.is_worth_moving(filter) || lease().is_worth_moving(filter) ||
+           past().is_worth_moving(filter);
+}
+
 StoredValue Stored::take() {
     StoredValue value{{std::move(bytes_), index_, deadline_ns()}};
     value.notes = {.time_ns = time_ns_, .by = std::move(has_details_ ? details_->by : by_)};
@@ -63,6 +70,16 @@ void Stored::put(StoredValue&& value) {
     }
     *details_ = {value.deadline_ns,     std::move(value.lease), std::move(value.notes.by),
                  std::move(value.past), value.first_index,      value.overwrites};
+}
+
+void Stored::prefetch(int step) const {
+    if (step == 0) {
+        __builtin_prefetch(this);
+        __builtin_prefetch(&name_);
+    } else {
+        bytes_.prefetch();
+        __builtin_prefetch(&details());
+    }
 }
 
 }  // namespace cairn::fsm

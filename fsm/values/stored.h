@@ -47,10 +47,15 @@ class Stored {
     Index create_index() const { return overwrites() == 0 ? index_ : details_->first_index; }
     std::uint64_t overwrites() const { return details().overwrites; }
     std::unique_ptr<Stored> copy() const;
+    // Returns whether the filter accepts any of its allocations.
+    bool is_worth_moving(const RelocationFilter& filter) const;
 
     // Moves the value out. Only the name can be used until put() is called.
     StoredValue take();
     void put(StoredValue&& value);
+
+    // Starts to load it into the CPU's cache. Step 1 follows the pointers that step 0 has loaded.
+    void prefetch(int step) const;
 
  private:
     struct Details {

@@ -10,9 +10,14 @@ namespace cairn::fsm {
 namespace {
 
 std::uint64_t data_bytes_of(std::span<Stored* const> values) {
+    constexpr std::size_t distance = 8;
     std::uint64_t bytes = 0;
-    for (const Stored* const value : values) {
-        bytes += value->data_bytes();
+    for (std::size_t i = 0; i < values.size(); ++i) {
+        if (i + 2 * distance < values.size()) {
+            values[i + 2 * distance]->prefetch(0);
+            values[i + distance]->prefetch(1);
+        }
+        bytes += values[i]->data_bytes();
     }
     return bytes;
 }
@@ -33,21 +38,49 @@ StoredValues::~StoredValues() {
 }
 
 Stored& StoredValues::insert(std::string_view name, StoredValue&& value) {
-    Stored& stored = *Stored::create(name, std::move(value)).release();
-    put_in_order(&stored);
+    Stored& stored = create(name, std::move(value));
     by_name_.insert(stored);
     return stored;
 }
 
+Stored& StoredValues::load(std::string_view name, StoredValue&& value) {
+    Stored& stored = create(name, std::move(value));
+    by_name_.load(stored);
+    return stored;
+}
+
+Stored& StoredValues::create(std::string_view name, StoredValue&& value) {
+    std::unique_ptr<Stored> stored = Stored::create(name, std::move(value));
+    put_in_order(stored.get());
+    return *stored.release();
+}
+
 std::size_t StoredValues::block_of(std::string_view name) const {
     const auto is_before = [name](const Block& block) { return block.back()->name() < name; };
+    const std::size_t guess = changed_block_;
+    if (guess < blocks_.size() && !is_before(blocks_[guess]) &&
+        (guess == 0 || is_before(blocks_[guess - 1]))) {
+        return guess;
+    }
     return static_cast<std::size_t>(std::ranges::partition_point(blocks_, is_before) -
                                     blocks_.begin());
 }
 
+// Loads eight names at a time. A binary search would wait for memory nine times, this three times.
 std::size_t StoredValues::place_in(const Block& block, std::string_view name) {
-    return static_cast<std::size_t>(std::ranges::lower_bound(block, name, {}, &Stored::name) -
-                                    block.begin());
+    constexpr std::size_t ways = 8;
+    static_assert(block_size_max == ways * ways * ways);
+    std::size_t place = 0;
+    for (std::size_t step = block_size_max / ways; step > 0; step /= ways) {
+        const std::size_t end = std::min(block.size(), place + ways * step);
+        for (std::size_t next = place + step; next <= end; next += step) {
+            block[next - 1]->prefetch(0);
+        }
+        while (place + step <= end && block[place + step - 1]->name() < name) {
+            place += step;
+        }
+    }
+    return place;
 }
 
 StoredValues::Iterator StoredValues::lower_bound(std::string_view name) const {
@@ -74,7 +107,8 @@ void StoredValues::put_in_order(Stored* stored) {
         blocks_.back().data_bytes += bytes;
         return;
     }
-    auto block = blocks_.begin() + static_cast<std::ptrdiff_t>(block_of(name));
+    changed_block_ = block_of(name);
+    auto block = blocks_.begin() + static_cast<std::ptrdiff_t>(changed_block_);
     if (block->size() == block_size_max) {
         Block upper;
         upper.assign(block->begin() + block_size_max / 2, block->end());
@@ -89,8 +123,10 @@ void StoredValues::put_in_order(Stored* stored) {
 }
 
 std::unique_ptr<Stored> StoredValues::extract(const Stored& stored) {
-    const auto block = blocks_.begin() + static_cast<std::ptrdiff_t>(block_of(stored.name()));
-    FSM_INVARIANT(block != blocks_.end());
+    const Table::Key key = by_name_.key_of(stored.name());
+    changed_block_ = block_of(stored.name());
+    FSM_INVARIANT(changed_block_ < blocks_.size());
+    const auto block = blocks_.begin() + static_cast<std::ptrdiff_t>(changed_block_);
     const auto place = std::ranges::find(*block, &stored);  // faster than reading names
     FSM_INVARIANT(place != block->end());
     std::unique_ptr<Stored> extracted(*place);
@@ -105,14 +141,15 @@ std::unique_ptr<Stored> StoredValues::extract(const Stored& stored) {
         block->data_bytes += next->data_bytes;
         blocks_.erase(next);
     }
-    by_name_.erase(stored);
+    by_name_.erase(key, stored);
     return extracted;
 }
 
 void StoredValues::note_change(const Stored& stored, std::uint64_t old_bytes) {
     const std::uint64_t bytes = stored.data_bytes();
     if (bytes != old_bytes) {
-        blocks_[block_of(stored.name())].data_bytes += bytes - old_bytes;
+        changed_block_ = block_of(stored.name());
+        blocks_[changed_block_].data_bytes += bytes - old_bytes;
         data_bytes_ += bytes - old_bytes;
     }
 }

@@ -33,12 +33,17 @@ class StoredValues {
             if (++at_ == block_->size()) {
                 ++block_;
                 at_ = 0;
+            } else if (at_ + 2 * prefetch_distance < block_->size()) {
+                (*block_)[at_ + 2 * prefetch_distance]->prefetch(0);
+                (*block_)[at_ + prefetch_distance]->prefetch(1);
             }
             return *this;
         }
         friend bool operator==(const Iterator&, const Iterator&) = default;
 
      private:
+        // Neighbors by name are rarely neighbors in memory.
+        static constexpr std::size_t prefetch_distance = 8;
         const Block* block_;
         std::size_t at_;
     };
@@ -51,9 +56,14 @@ class StoredValues {
     // Null if there is none.
     Stored* find(std::string_view name) { return by_name_.find(name); }
     const Stored* find(std::string_view name) const { return by_name_.find(name); }
+    // Starts to load what find() or extract() needs first.
+    void prefetch(std::string_view name) const { by_name_.key_of(name); }
 
     // The name must be new.
     Stored& insert(std::string_view name, StoredValue&& value);
+    // Fills an empty container faster. Nothing else may be called before finish_loading().
+    Stored& load(std::string_view name, StoredValue&& value);
+    void finish_loading() { by_name_.finish_loading(); }
     // `stored` must be in this container.
     std::unique_ptr<Stored> extract(const Stored& stored);
     // After `stored` was changed; its data_bytes() were `old_bytes`.
@@ -78,6 +88,7 @@ class StoredValues {
     struct NameOf {
         std::string_view operator()(const Stored& stored) const { return stored.name(); }
     };
+    using Table = NameTable<Stored, NameOf>;
 
     // The first block whose last name isn't before `name`, or the number of blocks.
     std::size_t block_of(std::string_view name) const;
@@ -85,11 +96,13 @@ class StoredValues {
     static std::size_t place_in(const Block& block, std::string_view name);
     // Of the names in the block that are before `name`; nothing for the block after the last.
     Usage usage_before(std::size_t block, std::string_view name) const;
+    Stored& create(std::string_view name, StoredValue&& value);
     void put_in_order(Stored* stored);
 
-    NameTable<Stored, NameOf> by_name_;
+    Table by_name_;
     std::vector<Block> blocks_;
     std::uint64_t data_bytes_ = 0;
+    std::size_t changed_block_ = 0;  // a guess for block_of(): changes often come in name order
 };
 
 }  // namespace cairn::fsm

@@ -43,6 +43,20 @@ std::string validate(const CoreOptions& options) {
     return {};
 }
 
+void Ready::clear() {
+    messages.clear();
+    log_start.reset();
+    sequence = 0;
+    hard_state.reset();
+    checkpoint = 0;
+    entries.clear();
+    committed.clear();
+    reads.clear();
+    snapshots_wanted.clear();
+    snapshot_chunks.clear();
+    snapshot_replies.clear();
+}
+
 Core::Core(const CoreOptions& options, CoreStart start)
     : options_(options),
       hard_state_(start.hard_state),
@@ -232,7 +246,8 @@ void Core::take_ready(bool may_persist, Ready& ready) {
         send_appends(*leading);
         confirm_reads(*leading);
     }
-    ready = std::exchange(next_, {});
+    ready.clear();
+    std::swap(ready, next_);
     if (may_persist &&
         (log_.has_unsaved() || persisting_hard_state_ != hard_state_ || unsaved_checkpoint_ != 0)) {
         ready.sequence = ++next_sequence_;

@@ -70,7 +70,7 @@ struct ReadState {
     Index read_index = 0;
 };
 
-// What the driver has to do after a turn.
+// What the driver has to do after a turn. Vectors keep their memory from turn to turn.
 struct Ready {
     std::vector<Message> messages;  // send, in this order
     // Before anything more is written: all entries on disk are void, and the next has this index.
@@ -91,6 +91,7 @@ struct Ready {
     std::vector<InstallSnapshot> snapshot_chunks;
     // Members' replies to this node's chunks.
     std::vector<InstallSnapshotReply> snapshot_replies;
+    void clear();
 };
 
 // What a core starts with: the position and configuration of the newest snapshot, if any.

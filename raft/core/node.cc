@@ -173,6 +173,7 @@ bool Node::process(bool may_apply) {
         persisting_ = ready_.sequence;
         storage_.submit({core_.options().group, ready_.sequence, ready_.hard_state,
                          std::move(ready_.entries), ready_.checkpoint});
+        ready_.entries = {};
     }
     for (Message& message : ready_.messages) {
         if (ClockReading* const reading = voter_clock_in(message)) {

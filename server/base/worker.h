@@ -26,7 +26,8 @@ class Worker {
     explicit Worker(const Executor& executor) : executor_(executor) {}
 
     // Returns `work()`, which runs on the worker's thread if it is large, otherwise at once. Large
-    // work ends in the order in which it began.
+    // work ends in the order in which it began. Code that every request runs does small work
+    // itself, which saves a coroutine frame.
     template <class Work>
     Awaitable<std::invoke_result_t<Work&>> run(bool is_large, Work work) {
         if (!is_large || is_stopped_) {

@@ -5,12 +5,12 @@
 #include <utility>
 #include <vector>
 
-#include "fsm/wire_format.h"
 #include "fsm/work_limit.h"
 #include "raft/base/crc32c.h"
 #include "raft/core/invariant.h"
 #include "raft/core/little_endian.h"
 #include "server/history/timeline.h"
+#include "server/history/varint.h"
 
 namespace cairn::history {
 namespace {
@@ -184,6 +184,7 @@ IoResult<void> FileWriter::write_index() {
     }
     std::ranges::sort(sorted, {}, &Entry::first);
     std::int32_t created = 0;
+    std::string entries;
     for (std::span<const Entry> rest = sorted; !rest.empty();) {
         const std::span<const Entry> some =
             rest.first(std::min(rest.size(), index_page_names.get()));
@@ -192,16 +193,20 @@ IoResult<void> FileWriter::write_index() {
         page.set_first_name(std::string(some.front().first));
         page.set_offset(static_cast<std::uint32_t>(bytes()));
         page.set_created_before(created);
-        std::string entries;
+        std::size_t bytes_max = 0;
+        for (const Entry& entry : some) {
+            bytes_max += entry.first.size() + 5 * varint_bytes_max;
+        }
+        entries.resize(std::max(entries.size(), bytes_max));
+        char* next = entries.data();
         for (const auto& [name, summary] : some) {
-            fsm::append_text(name, entries);
-            fsm::append_varint(summary->sections, entries);
-            fsm::append_varint(summary->ended_index, entries);
-            fsm::append_varint(summary->offset, entries);
-            fsm::append_varint(static_cast<std::uint32_t>(summary->created + 1), entries);
+            next = put_varint(summary->sections, put_text(name, next));
+            next = put_varint(summary->offset, put_varint(summary->ended_index, next));
+            next = put_varint(static_cast<std::uint32_t>(summary->created + 1), next);
             created += summary->created;
         }
-        buffer_.append(raft::little_endian(raft::crc32c(entries, page.offset()))).append(entries);
+        const std::string_view used(entries.data(), next);
+        buffer_.append(raft::little_endian(raft::crc32c(used, page.offset()))).append(used);
         page.set_bytes(static_cast<std::uint32_t>(bytes() - page.offset()));
         RAFT_RETURN_IF_FAILED(write_buffer(write_buffer_bytes));
     }

@@ -1,7 +1,7 @@
 #include "server/history/record.h"
 
-#include "fsm/wire_format.h"
 #include "raft/base/crc32c.h"
+#include "raft/core/invariant.h"
 #include "raft/core/little_endian.h"
 #include "server/history/varint.h"
 
@@ -10,39 +10,38 @@ namespace {
 
 constexpr std::size_t crc_bytes = 4;
 constexpr std::size_t fixed_bytes = record_prefix_bytes + 9;
+constexpr std::size_t numbers_bytes_max = fixed_bytes + 17 * varint_bytes_max;
 constexpr unsigned kind_mask = 3;
 static_assert(static_cast<unsigned>(Record::Kind::side_effects) <= kind_mask);
 constexpr unsigned expired_flag = 4;
 constexpr unsigned last_flag = 8;
 
-// Appends all that comes before the body. finish_record() fills in the checksum and the size.
-void append_head(const Record& head, std::string& out) {
-    out.append(record_prefix_bytes, '\0');
-    out += static_cast<char>(static_cast<unsigned>(head.kind) | (head.expired ? expired_flag : 0) |
-                             (head.last_of_index ? last_flag : 0));
-    out += raft::little_endian(head.time_ns);
-    fsm::append_varint(head.end.index, out);
-    fsm::append_varint(head.end.position, out);
-    fsm::append_varint(head.ended_index, out);
-    fsm::append_text(head.by, out);
-    fsm::append_text(head.name, out);
-}
-
-// The record reaches from `offset` to the end of `out`.
-void finish_record(std::size_t offset, std::string& out) {
+// `put_body` writes at most `body_bytes` besides numbers, and returns their end.
+template <class PutBody>
+void append_with_body(const Record& head, std::size_t body_bytes, const PutBody& put_body,
+                      std::string& out) {
+    const std::size_t offset = out.size();
+    out.resize(offset + numbers_bytes_max + head.by.size() + head.name.size() + body_bytes);
     char* const begin = out.data() + offset;
-    const std::size_t bytes = out.size() - offset;
+    begin[record_prefix_bytes] =
+        static_cast<char>(static_cast<unsigned>(head.kind) | (head.expired ? expired_flag : 0) |
+                          (head.last_of_index ? last_flag : 0));
+    raft::put_little_endian(begin + record_prefix_bytes + 1, head.time_ns);
+    char* next = put_varint(head.end.index, begin + fixed_bytes);
+    next = put_varint(head.ended_index, put_varint(head.end.position, next));
+    next = put_body(put_text(head.name, put_text(head.by, next)));
+    const auto bytes = static_cast<std::size_t>(next - begin);
+    RAFT_ASSERT(offset + bytes <= out.size());
     raft::put_little_endian(begin + crc_bytes,
                             static_cast<std::uint32_t>(bytes - record_prefix_bytes));
     raft::put_little_endian(begin, raft::crc32c({begin + crc_bytes, bytes - crc_bytes}));
+    out.resize(offset + bytes);
 }
 
-void append_stored_value(const fsm::Value& value, std::string& out) {
-    fsm::append_varint(static_cast<std::uint64_t>(value.deadline_ns), out);
-    fsm::append_varint(value.first_index, out);
-    fsm::append_varint(value.overwrites, out);
-    fsm::append_text(value.lease.or_empty(), out);
-    fsm::append_text(*value.bytes, out);
+char* put_value(const fsm::Value& value, char* out) {
+    out = put_varint(static_cast<std::uint64_t>(value.deadline_ns), out);
+    out = put_varint(value.overwrites, put_varint(value.first_index, out));
+    return put_text(*value.bytes, put_text(value.lease.or_empty(), out));
 }
 
 fsm::Value take_value(VarintReader& reader, fsm::Index index) {
@@ -73,25 +72,20 @@ Record record_of_side_effects(fsm::Index index, std::int64_t utc_ns) {
 }
 
 void append_record(const fsm::Event& event, std::string& out) {
-    const std::size_t offset = out.size();
-    out.reserve(offset + event.memory_bytes());  // growing would copy a large value again
-    append_head(record_of(event), out);
-    fsm::append_varint(event.overdue_index, out);
-    append_stored_value(event.value, out);
-    if (event.prev_value) {
-        append_stored_value(*event.prev_value, out);
-    }
-    if (event.only_adds_ttl()) {
-        fsm::append_varint(event.value.index, out);
-    }
-    finish_record(offset, out);
+    const std::size_t lease_bytes =
+        event.value.lease.or_empty().size() +
+        (event.prev_value ? event.prev_value->lease.or_empty().size() : 0);
+    const auto put_body = [&event](char* next) {
+        next = put_value(event.value, put_varint(event.overdue_index, next));
+        next = event.prev_value ? put_value(*event.prev_value, next) : next;
+        return event.only_adds_ttl() ? put_varint(event.value.index, next) : next;
+    };
+    append_with_body(record_of(event), event.value_bytes() + lease_bytes, put_body, out);
 }
 
 void append_record(const Record& head, std::string_view body, std::string& out) {
-    const std::size_t offset = out.size();
-    append_head(head, out);
-    out += body;
-    finish_record(offset, out);
+    const auto put_body = [body](char* next) { return next + body.copy(next, body.size()); };
+    append_with_body(head, body.size(), put_body, out);
 }
 
 std::uint64_t record_bytes(std::string_view prefix) {

@@ -1,14 +1,30 @@
-// Reads varints and texts with their size in front, as protobuf has them, but without messages
-// around them: the history has some for every change. For any thread.
+// Varints and texts with their size in front, as protobuf has them, but without messages around
+// them: the history writes some for every change. Plain functions, for any thread.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string_view>
 
+#include <google/protobuf/io/coded_stream.h>
+
 #include "fsm/wire_format.h"
 
 namespace cairn::history {
+
+inline constexpr std::size_t varint_bytes_max = 10;
+
+// Both return the end of what they wrote. The caller sizes its buffer once, which is faster than
+// appending each byte to a string.
+inline char* put_varint(std::uint64_t number, char* out) {
+    return reinterpret_cast<char*>(google::protobuf::io::CodedOutputStream::WriteVarint64ToArray(
+        number, reinterpret_cast<std::uint8_t*>(out)));
+}
+inline char* put_text(std::string_view text, char* out) {
+    out = put_varint(text.size(), out);
+    return out + text.copy(out, text.size());
+}
 
 // Reads untrusted bytes from the front. Once they don't suffice, it returns zeros and empty texts.
 class VarintReader {

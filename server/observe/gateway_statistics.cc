@@ -14,8 +14,13 @@ std::string_view method_name(std::string_view method) {
 
 void GatewayStatistics::count_request(std::string_view route, std::string_view method, int status,
                                       std::int64_t duration_ns) {
-    const std::lock_guard lock(requests_mutex_);
-    requests_[{route, method_name(method), std::clamp(status / 100, 1, 5)}].observe(duration_ns);
+    RequestLabels labels{route, method, std::clamp(status / 100, 1, 5)};
+    if (last_series_ == nullptr || last_series_->first != labels) {
+        labels.method = method_name(method);
+        const std::lock_guard lock(requests_mutex_);
+        last_series_ = &*requests_.try_emplace(labels).first;
+    }
+    last_series_->second.observe(duration_ns);
 }
 
 void GatewayStatistics::add_requests_to(

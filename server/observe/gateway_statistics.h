@@ -77,6 +77,8 @@ class GatewayStatistics {
  private:
     mutable std::mutex requests_mutex_;
     std::map<RequestLabels, raft::DurationHistogram> requests_;
+    // Requests of one kind come in runs, which then need neither the lock nor a lookup.
+    decltype(requests_)::value_type* last_series_ = nullptr;
 };
 
 }  // namespace cairn::server

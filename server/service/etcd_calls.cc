@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "fsm/arena_message.h"
 #include "fsm/etcd/txn.h"
 #include "fsm/wire_format.h"
 #include "server/service/write_command.h"
@@ -71,6 +72,11 @@ Problem refused(fsm::Refusal refusal) {
                         : refusal == Refusal::result_too_large    ? Cause::too_large
                                                                   : Cause::conflict;
     return {.cause = cause, .detail = "The request was refused.", .refusal = refusal};
+}
+
+std::shared_ptr<v1::Command> make_command() {
+    const auto owner = std::make_shared<fsm::ArenaMessage<v1::Command, 576>>();
+    return {owner, &owner->get()};
 }
 
 bool EtcdWritten::has_succeeded() const {

@@ -13,10 +13,13 @@
 
 namespace cairn::server {
 
+// Returns an empty command. It takes one allocation, together with the messages of a put.
+std::shared_ptr<v1::Command> make_command();
+
 // Its message can be anything, but has no unknown fields: they would get into the log.
 struct WriteEtcd {
-    std::shared_ptr<v1::Command> command = std::make_shared<v1::Command>();  // has an EtcdCommand
-    std::size_t bytes = 0;                                                   // about its size
+    std::shared_ptr<v1::Command> command = make_command();  // has an EtcdCommand
+    std::size_t bytes = 0;                                  // about its size
     int ops_max = fsm::txn_ops_default;
 };
 

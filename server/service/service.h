@@ -232,7 +232,10 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
         return query_of(call, {context.caller, options_.max_value_bytes});
     };
     const bool is_large = bytes_of(call) > Worker::small_request_bytes_max;
-    Result<Query> query = co_await worker_.run(is_large, make_query);
+    Result<Query> query = is_large ? Result<Query>(Problem()) : make_query();
+    if (is_large) {
+        query = co_await worker_.run(true, make_query);
+    }
     Claim claim = claim_of(call);
     if (!problem) {
         problem = query ? admit(context, claim) : query.error();

@@ -168,17 +168,30 @@ Reply reply_to_write(const Call& call, const Result<EtcdWritten>& written) {
     return reply;
 }
 
+// For any thread.
+template <class Request>
+Status parse_write(std::string_view bytes, std::size_t bytes_max, Request& request) {
+    Status status = parse(bytes, bytes_max, request);
+    // Asking is much faster than discarding, but doesn't look into nested messages.
+    if (std::is_same_v<Request, TxnRequest> ||
+        !Request::GetReflection()->GetUnknownFields(request).empty()) {
+        request.DiscardUnknownFields();
+    }
+    return status;
+}
+
 // Parses the bytes into `request`, which is a part of the command, and runs that.
 template <class Request>
 Awaitable<Reply> run_txn(Call& call, std::string_view bytes, std::shared_ptr<v1::Command> command,
                          Request& request) {
     const auto read = [&, bytes_max = request_bytes_max(call.service.options())] {
-        Status parsed = parse(bytes, bytes_max, request);
-        request.DiscardUnknownFields();  // they would get into the log
-        return parsed;
+        return parse_write(bytes, bytes_max, request);
     };
     const bool is_large = bytes.size() > Worker::small_request_bytes_max;
-    Status status = co_await call.service.worker().run(is_large, read);
+    Status status = is_large ? Status() : read();
+    if (is_large) {
+        status = co_await call.service.worker().run(true, read);
+    }
     if (status.code != GrpcCode::ok) {
         co_return Reply{std::move(status)};
     }
@@ -206,21 +219,21 @@ Consistency consistency_of(const Call& call, const TxnRequest& request) {
 }
 
 Awaitable<Reply> put(Call& call, std::string_view bytes) {
-    auto command = std::make_shared<v1::Command>();
+    std::shared_ptr<v1::Command> command = make_command();
     TxnRequest& transaction = *command->mutable_etcd()->mutable_txn();
     return run_txn(call, bytes, std::move(command),
                    *transaction.add_success()->mutable_request_put());
 }
 
 Awaitable<Reply> delete_range(Call& call, std::string_view bytes) {
-    auto command = std::make_shared<v1::Command>();
+    std::shared_ptr<v1::Command> command = make_command();
     TxnRequest& transaction = *command->mutable_etcd()->mutable_txn();
     return run_txn(call, bytes, std::move(command),
                    *transaction.add_success()->mutable_request_delete_range());
 }
 
 Awaitable<Reply> txn(Call& call, std::string_view bytes) {
-    auto command = std::make_shared<v1::Command>();
+    std::shared_ptr<v1::Command> command = make_command();
     TxnRequest& transaction = *command->mutable_etcd()->mutable_txn();
     return run_txn(call, bytes, std::move(command), transaction);
 }

@@ -23,15 +23,19 @@ Status status_for(const Problem& problem, const Caller& caller);
 Status parse(std::string_view bytes, std::size_t bytes_max, google::protobuf::MessageLite& request);
 void set_header(const StoreView& view, fsm::Index revision, etcdserverpb::ResponseHeader& header);
 
-// Like parse(), with the limit for all requests. A large one is parsed on the worker.
-Awaitable<Status> parse_request(Call& call, std::string_view bytes,
-                                google::protobuf::MessageLite& request);
+Awaitable<Status> parse_on_worker(Call& call, std::string_view bytes,
+                                  google::protobuf::MessageLite& request);
 
 // Parses a Request, and passes it to `serve`.
 template <class Request, auto serve>
 Awaitable<Reply> parse_and_serve(Call& call, std::string_view bytes) {
     Request request;
-    Status status = co_await parse_request(call, bytes, request);
+    Status status;
+    if (bytes.size() > Worker::small_request_bytes_max) {
+        status = co_await parse_on_worker(call, bytes, request);
+    } else {
+        status = parse(bytes, request_bytes_max(call.service.options()), request);
+    }
     if (status.code != GrpcCode::ok) {
         co_return Reply{std::move(status)};
     }
@@ -60,14 +64,21 @@ Consistency consistency_of(const Call& call, const etcdserverpb::TxnRequest& req
 // can go on.
 Awaitable<std::optional<Problem>> confirm_caller(Service& service, Context& context);
 
-// Service::call(), for a caller in any state.
 template <class ServiceCall>
-Awaitable<ResultOf<ServiceCall>> ask(const Call& call, ServiceCall request) {
+Awaitable<ResultOf<ServiceCall>> confirm_and_call(const Call& call, ServiceCall request) {
     std::optional<Problem> problem = co_await confirm_caller(call.service, call.context);
     if (problem) {
         co_return std::move(*problem);
     }
     co_return co_await call.service.call(call.context, std::move(request));
+}
+
+// Service::call(), for a caller in any state. A known caller saves two coroutine frames.
+template <class ServiceCall>
+Awaitable<ResultOf<ServiceCall>> ask(const Call& call, ServiceCall request) {
+    return call.context.caller.needs_confirmation()
+               ? confirm_and_call(call, std::move(request))
+               : call.service.call(call.context, std::move(request));
 }
 
 inline Reply failure(const Call& call, const Problem& problem) {

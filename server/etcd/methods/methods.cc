@@ -92,12 +92,11 @@ Status parse(std::string_view bytes, std::size_t bytes_max,
     return {};
 }
 
-Awaitable<Status> parse_request(Call& call, std::string_view bytes,
-                                google::protobuf::MessageLite& request) {
+Awaitable<Status> parse_on_worker(Call& call, std::string_view bytes,
+                                  google::protobuf::MessageLite& request) {
     const std::size_t bytes_max = request_bytes_max(call.service.options());
     return call.service.worker().run(
-        bytes.size() > Worker::small_request_bytes_max,
-        [bytes, bytes_max, &request] { return parse(bytes, bytes_max, request); });
+        true, [bytes, bytes_max, &request] { return parse(bytes, bytes_max, request); });
 }
 
 void set_header(const StoreView& view, fsm::Index revision, etcdserverpb::ResponseHeader& header) {

@@ -123,7 +123,11 @@ struct ApiRequest {
 // either, or with `render(request, value)`.
 template <auto parse, auto render>
 Awaitable<HttpResponse> serve_call(ApiRequest& request) {
-    auto parsed = co_await request.parse(parse);
+    using Parsed = decltype(parse(request));
+    Parsed parsed = request.has_large_body() ? Parsed(Problem()) : parse(request);
+    if (request.has_large_body()) {
+        parsed = co_await request.parse(parse);
+    }
     if (!parsed) {
         co_return parsed.error();
     }
@@ -132,7 +136,10 @@ Awaitable<HttpResponse> serve_call(ApiRequest& request) {
         co_return result.error();
     }
     const auto render_result = [&] { return render(request, *result); };
-    co_return co_await request.service.worker().run(request.has_large_answer(), render_result);
+    if (request.has_large_answer()) {
+        co_return co_await request.service.worker().run(true, render_result);
+    }
+    co_return render_result();
 }
 
 // The `parse` of a call that takes nothing from the request.

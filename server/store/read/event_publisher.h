@@ -60,6 +60,7 @@ class EventPublisher {
         for (ReplyChannel* listener : listeners_) {
             listener->published(batch);
         }
+        events.reserve(std::min(batch->events.size(), reserved_events_max));
         return {batch, batch->events.empty() ? nullptr : &batch->events};
     }
 
@@ -73,6 +74,8 @@ class EventPublisher {
  private:
     // Streams get the applied index at least this often, even without events.
     static constexpr std::int64_t quiet_interval_ns = 1000 * ns_per_ms;
+    // The next turn probably has as many events as the last.
+    static constexpr std::size_t reserved_events_max = 256;
 
     const fsm::StoreId store_;
     std::vector<ReplyChannel*> listeners_;

@@ -1,6 +1,7 @@
 #include "server/store/snapshot/snapshot_service.h"
 
 #include <algorithm>
+#include <deque>
 #include <utility>
 
 #include <spdlog/spdlog.h>
@@ -211,6 +212,7 @@ Procedure<> SnapshotService::write_slices() {
     constexpr std::int64_t slices_max = 8;
     Taking& taking = *taking_;
     std::int64_t slices_left = 1;
+    std::deque<std::shared_ptr<std::string>> queued;  // their jobs end in this order
     for (bool has_more = true; has_more;) {
         if (--slices_left <= 0) {
             const std::int64_t last_turn_ns = now_ns_;
@@ -224,13 +226,20 @@ Procedure<> SnapshotService::write_slices() {
         if (taking.is_overtaken) {
             co_return;  // its state is gone
         }
-        const auto slice = std::make_shared<std::string>();
+        auto slice = std::make_shared<std::string>();
+        // A slice that has been written is reused: fresh pages would cost more than the copy.
+        if (std::cmp_greater(queued.size(), taking.jobs)) {
+            slice->swap(*queued.front());
+            slice->clear();
+            queued.pop_front();
+        }
         slice->reserve(limits_.slice_bytes + 4096);  // it may become a little longer
         has_more = taking.goes_on() && state_.data()->read_snapshot(limits_.slice_bytes, *slice);
         if (!has_more) {
             state_.data()->end_snapshot();
         }
         if (!slice->empty()) {
+            queued.push_back(slice);
             co_await queue_write(
                 [slice](raft::SnapshotWriter& file) { return file.append(*slice); }, slice->size());
         }

@@ -100,8 +100,13 @@ void WriteQueue::admit(Pending write) {
 }
 
 fsm::TokenId WriteQueue::owner_of(std::string_view command) {
-    const fsm::TokenTable& tokens = *state_.summary().tokens();
-    return tokens.requires_credentials() ? tokens.owner_of(fsm::sender_of(command)) : 0;
+    const fsm::TokenId sender =
+        state_.summary().tokens()->requires_credentials() ? fsm::sender_of(command) : 0;
+    // A token that is unknown may be known at the next write.
+    if (sender != 0 && (sender != last_owner_.first || last_owner_.second == 0)) {
+        last_owner_ = {sender, state_.summary().tokens()->owner_of(sender)};
+    }
+    return sender == 0 ? 0 : last_owner_.second;
 }
 
 void WriteQueue::start_turn(std::int64_t now_ns, bool disk_full) {

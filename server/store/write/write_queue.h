@@ -161,8 +161,9 @@ class WriteQueue {
     const WriteQueueLimits limits_;
     Admission& admission_;
     HeldReplies replies_;
-    std::int64_t now_ns_ = 0;           // of this turn
-    std::vector<Pending> queued_;       // since the last proposal
+    std::pair<fsm::TokenId, fsm::TokenId> last_owner_;  // saves a lookup for the same sender
+    std::int64_t now_ns_ = 0;                           // of this turn
+    std::vector<Pending> queued_;                       // since the last proposal
     FairQueue<Line, Pending> waiting_;  // for their turn, or for room on the way to the leader
     bool may_hold_peers_writes_ = false;
     bool has_applied_ = false;       // since waiting_ was last served

@@ -195,6 +195,50 @@ TEST_CASE("command: encoding appends") {
     CHECK(both == "x" + first + second);
 }
 
+TEST_CASE("command: a plain set is read as protobuf reads it") {
+    for (const std::size_t size : {0, 1, 127, 128, 70'000}) {
+        std::string command;
+        fsm::encode_set("some/name", long_value.substr(0, size), {}, false, command);
+        for (const fsm::TokenId sender : {std::uint64_t{0}, std::uint64_t{0xfedcba9876543210}}) {
+            if (sender != 0) {
+                fsm::append_sender(sender, command);
+            }
+            const auto set = fsm::read_plain_set(command);
+            REQUIRE(set);
+            CHECK(set->name == "some/name");
+            CHECK(set->value == long_value.substr(0, size));
+            CHECK(set->sender == sender);
+            // Whatever else it reads, protobuf reads the same.
+            for (std::size_t at = 0; at < std::min<std::size_t>(command.size(), 60); ++at) {
+                for (const int change : {1, 2, 8, 16, 0x7f, 0x80, 0xff}) {
+                    std::string changed = command;
+                    changed[at] = static_cast<char>(changed[at] ^ change);
+                    const auto read = fsm::read_plain_set(changed);
+                    if (!read) {
+                        continue;
+                    }
+                    std::string again;
+                    fsm::encode_set(read->name, read->value, {}, false, again);
+                    fsm::append_sender(read->sender, again);
+                    wire::Command message;
+                    REQUIRE(message.ParseFromString(changed));
+                    CHECK(message.SerializeAsString() == again);
+                }
+            }
+        }
+    }
+    std::string others[7];
+    fsm::encode_set("n", "v", 5, false, others[0]);
+    fsm::encode_set("n", "v", {}, true, others[1]);
+    fsm::encode_set("n", "v", {}, false, others[2], {"key", 7});
+    fsm::encode_update("n", "v", {}, 0, others[3]);
+    fsm::encode_delete("n", 0, others[4]);
+    fsm::encode_clock(5, others[5]);
+    for (const std::string& other : others) {
+        CHECK_FALSE(fsm::read_plain_set(other));
+    }
+}
+
 TEST_CASE("command: an input can't reach outside its place") {
     // The bytes would be a create_only field and a name, were they not inside the input.
     std::string encoded;

@@ -520,3 +520,23 @@ TEST_CASE("relocation: it copies the values that share pages, and a few large on
     CHECK(static_cast<const void*>(bytes_of("b").data()) == second.data());
     CHECK(one.machine.digest() == digest);
 }
+
+TEST_CASE("relocation: it copies only the allocations beside a hole") {
+    Machine one;
+    for (const char* name : {"a", "b", "c"}) {
+        one.set(name, std::string(100, 'x'));
+    }
+    const auto bytes_of = [&](std::string_view name) { return one.machine.get(name)->bytes; };
+    const Bytes dense = bytes_of("a");
+    const Stored* const dense_name = one.machine.values().find("c");
+    static Bytes sparse;
+    sparse = bytes_of("b");
+    const auto is_beside_hole = [](const void* allocation) {
+        constexpr std::size_t header_bytes = 8;
+        return static_cast<const char*>(allocation) + header_bytes == sparse.data();
+    };
+    CHECK(one.machine.relocate("", 4, SIZE_MAX, is_beside_hole).empty());
+    CHECK(static_cast<const void*>(bytes_of("a").data()) == dense.data());
+    CHECK(static_cast<const void*>(bytes_of("b").data()) != sparse.data());
+    CHECK(one.machine.values().find("c") == dense_name);
+}

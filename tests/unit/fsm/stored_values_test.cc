@@ -94,6 +94,21 @@ TEST_CASE("stored values: in any order, beside a map") {
     CHECK(pair.has_same_order());
 }
 
+TEST_CASE("stored values: loaded ones are found like inserted ones") {
+    Pair pair;
+    for (std::uint32_t i = 0; i < 5000; i += 2) {
+        pair.values.load(name_of(i), StoredValue{{.bytes = Bytes("v"), .index = i}});
+        pair.model.emplace(name_of(i), i);
+    }
+    pair.values.finish_loading();
+    pair.insert(name_of(7));
+    pair.extract(name_of(8));
+    CHECK(pair.has_same_order());
+    for (std::uint32_t i = 0; i < 5000; ++i) {
+        CHECK(pair.has_same_neighbours(name_of(i)));
+    }
+}
+
 TEST_CASE("stored values: one keeps its author when it gets a deadline, and frees it in the end") {
     const Bytes author("ci");
     const std::string name(512, 'n');
