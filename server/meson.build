@@ -306,6 +306,7 @@ program_sources = files(
   'program/memory_plan.cc',
   'program/node_data.cc',
   'program/own_address.cc',
+  'program/page_retention.cc',
   'program/raft_thread.cc',
   'program/replication_limits.cc',
   'program/security.cc',

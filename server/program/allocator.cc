@@ -1,31 +1,38 @@
 #include "server/program/allocator.h"
 
 #include <algorithm>
+#include <array>
+#include <cerrno>
 #include <cstddef>
-#include <cstdio>
 #include <cstdlib>
+#include <optional>
 #include <string>
 
 #include <pthread.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 
-#include "server/base/machine.h"
-
 // Options for jemalloc: a background thread returns unused memory to the system within a second.
 // That includes large buffers, which would otherwise be returned at once and not be reused.
 // Requests begin and end in batches, and a thread's cache keeps the coroutine frames of one.
+// Large allocations get no extra page for a random offset: on reused pages, a value of 16 KiB would
+// take half as much again.
 #define CAIRN_MALLOC_OPTIONS                                                                    \
     "background_thread:true,max_background_threads:1,dirty_decay_ms:1000,oversize_threshold:0," \
-    "tcache_nslots_small_min:80"
+    "tcache_nslots_small_min:80,cache_oblivious:false"
 extern "C" {
 const char* malloc_conf = CAIRN_MALLOC_OPTIONS;
 }
 
-// Null without jemalloc. A weak reference takes nothing from an archive, so meson.build names it to
-// the linker.
-extern "C" [[gnu::weak]] int mallctl(const char* name, void* old_value, std::size_t* old_bytes,
-                                     void* new_value, std::size_t new_bytes);
+// These are null without jemalloc. A weak reference takes nothing from an archive, so meson.build
+// names the first to the linker.
+extern "C" {
+[[gnu::weak]] int mallctl(const char* name, void* old_value, std::size_t* old_bytes,
+                          void* new_value, std::size_t new_bytes);
+[[gnu::weak]] int mallctlnametomib(const char* name, std::size_t* mib, std::size_t* length);
+[[gnu::weak]] int mallctlbymib(const std::size_t* mib, std::size_t length, void* old_value,
+                               std::size_t* old_bytes, void* new_value, std::size_t new_bytes);
+}
 
 namespace cairn::server {
 namespace {
@@ -33,13 +40,8 @@ namespace {
 // ulimit -v and -d also count what is only reserved: stacks, and the address space that each of
 // jemalloc's arenas keeps for itself.
 void fit_address_space(int /*argc*/, char** /*argv*/, char** /*environment*/) {
-    constexpr rlim_t ample_bytes = rlim_t{8} << 30U;
     constexpr std::size_t stack_bytes = std::size_t{1} << 20U;
-    const auto is_scarce = [](int resource) {
-        rlimit limit{};
-        return ::getrlimit(resource, &limit) == 0 && limit.rlim_cur < ample_bytes;
-    };
-    if (!is_scarce(RLIMIT_AS) && !is_scarce(RLIMIT_DATA)) {
+    if (!is_address_space_scarce()) {
         return;
     }
     malloc_conf = CAIRN_MALLOC_OPTIONS ",narenas:1,retain:false";
@@ -62,31 +64,50 @@ void fit_address_space(int /*argc*/, char** /*argv*/, char** /*environment*/) {
     std::free(first);
 }
 
+// Reads an option or a statistic of jemalloc. Returns false if there is none of that name.
+template <class Value>
+bool read_setting(const char* name, Value& value) {
+    std::size_t size = sizeof value;
+    return has_jemalloc() && mallctl(name, &value, &size, nullptr, 0) == 0;
+}
+
 }  // namespace
 
 bool has_jemalloc() {
     return mallctl != nullptr;
 }
 
-void fit_allocator_to_machine() {
+bool is_address_space_scarce() {
+    constexpr rlim_t ample_bytes = rlim_t{8} << 30U;
+    const auto is_scarce = [](int resource) {
+        rlimit limit{};
+        return ::getrlimit(resource, &limit) == 0 && limit.rlim_cur < ample_bytes;
+    };
+    return is_scarce(RLIMIT_AS) || is_scarce(RLIMIT_DATA);
+}
+
+void refuse_huge_pages() {
     // One byte in use would keep a huge page in memory: 2 MiB, or 512 MiB on some arm64 kernels.
     // Only emulators and sandboxes refuse this call, and a node runs there all the same.
     ::prctl(PR_SET_THP_DISABLE, 1UL, 0UL, 0UL, 0UL);
+}
 
-    // What one thread frees, others can't use until it is returned. A small machine can't wait a
-    // second for that. And the unused end of a large allocation costs nothing only on fresh pages.
-    constexpr std::uint64_t ample_bytes = std::uint64_t{4} << 30U;
-    if (!has_jemalloc() || usable_memory_bytes() >= ample_bytes) {
-        return;
+bool keep_freed_pages(bool keeps) {
+    ssize_t decay_ms = 0;
+    unsigned arenas = 0;
+    if (!read_setting("arenas.narenas", arenas) ||
+        (keeps && !read_setting("opt.dirty_decay_ms", decay_ms))) {
+        return false;
     }
-    // For later arenas, and for that of this thread, the only one so far.
-    for (const char* name : {"arenas.dirty_decay_ms", "arena.0.dirty_decay_ms"}) {
-        ssize_t decay_ms = 0;
-        if (mallctl(name, nullptr, nullptr, &decay_ms, sizeof decay_ms) != 0) {
-            std::fprintf(stderr, "can't set %s of jemalloc; this node may need more memory\n",
-                         name);
-        }
+    const auto set = [&decay_ms](const std::string& name) {
+        return mallctl(name.c_str(), nullptr, nullptr, &decay_ms, sizeof decay_ms);
+    };
+    bool is_set = set("arenas.dirty_decay_ms") == 0;  // for arenas that begin later
+    for (unsigned arena = 0; arena < arenas; ++arena) {
+        const int error = set("arena." + std::to_string(arena) + ".dirty_decay_ms");
+        is_set = is_set && (error == 0 || error == EFAULT);  // EFAULT: no thread has used it
     }
+    return is_set;
 }
 
 // If one of these two fails, the memory only stays in use for longer.
@@ -107,24 +128,41 @@ std::uint64_t heap_holes_bytes() {
     std::uint64_t epoch = 0;  // writing it updates the statistics
     std::size_t active = 0;
     std::size_t allocated = 0;
-    std::size_t size = sizeof active;
-    const bool is_known = has_jemalloc() &&
-                          mallctl("epoch", nullptr, nullptr, &epoch, sizeof epoch) == 0 &&
-                          mallctl("stats.active", &active, &size, nullptr, 0) == 0 &&
-                          mallctl("stats.allocated", &allocated, &size, nullptr, 0) == 0;
+    const bool is_known =
+        has_jemalloc() && mallctl("epoch", nullptr, nullptr, &epoch, sizeof epoch) == 0 &&
+        read_setting("stats.active", active) && read_setting("stats.allocated", allocated);
     return is_known ? active - std::min(active, allocated) : 0;
 }
 
 std::size_t slab_item_bytes_max() {
     unsigned bins = 0;
-    std::size_t size = sizeof bins;
-    if (!has_jemalloc() || mallctl("arenas.nbins", &bins, &size, nullptr, 0) != 0) {
-        return 0;
-    }
-    const std::string largest = "arenas.bin." + std::to_string(bins - 1) + ".size";
     std::size_t bytes = 0;
-    size = sizeof bytes;
-    return mallctl(largest.c_str(), &bytes, &size, nullptr, 0) == 0 ? bytes : 0;
+    const bool is_known =
+        read_setting("arenas.nbins", bins) &&
+        read_setting(("arenas.bin." + std::to_string(bins - 1) + ".size").c_str(), bytes);
+    return is_known ? bytes : 0;
+}
+
+bool is_beside_hole(const void* allocation) {
+    // jemalloc finds a number much faster than a name.
+    using Mib = std::array<std::size_t, 3>;
+    static const std::optional<Mib> query = []() -> std::optional<Mib> {
+        Mib mib{};
+        std::size_t length = mib.size();
+        const char* const name = "experimental.utilization.batch_query";
+        const bool is_known = has_jemalloc() && mallctlnametomib(name, mib.data(), &length) == 0;
+        return is_known ? std::optional(mib) : std::nullopt;
+    }();
+    struct {
+        std::size_t free_slots = 0;
+        std::size_t slots = 0;
+        std::size_t bytes = 0;
+    } slab;
+    std::size_t size = sizeof slab;
+    return !query ||
+           mallctlbymib(query->data(), query->size(), &slab, &size, static_cast<void*>(&allocation),
+                        sizeof allocation) != 0 ||
+           slab.free_slots > 0;
 }
 
 bool use_thread_cache(bool is_used) {

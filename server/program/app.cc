@@ -37,6 +37,7 @@
 #include "server/program/memory_plan.h"
 #include "server/program/node_data.h"
 #include "server/program/own_address.h"
+#include "server/program/page_retention.h"
 #include "server/program/raft_thread.h"
 #include "server/program/replication_limits.h"
 #include "server/program/security.h"
@@ -121,6 +122,7 @@ class App {
 
     const ServeOptions& options_;
     const MemoryPlan plan_ = plan_memory(usable_memory_bytes());
+    PageRetention page_retention_{plan_};
     ClientLimits limits_ = plan_client_limits(options_, plan_);
     NodeSecurity security_;
     NodeData node_data_;

@@ -26,9 +26,9 @@ std::optional<std::string> relocate_some(Replica* replica, const std::string& af
     // The cache would put each value into the hole that the one before it has left.
     const bool had_cache = use_thread_cache(false);
     std::optional<std::string> reached =
-        replica != nullptr
-            ? replica->relocate_values(after, relocated_per_turn, slab_item_bytes_max())
-            : "";
+        replica != nullptr ? replica->relocate_values(after, relocated_per_turn,
+                                                      slab_item_bytes_max(), is_beside_hole)
+                           : "";
     use_thread_cache(had_cache);
     return reached;
 }

@@ -2,8 +2,8 @@
 //
 // jemalloc keeps objects of one size on common pages. When most values of a size are deleted, the
 // rest still holds those pages, and values of other sizes can't use them. No limit on the data
-// would then limit the memory. So when the holes get large, all values are copied once, a few in
-// each turn, which packs them again.
+// would then limit the memory. So when the holes get large, the values beside them are copied
+// once, a few in each turn, which packs them again.
 //
 // Lives on the Raft thread. Does nothing with another allocator.
 #pragma once

@@ -42,6 +42,6 @@ int main(int argc, char** argv) {
     }
     // A client that closes its socket is an error code of the write, not the end of the process.
     std::signal(SIGPIPE, SIG_IGN);
-    cairn::server::fit_allocator_to_machine();
+    cairn::server::refuse_huge_pages();
     return cairn::server::serve(result.options);
 }

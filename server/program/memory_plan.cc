@@ -24,6 +24,8 @@ MemoryPlan plan_memory(std::uint64_t memory_bytes) {
              .outcomes_max = part_bytes / fsm::outcome_overhead_bytes,
              .outcome_bytes_max = part_bytes});
     plan.history.bytes_max = std::min<std::uint64_t>(plan.history.bytes_max, part_bytes);
+    const std::uint64_t reserve_bytes = std::clamp(memory_bytes / 3, 256 * mib, 1024 * mib);
+    plan.ample_bytes = memory_bytes - std::min(memory_bytes, reserve_bytes);
     return plan;
 }
 

@@ -22,6 +22,7 @@ struct MemoryPlan {
     std::uint64_t range_bytes = 0;    // unfinished reads of the etcd API (etcd_reads.h)
     std::uint64_t client_bytes = 0;   // connections, streams, requests and responses
     std::uint64_t holes_bytes = 0;    // gaps between values before compaction (heap_compactor.h)
+    std::uint64_t ample_bytes = 0;    // a smaller process keeps freed pages (page_retention.h)
 };
 
 MemoryPlan plan_memory(std::uint64_t memory_bytes);

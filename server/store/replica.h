@@ -137,9 +137,11 @@ class Replica final : public raft::NodeHandler {
     void shrink_history(std::size_t bytes);
     // See fsm::StateMachine::relocate(). Returns nullopt while the data is away.
     std::optional<std::string> relocate_values(std::string_view after, std::size_t count,
-                                               std::size_t allocation_bytes_max) {
+                                               std::size_t allocation_bytes_max,
+                                               bool (*is_beside_hole)(const void*)) {
         fsm::StateMachine* const data = state_.data();
-        return data != nullptr ? std::optional(data->relocate(after, count, allocation_bytes_max))
+        return data != nullptr ? std::optional(data->relocate(after, count, allocation_bytes_max,
+                                                              is_beside_hole))
                                : std::nullopt;
     }
     // Answers everything that waits and rejects later requests.

@@ -11,6 +11,7 @@ import greedy
 from client import wait_until
 
 SMALL = 256 * greedy.MIB
+MEDIUM = 512 * greedy.MIB
 LARGE = 2048 * greedy.MIB
 JSON = {"Content-Type": "application/json"}
 
@@ -26,7 +27,7 @@ class Machines:
         greedy.start_with_memory(self.cluster, memory_bytes, kind)
         self.nodes = self.cluster.nodes
         self.max_bytes = greedy.usage(self.nodes[0])["max_bytes"]
-        assert self.max_bytes == memory_bytes // (3 if memory_bytes == SMALL else 2)
+        assert self.max_bytes == {SMALL: SMALL // 3, MEDIUM: MEDIUM * 13 // 30, LARGE: LARGE // 2}[memory_bytes]
         self.peak_bytes = 0
 
     def check(self, when):
@@ -188,6 +189,17 @@ def test_large_values_in_2_gib(make_cluster):
 @nightly
 def test_millions_of_small_values_in_2_gib(make_cluster):
     with_small_values(Machines(make_cluster, LARGE), ttl="1h")
+
+
+@nightly
+def test_large_values_in_512_mib(make_cluster):
+    """Of the nodes that keep freed pages for a while, these have the smallest reserve."""
+    with_large_values(Machines(make_cluster, MEDIUM))
+
+
+@nightly
+def test_values_that_the_allocator_rounds_up_most_in_512_mib(make_cluster):
+    with_values_of(Machines(make_cluster, MEDIUM), 16384)
 
 
 def with_holes(make_cluster, sizes):
