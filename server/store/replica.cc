@@ -317,9 +317,13 @@ bool Replica::has_caught_up() const {
                               core.log().matches(summary().applied_index(), core.term()));
 }
 
-bool Replica::may_have_ttl() const {
-    return state_.next_deadline_ns() != 0 || state_.data() == nullptr || summary().is_suspended() ||
-           (core().leader_id() == 0 && summary().applied_index() < core().log().last_index());
+std::optional<std::int64_t> Replica::earliest_deadline_ns() const {
+    if (state_.data() == nullptr ||
+        (core().leader_id() == 0 && summary().applied_index() < core().log().last_index())) {
+        return summary().time_ns();
+    }
+    const std::int64_t deadline_ns = state_.data()->earliest_deadline_ns();
+    return deadline_ns != 0 ? std::optional(deadline_ns) : std::nullopt;
 }
 
 std::int64_t Replica::next_turn_ns() {

@@ -153,8 +153,9 @@ class Replica final : public raft::NodeHandler {
     const Applier::Statistics& statistics() const { return applier_.statistics(); }
     fsm::StoreId id() const { return view_.id; }
     const std::string& log_prefix() const { return snapshots_.log_prefix; }
-    // Whether a value or a token may have a deadline, also in entries that await a leader.
-    bool may_have_ttl() const;
+    // Returns a log time before which no value or token expires, or nullopt if none has a TTL.
+    // That time is in the past while the data is away, and while entries await a leader.
+    std::optional<std::int64_t> earliest_deadline_ns() const;
     bool leads() const { return node_.core().is_leader(); }
     // It leads, and has applied all entries of earlier terms.
     bool may_propose() const;

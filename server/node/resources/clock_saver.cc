@@ -14,11 +14,15 @@ namespace cairn::server {
 
 namespace {
 
-// A crash of the process loses up to the first of these times, and a power failure the second.
-constexpr std::int64_t clock_write_interval_ns = 250 * ns_per_ms;
+// A crash of the process loses up to one interval between writes. That interval is a fraction of
+// the time until the nearest deadline, so that even four crashes delay an expiry by only 1 %.
+constexpr std::int64_t clock_writes_until_deadline = 400;
+constexpr std::int64_t clock_interval_ns_min = 250 * ns_per_ms;
+// Each write costs about 8 KB with the file system's journal, and an idle node may write 1 MB a
+// day.
+constexpr std::int64_t clock_interval_ns_max = 1800 * ns_per_s;
+// A power failure loses up to this much more.
 constexpr std::int64_t clock_sync_interval_ns = 2 * ns_per_s;
-// Without a TTL, the saved time only helps to notice a boot clock that is behind.
-constexpr std::int64_t clock_idle_interval_ns = 600 * ns_per_s;
 
 }  // namespace
 
@@ -87,19 +91,34 @@ void ClockSaver::update(const Replica& replica, std::int64_t steady_ns) {
     const raft::ClockReading now = replica.node().clock().reading(steady_ns);
     const std::int64_t uptime_ns = steady_ns + uptime_offset_ns_;
     Record& saved = records_[position];
-    const bool is_outdated =
-        saved.term != now.term || saved.heard_ns + ns_per_s < log.last_stamp_ns() ||
-        std::abs(now.now_ns - saved.now_ns - (uptime_ns - saved.uptime_ns)) > jitter_ns;
+    const std::int64_t error_ns =
+        std::abs(now.now_ns - saved.now_ns - (uptime_ns - saved.uptime_ns));
+    const bool is_outdated = saved.term != now.term ||
+                             saved.heard_ns + ns_per_s < log.last_stamp_ns() || error_ns > ns_per_s;
     // A start can use only a reading with the term of the last entry on disk.
-    if (saved.store == 0 || (is_outdated && log.matches(log.stable_index(), now.term))) {
+    if (saved.store == 0 ||
+        ((is_outdated || error_ns > jitter_ns) && log.matches(log.stable_index(), now.term))) {
+        is_outdated_ = is_outdated_ || is_outdated || saved.store == 0;
         saved =
             changes_[position] = {0, replica.id(), uptime_ns, now.term, now.heard_ns, now.now_ns};
     }
-    if (replica.may_have_ttl()) {
-        with_ttl_.insert(replica.id());
-    } else {
-        with_ttl_.erase(replica.id());
+    if (const auto old = deadline_of_.extract(replica.id())) {
+        deadlines_.erase(old.mapped());
     }
+    if (const std::optional<std::int64_t> deadline_ns = replica.earliest_deadline_ns()) {
+        const std::int64_t remaining_ns = std::min(*deadline_ns - now.now_ns, INT64_MAX / 2);
+        deadline_of_[replica.id()] = deadlines_.insert(steady_ns + remaining_ns);
+    }
+}
+
+std::int64_t ClockSaver::write_interval_ns(std::int64_t steady_ns) const {
+    if (has_old_records_ || (is_outdated_ && !deadlines_.empty())) {
+        return clock_interval_ns_min;
+    }
+    const std::int64_t remaining_ns =
+        deadlines_.empty() ? INT64_MAX : *deadlines_.begin() - steady_ns;
+    return std::clamp(remaining_ns / clock_writes_until_deadline, clock_interval_ns_min,
+                      clock_interval_ns_max);
 }
 
 void ClockSaver::update_all(std::int64_t steady_ns) {
@@ -107,7 +126,8 @@ void ClockSaver::update_all(std::int64_t steady_ns) {
         changes_[position] = {};
     }
     records_.assign(node_.stores.running().size() + 1, {});
-    with_ttl_.clear();
+    deadline_of_.clear();
+    deadlines_.clear();
     stores_version_ = node_.stores.version();
     node_.stores.for_each([&](const Replica& replica) { update(replica, steady_ns); });
 }
@@ -120,9 +140,7 @@ void ClockSaver::tick(std::int64_t steady_ns) {
         update_all(steady_ns);
     }
     node_.stores.for_each_awake([&](const Replica& replica) { update(replica, steady_ns); });
-    const std::int64_t interval_ns =
-        with_ttl_.empty() && !has_old_records_ ? clock_idle_interval_ns : clock_write_interval_ns;
-    if (is_writing_ || steady_ns - written_ns_ < interval_ns) {
+    if (is_writing_ || steady_ns - written_ns_ < write_interval_ns(steady_ns)) {
         return;
     }
     const bool syncs = has_old_records_ || steady_ns - synced_ns_ >= clock_sync_interval_ns;
@@ -135,6 +153,7 @@ void ClockSaver::tick(std::int64_t steady_ns) {
         changes_.clear();
         written_ns_ = steady_ns;
         synced_ns_ = syncs ? steady_ns : synced_ns_;
+        is_outdated_ = is_outdated_ && !syncs;
     }
 }
 

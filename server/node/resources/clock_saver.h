@@ -1,5 +1,6 @@
 // Saves the log time of all stores in the file `clock`, so that a restart doesn't return to the
-// time of a store's last entry. It writes when the node stops, and often while any store has a TTL.
+// time of a store's last entry. It writes when the node stops, and more often the nearer the next
+// deadline of any store is.
 //
 // The file has one record with the node's uptime, summed over its restarts, and one for each store
 // with its log time at some uptime. So idle stores need no writes of their own. Records are
@@ -48,6 +49,7 @@ class ClockSaver {
     raft::IoResult<void> read();
     void resume_clocks();
     void update(const Replica& replica, std::int64_t steady_ns);
+    std::int64_t write_interval_ns(std::int64_t steady_ns) const;
     void update_all(std::int64_t steady_ns);
     void update_node(std::int64_t steady_ns);
     raft::IoResult<void> write(const Changes& changes, std::size_t records, bool syncs) const;
@@ -60,13 +62,17 @@ class ClockSaver {
     std::vector<Record> records_;  // the node's, and then in the order of StoreSet::running()
     std::uint64_t stores_version_ = 0;
     Changes changes_;
-    std::set<fsm::StoreId> with_ttl_;
+    std::multiset<std::int64_t> deadlines_;  // the earliest of each store, in steady time
+    std::map<fsm::StoreId, std::multiset<std::int64_t>::iterator> deadline_of_;
     std::int64_t uptime_offset_ns_ = 0;                  // uptime minus steady time
     std::int64_t written_ns_ = node_.clock.steady_ns();  // steady, like the next one
     std::int64_t synced_ns_ = 0;
     // The first write doesn't wait for a TTL. Old records may be from before a restore, and would
     // fit once their term comes again.
     bool has_old_records_ = false;
+    // Since the last sync, a store has got a new term or new entries, or its clock has jumped. That
+    // can't wait for a distant deadline: a start needs the record to refuse a voter's wrong clock.
+    bool is_outdated_ = false;
     bool is_writing_ = false;
     bool has_failed_ = false;
 };

@@ -4,6 +4,7 @@ import pathlib
 import struct
 import time
 
+import metrics
 import stores
 from client import parse_time
 from process_clock import HOUR, ProcessClock
@@ -68,6 +69,10 @@ def saved_uptime(node):
     return 0
 
 
+def count_ticks(node):
+    return metrics.of(node)["cairn_raft_thread_delay_seconds"].value("_count")
+
+
 def test_a_restart_keeps_the_idle_time_and_an_outage_adds_none(make_cluster):
     machines = Machines(make_cluster, 1)
     holders, node = machines.add_locks(), machines.cluster.nodes[0]
@@ -92,6 +97,36 @@ def test_crashes_keep_the_idle_time_even_after_the_file_was_deleted(make_cluster
         node.kill()
         machines.start([node])
     machines.check_left(holders, 20 * MINUTE)
+
+
+def test_the_time_is_saved_rarely_for_a_distant_deadline_and_often_for_a_near_one(make_cluster):
+    machines = Machines(make_cluster, 1)
+    node, (default, idle) = machines.cluster.nodes[0], machines.stores
+
+    def saves_in(steps, seconds):
+        seen = set()
+        for _ in range(steps):
+            machines.wait(seconds)
+            ticks = count_ticks(node)
+            eventually(lambda: count_ticks(node) > ticks + 10, "two heartbeat intervals have passed")
+            seen.add(saved_uptime(node))
+        return len(seen) - 1
+
+    default.create_token("write", ttl="90d")
+    saves_in(3, 10)
+    assert 1 <= saves_in(24, 5 * MINUTE) <= 5
+    expect(idle.client().put("lock", "held", ttl="10h"), 201)
+    saves_in(3, 10)
+    for _ in range(5):
+        machines.wait(5 * MINUTE)  # less than 1 % of what remains
+        eventually(lambda: saved_uptime(node) > machines.passed, "the time is saved")
+    node.kill()
+    machines.start([node])
+    machines.wait(10 * HOUR - 30 * MINUTE)
+    idle.write("other", "moves the store's time")
+    expect(read(idle, "/v1/values/lock"), 200)
+    machines.wait(5 * MINUTE)
+    eventually(lambda: idle.client().get("lock").status == 404, "the lock expires")
 
 
 def test_a_damaged_clock_file_shortens_no_ttl(make_cluster):
