@@ -39,20 +39,41 @@ running_pid() {
     done 2>/dev/null <"/proc/$pid/cmdline" || true
 }
 
+# Whether node ID has got SIGTERM, but must repair its files first. A second signal would lose its data.
+delays_stop() {
+    grep -qsE 'not stopping: |repairing the damaged files before shutting down' "$(node_directory "$1")/log"
+}
+
+# Arguments: the id and the pid of a node that delays its stop.
+explain_delay() {
+    local address
+    address=$(tr '\0' '\n' <"/proc/$2/cmdline" | grep -A 1 -x -- --http | tail -n 1) || true
+    [ ! -d "$certs" ] || address="https://$address --ca $certs/ca.crt --token-file $certs/admin.token"
+    echo "Node $1 (pid $2) keeps running: its files are damaged, and only its memory has the data."
+    echo "Free some space or fix the disk. The node then repairs its files and stops."
+    echo "Until then, save the data on another disk with: cairn backup FILE --consistency local --endpoint $address"
+    echo "To give the data up instead, run: kill -KILL $2"
+} >&2
+
 # Ends all nodes that run: SIGTERM first, SIGKILL for those that are still there after ten seconds.
+# It fails instead of killing a node that delays its stop.
 stop_nodes() {
-    local id pid deadline
+    local id pid deadline has_spared=false
     local -A pids=()
     for id in $(node_ids); do
         pid=$(running_pid "$id")
         [ -n "$pid" ] || continue
         pids[$id]=$pid
-        kill -TERM "$pid" 2>/dev/null || true
+        delays_stop "$id" || kill -TERM "$pid" 2>/dev/null || true
     done
     deadline=$((SECONDS + 10))
     for id in "${!pids[@]}"; do
         while [ "$(running_pid "$id")" = "${pids[$id]}" ]; do
-            if [ "$SECONDS" -ge "$deadline" ]; then
+            if [ "$SECONDS" -ge "$deadline" ] && delays_stop "$id"; then
+                explain_delay "$id" "${pids[$id]}"
+                has_spared=true
+                continue 2
+            elif [ "$SECONDS" -ge "$deadline" ]; then
                 echo "Node $id (pid ${pids[$id]}) did not stop within 10 seconds; killing it" >&2
                 kill -KILL "${pids[$id]}" 2>/dev/null || true
                 deadline=$((SECONDS + 5))
@@ -61,6 +82,7 @@ stop_nodes() {
         done
         rm -f "$(node_directory "$id")/pid"
     done
+    ! $has_spared || fail "not all nodes have stopped; no data was deleted"
     stopped=${#pids[@]}
 }
 

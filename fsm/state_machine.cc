@@ -445,9 +445,16 @@ std::uint64_t StateMachine::digest() const {
     return digest.value();
 }
 
-void StateMachine::begin_snapshot() {
+void StateMachine::begin_snapshot(std::size_t event_bytes_max) {
     FSM_INVARIANT(!pinned_);
-    pinned_ = std::make_unique<PinnedState>(*this);
+    pinned_ = std::make_unique<PinnedState>(*this, event_bytes_max);
+}
+
+void StateMachine::rewind_snapshot() {
+    if (!pinned_) {
+        begin_snapshot(0);
+    }
+    pinned_->rewind();
 }
 
 bool StateMachine::read_snapshot(std::size_t bytes_max, std::string& out) {

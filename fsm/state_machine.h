@@ -158,7 +158,10 @@ class StateMachine : public StateSummary {
     // Writes the state at this moment as bytes (fsm/snapshot/snapshot_format.h), one snapshot at a
     // time. apply() can go on between the parts. Nothing is copied at the beginning; a value that
     // changes before it is read is kept until then.
-    void begin_snapshot();
+    void begin_snapshot(std::size_t event_bytes_max = StateSizes::snapshot_event_bytes_max);
+    // Begins a snapshot without events, or returns to its beginning. It then gives the same bytes
+    // again, for which it keeps all changed values until end_snapshot().
+    void rewind_snapshot();
     // Appends the next part, of up to about `bytes_max` bytes, to `out`. False if it was the last.
     // The time it takes depends only on `bytes_max`.
     bool read_snapshot(std::size_t bytes_max, std::string& out);

@@ -78,6 +78,14 @@ struct StateSizes {
     std::size_t event_bytes = 0;
     std::uint64_t pinned_bytes = 0;  // the old values that a snapshot in progress keeps
 
+    // Snapshots of large values would otherwise be written mostly for events.
+    static constexpr std::size_t snapshot_event_bytes_max = std::size_t{16} << 20;
+
+    // Returns about the most that a snapshot takes, and the part of it that is only the past.
+    std::uint64_t snapshot_bytes() const { return usage.bytes + outcome_bytes + past_bytes(); }
+    std::uint64_t past_bytes() const {
+        return versions_bytes + std::min(event_bytes, snapshot_event_bytes_max);
+    }
     // Returns the capacity that current and pinned values leave under the limit.
     std::uint64_t free_bytes(std::uint64_t limit_bytes) const {
         return limit_bytes - std::min(limit_bytes, usage.bytes + pinned_bytes);

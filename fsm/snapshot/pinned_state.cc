@@ -1,8 +1,11 @@
 #include "fsm/snapshot/pinned_state.h"
 
 #include <algorithm>
+#include <iterator>
 #include <memory>
 #include <utility>
+
+#include "fsm/invariant.h"
 
 namespace cairn::fsm {
 
@@ -12,13 +15,11 @@ namespace {
 // that the time for a part is limited, also with many small or skipped values.
 constexpr std::size_t record_cost_bytes = 128;
 
-// Snapshots of large values would otherwise be written mostly for events.
-constexpr std::size_t event_bytes_max = std::size_t{16} << 20;
-
 }  // namespace
 
-PinnedState::PinnedState(const StateMachine& machine)
-    : header_(snapshot::header_of(machine)),
+PinnedState::PinnedState(const StateMachine& machine, std::size_t event_bytes_max)
+    : event_bytes_max_(std::min(event_bytes_max, StateSizes::snapshot_event_bytes_max)),
+      header_(snapshot::header_of(machine)),
       head_records_(snapshot::head_records(machine, machine.earlier_.grace_bytes())),
       catalog_(machine.catalog_),
       tokens_(machine.tokens_),
@@ -28,9 +29,21 @@ PinnedState::PinnedState(const StateMachine& machine)
     deletions_.last = deleted.empty() ? 0 : deleted.rbegin()->first;
 }
 
+void PinnedState::rewind() {
+    FSM_INVARIANT(is_repeatable_ || phase_ == Phase::header);
+    is_repeatable_ = true;
+    digest_ = {};
+    phase_ = Phase::header;
+    read_name_.clear();
+    read_deletion_ = read_outcome_ = 0;
+    records_.clear();
+    bytes_ = nullptr;
+    bytes_written_ = 0;
+}
+
 void PinnedState::preserve(const Stored& stored, Change change) {
     const bool pinned = stored.index() <= header_.applied_index;
-    const bool unread = phase_ <= Phase::values && stored.name() > read_name_;
+    const bool unread = is_repeatable_ || (phase_ <= Phase::values && stored.name() > read_name_);
     if (!pinned || !unread) {
         return;
     }
@@ -96,18 +109,20 @@ void PinnedState::read_header(Part& part) {
 
 void PinnedState::read_values(const StateMachine& machine, Part& part) {
     auto live = machine.values_.upper_bound(read_name_);
+    auto changed = changed_.upper_bound(read_name_);
     while (part.bytes_left > 0) {
         if (write_record(part)) {
             continue;
         }
         const bool live_left = live != machine.values_.end();
-        if (!live_left && changed_.empty()) {
+        const bool changed_left = changed != changed_.end();
+        if (!live_left && !changed_left) {
             phase_ = Phase::deletions;
             return;
         }
-        if (live_left && !changed_.empty() && live->name() == changed_.begin()->first) {
+        if (live_left && changed_left && live->name() == changed->first) {
             ++live;  // written as it was
-        } else if (changed_.empty() || (live_left && live->name() < changed_.begin()->first)) {
+        } else if (!changed_left || (live_left && live->name() < changed->first)) {
             read_name_ = record_name_ = live->name();
             if (live->index() <= header_.applied_index) {
                 snapshot::take_apart(*live, header_.version, records_);
@@ -116,72 +131,74 @@ void PinnedState::read_values(const StateMachine& machine, Part& part) {
             }
             ++live;
         } else {
-            const auto changed = changed_.extract(changed_.begin());
-            read_name_ = record_name_ = changed.key();
-            changed_bytes_ -= changed.mapped().bytes;
-            snapshot::take_apart(*changed.mapped().stored, header_.version, records_);
+            read_name_ = record_name_ = changed->first;
+            snapshot::take_apart(*changed->second.stored, header_.version, records_);
+            changed_bytes_ -= is_repeatable_ ? 0 : changed->second.bytes;
+            changed = is_repeatable_ ? std::next(changed) : changed_.erase(changed);
         }
     }
 }
 
 void PinnedState::read_deletions(const StateMachine& machine, Part& part) {
     const DeletedInOrder& all = machine.earlier_.deleted().in_order();
-    auto live = all.upper_bound(deletions_.read);
+    auto live = all.upper_bound(read_deletion_);
+    auto taken = deletions_.taken.upper_bound(read_deletion_);
     while (part.bytes_left > 0) {
         if (write_record(part)) {
             continue;
         }
         const bool live_left = live != all.end() && live->first <= deletions_.last;
-        DeletedInOrder& taken = deletions_.taken;
-        if (!live_left && taken.empty()) {
+        const bool taken_left = taken != deletions_.taken.end();
+        if (!live_left && !taken_left) {
             phase_ = Phase::outcomes;
             return;
         }
-        const bool is_live = taken.empty() || (live_left && live->first < taken.begin()->first);
-        const auto& [number, deleted] = is_live ? *live : *taken.begin();
-        deletions_.read = number;
+        const bool is_live = !taken_left || (live_left && live->first < taken->first);
+        const auto& [number, deleted] = is_live ? *live : *taken;
+        read_deletion_ = number;
+        deletions_.read = is_repeatable_ ? 0 : number;
         record_name_ = deleted.name;
         snapshot::take_apart(deleted, records_);
         if (is_live) {
             ++live;
         } else {
-            taken.erase(taken.begin());
+            taken = is_repeatable_ ? std::next(taken) : deletions_.taken.erase(taken);
         }
     }
 }
 
 void PinnedState::read_outcomes(const StateMachine& machine, Part& part) {
     const KeptOutcomes& kept = machine.kept_.outcomes();
-    auto live = kept.upper_bound(outcomes_.read);
+    auto live = kept.upper_bound(read_outcome_);
+    auto forgotten = outcomes_.forgotten.upper_bound(read_outcome_);
     while (part.bytes_left > 0) {
         if (bytes_ != nullptr) {
             write_bytes(part);
             continue;
         }
         const bool live_left = live != kept.end() && live->first <= outcomes_.last;
-        KeptOutcomes& forgotten = outcomes_.forgotten;
-        if (!live_left && forgotten.empty()) {
+        const bool forgotten_left = forgotten != outcomes_.forgotten.end();
+        if (!live_left && !forgotten_left) {
             phase_ = header_.version < tokens_version ? Phase::footer : Phase::tokens;
             return;
         }
-        if (forgotten.empty() || (live_left && live->first < forgotten.begin()->first)) {
-            outcomes_.read = live->first;
+        if (!forgotten_left || (live_left && live->first < forgotten->first)) {
             write_outcome(live->first, live->second, part);
             ++live;
         } else {
-            if (live_left && live->first == forgotten.begin()->first) {
+            if (live_left && live->first == forgotten->first) {
                 ++live;  // written as it was
             }
-            const auto first = forgotten.extract(forgotten.begin());
-            outcomes_.read = first.key();
-            write_outcome(first.key(), first.mapped(), part);
+            write_outcome(forgotten->first, forgotten->second, part);
+            forgotten =
+                is_repeatable_ ? std::next(forgotten) : outcomes_.forgotten.erase(forgotten);
         }
     }
 }
 
 void PinnedState::read_tokens(Part& part) {
-    if (tokens_ != nullptr) {
-        bytes_ = Bytes(std::exchange(tokens_, nullptr)->encode());
+    if (bytes_ == nullptr) {
+        bytes_ = Bytes(tokens_->encode());
         snapshot::append_tokens_head(bytes_.size(), part.out);
         digest_.add(bytes_.size());
         part.spend(snapshot::tokens_head_bytes);
@@ -205,7 +222,7 @@ void PinnedState::read_events(const StateMachine& machine, Part& part) {
         const Event* const next = history.from_newest(age);
         const bool has_values = next != nullptr && next->value.bytes;
         const bool has_room =
-            event_bytes_ < event_bytes_max && event_count_ < HistoryOptions().events_max;
+            event_bytes_ < event_bytes_max_ && event_count_ < HistoryOptions().events_max;
         const Event* const event = has_values && has_room ? next : nullptr;
         if (write_overdue(history, event == nullptr ? 0 : event->at_index, part)) {
             continue;
@@ -225,7 +242,8 @@ void PinnedState::read_events(const StateMachine& machine, Part& part) {
             bytes_ = event->value.bytes;
             next_bytes_ = event->prev_value ? event->prev_value->bytes : nullptr;
         } else {
-            snapshot::append_oldest(next == nullptr ? std::min(event_, history.oldest()) : event_,
+            const bool has_all = next == nullptr && !is_repeatable_;
+            snapshot::append_oldest(has_all ? std::min(event_, history.oldest()) : event_,
                                     part.out);
             phase_ = Phase::footer;
         }
@@ -240,7 +258,8 @@ void PinnedState::read_events(const StateMachine& machine, Part& part) {
 }
 
 bool PinnedState::write_overdue(const History& history, Index index, Part& part) {
-    const Index found = history.overdue_before(std::min(overdue_index_, event_.index));
+    const Index found =
+        is_repeatable_ ? 0 : history.overdue_before(std::min(overdue_index_, event_.index));
     if (found <= index || header_.version < stores_version) {
         return false;
     }
@@ -288,6 +307,8 @@ bool PinnedState::write_record(Part& part) {
 }
 
 void PinnedState::write_outcome(Index index, const KeptOutcome& outcome, Part& part) {
+    read_outcome_ = index;
+    outcomes_.read = is_repeatable_ ? 0 : index;
     const std::size_t before = part.out.size();
     snapshot::append_outcome_head(index, outcome, part.out);
     snapshot::add_outcome_head(index, outcome, digest_);

@@ -26,7 +26,10 @@ namespace cairn::fsm {
 
 class PinnedState {
  public:
-    explicit PinnedState(const StateMachine& machine);
+    PinnedState(const StateMachine& machine, std::size_t event_bytes_max);
+
+    // See StateMachine::rewind_snapshot(). The first call must come before the first read().
+    void rewind();
 
     // Before it changes. Its bytes end if it is replaced or removed; otherwise they stay shared.
     enum class Change : std::uint8_t { stays, ends };
@@ -81,6 +84,8 @@ class PinnedState {
     // The next bytes of the value whose head is written.
     void write_bytes(Part& part);
 
+    const std::size_t event_bytes_max_;
+    bool is_repeatable_ = false;
     snapshot::Header header_;
     std::vector<std::string> head_records_;
     SharedCatalog catalog_;
@@ -89,11 +94,15 @@ class PinnedState {
     std::string read_name_;                        // all names up to this one are read
     std::map<std::string_view, Changed> changed_;  // by their own names
     std::uint64_t changed_bytes_ = 0;
+    // These two are the cursors. A repeatable snapshot leaves the `read` of deletions_ and
+    // outcomes_ at 0, so that the state machine preserves everything.
+    std::uint64_t read_deletion_ = 0;
+    Index read_outcome_ = 0;
     PinnedDeletions deletions_;
     std::string record_name_;
     std::vector<snapshot::Record> records_;  // of this name, to be written from the back
     PinnedOutcomes outcomes_;
-    SharedTokens tokens_;          // null once they are being written
+    SharedTokens tokens_;
     Cursor event_;                 // the place before the last event written
     std::size_t event_bytes_ = 0;  // of those written
     std::size_t event_count_ = 0;

@@ -31,7 +31,7 @@ class SnapshotDowngrade {
     explicit SnapshotDowngrade(Version version) : wanted_(version), version_(version) {}
 
     // Takes the next `piece_bytes` of the original from offset() on, or all that it has left.
-    // Returns whether it needs more.
+    // After the first piece, fewer bytes are enough. Returns whether it needs more.
     bool feed(std::string_view piece);
     static constexpr std::size_t piece_bytes = catalog_bytes_max + (std::size_t{256} << 10);
     std::uint64_t offset() const { return offset_; }

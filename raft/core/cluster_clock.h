@@ -6,6 +6,9 @@
 // the node has restarted since. Votes therefore carry the voter's time. A node moves up to that
 // time only as far as its own clocks allow, unless it has no record of them.
 //
+// A leader's clock can stand still, with its virtual machine. A reading from before an entry may
+// include such a pause, so it doesn't show how old that entry is.
+//
 // A plain value. Callers pass the steady time.
 #pragma once
 
@@ -24,18 +27,26 @@ struct ClockReading {
     bool has_gap = false;       // it may lack time in which the node was down
 };
 
+// What a node knows about the time since its previous process saved a reading.
+struct Downtime {
+    std::optional<std::int64_t> ns_max = {};  // nullopt: there is no known limit
+    std::int64_t ns_min = 0;                  // the part in which that process no longer ran
+};
+
 class ClusterClock {
  public:
     // Continues from `last`, which here and below is the last entry of the node's log.
     ClusterClock(const LogPosition& last, std::int64_t steady_ns);
 
-    // Continues from a reading of the previous process instead, if that fits the log. The node has
-    // been down for at most `down_ns_max` since; nullopt means that there is no known limit.
-    void resume(const ClockReading& saved, std::optional<std::int64_t> down_ns_max,
-                const LogPosition& last, std::int64_t steady_ns);
+    // Continues from a reading of the previous process instead, if that fits the log.
+    void resume(const ClockReading& saved, const Downtime& down, const LogPosition& last,
+                std::int64_t steady_ns);
     // The leader of `term` has sent `heard_ns`. That counts even if it is earlier than this clock:
     // entries must be measured by the clock that stamped them, and drift must not add up.
     void observe(Term term, std::int64_t heard_ns, std::int64_t steady_ns);
+    // Call this after observe() with the stamp of the last entry, if that message may have added
+    // it.
+    void on_entry(std::int64_t stamp_ns);
     // Takes the best_reading() of another node. A leader must not call this, because a jump would
     // shorten the TTLs that it has stamped.
     void catch_up(const ClockReading& other, const LogPosition& last, std::int64_t steady_ns);
@@ -60,6 +71,8 @@ class ClusterClock {
     Sample latest_;
     Sample best_;
     std::int64_t offset_ns_max_ = INT64_MAX;  // the most that this node's own clocks allow
+    // The most that they prove. It limits the readings from before the last entry.
+    std::int64_t proven_offset_ns_ = latest_.offset_ns;
     // The steady time since which the leader's messages agree with each other.
     std::optional<std::int64_t> agreed_since_ns_;
     bool has_gap_ = true;

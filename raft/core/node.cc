@@ -59,12 +59,12 @@ void Node::on_message(Message message, std::int64_t steady_ns) {
     const bool has_its_log = last.term == header.term || is_snapshot || last != last_entry();
     if (from_leader && has_its_log && leader_clock_ns > 0 && leader_clock_ns <= stamp_ns_max) {
         clock_.observe(header.term, leader_clock_ns, steady_ns);
+        clock_.on_entry(core_.log().last_stamp_ns());
     }
 }
 
-void Node::resume_clock(const ClockReading& saved, std::optional<std::int64_t> down_ns_max,
-                        std::int64_t steady_ns) {
-    clock_.resume(saved, down_ns_max, last_entry(), steady_ns);
+void Node::resume_clock(const ClockReading& saved, const Downtime& down, std::int64_t steady_ns) {
+    clock_.resume(saved, down, last_entry(), steady_ns);
     awaits_clocks_until_ns_ = INT64_MAX;
 }
 

@@ -108,8 +108,7 @@ class Node {
     // For a start that took long: log time continues from the last entry only now.
     void restart_clock(std::int64_t steady_ns) { clock_ = ClusterClock(last_entry(), steady_ns); }
     // Call this before the first message; see ClusterClock::resume().
-    void resume_clock(const ClockReading& saved, std::optional<std::int64_t> down_ns_max,
-                      std::int64_t steady_ns);
+    void resume_clock(const ClockReading& saved, const Downtime& down, std::int64_t steady_ns);
     // Steady time of the last message from a member; 0: none yet.
     std::int64_t last_heard_ns(NodeId peer) const;
 

@@ -70,6 +70,8 @@ class Storage {
     // As it was at the last check_log().
     virtual OldEntries old_entries() const { return {}; }
 
+    // On a short disk, the log keeps few segments in reserve, from the next check_log() on.
+    virtual void set_disk_short(bool /*is_short*/) {}
     // Little space is left: reject writes that store anything, so that deletes can still be logged.
     virtual bool is_full() const { return false; }
     // Moving average of the time for a write with its sync; 0: unknown.

@@ -63,6 +63,7 @@ class DiskThread final : public Storage {
     void reset_log(GroupId group, Index log_start) override;
     void check_log() override;
     bool is_checking_log() const override { return is_check_queued_ || is_checking_; }
+    void set_disk_short(bool is_short) override { is_disk_short_ = is_short; }
     void purge_log(std::uint64_t number) override { purge_number_ = number; }
     LogState log_state() const override { return log_state_.load(); }
     void rewrite_log(std::vector<GroupLog> content) override;
@@ -131,6 +132,7 @@ class DiskThread final : public Storage {
     std::vector<WalAppend> parts_;
 
     std::atomic<bool> disk_full_{false};
+    std::atomic<bool> is_disk_short_{false};
     std::atomic<bool> is_checking_{false};
     std::atomic<bool> is_check_queued_{false};
     std::atomic<std::uint64_t> purge_number_{0};

@@ -196,6 +196,15 @@ std::unique_ptr<SnapshotReader> SnapshotStore::open_latest(SnapshotFailure& fail
     return reader;
 }
 
+std::uint64_t SnapshotStore::other_bytes() const {
+    std::uint64_t bytes =
+        receiver_.received_bytes() + (writer_.is_writing() ? writer_.content().bytes : 0);
+    for (std::size_t i = 0; i + 1 < valid_.size(); ++i) {
+        bytes += valid_[i].content.bytes;
+    }
+    return bytes;
+}
+
 std::string SnapshotStore::check_latest(std::uint64_t bytes_max) {
     if (valid_.empty() ||
         (bytes_max == 0 &&
@@ -234,14 +243,9 @@ void SnapshotStore::mark_damaged(const SnapshotId& id, const std::string& detail
     }
 }
 
-IoResult<void> SnapshotWriter::create(const SnapshotMeta& meta, std::uint64_t expected_bytes) {
+IoResult<void> SnapshotWriter::create(const SnapshotMeta& meta) {
     abandon();
     RAFT_RETURN_IF_FAILED(store_.check_committable(meta));
-    // The log and other stores need space meanwhile.
-    if (expected_bytes != 0 &&
-        store_.files_.free_bytes(store_.path_).value_or(UINT64_MAX) / 2 < expected_bytes) {
-        store_.delete_older();
-    }
     return abandon_if_failed(begin(meta));
 }
 
@@ -396,7 +400,7 @@ IoResult<void> SnapshotWriter::read_back(const SnapshotContent& expected) {
 IoResult<std::uint64_t> SnapshotReceiver::begin(const SnapshotMeta& meta,
                                                 const SnapshotContent& content) {
     if (!is_receiving() || meta != meta_ || content != announced_) {
-        RAFT_RETURN_IF_FAILED(writer_.create(meta, content.bytes));
+        RAFT_RETURN_IF_FAILED(writer_.create(meta));
         writer_.close();
         meta_ = meta;
         announced_ = content;

@@ -3,7 +3,7 @@
 // Used by one thread at a time: the one that opens the store, then the snapshot thread.
 //
 // A snapshot is written to a temporary file, synced and renamed, and the directory is synced. Only
-// then does it exist. The store keeps the newest one and its predecessor. When space is short it
+// then does it exist. The store keeps the newest one and its predecessor. When the disk is full it
 // deletes the predecessor too, to make room for the next one. No error is a reason to end the
 // process: nothing relies on a snapshot before commit(), and what it left is deleted, at the latest
 // by the next open().
@@ -51,8 +51,7 @@ class SnapshotWriter {
 
     // Begins a snapshot and abandons an unfinished one. After an error of this or any function
     // below, nothing is being written and no file is left.
-    // `expected_bytes` is about its size, for which the store makes room.
-    IoResult<void> create(const SnapshotMeta& meta, std::uint64_t expected_bytes = 0);
+    IoResult<void> create(const SnapshotMeta& meta);
     IoResult<void> append(std::string_view bytes);
     // Makes it the group's newest snapshot, durably, and deletes those that are no longer needed.
     // `expected`: reads the file back first and verifies that it has this content.
@@ -103,6 +102,7 @@ class SnapshotReceiver {
     void abandon() { writer_.abandon(); }
 
     bool is_receiving() const { return writer_.is_writing(); }
+    std::uint64_t received_bytes() const { return is_receiving() ? writer_.content().bytes : 0; }
     Index last_included_index() const { return meta_.last_included_index; }
     bool is_complete() const {
         return is_receiving() && writer_.content().bytes == announced_.bytes;
@@ -136,6 +136,8 @@ class SnapshotStore {
 
     // The newest valid one, or null. Valid until anything is written, committed or marked.
     const SnapshotFile* latest() const { return valid_.empty() ? nullptr : &valid_.back(); }
+    // The size of the content of its predecessor and of the unfinished ones.
+    std::uint64_t other_bytes() const;
     // A reader of latest(). Null, and `failure` filled, when there is none or it can't be read.
     std::unique_ptr<SnapshotReader> open_latest(SnapshotFailure& failure) const;
 

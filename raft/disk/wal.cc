@@ -50,6 +50,7 @@ class WalImpl final : public Wal {
         }
     }
 
+    void set_disk_short(bool is_short) override { is_disk_short_ = is_short; }
     bool failed() const override { return failed_; }
     const std::string& damage() const override { return damage_; }
 
@@ -403,9 +404,7 @@ class WalImpl final : public Wal {
 
     // On a short disk, snapshots need the space more.
     std::size_t reserves_max() const {
-        const bool is_short =
-            files_.free_bytes(directory_).value_or(no_limit) < 64 * segment_bytes_;
-        return std::min(options_.reserves_max, is_short ? 2 : SIZE_MAX);
+        return std::min(options_.reserves_max, is_disk_short_ ? 2 : SIZE_MAX);
     }
 
     // An operator who needs room may delete or empty them. That is no damage.
@@ -459,7 +458,11 @@ class WalImpl final : public Wal {
             drop_half_filled();
             const std::optional<std::uint64_t> room = files_.free_bytes(directory_);
             // A new reserve must not take back the room that appends got from the last one.
-            const bool fits = !room || *room >= (gave_up_reserve_ ? 2 : 1) * segment_bytes_;
+            // Nor may it take the last bytes, which the snapshot after a deletion needs.
+            const std::uint64_t left_bytes = gave_up_reserve_ ? segment_bytes_
+                                             : is_disk_short_ ? segment_bytes_ / 64
+                                                              : 0;
+            const bool fits = !room || *room >= segment_bytes_ + left_bytes;
             if (!fits || !filling_name_.empty()) {
                 return {boost::system::in_place_error,
                         errc::make_error_code(errc::no_space_on_device)};
@@ -529,6 +532,7 @@ class WalImpl final : public Wal {
     const WalOptions options_;
     std::uint64_t segment_bytes_;  // of the next segments, and of the reserves
     bool failed_ = false;
+    bool is_disk_short_ = false;
 
     Random salts_;
     WalState log_;

@@ -127,6 +127,9 @@ class Wal {
     // nothing if the disk has too little space for it, which leaves that space to snapshots.
     virtual IoResult<bool> prepare_reserve(std::uint64_t bytes_max) = 0;
 
+    // See Storage::set_disk_short(). The next check() deletes the reserves beyond two.
+    virtual void set_disk_short(bool is_short) = 0;
+
     // Does a step of Storage::purge_log(), which writes about `bytes_max`. A new `number` begins a
     // purge; 0: none. old_entries() shows the progress. A purge ends when the log is closed.
     virtual IoResult<void> purge(std::uint64_t number, std::uint64_t bytes_max) = 0;

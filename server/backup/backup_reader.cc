@@ -47,7 +47,17 @@ Expected<LoadedSnapshot> BackupReader::read(const RestoreRequest& request) {
             return plan.reason;
         }
         BackupDirectory& directory = listing_.stores().at(name).at(plan.generation);
-        std::optional<LoadedSnapshot> backup = replay_moment(directory, *plan.files);
+        const Expected<bool> is_checked = check_moment(directory, *plan.files);
+        if (!is_checked) {
+            Error error = is_checked.error();
+            error.text += request.is_for_cluster
+                              ? " For that, restore the cluster to another time, and then this "
+                                "store with cairn store restore"
+                              : "";
+            return error;
+        }
+        std::optional<LoadedSnapshot> backup =
+            *is_checked ? replay_moment(directory, *plan.files) : std::nullopt;
         if (!backup) {
             continue;
         }
@@ -116,7 +126,8 @@ Expected<RestoredCluster> BackupReader::read_cluster(const std::optional<Moment>
             progress_ != nullptr ? progress_("reading store", plans_.size(), request->stores.size())
                                  : nullptr;
         Expected<LoadedSnapshot> store = read({{{name, id}}, to, true});
-        if (!store && store.error().kind == Error::Kind::unavailable) {
+        // A store with files for the moment is intact, so skipping it would be bad advice.
+        if (!store && (store.error().kind == Error::Kind::unavailable || plans_.at(name).files)) {
             return store.error();
         }
         if (plans_.at(name).verdict == StorePlan::Verdict::unreadable) {

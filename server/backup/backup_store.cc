@@ -189,12 +189,13 @@ std::int64_t BackupStore::age_ns(const BackupFile& base) const {
 
 std::int64_t BackupStore::covered_ns(std::int64_t since_ns) const {
     const BackupFile& oldest = directory_.bases().front();
-    const std::optional<history::StampedTime> time =
-        directory_.timeline().find(since_ns, {oldest.last, oldest.time_ns});
-    if (!time || since_ns <= oldest.time_ns) {
+    const std::optional<history::LocatedTime> located =
+        directory_.timeline().find({.utc_ns = since_ns}, {oldest.last, oldest.time_ns});
+    if (!located || since_ns <= oldest.time_ns) {
         return age_ns(oldest);
     }
-    return age_ns({.last = {std::max(time->first, oldest.last.index)}, .time_ns = time->stamp_ns});
+    return age_ns({.last = {std::max(located->time.first, oldest.last.index)},
+                   .time_ns = located->time.stamp_ns});
 }
 
 Expected<> BackupStore::remove_all_if(const std::function<bool(std::int64_t)>& has_expired) {

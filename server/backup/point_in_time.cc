@@ -98,15 +98,40 @@ std::optional<LoadedSnapshot> replay_from_base(BackupDirectory& directory, Backu
     return backup;
 }
 
-// Says which entries belong to the moment.
-history::StampedTime locate_in_backup(const BackupDirectory& directory, const Moment& moment) {
+history::LocatedTime meanings_in_backup(const BackupDirectory& directory, const Moment& moment) {
     if (!moment.utc_ns) {
-        return {moment.index, moment.index};
+        return {{moment.index, moment.index}};
     }
     const BackupFile oldest = directory.bases().empty() ? BackupFile() : directory.bases().front();
     return directory.timeline()
-        .find(*moment.utc_ns, {oldest.last, oldest.time_ns}, moment.ago_ns.has_value())
-        .value_or(history::StampedTime{.last = 0});
+        .find(moment, {oldest.last, oldest.time_ns})
+        .value_or(history::LocatedTime{{.last = 0}});
+}
+
+// Says which entries belong to the moment.
+history::StampedTime locate_in_backup(const BackupDirectory& directory, const Moment& moment) {
+    return meanings_in_backup(directory, moment).time;
+}
+
+// Returns the index of the last change up to that time, or else of the first full backup. Returns
+// nullopt if a file has been rejected.
+std::optional<fsm::Index> last_change_at(BackupDirectory& directory,
+                                         const history::StampedTime& time) {
+    const std::vector<BackupRange> ranges = directory.ranges();
+    BackupRange range = ranges.front();
+    for (const BackupRange& each : ranges) {
+        range = time.includes(each.first_index, each.first_ns) ? each : range;
+    }
+    fsm::Index index = range.first_index;
+    const auto take = [&](const history::Record& record) {
+        if (record.is_event() && time.includes(record.end.index, record.time_ns)) {
+            index = record.end.index;
+        }
+        return true;
+    };
+    return visit_backup_records(directory, index, std::min(time.last, range.last_index()), take)
+               ? std::optional(index)
+               : std::nullopt;
 }
 
 bool is_before_range(const BackupDirectory& directory, const Moment& moment,
@@ -340,6 +365,24 @@ Expected<MomentFiles> plan_moment(const BackupDirectory& directory,
     }
     const BackupFile base = base_before(directory, *range, wanted);
     return MomentFiles{wanted, *range, base, changes_up_to(directory, base, wanted)};
+}
+
+Expected<bool> check_moment(BackupDirectory& directory, const MomentFiles& files) {
+    const auto [time, other] = meanings_in_backup(directory, files.moment);
+    if (!other) {
+        return true;
+    }
+    const std::size_t damaged_files = directory.damage().size();
+    const std::optional<fsm::Index> index = last_change_at(directory, time);
+    const std::optional<fsm::Index> other_index =
+        index ? last_change_at(directory, *other) : std::nullopt;
+    if (index && other_index && index != other_index) {
+        return Error::invalid(directory.path() + ": " + doubtful_moment_text(*index, *other_index));
+    }
+    if (!other_index && directory.damage().size() == damaged_files) {
+        return refuse_backup_moment(directory, files.moment);
+    }
+    return other_index.has_value();
 }
 
 std::optional<LoadedSnapshot> replay_moment(BackupDirectory& directory, const MomentFiles& files) {

@@ -29,6 +29,9 @@ Expected<MomentFiles> plan_moment(const BackupDirectory& directory,
                                   const std::optional<Moment>& moment);
 // Whether the names, or the changes that were read, show that a clock may have been wrong.
 bool has_doubtful_times(const BackupDirectory& directory);
+// Refuses a moment that is in doubt (history::LocatedTime). Returns false if it has rejected a
+// file, which needs another plan.
+Expected<bool> check_moment(BackupDirectory& directory, const MomentFiles& files);
 // The result depends only on the files and on its last_included_index: reading that index gives the
 // same state. Returns nullopt if it has rejected a file, which needs another plan.
 std::optional<LoadedSnapshot> replay_moment(BackupDirectory& directory, const MomentFiles& files);

@@ -163,6 +163,13 @@ std::optional<Moment> parse_moment(std::string_view text, std::int64_t now_utc_n
                                 : *utc_ns};
 }
 
+std::string doubtful_moment_text(std::uint64_t index, std::uint64_t other_index) {
+    return "That moment is in doubt, because the cluster's clock has jumped or showed the time "
+           "twice. By the times of the changes it is index " +
+           std::to_string(index) + ", but it can also mean index " + std::to_string(other_index) +
+           ". Use one of these indexes instead.";
+}
+
 bool is_duration_moment(std::string_view text) {
     return parse_moment(text, 0).value_or(Moment()).ago_ns.has_value();
 }

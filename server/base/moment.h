@@ -29,6 +29,10 @@ std::optional<Moment> parse_moment(std::string_view text, std::int64_t now_utc_n
 
 bool is_duration_moment(std::string_view text);
 
+// The message with which a command that changes or erases data refuses a moment. `index` is what
+// the stamps say (server/history/timeline.h).
+std::string doubtful_moment_text(std::uint64_t index, std::uint64_t other_index);
+
 // For the command line: also "14:05", "14:05:30", "2026-12-26" and "2026-12-26 14:05" in the local
 // time zone. A time without a date is the last one before `now_utc_ns`. It also reads
 // what local_time_text() writes. Those with seconds cover that whole second, so a printed time

@@ -4,9 +4,8 @@
 // two clock steps. An outage also ends with a step, because log time stands still meanwhile.
 // The leader records which steps may be outages; at the others, no time has passed.
 //
-// A duration counts log time and outages. For a time of day, the stamps of a clock count as wrong
-// if it jumps and later returns, or if it is set soon after an outage. If it goes back and stays
-// there, a time that it showed twice means the first occurrence.
+// A time means these stamps, and a duration the present stamp minus that much. No stamp is ever
+// corrected: a paused virtual machine and a wrong clock that was set leave the same steps.
 //
 // A plain value, for any thread.
 #pragma once
@@ -17,6 +16,7 @@
 #include <span>
 #include <vector>
 
+#include "server/base/moment.h"
 #include "server/history/record.h"
 
 namespace cairn::history {
@@ -26,13 +26,20 @@ struct StampedTime {
     fsm::Index first = 0;  // 0: no earlier step is known
     fsm::Index last = UINT64_MAX;
     std::int64_t stamp_ns = 0;
-    bool is_in_doubt = false;  // a clock went back, so the time may also mean other entries
 
     // Whether the entry with this index and stamp had been written by then.
     bool includes(fsm::Index index, std::int64_t time_ns) const {
         return index <= last && (index <= first || time_ns <= stamp_ns);
     }
     friend bool operator==(const StampedTime&, const StampedTime&) = default;
+};
+
+struct LocatedTime {
+    StampedTime time;
+    // What else the moment can mean, because the stamps ran backward across its time, or because
+    // the clock jumped during its duration. It is in doubt if a change lies between the two.
+    std::optional<StampedTime> other = {};
+    friend bool operator==(const LocatedTime&, const LocatedTime&) = default;
 };
 
 // Returns nullopt unless the record's entry has set the clock.
@@ -44,26 +51,19 @@ class Timeline {
  public:
     static constexpr std::size_t steps_max = 1024;  // beyond it, the oldest are dropped
 
-    // Which clock is right, if several have been in use between two outages. A time is in doubt
-    // if the choice matters.
-    enum class Trust : std::uint8_t {
-        likely,
-        first,     // a boot clock is right unless it is behind
-        earliest,  // the choice with which a time means the oldest entry
-        latest,    // the choice with which it means the newest entry
-        all,       // a virtual machine was paused without knowing it
-    };
-
     // Steps may come in any order, and more than once.
     void add(const server::v1::ClockStep& step);
     void add(const Timeline& other);
 
-    // `oldest` is where the history begins. Returns nullopt for a time before the store was created
-    // or restored. `is_relative`: the time is the present stamp minus a duration.
-    std::optional<StampedTime> find(std::int64_t utc_ns, const fsm::TimedCursor& oldest,
-                                    bool is_relative = false, Trust trust = Trust::likely) const;
-    // Replaces the stamp with the time for which find() returns it.
-    fsm::TimedCursor corrected(const fsm::TimedCursor& stamped) const;
+    // `moment` has a time. If the clock has shown it twice, a time of day means the first
+    // occurrence, and a duration the last. `oldest` is where the history begins. Returns nullopt
+    // for a time before the store was created or restored, or a `time` whose `last` is 0 if it has
+    // an `other`.
+    std::optional<LocatedTime> find(const server::Moment& moment,
+                                    const fsm::TimedCursor& oldest) const;
+    // The entries before a new or restored store's first step have no valid stamp. This gives them
+    // the first one that find() accepts.
+    fsm::TimedCursor with_valid_stamp(const fsm::TimedCursor& stamped) const;
     // How long the cluster ran between two stamps: without clock steps, and so without outages.
     std::int64_t elapsed_ns(const fsm::TimedCursor& from, const fsm::TimedCursor& to) const;
     // The sum of the steps after entry `from`, up to entry `to`.
@@ -84,7 +84,7 @@ class Timeline {
     };
 
     void insert(const Step& step);
-    std::vector<ClockPeriod> periods(Trust trust) const;
+    std::vector<ClockPeriod> periods() const;
 
     std::vector<Step> steps_;  // sorted by index
 };

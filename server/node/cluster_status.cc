@@ -49,6 +49,7 @@ ClusterStatus NodeHost::cluster_status(const Replica& store) const {
     status.started_utc_ns = started_utc_ns_;
     status.snapshot_index = store.snapshots().last_index();
     status.disk_ns = node_.storage.recent_append_ns();
+    status.is_only_in_memory = resources_.disk.is_only_in_memory();
     status.data = usage_of(store.state());
     if (const fsm::StoreEntry* const entry = metadata_.find(store.id());
         entry != nullptr && store.is_damaged()) {

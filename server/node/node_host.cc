@@ -1,5 +1,6 @@
 #include "server/node/node_host.h"
 
+#include <algorithm>
 #include <cstdlib>
 #include <utility>
 
@@ -197,7 +198,7 @@ void NodeHost::tick() {
     if (state_.have_peers_had_time) {
         peers_.links.tick(metadata_.core().configuration().members(),
                           metadata_.core().log().stable_index(), steady_ns_,
-                          resources_.history_space.spare_bytes());
+                          resources_.history_space.spare_bytes(), state_.disk_plan.past_bytes_max);
         members_.limits.tell_all();
         note_addresses();
         report_lineages();
@@ -229,6 +230,9 @@ void NodeHost::tend_stores() {
     stores_.remove_closed(metadata_.snapshot_index(), resources_.commits.saved_tombstones(),
                           steady_ns_);
     follower_.tick();
+    resources_.memory.limit_past(
+        std::min(state_.disk_plan.past_bytes_max,
+                 peers_.links.past_bytes_max(metadata_.core().configuration(), steady_ns_)));
     resources_.memory.tick(steady_ns_);
     resources_.commits.tick(steady_ns_);
     resources_.clocks.tick(steady_ns_);

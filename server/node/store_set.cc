@@ -239,13 +239,6 @@ std::vector<const Replica*> StoreSet::on_disk() const {
     return replicas;
 }
 
-void StoreSet::set_free_disk_bytes(std::uint64_t bytes) {
-    const bool is_short = bytes < 2 * state_.used.data_bytes + options_.log_disk_bytes_max;
-    if (!std::exchange(state_.is_disk_short, is_short) && is_short) {
-        for_each([](Replica& replica) { replica.request_turn(); });
-    }
-}
-
 bool StoreSet::prepare_logs() const {
     bool is_ready = true;
     for_each([&is_ready](Replica& replica) {

@@ -60,8 +60,6 @@ class StoreSet {
     std::vector<raft::GroupLog> logs() const;
     // Returns whether logs() has all entries after the snapshots. If not, it asks for newer ones.
     bool prepare_logs() const;
-    // Call this with the free space on the log's disk, whenever that has been measured.
-    void set_free_disk_bytes(std::uint64_t bytes);
 
     HostedStore& add(fsm::StoreId id, std::shared_ptr<raft::SnapshotStore> snapshots = nullptr);
     // The snapshot that `log` continues is on disk.

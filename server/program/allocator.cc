@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 
+#include <malloc.h>
 #include <pthread.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
@@ -15,11 +16,9 @@
 // Options for jemalloc: a background thread returns unused memory to the system within a second.
 // That includes large buffers, which would otherwise be returned at once and not be reused.
 // Requests begin and end in batches, and a thread's cache keeps the coroutine frames of one.
-// Large allocations get no extra page for a random offset: on reused pages, a value of 16 KiB would
-// take half as much again.
 #define CAIRN_MALLOC_OPTIONS                                                                    \
     "background_thread:true,max_background_threads:1,dirty_decay_ms:1000,oversize_threshold:0," \
-    "tcache_nslots_small_min:80,cache_oblivious:false"
+    "tcache_nslots_small_min:80"
 extern "C" {
 const char* malloc_conf = CAIRN_MALLOC_OPTIONS;
 }
@@ -163,6 +162,11 @@ bool is_beside_hole(const void* allocation) {
            mallctlbymib(query->data(), query->size(), &slab, &size, static_cast<void*>(&allocation),
                         sizeof allocation) != 0 ||
            slab.free_slots > 0;
+}
+
+bool has_own_pages(const void* allocation) {
+    static const std::size_t shared_bytes_max = slab_item_bytes_max();
+    return ::malloc_usable_size(const_cast<void*>(allocation)) > shared_bytes_max;
 }
 
 bool use_thread_cache(bool is_used) {

@@ -38,6 +38,9 @@ std::size_t slab_item_bytes_max();
 // have none, moving it frees nothing. Returns true if the allocator can't tell.
 bool is_beside_hole(const void* allocation);
 
+// Returns whether a live allocation is too large to share its pages.
+bool has_own_pages(const void* allocation);
+
 // Turns the calling thread's cache of freed objects on or off. Returns whether it was on.
 bool use_thread_cache(bool is_used);
 

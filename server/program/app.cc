@@ -406,7 +406,7 @@ void App::run() {
         watchdog_ = std::make_unique<net::steady_timer>(raft_->context());
         feed_watchdog();
     }
-    start_heap_compactor(raft_->context(), raft_->node(), plan_.holes_bytes);
+    start_heap_compactor(raft_->context(), raft_->node(), page_retention_, plan_.holes_bytes);
     raft_->context().run();
     watchdog_.reset();
     signals_.reset();

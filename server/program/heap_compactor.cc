@@ -22,24 +22,27 @@ constexpr std::chrono::milliseconds relocation_pause{1};
 constexpr std::size_t relocated_per_turn = 250;  // about a millisecond
 
 // Returns the name to continue after: empty at the end, and nullopt while the data is away.
-std::optional<std::string> relocate_some(Replica* replica, const std::string& after) {
+std::optional<std::string> relocate_some(Replica* replica, const std::string& after,
+                                         const fsm::RelocationFilter& filter) {
     // The cache would put each value into the hole that the one before it has left.
     const bool had_cache = use_thread_cache(false);
     std::optional<std::string> reached =
-        replica != nullptr ? replica->relocate_values(after, relocated_per_turn,
-                                                      slab_item_bytes_max(), is_beside_hole)
-                           : "";
+        replica != nullptr
+            ? replica->relocate_values(after, relocated_per_turn, filter.allocation_bytes_max,
+                                       filter.is_beside_hole)
+            : "";
     use_thread_cache(had_cache);
     return reached;
 }
 
 // Returns false if it has skipped a store. The holes that are left may then not last.
-Awaitable<bool> relocate_all(const StoreSet& stores, Timer& timer) {
+Awaitable<bool> relocate_all(const StoreSet& stores, Timer& timer, fsm::RelocationFilter filter) {
     bool is_complete = true;
     fsm::StoreId store = 0;  // before the first
     std::string after;
     while (true) {
-        const std::optional<std::string> reached = relocate_some(stores.replica_of(store), after);
+        const std::optional<std::string> reached =
+            relocate_some(stores.replica_of(store), after, filter);
         // Waiting for data that is away would let one store keep the holes of all others.
         is_complete = is_complete && reached;
         after = reached.value_or("");
@@ -55,12 +58,23 @@ Awaitable<bool> relocate_all(const StoreSet& stores, Timer& timer) {
     }
 }
 
-Task compact_heap(const NodeHost& node, Timer timer, std::uint64_t holes_bytes_max) {
+Task compact_heap(const NodeHost& node, PageRetention& pages, Timer timer,
+                  std::uint64_t holes_bytes_max) {
+    std::uint64_t moved_bytes = 0;    // what had been written at the last pass for `pages`
     std::uint64_t lasting_holes = 0;  // the least since the last pass
     std::uint64_t checked_bytes = 0;
     while (true) {
         timer.expires_after(holes_check_interval);
         co_await timer.async_wait(as_value);
+        if (pages.awaits_compaction()) {
+            // Shortages can come often, and a pass frees at most a fifth of what was written.
+            const std::uint64_t written_bytes = node.state().used.changed_bytes;
+            if (written_bytes - moved_bytes > 5 * holes_bytes_max &&
+                co_await relocate_all(node.stores(), timer, {SIZE_MAX, has_own_pages})) {
+                moved_bytes = written_bytes;
+            }
+            pages.on_compacted();
+        }
         // jemalloc's statistics are expensive, and the holes grow only by what is replaced or
         // deleted. The sum shrinks with a deleted store, which also leaves holes.
         const std::uint64_t changed_bytes = node.state().used.changed_bytes;
@@ -72,7 +86,8 @@ Task compact_heap(const NodeHost& node, Timer timer, std::uint64_t holes_bytes_m
         lasting_holes = std::min(lasting_holes, holes);
         if (holes - lasting_holes > holes_bytes_max) {
             spdlog::debug("compacting the memory, which has {} of holes", byte_size_text(holes));
-            const bool is_complete = co_await relocate_all(node.stores(), timer);
+            const bool is_complete = co_await relocate_all(node.stores(), timer,
+                                                           {slab_item_bytes_max(), is_beside_hole});
             lasting_holes = is_complete ? heap_holes_bytes() : lasting_holes;
         }
     }
@@ -80,10 +95,10 @@ Task compact_heap(const NodeHost& node, Timer timer, std::uint64_t holes_bytes_m
 
 }  // namespace
 
-void start_heap_compactor(net::io_context& context, const NodeHost& node,
+void start_heap_compactor(net::io_context& context, const NodeHost& node, PageRetention& pages,
                           std::uint64_t holes_bytes_max) {
     if (has_jemalloc()) {
-        net::co_spawn(context, compact_heap(node, Timer(context), holes_bytes_max),
+        net::co_spawn(context, compact_heap(node, pages, Timer(context), holes_bytes_max),
                       raft::TaskEnd{"compacting the memory", nullptr});
     }
 }

@@ -13,12 +13,13 @@
 #include <boost/asio/io_context.hpp>
 
 #include "server/node/node_host.h"
+#include "server/program/page_retention.h"
 
 namespace cairn::server {
 
-// Begins a pass whenever the holes have grown by `holes_bytes_max`. `context` must not run after
-// `node` is destroyed.
+// Begins a pass whenever the holes have grown by `holes_bytes_max`, or `pages` awaits one.
+// `context` must not run after `node` or `pages` is destroyed.
 void start_heap_compactor(boost::asio::io_context& context, const NodeHost& node,
-                          std::uint64_t holes_bytes_max);
+                          PageRetention& pages, std::uint64_t holes_bytes_max);
 
 }  // namespace cairn::server

@@ -45,12 +45,17 @@ std::chrono::milliseconds PageRetention::check() {
     // Several threads together fill new pages at about this rate.
     constexpr std::uint64_t growth_bytes_per_ms_max = std::uint64_t{4} << 20U;
     const std::uint64_t used = used_bytes().value_or(plan_.memory_bytes);
-    const bool is_ample = used < plan_.ample_bytes;
+    // What the compaction frees must not end the shortage, or the two would alternate.
+    const std::uint64_t ample_bytes = keeps_pages_ ? plan_.ample_bytes : plan_.ample_bytes / 6 * 5;
+    const bool is_ample = used < ample_bytes && !awaits_compaction_;
     const bool was_ample = std::exchange(keeps_pages_, is_ample);
     // A shortage repeats the setting, for an arena that began or was being purged during the last.
     if (!(is_ample && was_ample) && !keep_freed_pages(is_ample) &&
         !std::exchange(has_warned_, true)) {
         spdlog::warn("can't set dirty_decay_ms of jemalloc; this node may need more memory");
+    }
+    if (was_ample && !is_ample) {
+        awaits_compaction_ = true;
     }
     if (!is_ample) {
         return interval_max;

@@ -8,6 +8,7 @@
 // Raft thread loads the data. A process has one. It does nothing with another allocator.
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <optional>
@@ -23,6 +24,12 @@ class PageRetention {
  public:
     explicit PageRetention(const MemoryPlan& plan);
 
+    // The allocator rounds a large value up by as much as half, and on reused pages that unused end
+    // takes memory. So a shortage lasts until the compactor has moved such values to fresh pages.
+    // Any thread may call these two.
+    bool awaits_compaction() const { return awaits_compaction_; }
+    void on_compacted() { awaits_compaction_ = false; }
+
  private:
     void run(const std::stop_token& stop);
     // Returns the time until the next check.
@@ -35,6 +42,7 @@ class PageRetention {
     const Descriptor statm_;  // stays open, because clients can use up all descriptors
     bool keeps_pages_ = false;
     bool has_warned_ = false;
+    std::atomic<bool> awaits_compaction_{false};
     std::jthread thread_;
 };
 

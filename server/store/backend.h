@@ -64,6 +64,7 @@ struct Served {
     // Reads with details or of the past, and new tokens: the cluster's clock, in UTC. 0 without a
     // leader.
     std::int64_t now_utc_ns = 0;
+    std::optional<fsm::Index> other_index = {};  // lists of the past: FoundMoment::other_index
 };
 
 class ReplyChannel;

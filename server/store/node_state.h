@@ -29,7 +29,8 @@ struct MemoryUse {
               &MemoryUse::log_bytes, &MemoryUse::write_bytes, &MemoryUse::event_bytes,
               &MemoryUse::backlog_bytes, &MemoryUse::token_bytes, &MemoryUse::versions_bytes,
               &MemoryUse::outcomes, &MemoryUse::outcome_bytes, &MemoryUse::changed_bytes,
-              &MemoryUse::history_disk_bytes, &MemoryUse::refused_history_writes}) {
+              &MemoryUse::snapshot_bytes, &MemoryUse::history_disk_bytes,
+              &MemoryUse::refused_history_writes}) {
             RAFT_ASSERT(this->*part >= old_use.*part);
             this->*part += new_use.*part - old_use.*part;
         }
@@ -46,9 +47,18 @@ struct MemoryUse {
     std::uint64_t versions_bytes = 0;
     std::uint64_t outcomes = 0;  // idempotency results
     std::uint64_t outcome_bytes = 0;
-    std::uint64_t changed_bytes = 0;  // Applier::Statistics::changed_bytes
+    std::uint64_t changed_bytes = 0;   // Applier::Statistics::changed_bytes
+    std::uint64_t snapshot_bytes = 0;  // what the next snapshots will take on disk
     std::uint64_t history_disk_bytes = 0;
     std::uint64_t refused_history_writes = 0;
+};
+
+// What the log and the snapshots may take of the disk; see server/node/resources/disk_plan.h.
+struct DiskPlan {
+    // The node keeps one snapshot of each store, a short log, and few segments in reserve.
+    bool is_short = false;
+    std::uint64_t past_bytes_max = UINT64_MAX;  // for the fsm::StateSizes::past_bytes() of a store
+    std::uint64_t log_growth_bytes_max = UINT64_MAX;  // while a store writes a snapshot
 };
 
 struct NodeState {
@@ -78,7 +88,7 @@ struct NodeState {
     // The disks, see server/node/members/member_disks.h.
     bool is_disk_stalled = false;
     bool lacks_disk_room = false;
-    bool is_disk_short = false;  // a long log could take the space that snapshots need
+    DiskPlan disk_plan;
     std::vector<raft::NodeId> unhealthy;
     std::vector<raft::NodeId> on_probation;  // see server/node/peers/leader_balancer.h
 

@@ -211,6 +211,7 @@ struct ClusterStatus {
     GetUsage::Answer data;     // of all values
     // Stores with a StoreStatus::short_history_ns. Only `store` counts, unless that is empty.
     std::uint64_t short_histories = 0;
+    bool is_only_in_memory = false;  // see DiskMonitor::is_only_in_memory()
     BackupAge backup_age;
     fsm::Version cluster_version = 0;  // 0: this node doesn't know it yet
     std::optional<UpgradeStatus> upgrade;

@@ -217,14 +217,14 @@ void Replica::turn() {
     clock_keeper_.turn(may_propose(), history_keeper_.awaits_clock(), steady_ns_);
     history_keeper_.set_share(host_.used.backlog_bytes - reported_.backlog_bytes);
     state_.limit_memory(host_.state_bytes_max(reported_));
-    admission_.start_turn(steady_ns_, host_, reported_);
+    admission_.start_turn(steady_ns_, host_, reported_, snapshots_.log_growth_bytes());
     writes_.start_turn(steady_ns_, host_.lacks_disk_room);
     // Not the turn's time: a lease is valid only for reads that came before.
     reads_.start_turn(clock_.steady_ns());
     const bool more = apply_committed();
     history_keeper_.turn(steady_ns_, node_.core().configuration().inherited_index);
 
-    snapshots_.turn(steady_ns_, !lender_.is_busy(), host_.is_disk_short);
+    snapshots_.turn(steady_ns_, !lender_.is_busy(), host_.disk_plan);
     log_sender_.turn(steady_ns_);
     lineage_.turn(summary().version(), steady_ns_);
     versions_.turn(steady_ns_);
@@ -285,6 +285,7 @@ void Replica::show_state() {
                 .outcomes = size.outcomes,
                 .outcome_bytes = size.outcome_bytes,
                 .changed_bytes = statistics().changed_bytes,
+                .snapshot_bytes = std::max(size.snapshot_bytes(), snapshots_.incoming_bytes()),
                 .history_disk_bytes = history_keeper_.status().bytes,
                 .refused_history_writes = history_keeper_.status().refused_writes});
     const std::uint64_t quota_bytes = summary().limits().data_bytes_max;

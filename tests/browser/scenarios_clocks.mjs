@@ -78,6 +78,27 @@ scenario("clocks: durations in the dashboard ignore the browser's clock and the 
   await close(/410/);
 });
 
+scenario("clocks: the dashboard reverts to a moment in doubt only by its index", async (browser) => {
+  const cluster = await startCluster(1);
+  const first = await put(cluster.base, "a", "first");
+  const second = await put(cluster.base, "a", "second");
+  const { page, close } = await open(browser, cluster, `#/values?at=${second.index}`);
+  await page.route(/\/v1\/values\?.*at=1ms/, async (route) => {
+    const response = await route.fetch();
+    await route.fulfill({ response, json: { ...(await response.json()), other_index: first.index } });
+  });
+  await page.getByLabel("As of", { exact: true }).fill("1ms");
+  await page.keyboard.press("Enter");
+  await page.getByRole("link", { name: `index ${second.index}` }).waitFor();
+  const revert = page.getByRole("button", { name: "Revert to this…" });
+  good(await revert.isDisabled(), "a revert is refused");
+  await page.getByRole("link", { name: `index ${first.index}` }).click();
+  await revert.click();
+  await page.getByRole("button", { name: "Revert 1 change" }).waitFor();
+  await page.unrouteAll({ behavior: "ignoreErrors" });
+  await close();
+});
+
 scenario("clocks: uptimes and polling survive jumps of the browser's clock", async (browser) => {
   const { page, close } = await open(browser, await startCluster(1), "#/cluster");
   await page.getByText(/Leads for/i).waitFor();

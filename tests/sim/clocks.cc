@@ -8,8 +8,7 @@
 #include <span>
 #include <vector>
 
-#include "fsm/command.h"
-#include "tests/sim/node.h"
+#include "tests/sim/idle_cluster.h"
 
 namespace cairn::sim {
 
@@ -18,7 +17,8 @@ namespace {
 constexpr std::int64_t one_minute = 60 * second;
 constexpr std::int64_t one_hour = 60 * one_minute;
 
-Swarm swarm_for_clocks(Random random, bool has_drift) {
+Swarm swarm_for_clocks(std::uint64_t seed, bool has_drift) {
+    Random random = Random(seed).stream("clocks").stream("swarm");
     Swarm swarm;
     swarm.nodes = random.pick<int>({1, 3, 3, 3, 5});
     swarm.delay_ns = random.between(100 * us, 5 * ms);
@@ -31,92 +31,9 @@ Swarm swarm_for_clocks(Random random, bool has_drift) {
     return swarm;
 }
 
-// A cluster with two stores that gets one request at a time.
-class IdleCluster final : public BatchListener {
- public:
-    IdleCluster(std::uint64_t seed, bool has_drift)
-        : random(Random(seed).stream("clocks")),
-          swarm(swarm_for_clocks(random.stream("swarm"), has_drift)),
-          network(queue, trace, swarm, random.stream("network")) {
-        std::vector<raft::NodeId> ids;
-        while (std::ssize(ids) < swarm.nodes) {
-            ids.push_back(ids.size() + 1);
-        }
-        observers.of_default().reference().found(raft::configuration_of(ids));
-        for (const raft::NodeId id : ids) {
-            nodes.push_back(std::make_unique<SimNode>(
-                Surroundings{queue, trace, swarm, network, observers, random}, id,
-                identity_of(id, ids, false), *this));
-            nodes.back()->start();
-            nodes.back()->stop_mischief();
-        }
-        pass(6 * second);
-        send(server::CreateStore{.name = "idle"}, fsm::default_store_id);
-        require(observers.catalog().find("idle") != nullptr, "the store isn't created");
-        stores = {fsm::default_store_id, observers.catalog().find("idle")->id};
-        pass(2 * second);
-    }
-
-    void pass(std::int64_t ns) {
-        bool is_over = false;
-        queue.after(ns, [&is_over] { is_over = true; });
-        while (!is_over && queue.run_next()) {
-        }
-    }
-
-    // Returns the request once the last of `nodes` has responded.
-    template <class Query>
-    server::AskedPointer<Query> send(Query query, fsm::StoreId store) {
-        auto request = make_asked(std::move(query), store);
-        bool is_done = false;
-        request->on_done = [&is_done] { is_done = true; };
-        require(nodes.back()->submit(request), "the node is down");
-        while (!is_done && queue.run_next()) {
-        }
-        return request;
-    }
-
-    // The reference then checks that the value doesn't expire early. Returns the write's index.
-    fsm::Index set(fsm::StoreId store, const std::string& name, std::int64_t ttl_ns) {
-        const std::string value = std::to_string(queue.now_ns());
-        observers.of(store).reference().note_asked(value, queue.now_ns());
-        server::Write write;
-        fsm::encode_set(name, value, ttl_ns, false, write.command);
-        const auto done = send(std::move(write), store);
-        require(done->failure == server::Failure::none, "a write fails");
-        return done->answer.output.index;
-    }
-
-    // Shuffles `nodes`, and returns the first ones.
-    std::span<std::unique_ptr<SimNode>> choose(std::int64_t count) {
-        for (std::size_t i = 1; i < nodes.size(); ++i) {
-            std::swap(nodes[i], nodes[random.below(i + 1)]);
-        }
-        return std::span(nodes).first(static_cast<std::size_t>(count));
-    }
-
-    void freeze(std::int64_t count, std::int64_t ns) {
-        std::ranges::for_each(choose(count), &SimNode::pause);
-        pass(ns);
-        std::ranges::for_each(nodes, &SimNode::resume);
-    }
-
-    void on_batch(raft::NodeId, const std::shared_ptr<const server::EventBatch>&) override {}
-    void on_down(raft::NodeId) override {}
-
-    Random random;
-    Swarm swarm;
-    EventQueue queue;
-    Trace trace{queue};
-    Network network;
-    Observers observers{queue, trace, swarm};
-    std::vector<std::unique_ptr<SimNode>> nodes;
-    std::vector<fsm::StoreId> stores;
-};
-
 class ExpiryRun {
  public:
-    explicit ExpiryRun(std::uint64_t seed) : cluster_(seed, true) {}
+    explicit ExpiryRun(std::uint64_t seed) : cluster_(seed, swarm_for_clocks(seed, true)) {}
 
     void run() {
         for (int round = 0; round < 3; ++round) {
@@ -245,16 +162,86 @@ class ExpiryRun {
     std::string faults_;
 };
 
+// The machine of a leader stands still with all its clocks, while the others can't replace it. It
+// then grants a lock, and fails at once. The reference checks that the lock doesn't end early.
+class PausedLeaderRun {
+ public:
+    explicit PausedLeaderRun(std::uint64_t seed) : cluster_(seed, swarm_of(seed)) {}
+
+    void run() {
+        if (random_.chance(5000)) {  // the nodes then save their clocks often
+            cluster_.set(store_, "earlier", one_minute);
+        }
+        cluster_.pass(random_.between(0, 3 * second));
+        while (!cluster_.nodes.back()->replica_of(store_)->leads()) {
+            cluster_.choose(0);
+        }
+        SimNode& leader = *cluster_.nodes[2];
+        remove_from_quorum(*cluster_.nodes[0]);
+        const std::int64_t pause_ns = random_.between(3, 18) * second;
+        leader.pause();
+        cluster_.pass(pause_ns);
+        leader.jump_steady_clock(-pause_ns * (1000 + leader.drift_per_mille()) / 1000);
+        leader.jump_clock(-pause_ns);
+        leader.resume();
+        cluster_.set(store_, "lock", 20 * second);
+        cluster_.pass(random_.pick<std::int64_t>({0, 100 * ms, 400 * ms, 900 * ms, 3 * second}));
+        crash(leader);
+        leader.jump_clock(random_.chance(7000) ? pause_ns : 0);
+        if (random_.chance(4000)) {
+            crash(*cluster_.nodes[1]);
+        }
+        cluster_.pass(random_.between(0, 2 * second));
+        cluster_.network.unblock_all();
+        std::ranges::for_each(cluster_.nodes, &SimNode::start);
+        cluster_.pass(28 * second);
+        require(!cluster_.observers.of(store_).reference().machine().get("lock"),
+                "the lock is late after a pause of its leader");
+    }
+
+ private:
+    static Swarm swarm_of(std::uint64_t seed) {
+        Swarm swarm = swarm_for_clocks(seed, true);
+        swarm.nodes = 3;
+        swarm.lease_reads = false;  // they assume that no clock stops
+        return swarm;
+    }
+
+    void crash(SimNode& node) {
+        node.crash(random_.chance(5000) ? SimNode::End::killed : SimNode::End::power_lost);
+    }
+
+    void remove_from_quorum(SimNode& node) {
+        if (random_.chance(5000)) {
+            return crash(node);
+        }
+        for (const raft::NodeId peer : node.peers()) {
+            cluster_.network.block(peer, node.id());
+            cluster_.network.block(node.id(), peer);
+        }
+    }
+
+    IdleCluster cluster_;
+    Random& random_ = cluster_.random;
+    const fsm::StoreId store_ = random_.pick(cluster_.stores);
+};
+
 class MomentRun {
  public:
-    explicit MomentRun(std::uint64_t seed) : cluster_(seed, false) {}
+    explicit MomentRun(std::uint64_t seed) : cluster_(seed, swarm_for_clocks(seed, false)) {}
 
     void run() {
         for (int round = 0; round < 4; ++round) {
             write();
             cluster_.freeze(cluster_.swarm.nodes, random_.between(20, 180) * one_minute);
             write();
-            random_.chance(7000) ? reboot() : jump_and_return();
+            if (random_.chance(5000)) {
+                reboot();
+            } else if (random_.chance(5000)) {
+                pause_machines();
+            } else {
+                jump_and_return();
+            }
             check();
         }
     }
@@ -263,12 +250,14 @@ class MomentRun {
     struct Written {
         fsm::Index index = 0;
         std::int64_t expire_ns = 0;  // as a read showed it then
+        std::int64_t stamp_ns = 0;
     };
 
     void write() {
         cluster_.pass(5 * second);
         const fsm::Index index = cluster_.set(store_, "a", 10'000 * one_hour);
-        writes_[cluster_.queue.now_ns()] = {index, expire_of(*cluster_.send(get_at({}), store_))};
+        writes_[cluster_.queue.now_ns()] = {index, expire_of(*cluster_.send(get_at({}), store_)),
+                                            cluster_.nodes[0]->utc_ns()};
         cluster_.pass(5 * second);
     }
 
@@ -292,8 +281,8 @@ class MomentRun {
             node->crash(SimNode::End::power_lost);
         }
         const std::int64_t down_ns = random_.pick<std::int64_t>({1, 60, 60, 4320}) * one_minute;
-        const auto error_ns =
-            random_.pick<std::int64_t>({0, -5 * one_hour, -down_ns, -down_ns / 2, 5 * one_hour});
+        const auto error_ns = random_.pick<std::int64_t>(
+            {0, 0, 0, -5 * one_hour, -down_ns, -down_ns / 2, 5 * one_hour});
         faults_ += " down " + std::to_string(down_ns / second) + " s, boot error " +
                    std::to_string(error_ns / second) + " s;";
         cluster_.pass(down_ns);
@@ -304,15 +293,28 @@ class MomentRun {
         cluster_.pass(2 * second);
     }
 
+    // Only the wall clocks count the pause.
+    void pause_machines() {
+        const std::int64_t pause_ns = random_.between(20, 180) * one_minute;
+        faults_ += " pause " + std::to_string(pause_ns / second) + " s;";
+        std::ranges::for_each(cluster_.nodes, &SimNode::pause);
+        cluster_.pass(pause_ns);
+        for (const auto& node : cluster_.nodes) {
+            node->jump_steady_clock(-pause_ns);
+        }
+        std::ranges::for_each(cluster_.nodes, &SimNode::resume);
+        was_paused_ = true;
+        write();
+        require(!forgotten_index({.utc_ns = 0, .ago_ns = 10 * one_minute}),
+                "a forget accepts a duration across a jump after", faults_);
+    }
+
     void jump_and_return() {
-        // A jump as large as a boot error would look like the return to that clock.
         const std::int64_t error_ns = random_.pick<int>({-100, -20, -2, 2, 20, 100}) * one_hour;
         faults_ += " jump " + std::to_string(error_ns / second) + " s;";
         shift_clocks(error_ns);
         write();
-        for (const auto& [at_ns, written] : writes_) {
-            check_forget(duration_since(at_ns + 3 * second), written.index);
-        }
+        check_stamps();
         shift_clocks(-error_ns);
         cluster_.pass(2 * second);
     }
@@ -321,7 +323,26 @@ class MomentRun {
         return {.utc_ns = 0, .ago_ns = cluster_.queue.now_ns() - at_ns};
     }
 
+    // A stamp finds its write, unless the clock has shown it twice. Then a forget must refuse.
+    void check_stamps() {
+        for (const auto& [at_ns, written] : writes_) {
+            const server::Moment moment{.utc_ns = written.stamp_ns + 2 * second};
+            const std::optional<fsm::Index> index = forgotten_index(moment);
+            require(index ? index == written.index : was_clock_wrong_,
+                    "a forget by its stamp doesn't end at index ", written.index, " after",
+                    faults_);
+            require(
+                expire_of(*cluster_.send(get_at({{written.index}}), store_)) == written.expire_ns,
+                "the expiry of a past value has moved after", faults_);
+        }
+    }
+
+    // While no clock was wrong, the stamps are the true times.
     void check() {
+        check_stamps();
+        if (was_clock_wrong_) {
+            return;
+        }
         const std::int64_t epoch_ns = cluster_.nodes[0]->utc_ns() - cluster_.queue.now_ns();
         for (auto next = writes_.begin(); next != writes_.end();) {
             const auto& [begin_ns, written] = *next++;
@@ -340,21 +361,22 @@ class MomentRun {
         const fsm::Index index = get->answer.value.value_or(fsm::Value()).index;
         require(index == written.index, moment.ago_ns ? "a duration" : "a time", " finds index ",
                 index, " instead of ", written.index, " after", faults_);
-        check_forget(moment, written.index);
-        require(expire_of(*cluster_.send(get_at({{index}}), store_)) == written.expire_ns,
-                "the expiry of a past value has moved after", faults_);
+        const std::optional<fsm::Index> forgotten = forgotten_index(moment);
+        require(forgotten ? forgotten == index : was_paused_ && moment.ago_ns,
+                "a forget doesn't end at index ", index, " after", faults_);
     }
 
-    // Sends the query with which a forget finds its index.
-    void check_forget(const server::Moment& moment, fsm::Index index) {
+    // Sends the query with which a forget finds its index. Returns nullopt if that is refused.
+    std::optional<fsm::Index> forgotten_index(const server::Moment& moment) {
         const auto list = cluster_.send(
             server::ListChanges{
                 .ranges = {{"a", "b"}}, .until = moment, .limit = 1, .needs_exact_until = true},
             store_);
         const std::vector<fsm::Event>& changes = list->answer.changes;
-        require((list->failure != server::Failure::none && was_clock_wrong_) ||
-                    (!changes.empty() && changes.front().at_index == index),
-                "a forget doesn't end at index ", index, " after", faults_, " ", list->error);
+        if (list->failure != server::Failure::none) {
+            return std::nullopt;
+        }
+        return changes.empty() ? 0 : changes.front().at_index;
     }
 
     IdleCluster cluster_;
@@ -362,6 +384,7 @@ class MomentRun {
     const fsm::StoreId store_ = random_.pick(cluster_.stores);
     std::map<std::int64_t, Written> writes_;  // by true time
     bool was_clock_wrong_ = false;
+    bool was_paused_ = false;
     std::string faults_;
 };
 
@@ -379,6 +402,10 @@ std::string clock_violation_of(std::uint64_t seed) {
 
 std::string run_expiry(std::uint64_t seed) {
     return clock_violation_of<ExpiryRun>(seed);
+}
+
+std::string run_paused_leader(std::uint64_t seed) {
+    return clock_violation_of<PausedLeaderRun>(seed);
 }
 
 std::string run_moments(std::uint64_t seed) {

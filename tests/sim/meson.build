@@ -43,6 +43,7 @@ sim_library = static_library(
     'reference.cc',
     'reference_origin.cc',
     'reference_users.cc',
+    'short_disk.cc',
     'store.cc',
     'store_operator.cc',
     'swarm.cc',

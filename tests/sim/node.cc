@@ -246,6 +246,7 @@ server::NodeOptions SimNode::replica_options() {
     options.upgrade_delay_ns = 2000 * ms;
     options.snapshot_files = storage_options().snapshots;
     options.log_disk_bytes_max = swarm.log_segments_max * swarm.segment_bytes;
+    options.snapshots.short_disk_log_bytes = swarm.segment_bytes;
     options.stores_max = 5;
     options.supported_version = supported_version();
     if (options.supported_version >= fsm::limits_version) {

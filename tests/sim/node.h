@@ -140,6 +140,11 @@ class SimNode final : public Host,
 
     void jump_clock(std::int64_t ns) { utc_offset_ns_ += ns; }
     void jump_steady_clock(std::int64_t ns) { clock_base_ns_ += ns; }
+    std::int64_t drift_per_mille() const { return drift_per_mille_; }
+    void limit_disk(std::uint64_t bytes) {
+        may_lose_history_ = true;
+        files_->set_capacity_bytes(bytes);
+    }
     void stall_disk(std::int64_t ns);
     void fail_disk_soon();
     void fill_disk();

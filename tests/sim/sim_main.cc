@@ -19,6 +19,7 @@
 #include "tests/sim/lives.h"
 #include "tests/sim/mistakes.h"
 #include "tests/sim/pace.h"
+#include "tests/sim/short_disk.h"
 #include "tests/sim/world.h"
 
 namespace {
@@ -162,6 +163,9 @@ bool run_one(std::uint64_t seed, const Options& options, Totals& totals) {
     }
     if (report.violation.empty()) {
         report.violation = seed % 2 == 0 ? run_expiry(seed / 2) : run_moments(seed / 2);
+    }
+    if (report.violation.empty()) {
+        report.violation = seed % 4 == 3 ? run_short_disk(seed / 4) : run_paused_leader(seed);
     }
     ++totals.runs;
     totals.events += report.events;

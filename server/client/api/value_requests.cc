@@ -165,6 +165,9 @@ bool ValuePage::read(Json json) {
     if (member_of(json, "index").is_number_unsigned()) {
         index = number_of(json, "index");
     }
+    if (member_of(json, "other_index").is_number_unsigned()) {
+        other_index = number_of(json, "other_index");
+    }
     return true;
 }
 

@@ -130,8 +130,9 @@ struct Transaction {
 struct ValuePage {
     Json values;
     std::vector<std::string> folders;
-    std::optional<std::string> next;     // none on the last page
-    std::optional<std::uint64_t> index;  // older nodes send none
+    std::optional<std::string> next;           // none on the last page
+    std::optional<std::uint64_t> index;        // older nodes send none
+    std::optional<std::uint64_t> other_index;  // what `at` can also mean, if it is in doubt
 
     bool read(Json json);
 };

@@ -27,7 +27,7 @@ namespace {
 
 server::ParseResult<server::Moment> parse_restored_moment(const std::string& text) {
     std::string cause;
-    std::optional<server::Moment> moment =
+    const std::optional<server::Moment> moment =
         server::parse_local_moment(text, server::system_clock().utc_ns(), &cause);
     if (!cause.empty()) {
         return server::parse_error(server::in_quotes(text) + ": " + cause);
@@ -37,7 +37,6 @@ server::ParseResult<server::Moment> parse_restored_moment(const std::string& tex
             server::in_quotes(text) +
             " is not an index, a time such as 14:05, or a duration such as 10m");
     }
-    moment->ago_ns.reset();  // it counts from this machine's clock, not from the cluster's
     return server::ParseResult<server::Moment>(*moment);
 }
 

@@ -65,12 +65,15 @@ class RevertCommand final : public ClusterCommand {
     bool writes() const override { return !options_.dry_run; }
 
     int run(Session& session) override {
-        // A duration would mean a later moment with each request.
-        if (server::is_duration_moment(moment_)) {
+        // Only an index is sure to mean the same moment in each request.
+        if (server::parse_moment(moment_, 0).value_or(server::Moment()).utc_ns) {
             const auto page = call_or_throw(
                 session,
                 ListValues{
                     .prefix = as_folder(name_), .limit = 1, .keys_only = true, .at = moment_});
+            if (page->index && page->other_index) {
+                throw Failure(server::doubtful_moment_text(*page->index, *page->other_index));
+            }
             moment_ = page->index ? std::to_string(*page->index) : moment_;
         }
         return revert(session);

@@ -149,6 +149,7 @@ Json complete_view(Session& session, const Response<ClusterView>& cluster) {
         member["ready"] = member_of(own, "ready") == true;
         member["not_ready_reason"] = string_of(own, "not_ready_reason");
         member["short_histories"] = number_of(own, "short_histories");
+        member["only_in_memory"] = member_of(own, "only_in_memory") == true;
         for (const Json& self : member_of(own, "members")) {
             if (number_of(self, "id") == id && self.contains("catching_up")) {
                 member["catching_up"] = self["catching_up"];

@@ -238,6 +238,13 @@ std::string store_problems_text(const Json& cluster) {
         }
     }
     for (const Json& member : member_of(cluster, "members")) {
+        if (member_of(member, "only_in_memory") == true) {
+            text += fmt::format(
+                "problem  Node {} can't repair its files, and only its memory has the data. Don't "
+                "stop it. Free some space or fix its disk. Until then, save the data on another "
+                "disk with: cairn backup FILE --consistency local --endpoint {}\n",
+                shown(member, "id"), shown(member, "http"));
+        }
         if (const std::uint64_t count = number_of(member, "short_histories"); count > 0) {
             text += fmt::format(
                 "problem  Node {} keeps less than half of --history for {} store{}; enlarge its "

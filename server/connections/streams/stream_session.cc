@@ -18,6 +18,10 @@ void StreamSession::close() {
     turn_.notify();
 }
 
+void StreamSession::check_memory() {
+    is_short_ = account()->is_over(Use::response);
+}
+
 void StreamSession::wake() {
     if (!is_closed() && !is_blocked_ && !is_finished_) {
         gateway_->turns.line_up(*this, account()->store);
@@ -32,7 +36,7 @@ Task StreamSession::write_all(std::shared_ptr<StreamSession> self) {
         if (session.is_closed()) {
             co_return;
         }
-        session.is_short_ = session.account()->is_over(Use::response);
+        session.check_memory();
         const bool has_more = !session.output_.empty() || session.gather();
         session.write_some();
         if (session.output_.empty()) {

@@ -33,6 +33,8 @@ class StreamSession : public Connection, public Sender {
 
     // While its account is short of memory, output_ gets one message at a time.
     bool is_output_full() const { return output_.is_full() || (!output_.empty() && is_short_); }
+    // Call this before gather().
+    void check_memory();
     // Lines up to send.
     void wake();
     // Sends no more. The client closes first, or it might lose the last bytes.

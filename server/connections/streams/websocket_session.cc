@@ -148,6 +148,7 @@ void WebSocketSession::start(std::string_view key, HttpResponse& response, bool 
     if (gateway_->draining) {
         drain();
     }
+    check_memory();
     gather();  // the first message leaves together with the response
     update_deadline();
     spawn(gateway_->executor, write_all(shared_from_this()), "WebSocket");

@@ -91,6 +91,7 @@ Json cluster_json(const ClusterStatus& status) {
     json["usage"] = {{"values", status.data.usage.values}, {"bytes", status.data.usage.bytes}};
     set_if_known("max_bytes", status.data.max_bytes, json["usage"]);
     set_unless_default("short_histories", status.short_histories, json);
+    set_unless_default("only_in_memory", status.is_only_in_memory, json);
     if (const BackupAge& age = status.backup_age; age.is_known) {
         json["backup_age_seconds"] = age.seconds ? Json(*age.seconds) : Json();
     }

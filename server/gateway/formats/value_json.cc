@@ -209,6 +209,9 @@ void append_list_json(const ListPage& page, bool keys_only, std::int64_t utc_off
     if (page.at_index && (!next.empty() || page.always_has_index)) {
         append_index(*page.at_index, out);
     }
+    if (page.other_index) {
+        append_all(out, ",\"other_index\":", *page.other_index);
+    }
     if (page.founding_id != 0) {
         append_all(out, ",\"cluster\":\"", hexadecimal(page.founding_id), "\"");
     }

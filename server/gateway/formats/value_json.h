@@ -51,6 +51,7 @@ struct ListPage {
     std::span<const std::size_t> tied_counts = {};  // one for each item, or none
     bool always_has_index = false;                  // also without another page
     std::uint64_t founding_id = 0;                  // sent as "cluster" unless it is 0
+    std::optional<fsm::Index> other_index = {};     // see Served
 };
 
 // {"values":[…]}, "folders":[…] if it has them, "folders_base64":[…] if some aren't UTF-8, and if

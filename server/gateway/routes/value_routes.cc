@@ -294,6 +294,7 @@ HttpResponse page_response(const ApiRequest& request, const fsm::Page& found) {
         ((!page.has_folders || parameters.at) && parameters.search.empty() &&
          !parameters.only.any() && parameters.lease.empty())) {
         page.at_index = request.context.receipt.served->index;
+        page.other_index = request.context.receipt.served->other_index;
     }
     if (parameters.known_index) {
         page.founding_id = request.service.view(request.context).founding_id;

@@ -5,7 +5,8 @@
 namespace cairn::server {
 
 void LinkProbe::tick(const std::vector<raft::NodeId>& members, raft::Index stable_index,
-                     std::int64_t now_ns, std::optional<std::uint64_t> spare_disk_bytes) {
+                     std::int64_t now_ns, std::optional<std::uint64_t> spare_disk_bytes,
+                     std::uint64_t past_bytes_max) {
     last_round_ns_ = now_ns;
     std::erase_if(links_, [&](const auto& link) {
         return std::ranges::find(members, link.first) == members.end();
@@ -20,6 +21,9 @@ void LinkProbe::tick(const std::vector<raft::NodeId>& members, raft::Index stabl
         note_.Clear();
         if (spare_disk_bytes) {
             note_.mutable_ping()->set_spare_disk_bytes(*spare_disk_bytes);
+        }
+        if (past_bytes_max != UINT64_MAX) {
+            note_.mutable_ping()->set_past_bytes_max(past_bytes_max);
         }
         note_.mutable_ping()->set_number(link.number);
         note_.mutable_ping()->set_hears_you(hears(link, now_ns));
@@ -41,6 +45,7 @@ void LinkProbe::on_ping(raft::NodeId from, const v1::Ping& ping, std::int64_t no
     link.hears_us = ping.hears_you();
     link.spare_disk_bytes =
         ping.has_spare_disk_bytes() ? std::optional(ping.spare_disk_bytes()) : std::nullopt;
+    link.past_bytes_max = ping.has_past_bytes_max() ? ping.past_bytes_max() : UINT64_MAX;
     if (ping.has_stable_index()) {
         link.stable_index = ping.stable_index();
     }
@@ -58,6 +63,18 @@ void LinkProbe::on_pong(raft::NodeId from, const v1::Pong& pong, std::int64_t no
         link.answered_ns = now_ns;
         link.rtt_ns = now_ns - link.pinged_ns;
     }
+}
+
+std::uint64_t LinkProbe::past_bytes_max(const raft::Configuration& members,
+                                        std::int64_t now_ns) const {
+    std::uint64_t bytes = UINT64_MAX;
+    for (const auto& [member, link] : links_) {
+        if (link.past_bytes_max < bytes && now_ns - link.told_ns <= silence_ns &&
+            members.is_voter(member)) {
+            bytes = link.past_bytes_max;
+        }
+    }
+    return bytes;
 }
 
 bool LinkProbe::hears(const Link& link, std::int64_t now_ns) {

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "cairn/server/v1/command.pb.h"
+#include "raft/core/configuration.h"
 #include "raft/core/transport.h"
 
 namespace cairn::server {
@@ -27,6 +28,7 @@ class LinkProbe {
         std::optional<std::int64_t> rtt_ns;
         std::optional<raft::Index> stable_index;        // last index on the member's disk
         std::optional<std::uint64_t> spare_disk_bytes;  // see HistorySpace::spare_bytes()
+        std::uint64_t past_bytes_max = UINT64_MAX;      // see DiskPlan
     };
 
     static constexpr std::int64_t interval_ns = 1'000'000'000;
@@ -39,7 +41,8 @@ class LinkProbe {
     // Call it when is_due().
     // `members` include this node; `stable_index` is the last index on its disk.
     void tick(const std::vector<raft::NodeId>& members, raft::Index stable_index,
-              std::int64_t now_ns, std::optional<std::uint64_t> spare_disk_bytes = {});
+              std::int64_t now_ns, std::optional<std::uint64_t> spare_disk_bytes = {},
+              std::uint64_t past_bytes_max = UINT64_MAX);
     bool is_due(std::int64_t now_ns) const { return now_ns - last_round_ns_ >= interval_ns; }
     // `now_ns` is the exact time of arrival. Messages from other nodes than members are ignored.
     void on_ping(raft::NodeId from, const v1::Ping& ping, std::int64_t now_ns);
@@ -47,6 +50,8 @@ class LinkProbe {
 
     // Null if it isn't a member.
     const Link* link(raft::NodeId peer) const;
+    // Returns the smallest DiskPlan::past_bytes_max of the voters that this node hears.
+    std::uint64_t past_bytes_max(const raft::Configuration& members, std::int64_t now_ns) const;
     static bool hears(const Link& link, std::int64_t now_ns);
     // Empty if unknown.
     static std::optional<bool> reaches(const Link& link, std::int64_t now_ns);

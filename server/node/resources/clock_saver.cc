@@ -64,20 +64,31 @@ raft::IoResult<void> ClockSaver::read() {
 void ClockSaver::resume_clocks() {
     const Record last = records_.empty() ? Record() : records_.front();
     const std::int64_t steady_ns = node_.clock.steady_ns();
-    std::optional<std::int64_t> down_ns_max;
+    raft::Downtime down;
     if (last.boot_id != 0 && last.boot_id == node_.clock.boot_id() && steady_ns >= last.steady_ns) {
-        down_ns_max = steady_ns - last.steady_ns;
+        down.ns_max = steady_ns - last.steady_ns;
+        // The process ended before its next write, which can be a little late.
+        if (last.heard_ns != 0) {
+            down.ns_min = std::max<std::int64_t>(*down.ns_max - last.heard_ns - ns_per_s / 2, 0);
+        }
     } else if (const std::int64_t utc_ns = node_.clock.utc_ns(); utc_ns >= last.now_ns) {
-        down_ns_max = utc_ns - last.now_ns;  // a wrong wall clock can only make an expiry late
+        down.ns_max = utc_ns - last.now_ns;  // a wrong wall clock can only make an expiry late
     }
     const std::int64_t uptime_ns =
         records_.empty() ? 0 : std::ranges::max(records_, {}, &Record::uptime_ns).uptime_ns;
     uptime_offset_ns_ = uptime_ns - steady_ns;
     for (const Record& each : records_) {
         if (Replica* const replica = node_.stores.replica_of(each.store)) {
-            replica->node().resume_clock(
-                {each.term, each.heard_ns, each.now_ns + uptime_ns - each.uptime_ns}, down_ns_max,
-                steady_ns);
+            raft::ClockReading saved{each.term, each.heard_ns,
+                                     each.now_ns + uptime_ns - each.uptime_ns};
+            // An only member has stamped its entries itself. Earlier releases didn't always save
+            // again after the last one.
+            if (const raft::Core& core = replica->core();
+                core.configuration().members() == std::vector{core.id()}) {
+                saved.heard_ns =
+                    std::min(saved.now_ns, saved.heard_ns + (last.heard_ns == 0 ? ns_per_s : 0));
+            }
+            replica->node().resume_clock(saved, down, steady_ns);
         }
     }
 }
@@ -93,8 +104,9 @@ void ClockSaver::update(const Replica& replica, std::int64_t steady_ns) {
     Record& saved = records_[position];
     const std::int64_t error_ns =
         std::abs(now.now_ns - saved.now_ns - (uptime_ns - saved.uptime_ns));
-    const bool is_outdated = saved.term != now.term ||
-                             saved.heard_ns + ns_per_s < log.last_stamp_ns() || error_ns > ns_per_s;
+    const bool lacks_entry =
+        saved.heard_ns < log.last_stamp_ns() && log.last_stamp_ns() <= now.heard_ns;
+    const bool is_outdated = saved.term != now.term || lacks_entry || error_ns > ns_per_s;
     // A start can use only a reading with the term of the last entry on disk.
     if (saved.store == 0 ||
         ((is_outdated || error_ns > jitter_ns) && log.matches(log.stable_index(), now.term))) {
@@ -140,7 +152,8 @@ void ClockSaver::tick(std::int64_t steady_ns) {
         update_all(steady_ns);
     }
     node_.stores.for_each_awake([&](const Replica& replica) { update(replica, steady_ns); });
-    if (is_writing_ || steady_ns - written_ns_ < write_interval_ns(steady_ns)) {
+    interval_ns_ = std::min(interval_ns_, write_interval_ns(steady_ns));
+    if (is_writing_ || steady_ns - written_ns_ < interval_ns_) {
         return;
     }
     const bool syncs = has_old_records_ || steady_ns - synced_ns_ >= clock_sync_interval_ns;
@@ -152,6 +165,7 @@ void ClockSaver::tick(std::int64_t steady_ns) {
     if (is_writing_) {
         changes_.clear();
         written_ns_ = steady_ns;
+        interval_ns_ = write_interval_ns(steady_ns);
         synced_ns_ = syncs ? steady_ns : synced_ns_;
         is_outdated_ = is_outdated_ && !syncs;
     }
@@ -168,6 +182,7 @@ void ClockSaver::save_now() {
 
 void ClockSaver::update_node(std::int64_t steady_ns) {
     changes_[0] = {.uptime_ns = steady_ns + uptime_offset_ns_,
+                   .heard_ns = write_interval_ns(steady_ns),
                    .now_ns = node_.clock.utc_ns(),
                    .steady_ns = steady_ns,
                    .boot_id = node_.clock.boot_id()};

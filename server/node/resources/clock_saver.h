@@ -39,7 +39,8 @@ class ClockSaver {
         raft::Term term = 0;
         std::int64_t heard_ns = 0;
         std::int64_t now_ns = 0;
-        // The node's clocks at that uptime show how long it was down. Its `now_ns` is UTC.
+        // The node's clocks at that uptime show how long it was down. Its `now_ns` is UTC, and
+        // its `heard_ns` the longest time until the next write; earlier releases leave that 0.
         std::int64_t steady_ns = 0;
         std::uint64_t boot_id = 0;
     };
@@ -67,6 +68,7 @@ class ClockSaver {
     std::int64_t uptime_offset_ns_ = 0;                  // uptime minus steady time
     std::int64_t written_ns_ = node_.clock.steady_ns();  // steady, like the next one
     std::int64_t synced_ns_ = 0;
+    std::int64_t interval_ns_ = INT64_MAX;  // at most what the last write has announced
     // The first write doesn't wait for a TTL. Old records may be from before a restore, and would
     // fit once their term comes again.
     bool has_old_records_ = false;

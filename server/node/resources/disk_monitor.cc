@@ -63,14 +63,19 @@ bool DiskMonitor::can_peers_repair() const {
     });
 }
 
+bool DiskMonitor::is_only_in_memory() const {
+    return has_repair_failed() && has_damage() && !can_peers_repair();
+}
+
+// deploy/local-cluster.sh looks for "not stopping", and for the warning in may_stop().
 void DiskMonitor::warn_of_loss() {
-    const bool is_at_risk = has_repair_failed() && has_damage() && !can_peers_repair();
+    const bool is_at_risk = is_only_in_memory();
     if (!std::exchange(has_warned_, is_at_risk) && is_at_risk) {
         spdlog::critical(
             "{}this node can't repair its files, and no majority can replace them: only its memory "
             "has the data, so don't kill it. "
-            "Free some space or fix the disk, and it repairs them. Until then, save each store on "
-            "another disk with: cairn export --store NAME > FILE",
+            "Free some space or fix the disk, and it repairs them. Until then, save the data on "
+            "another disk with: cairn backup FILE --consistency local --endpoint THIS_NODE",
             stopping_since_ns_ ? "not stopping: " : "");
     }
 }
@@ -144,7 +149,7 @@ void DiskMonitor::begin_check() {
     node_.storage.check_log();
     const auto findings = std::make_shared<Findings>();
     const auto check = [findings, directory = options_.directory, all = std::move(all),
-                        makes_room = node_.state.is_disk_short] {
+                        makes_room = node_.state.disk_plan.is_short] {
         findings->directory = directory->check_and_repair();
         findings->free_bytes =
             directory->files().free_bytes(directory->wal_directory()).value_or(UINT64_MAX);
@@ -199,7 +204,7 @@ void DiskMonitor::on_checked(const Findings& findings) {
         }
     }
     free_bytes_ = findings.free_bytes;
-    node_.stores.set_free_disk_bytes(findings.free_bytes);
+    space_.on_measured(findings.free_bytes);
     is_rewrite_due_ = is_log_damaged_;
 }
 

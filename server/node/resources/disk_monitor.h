@@ -14,6 +14,7 @@
 #include "fsm/stores/catalog.h"
 #include "raft/disk/data_directory.h"
 #include "server/node/members/member_disks.h"
+#include "server/node/resources/disk_space.h"
 #include "server/node/resources/stall_detector.h"
 
 namespace cairn::server {
@@ -51,6 +52,8 @@ class DiskMonitor {
     bool is_stalled() const { return log_writes_.is_stalled(); }
     // Whether snapshots can't be written, or damage isn't repaired yet.
     bool is_failing() const;
+    // Whether its files can't be repaired, and no majority of the members can replace them.
+    bool is_only_in_memory() const;
     // How often files were found missing or corrupt, also at the start.
     std::uint64_t damage_count() const;
     std::uint64_t check_count() const { return check_count_; }
@@ -72,6 +75,7 @@ class DiskMonitor {
 
     const NodeContext& node_;
     const DiskOptions& options_;
+    DiskSpace space_{node_};
     StallDetector log_writes_;
     StallDetector checks_;
     std::int64_t next_check_ns_;

@@ -11,6 +11,7 @@
 #include "server/base/byte_size.h"
 #include "server/base/duration.h"
 #include "server/budget/fair_share.h"
+#include "server/node/resources/disk_space.h"
 
 namespace cairn::server {
 
@@ -19,20 +20,6 @@ namespace {
 constexpr std::int64_t space_interval_ns = 250 * ns_per_ms;
 // A file system without a limit may report any large number, or none.
 constexpr std::uint64_t unlimited_disk_bytes = UINT64_MAX / 4;
-
-// Snapshots also hold old versions and idempotency results. Only a few are written at a time, and
-// about as many replaced ones wait for their deletion.
-std::uint64_t snapshot_reserve_bytes(const StoreSet& stores) {
-    std::uint64_t sum = 0;
-    std::uint64_t largest = 0;
-    stores.for_each([&](const Replica& each) {
-        const fsm::StateSizes sizes = each.sizes();
-        const std::uint64_t bytes = sizes.usage.bytes + sizes.versions_bytes + sizes.outcome_bytes;
-        sum += bytes;
-        largest = std::max(largest, bytes);
-    });
-    return std::min(sum, 2 * NodePermits::snapshots_max * largest);
-}
 
 }  // namespace
 
@@ -66,7 +53,9 @@ void HistorySpace::tick(std::int64_t steady_ns, std::uint64_t upload_bytes) {
 
 // The log must be able to grow, and each store to take a snapshot.
 DiskCapacity HistorySpace::capacity() const {
-    return {node_.options.disk_history.log_bytes + snapshot_reserve_bytes(node_.stores), bytes_};
+    return {
+        node_.options.disk_history.log_bytes + snapshot_reserve_bytes(stores_on_disk(node_.stores)),
+        bytes_};
 }
 
 std::optional<std::uint64_t> HistorySpace::spare_bytes() const {

@@ -4,6 +4,9 @@
 #include <numeric>
 #include <utility>
 
+#include <spdlog/spdlog.h>
+
+#include "server/base/byte_size.h"
 #include "server/base/duration.h"
 #include "server/budget/fair_share.h"
 
@@ -50,7 +53,11 @@ void StoreMemory::turn(std::int64_t steady_ns) {
     const bool has_too_much = used.versions_bytes > limits_.versions_bytes_max ||
                               used.outcomes > limits_.outcomes_max ||
                               used.outcome_bytes > limits_.outcome_bytes_max;
-    if ((has_too_much || !evictions_.empty()) && steady_ns >= next_check_ns_) {
+    // A disk can stay short for long, so it causes fewer visits of all stores.
+    const bool crowds_disk = steady_ns >= next_disk_check_ns_ &&
+                             (used.versions_bytes > past_bytes_max_ || node_.storage.is_full());
+    if ((has_too_much || crowds_disk || !evictions_.empty()) && steady_ns >= next_check_ns_) {
+        next_disk_check_ns_ = steady_ns + 100 * ns_per_ms;
         next_check_ns_ = steady_ns + 20 * ns_per_ms;
         evict(steady_ns);
     }
@@ -61,10 +68,13 @@ void StoreMemory::evict(std::int64_t steady_ns) {
     const auto outcomes = [](const Replica& each) { return each.sizes().outcomes; };
     const auto outcome_bytes = [](const Replica& each) { return each.sizes().outcome_bytes; };
     const fsm::Limits& limits = limits_;
-    const fsm::Limits level{.versions_bytes_max = level_of(limits.versions_bytes_max, versions),
+    const fsm::Limits level{.versions_bytes_max = std::min(
+                                level_of(limits.versions_bytes_max, versions), past_bytes_max_),
                             .outcomes_max = level_of(limits.outcomes_max, outcomes),
                             .outcome_bytes_max = level_of(limits.outcome_bytes_max, outcome_bytes)};
-    const bool lacks_outcomes = std::min(level.outcomes_max, level.outcome_bytes_max) != UINT64_MAX;
+    const bool lacks_outcomes =
+        std::min(level.outcomes_max, level.outcome_bytes_max) != UINT64_MAX ||
+        node_.storage.is_full();
     std::erase_if(evictions_, [this](const auto& each) {
         const Replica* const replica = node_.stores.replica_of(each.first);
         return replica == nullptr || !replica->leads() ||
@@ -90,12 +100,25 @@ void StoreMemory::evict(std::int64_t steady_ns) {
         if (replica.writes().propose_internal(command.SerializeAsString(), steady_ns)) {
             evictions_[replica.id()] = replica.core().log().last_index();
             replica.request_turn();
+            warn_of_short_disk(replica, steady_ns);
         }
     });
 }
 
+void StoreMemory::warn_of_short_disk(const Replica& replica, std::int64_t steady_ns) {
+    if (replica.sizes().versions_bytes > past_bytes_max_ && steady_ns >= next_warning_ns_) {
+        next_warning_ns_ = steady_ns + 60 * ns_per_s;
+        spdlog::warn(
+            "{} is nearly full: dropping old versions of values, so that no store has more than {} "
+            "and its snapshots fit; free some space or enlarge the disk",
+            past_bytes_max_ < node_.state.disk_plan.past_bytes_max ? "the disk of another node"
+                                                                   : "the disk",
+            byte_size_text(past_bytes_max_));
+    }
+}
+
 void StoreMemory::tick(std::int64_t steady_ns) {
-    replace_large_snapshots();
+    replace_large_snapshots(steady_ns);
     // The list of old entries can name every store, and changes only with a check of the disk.
     if (steady_ns >= next_release_ns_ || has_old_entries_) {
         next_release_ns_ = steady_ns + node_.options.disk.check_interval_ns / 4;
@@ -126,13 +149,20 @@ void StoreMemory::tick(std::int64_t steady_ns) {
 }
 
 // A start loads all snapshots before it applies the logs. So deleted values take memory
-// again, which other stores may be using by now.
-void StoreMemory::replace_large_snapshots() {
+// again, which other stores may be using by now, or which the next start may not have.
+void StoreMemory::replace_large_snapshots(std::int64_t steady_ns) {
+    // The delay saves the snapshots of a deletion in steps, and of data that is written again.
+    constexpr std::int64_t delay_ns = 5 * ns_per_s;
+    constexpr std::uint64_t deleted_bytes_min = std::uint64_t{8} << 20U;
+    const MemoryUse& used = node_.state.used;
+    const bool has_shrunk = used.peak_data_bytes > used.data_bytes / 2 * 3 + deleted_bytes_min;
+    shrunk_since_ns_ =
+        has_shrunk ? std::optional(shrunk_since_ns_.value_or(steady_ns)) : std::nullopt;
     const auto is_too_much = [](std::uint64_t peak, std::uint64_t bytes) {
         return peak - peak / 16 > bytes;
     };
-    if (is_too_much(node_.state.used.peak_data_bytes,
-                    std::max(node_.state.data_bytes_max, node_.state.used.data_bytes))) {
+    if (steady_ns - shrunk_since_ns_.value_or(steady_ns) >= delay_ns ||
+        is_too_much(used.peak_data_bytes, std::max(node_.state.data_bytes_max, used.data_bytes))) {
         node_.stores.for_each([&](Replica& replica) {
             SnapshotService& snapshots = replica.snapshots();
             if (!snapshots.is_taking() &&

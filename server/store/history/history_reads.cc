@@ -100,8 +100,8 @@ std::optional<fsm::Index> HistoryReads::oldest_on_disk() const {
 fsm::TimedCursor HistoryReads::oldest() const {
     const fsm::TimedCursor in_memory = state_.oldest_in_memory();
     const fsm::TimedCursor& on_disk = keeper_.status().oldest;
-    return keeper_.timeline().corrected(has_disk() && on_disk.place <= in_memory.place ? on_disk
-                                                                                       : in_memory);
+    return keeper_.timeline().with_valid_stamp(
+        has_disk() && on_disk.place <= in_memory.place ? on_disk : in_memory);
 }
 
 void HistoryReads::turn(std::int64_t now_ns, bool is_copying) {

@@ -1,7 +1,6 @@
 #include "server/store/history/moment_search.h"
 
 #include <algorithm>
-#include <cstdlib>
 #include <memory>
 #include <optional>
 
@@ -13,14 +12,11 @@ namespace cairn::server {
 namespace {
 
 using history::Progress;
-using Trust = history::Timeline::Trust;
 
-std::optional<history::StampedTime> locate_time(const HistoryReads& reads, const Moment& moment,
-                                                Trust trust = Trust::likely) {
+std::optional<history::LocatedTime> locate_time(const HistoryReads& reads, const Moment& moment) {
     return !moment.utc_ns || reads.keeper().awaits_clock()
                ? std::nullopt
-               : reads.keeper().timeline().find(*moment.utc_ns, reads.oldest(),
-                                                moment.ago_ns.has_value(), trust);
+               : reads.keeper().timeline().find(moment, reads.oldest());
 }
 
 // Waits for the clock steps that decide what the time means.
@@ -31,10 +27,10 @@ Procedure<Failure> await_timeline(HistoryReader& reader, Moment moment) {
         // Every job reports the archive's timeline.
         failure = co_await reader.read_disk([](history::Archive&) { return Progress::done; });
     }
-    // The oldest known step may end a wrong clock whose beginning is still being copied.
-    const std::optional<history::StampedTime> time = locate_time(reader.reads(), moment);
-    if (failure == Failure::none && time && time->first == 0 && time->last != UINT64_MAX &&
-        keeper.status().missing_after) {
+    // The steps that are still being copied may show an earlier occurrence of the time.
+    const std::optional<history::LocatedTime> located = locate_time(reader.reads(), moment);
+    if (failure == Failure::none && located && located->time.first == 0 &&
+        located->time.last != UINT64_MAX && keeper.status().missing_after) {
         failure = co_await reader.read_disk([](history::Archive& archive) {
             return archive.status().missing_after ? Progress::too_old : Progress::done;
         });
@@ -84,21 +80,24 @@ Procedure<FoundMoment> find_time(HistoryReader& reader, history::StampedTime tim
     co_return found;
 }
 
-// Searches again with the extreme choices of the right clock. `time` has led to `found`.
-Procedure<FoundMoment> check_doubt(HistoryReader& reader, Moment moment, history::StampedTime time,
+// Adds `other_index` to what was found, unless no change lies between the two meanings.
+Procedure<FoundMoment> check_doubt(HistoryReader& reader, history::StampedTime other_time,
                                    FoundMoment found, fsm::Index present_index) {
-    constexpr std::int64_t tolerance_ns = 10 * ns_per_s;  // for clocks that only drift
-    found.is_in_doubt = time.is_in_doubt;
-    for (const Trust trust : {Trust::earliest, Trust::latest, Trust::all}) {
-        const auto other = locate_time(reader.reads(), moment, trust);
-        found.is_in_doubt = found.is_in_doubt || !other;
-        if (other && found.failure == Failure::none &&
-            (other->first != time.first ||
-             std::abs(other->stamp_ns - time.stamp_ns) > tolerance_ns)) {
-            const FoundMoment second = co_await find_time(reader, *other, present_index);
-            found.is_in_doubt = found.is_in_doubt || second.index != found.index;
-            found.failure = reader.is_lost(second.failure) ? Failure::none : second.failure;
-        }
+    FoundMoment other = co_await find_time(reader, other_time, present_index);
+    if (reader.is_lost(other.failure)) {
+        other = {.index = reader.reads().oldest().place.index};
+    }
+    found.failure = other.failure;
+    if (found.failure != Failure::none || other.index == found.index) {
+        co_return found;
+    }
+    const history::StampedTime between{std::min(found.index, other.index),
+                                       std::max(found.index, other.index), INT64_MAX};
+    const FoundMoment last_change = co_await find_time(reader, between, present_index);
+    if (reader.is_lost(last_change.failure) || last_change.index > between.first) {
+        found.other_index = other.index;
+    } else {
+        found.failure = last_change.failure;
     }
     co_return found;
 }
@@ -116,26 +115,23 @@ std::string future_time_error(std::int64_t utc_ns, std::int64_t now_utc_ns) {
 }  // namespace
 
 Procedure<FoundMoment> find_moment(HistoryReader& reader, Moment moment, Served present,
-                                   bool is_exact) {
+                                   bool checks_doubt) {
     if (moment.ago_ns && present.now_utc_ns != 0) {
         moment.utc_ns = present.now_utc_ns - *moment.ago_ns;  // this node's clock may be wrong
     }
     FoundMoment found{.index = moment.index};
-    std::optional<history::StampedTime> time;
-    // If the present clock has yet to show the time, only one that was set back can be meant.
-    const Trust trust = future_time_error(moment.earliest_ns(), present.now_utc_ns).empty()
-                            ? Trust::likely
-                            : Trust::first;
+    std::optional<history::LocatedTime> located;
     // The search starts over if a clock step becomes known that changes the meaning of the time.
     while (moment.utc_ns && found.failure == Failure::none) {
         found.failure = co_await await_timeline(reader, moment);
-        const auto searched = std::exchange(time, locate_time(reader.reads(), moment, trust));
-        if (found.failure != Failure::none || !time || time == searched) {
+        const auto searched = std::exchange(located, locate_time(reader.reads(), moment));
+        if (found.failure != Failure::none || !located || located->time.last == 0 ||
+            located == searched) {
             break;
         }
-        found = co_await find_time(reader, *time, present.index);
+        found = co_await find_time(reader, located->time, present.index);
     }
-    const bool has_index = !moment.utc_ns || time;
+    const bool has_index = !moment.utc_ns || (located && located->time.last != 0);
     const fsm::Cursor place{found.index};
     if (found.failure == Failure::none &&
         (!has_index || place < reader.reads().state().oldest_in_memory().place)) {
@@ -144,10 +140,17 @@ Procedure<FoundMoment> find_moment(HistoryReader& reader, Moment moment, Served 
                                                                 : Progress::too_old;
         });
     }
-    if (found.failure == Failure::none && time && is_exact) {
-        found = co_await check_doubt(reader, moment, *time, found, present.index);
+    const auto other = checks_doubt && located ? located->other : std::nullopt;
+    if (other && found.failure == Failure::none) {
+        found = co_await check_doubt(reader, *other, found, present.index);
+    } else if (other && reader.is_lost(found.failure)) {
+        // "Too old" alone would tell a caller of forget that nothing is left to erase.
+        found.index = reader.reads().oldest().place.index;
+        found.other_index =
+            (co_await check_doubt(reader, *other, {.index = found.index}, present.index))
+                .other_index;
     }
-    if (found.failure == Failure::none && time && time->last == UINT64_MAX) {
+    if (found.failure == Failure::none && located && located->time.last == UINT64_MAX) {
         found.future_error = future_time_error(moment.earliest_ns(), present.now_utc_ns);
     }
     co_return found;

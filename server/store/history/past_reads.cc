@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <functional>
 #include <string>
+#include <type_traits>
 #include <utility>
 
 #include "fsm/values/list.h"
@@ -75,7 +76,7 @@ Procedure<Failure> read_past_values(Asked<Query>& asked, Served present, History
     const Moment moment = asked.query.at.value_or(Moment());
     FoundMoment at{.index = moment.index};
     if (moment.utc_ns) {
-        at = co_await find_moment(reader, moment, present);
+        at = co_await find_moment(reader, moment, present, std::is_same_v<Query, List>);
     }
     if (at.failure != Failure::none) {
         co_return at.failure;
@@ -88,6 +89,7 @@ Procedure<Failure> read_past_values(Asked<Query>& asked, Served present, History
         co_return refuse_future(asked, applied);
     }
     asked.served.index = at.index;
+    asked.served.other_index = at.other_index;
     const std::shared_ptr<fsm::PastList> list = past_list_for(asked.query, at.index);
     const auto on_disk = [list](history::Archive& archive) {
         return history::follow(archive, list->ended());
@@ -120,12 +122,9 @@ Procedure<FoundMoment> find_bound(Asked<ListChanges>& list, Served present, Mome
     if (is_since && reader.is_lost(found.failure) &&
         reader.reads().oldest().place == fsm::Cursor{0}) {
         found = {};  // nothing is missing
-    } else if (found.failure == Failure::none && found.is_in_doubt) {
-        found.failure =
-            refuse_past(list,
-                        "That moment is in doubt: the leader's clock has jumped, or showed the "
-                        "time twice. Use an index, which cairn changes shows.",
-                        Failure::invalid);
+    } else if (found.other_index) {
+        found.failure = refuse_past(list, doubtful_moment_text(found.index, *found.other_index),
+                                    Failure::invalid);
     } else if ((is_exact || is_since) && !found.future_error.empty()) {
         found.failure = refuse_past(list, found.future_error, Failure::invalid);
     }
@@ -164,7 +163,8 @@ Procedure<Failure> read_changes_page(Asked<ListChanges>& list, fsm::Index since,
     if (scan->has_more || (is_interrupted && scan->place < first)) {
         page.next = scan->place.position == 0 ? fsm::Cursor{scan->place.index - 1} : scan->place;
     } else if (is_lost || (scan->place == fsm::Cursor{0} && !query.since)) {
-        page.oldest = reader.reads().keeper().timeline().corrected({scan->place, scan->oldest_ns});
+        page.oldest =
+            reader.reads().keeper().timeline().with_valid_stamp({scan->place, scan->oldest_ns});
     }
     co_return is_interrupted&& page.changes.empty() ? failure : Failure::none;
 }

@@ -13,42 +13,66 @@ namespace cairn::server {
 std::string BackupDownload::prepare() {
     return phase_ == Phase::choosing_format ? choose_format()
            : phase_ == Phase::downgrading   ? downgrade()
+           : phase_ == Phase::measuring     ? measure()
                                             : check_next_piece();
 }
 
+std::string BackupDownload::read_content(std::uint64_t offset, std::size_t bytes,
+                                         std::string& out) {
+    return memory_ ? memory_->read(offset, bytes, out)
+                   : error_text(reader_->read(offset, bytes, out), *reader_);
+}
+
 std::string BackupDownload::choose_format() {
+    header_ = memory_ ? memory_->header() : reader_->header();
     std::string bytes;
-    const raft::IoResult<void> read = reader_->read(0, fsm::snapshot::header_bytes, bytes);
+    std::string error = read_content(0, fsm::snapshot::header_bytes, bytes);
     fsm::snapshot::Header state;
     if (bytes.size() == fsm::snapshot::header_bytes && fsm::snapshot::decode_header(bytes, state) &&
         state.version > version_max_) {
         downgrade_ = std::make_unique<fsm::SnapshotDowngrade>(version_max_);
     }
-    phase_ = downgrade_ ? Phase::downgrading : Phase::checking;
-    return error_text(read, *reader_);
+    phase_ = downgrade_ ? Phase::downgrading : memory_ ? Phase::measuring : Phase::checking;
+    return error;
+}
+
+std::string BackupDownload::measure() {
+    std::string piece;
+    std::string error = read_content(parts_.body_bytes, header_.chunk_bytes, piece);
+    parts_.body_bytes += piece.size();
+    if (piece.size() < header_.chunk_bytes) {
+        begin_checking();
+    }
+    return error;
+}
+
+void BackupDownload::begin_checking() {
+    footer_.content.bytes = parts_.head.size() + parts_.body_bytes + parts_.tail.size();
+    footer_.chunk_count = (footer_.content.bytes + header_.chunk_bytes - 1) / header_.chunk_bytes;
+    phase_ = Phase::checking;
 }
 
 std::string BackupDownload::downgrade() {
+    // Only the first piece must be large, for the head.
+    const std::size_t bytes = memory_ && downgrade_->offset() > 0
+                                  ? header_.chunk_bytes
+                                  : fsm::SnapshotDowngrade::piece_bytes;
     std::string piece;
-    const raft::IoResult<void> read =
-        reader_->read(downgrade_->offset(), fsm::SnapshotDowngrade::piece_bytes, piece);
-    if (!read || downgrade_->feed(piece)) {
-        return error_text(read, *reader_);
+    std::string error = read_content(downgrade_->offset(), bytes, piece);
+    if (!error.empty() || downgrade_->feed(piece)) {
+        return error;
     }
-    header_ = reader_->header();
     header_.meta.configuration.retired_disks.clear();  // a restored cluster has other members
     if (version_max_ < fsm::rejoin_version) {
         header_.meta.configuration.rejoins = 0;
     }
-    const fsm::SnapshotDowngrade::Result& parts = downgrade_->result();
+    parts_ = downgrade_->result();
     if (auto& members = header_.meta.configuration.details;
-        version_max_ < fsm::cluster_backup_version && !parts.store_name.empty() &&
+        version_max_ < fsm::cluster_backup_version && !parts_.store_name.empty() &&
         !members.empty()) {
-        members.front().address = fsm::legacy::address_with_store_name(parts.store_name);
+        members.front().address = fsm::legacy::address_with_store_name(parts_.store_name);
     }
-    footer_.content.bytes = parts.head.size() + parts.body_bytes + parts.tail.size();
-    footer_.chunk_count = (footer_.content.bytes + header_.chunk_bytes - 1) / header_.chunk_bytes;
-    phase_ = Phase::checking;
+    begin_checking();
     return downgrade_->error();
 }
 
@@ -57,7 +81,7 @@ std::string BackupDownload::check_next_piece() {
     if (std::string error = read_piece(checked_pieces_, piece); !error.empty()) {
         return error;
     }
-    if (downgrade_ && checked_pieces_ > 0 && checked_pieces_ <= footer_.chunk_count) {
+    if (is_computed() && checked_pieces_ > 0 && checked_pieces_ <= footer_.chunk_count) {
         const auto chunk = raft::get_little_endian<raft::SnapshotChunkHeader>(piece.data());
         footer_.chunk_crcs_crc =
             raft::crc32c(raft::little_endian(chunk.crc), footer_.chunk_crcs_crc);
@@ -71,22 +95,22 @@ std::string BackupDownload::check_next_piece() {
 }
 
 std::uint64_t BackupDownload::piece_count() const {
-    return downgrade_ ? footer_.chunk_count + 2 : reader_->piece_count();
+    return is_computed() ? footer_.chunk_count + 2 : reader_->piece_count();
 }
 
 std::string BackupDownload::read_piece(std::uint64_t number, std::string& out) {
-    if (!downgrade_) {
+    if (!is_computed()) {
         return error_text(reader_->read_piece(number, out), *reader_);
     }
     if (number > 0 && number <= footer_.chunk_count) {
-        return read_downgraded_chunk(number - 1, out);
+        return read_computed_chunk(number - 1, out);
     }
     out = number == 0 ? raft::encode_snapshot_header(header_)
                       : raft::encode_snapshot_footer(footer_, raft::snapshot_seed(header_));
     return {};
 }
 
-std::string BackupDownload::read_downgraded_chunk(std::uint64_t number, std::string& out) {
+std::string BackupDownload::read_computed_chunk(std::uint64_t number, std::string& out) {
     // Returns the offset and the size of the chunk's share of the next part.
     auto share_of = [skip = number * header_.chunk_bytes,
                      left = std::uint64_t{header_.chunk_bytes}](std::uint64_t part_bytes) mutable {
@@ -96,18 +120,17 @@ std::string BackupDownload::read_downgraded_chunk(std::uint64_t number, std::str
         left -= bytes;
         return std::pair(offset, bytes);
     };
-    const fsm::SnapshotDowngrade::Result& parts = downgrade_->result();
-    const auto [head_offset, head_bytes] = share_of(parts.head.size());
-    const auto [body_offset, body_bytes] = share_of(parts.body_bytes);
-    const auto [tail_offset, tail_bytes] = share_of(parts.tail.size());
-    const raft::IoResult<void> read =
-        reader_->read(parts.body_offset + body_offset, body_bytes, out);
-    out.insert(0, parts.head, head_offset, head_bytes).append(parts.tail, tail_offset, tail_bytes);
+    const auto [head_offset, head_bytes] = share_of(parts_.head.size());
+    const auto [body_offset, body_bytes] = share_of(parts_.body_bytes);
+    const auto [tail_offset, tail_bytes] = share_of(parts_.tail.size());
+    std::string error = read_content(parts_.body_offset + body_offset, body_bytes, out);
+    out.insert(0, parts_.head, head_offset, head_bytes)
+        .append(parts_.tail, tail_offset, tail_bytes);
     const raft::SnapshotChunkHeader chunk{
         static_cast<std::uint32_t>(out.size()),
         raft::snapshot_chunk_crc(out, number, raft::snapshot_seed(header_))};
     out.insert(0, std::string_view(raft::little_endian(chunk)));
-    return error_text(read, *reader_);
+    return error;
 }
 
 }  // namespace cairn::server

@@ -2,8 +2,9 @@
 // earlier cluster version (fsm/snapshot/snapshot_downgrade.h). A downgraded file is computed piece
 // by piece, so it needs no disk space.
 //
-// For the snapshot thread; it blocks. Functions that return a string return an empty one, or why
-// the snapshot can't be read.
+// With a file, it is for the snapshot thread, and blocks. With a MemorySnapshot, it is for the Raft
+// thread, and the pieces should be read in order. Functions that return a string return an empty
+// one, or why the snapshot can't be read.
 #pragma once
 
 #include <cstdint>
@@ -12,6 +13,7 @@
 
 #include "fsm/snapshot/snapshot_downgrade.h"
 #include "raft/disk/snapshot_reader.h"
+#include "server/store/snapshot/memory_snapshot.h"
 
 namespace cairn::server {
 
@@ -20,6 +22,8 @@ class BackupDownload {
     // `version_max` is the newest format that the client reads; at least fsm::stores_version.
     BackupDownload(std::unique_ptr<raft::SnapshotReader> reader, fsm::Version version_max)
         : reader_(std::move(reader)), version_max_(version_max) {}
+    BackupDownload(std::shared_ptr<MemorySnapshot> memory, fsm::Version version_max)
+        : memory_(std::move(memory)), version_max_(version_max) {}
 
     // Takes one step through the snapshot, of about a megabyte at most. Repeat it until
     // is_prepared(), when all bytes have been verified.
@@ -27,28 +31,35 @@ class BackupDownload {
     bool is_prepared() const { return phase_ == Phase::prepared; }
 
     // The functions below require is_prepared().
-    raft::Index index() const { return reader_->meta().last_included_index; }
+    raft::Index index() const { return header_.meta.last_included_index; }
     std::uint64_t bytes() const { return bytes_; }
     std::uint32_t crc() const { return crc_; }
     std::uint64_t piece_count() const;
     std::string read_piece(std::uint64_t number, std::string& out);
 
  private:
-    enum class Phase : std::uint8_t { choosing_format, downgrading, checking, prepared };
+    enum class Phase : std::uint8_t { choosing_format, downgrading, measuring, checking, prepared };
 
+    // Whether the pieces are computed, and not those of the file.
+    bool is_computed() const { return downgrade_ || memory_; }
+    std::string read_content(std::uint64_t offset, std::size_t bytes, std::string& out);
     std::string choose_format();
+    std::string measure();
+    void begin_checking();
     std::string downgrade();
     std::string check_next_piece();
-    std::string read_downgraded_chunk(std::uint64_t number, std::string& out);
+    std::string read_computed_chunk(std::uint64_t number, std::string& out);
 
-    const std::unique_ptr<raft::SnapshotReader> reader_;
+    const std::unique_ptr<raft::SnapshotReader> reader_;  // one of these two is null
+    const std::shared_ptr<MemorySnapshot> memory_;
     const fsm::Version version_max_;
     Phase phase_ = Phase::choosing_format;
     std::uint64_t checked_pieces_ = 0;
     std::uint64_t bytes_ = 0;  // bytes_ and crc_ cover the pieces checked so far
     std::uint32_t crc_ = 0;
-    std::unique_ptr<fsm::SnapshotDowngrade> downgrade_;  // null: the file stays as it is
-    raft::SnapshotHeader header_;                        // of the downgraded file, like the footer
+    std::unique_ptr<fsm::SnapshotDowngrade> downgrade_;  // null: the format stays as it is
+    fsm::SnapshotDowngrade::Result parts_;               // the content of a computed file
+    raft::SnapshotHeader header_;
     raft::SnapshotFooter footer_;
 };
 

@@ -40,8 +40,10 @@ Procedure<> BackupService::run(std::list<Backup>::iterator backup, raft::Index n
         [&] { return !backup->creating || permits_.try_acquire(permit); });
     for (bool has_restarted = false; backup->creating;) {
         const auto [index, error] = *co_await next_snapshot();
-        if (index == 0) {
-            fail(*backup, Failure::disk_error, error.empty() ? "this node has no data yet" : error);
+        if (index == 0 && !error.empty()) {
+            co_await send_from_memory(*backup);
+        } else if (index == 0) {
+            fail(*backup, Failure::disk_error, "this node has no data yet");
         } else if (index < needed_index) {  // it began before the request
             co_await context_.procedures.next_turn();
         } else if (co_await check(*backup)) {
@@ -97,6 +99,44 @@ void BackupService::File::check(raft::SnapshotStore& store, fsm::Version version
     }
 }
 
+Procedure<> BackupService::send_from_memory(Backup& backup) {
+    co_await context_.procedures.until([&] {
+        if (backup.creating && !backup.memory) {
+            backup.memory = snapshots_.take_in_memory();
+        }
+        return !backup.creating || backup.memory;
+    });
+    if (!backup.creating) {
+        co_return;
+    }
+    spdlog::warn(
+        "{}making a backup from memory, because no snapshot can be written; snapshots wait until "
+        "it is downloaded",
+        snapshots_.log_prefix);
+    File& file = *backup.file;
+    file = {std::make_unique<BackupDownload>(backup.memory, backup.creating->query.version_max),
+            {},
+            {}};
+    while (backup.creating && file.error.empty() && !file.reader->is_prepared()) {
+        co_await await_memory(backup);
+        file.error = file.reader->prepare();
+        ++backup.checked_pieces;
+    }
+    if (!file.error.empty()) {
+        fail(backup, Failure::disk_error, file.error);
+    } else if (backup.creating) {
+        hand_out(backup);
+        co_await send(backup);
+    }
+    file = {};
+    backup.memory.reset();
+}
+
+Procedure<> BackupService::await_memory(const Backup& backup) {
+    co_await context_.procedures.next_turn();
+    co_await context_.procedures.until([&] { return backup.memory->is_ready(); });
+}
+
 void BackupService::hand_out(Backup& backup) const {
     const BackupDownload& reader = *backup.file->reader;
     backup.creating->served.index = reader.index();
@@ -112,11 +152,19 @@ Procedure<> BackupService::send(Backup& backup) {
         return backup.reading || backup.download.expired();
     }) && backup.reading) {
         const std::uint64_t number = backup.reading->query.number;
-        co_await context_.procedures.offload(context_.runner, [file, number] {
+        const auto read_piece = [file, number] {
             file->error = file->reader->read_piece(number, file->piece);
-        });
+        };
+        if (backup.memory) {
+            co_await await_memory(backup);
+            read_piece();
+        } else {
+            co_await context_.procedures.offload(context_.runner, read_piece);
+        }
         if (!file->error.empty()) {
-            snapshots_.on_damaged(file->error);
+            if (!backup.memory) {
+                snapshots_.on_damaged(file->error);
+            }
             spdlog::error("{}can't create a backup: {}", snapshots_.log_prefix, file->error);
             fail(backup, Failure::disk_error, file->error);
         } else if (backup.reading) {

@@ -1,5 +1,6 @@
 // Backups that clients download. A backup is a snapshot file that is taken on request and sent
-// in a format that the client can read.
+// in a format that the client can read. If the node can't write that file, the backup comes from
+// its memory (memory_snapshot.h).
 //
 // Owned by the replica, on the Raft thread; the snapshot thread reads the file. The whole file is
 // verified before the download starts. Then the client fetches one piece at a time, so only one
@@ -53,6 +54,7 @@ class BackupService {
         std::uint64_t checked_pieces = 0;
         std::weak_ptr<const Download> download = {};
         std::shared_ptr<File> file = std::make_shared<File>();
+        std::shared_ptr<MemorySnapshot> memory = {};  // null: it is read from a file
     };
     struct Taken {
         raft::Index index = 0;
@@ -63,6 +65,9 @@ class BackupService {
     Procedure<> run(AskedPointer<TakeSnapshot> asked);
     Procedure<std::optional<Taken>> next_snapshot(std::int64_t deadline_ns = INT64_MAX);
     Procedure<bool> check(Backup& backup);
+    Procedure<> send_from_memory(Backup& backup);
+    // Waits for a turn in which the snapshot in memory can be read.
+    Procedure<> await_memory(const Backup& backup);
     Procedure<> send(Backup& backup);
     void hand_out(Backup& backup) const;
     void watch_deadline(Backup& backup);

@@ -30,7 +30,8 @@ SnapshotService::SnapshotService(raft::Node& node, raft::Storage& storage, Store
           {trimmer_, log_prefix, last_index_, is_damaged_,
            std::bind_front(&SnapshotService::on_damaged, this), [this] { ++statistics_.sent; }}) {}
 
-void SnapshotService::turn(std::int64_t now_ns, bool may_load, bool is_disk_short) {
+void SnapshotService::turn(std::int64_t now_ns, bool may_load, const DiskPlan& disk) {
+    disk_ = disk;
     now_ns_ = now_ns;
     may_load_ = may_load;
     if (receiving_ == 0 && !loading_) {
@@ -40,9 +41,10 @@ void SnapshotService::turn(std::int64_t now_ns, bool may_load, bool is_disk_shor
         trimmer_.release_until(std::exchange(unreleased_index_, 0), now_ns);
     }
     if (state_.data() != nullptr) {
-        const LogNeeds needs = log_needs(is_disk_short || storage_.is_full());
+        review_in_memory();
+        const LogNeeds needs = log_needs(disk.is_short || storage_.is_full());
         maybe_begin(needs.snapshot);
-        if (is_disk_short) {  // the disk keeps all entries that are in memory
+        if (disk.is_short) {  // the disk keeps all entries that are in memory
             trimmer_.shrink(last_index_, limits_.short_disk_log_bytes / 4);
         }
         if (needs.checkpoint) {
@@ -68,6 +70,34 @@ void SnapshotService::take(Taken done) {
     waiting_.push_back(std::move(done));
     retry_at_ns_ = 0;
     context_.request_turn();
+}
+
+std::shared_ptr<MemorySnapshot> SnapshotService::take_in_memory() {
+    const raft::Core& core = node_.core();
+    const raft::Index applied = state_.summary().applied_index();
+    if (taking_ || in_memory_ || state_.data() == nullptr || applied < core.log().base().index) {
+        return nullptr;
+    }
+    permit_.reset();
+    return in_memory_ = std::make_shared<MemorySnapshot>(
+               state_, meta_of(core.log().position_at(applied), core.configurations().at(applied)));
+}
+
+// A slow download must not keep so many old values that the store has to stop for it.
+void SnapshotService::review_in_memory() {
+    if (in_memory_ &&
+        (in_memory_.use_count() == 1 || state_.excess_bytes() > limits_.log_memory_bytes_max / 4)) {
+        std::exchange(in_memory_, nullptr)
+            ->end("too many values have changed during a backup from memory; use another node");
+        state_.data()->end_snapshot();
+    }
+}
+
+std::uint64_t SnapshotService::event_bytes_max() const {
+    // The last event can exceed the limit, with a new and an old value.
+    constexpr std::uint64_t last_event_bytes = std::uint64_t{4} << 20U;
+    return disk_.past_bytes_max -
+           std::min(disk_.past_bytes_max, state_.sizes().versions_bytes + last_event_bytes);
 }
 
 void SnapshotService::release_log_until(raft::Index index) {
@@ -110,7 +140,7 @@ void SnapshotService::on_damaged(const std::string& detail) {
 }
 
 void SnapshotService::maybe_begin(bool is_log_long) {
-    if (taking_) {
+    if (taking_ || in_memory_) {
         return;
     }
     const raft::Index applied = state_.summary().applied_index();
@@ -182,13 +212,16 @@ Procedure<> SnapshotService::take_snapshot() {
     taking->meta = meta_of(position, node_.core().configurations().at(position.index));
     taking->replay_bytes = checkpointer_.replay_bytes();
     preparation.begin();
-    state_.data()->begin_snapshot();
-    const fsm::StateSizes sizes = state_.sizes();
+    state_.data()->begin_snapshot(event_bytes_max());
     older_peak_bytes_ = peak_data_bytes();
-    recent_peak_bytes_ = sizes.usage.bytes;
-    const std::uint64_t bytes = sizes.usage.bytes + sizes.versions_bytes + sizes.event_bytes;
+    recent_peak_bytes_ = state_.sizes().usage.bytes;
     co_await queue_write(
-        [taking, bytes](raft::SnapshotWriter& file) { return file.create(taking->meta, bytes); });
+        [taking, files = context_.files, is_short = disk_.is_short](raft::SnapshotWriter& file) {
+            if (is_short) {
+                files->delete_older();
+            }
+            return file.create(taking->meta);
+        });
     co_await write_slices();
     co_await context_.procedures.until(
         [&] { return !taking->goes_on() || !preparation.is_running(); });
@@ -294,6 +327,7 @@ void SnapshotService::finish_taking(const Taking& taking, std::int64_t began_ns)
 void SnapshotService::note_written(raft::Index index) {
     last_index_ = std::max(last_index_, index);
     has_failed_ = false;
+    incoming_bytes_ = 0;
     retry_at_ns_ = 0;  // only a store whose snapshots fail is woken for a retry
     receiving_fails_until_ns_ = 0;
     if (std::exchange(is_damaged_, false)) {
@@ -323,6 +357,7 @@ void SnapshotService::on_chunk(const raft::InstallSnapshot& chunk) {
         !installs_.try_acquire(install_permit_)) {
         return install_permit_.reset();  // the leader sends the chunk again
     }
+    incoming_bytes_ = chunk.content_bytes;
     context_.procedures.spawn(receive(chunk));
 }
 
@@ -400,6 +435,9 @@ Procedure<> SnapshotService::load(std::unique_ptr<raft::SnapshotReader> reader) 
     if (taking_) {
         taking_->is_overtaken = true;
         answer_waiting(last_index_, {});
+    }
+    if (in_memory_) {
+        std::exchange(in_memory_, nullptr)->end("the leader's snapshot has replaced the data");
     }
     checkpointer_.on_snapshot(checkpointer_.replay_bytes());
     node_.set_may_campaign(false);

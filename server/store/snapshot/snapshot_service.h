@@ -25,8 +25,10 @@
 #include "raft/core/node.h"
 #include "raft/core/storage.h"
 #include "raft/disk/snapshot_store.h"
+#include "server/store/node_state.h"
 #include "server/store/snapshot/checkpointer.h"
 #include "server/store/snapshot/log_trimmer.h"
+#include "server/store/snapshot/memory_snapshot.h"
 #include "server/store/snapshot/snapshot_limits.h"
 #include "server/store/snapshot/snapshot_sender.h"
 #include "server/store/snapshot/state_loader.h"
@@ -48,8 +50,8 @@ class SnapshotService {
     std::string log_prefix;
 
     // After the turn's entries have been applied.
-    // `may_load` is false while a job still has the old state. See NodeState::is_disk_short.
-    void turn(std::int64_t now_ns, bool may_load = true, bool is_disk_short = false);
+    // `may_load` is false while a job still has the old state.
+    void turn(std::int64_t now_ns, bool may_load = true, const DiskPlan& disk = {});
     // With the replay_bytes_of() of each applied entry.
     void on_applied(std::uint64_t replay_bytes) {
         checkpointer_.on_applied(replay_bytes);
@@ -62,6 +64,9 @@ class SnapshotService {
     // Takes a snapshot now. `done` gets its index, or 0 and an error. There is no timeout.
     using Taken = std::function<void(raft::Index index, const std::string& error)>;
     void take(Taken done);
+    // Pins the present state. No other snapshot begins while the caller holds the result. Returns
+    // null while another is being taken, or the data is away.
+    std::shared_ptr<MemorySnapshot> take_in_memory();
 
     // Takes a snapshot that includes this entry, once it is applied.
     void take_including(raft::Index index);
@@ -74,7 +79,7 @@ class SnapshotService {
     bool is_taking() const { return permit_ != nullptr; }
     std::int64_t next_turn_ns() const {
         return next_turn::each_tick_if(is_taking() || is_failing() || is_damaged_ ||
-                                       install_permit_ || !trimmer_.is_idle());
+                                       install_permit_ || in_memory_ || !trimmer_.is_idle());
     }
     // Frees entries up to freeable_index(), down to about this memory.
     void shrink_log(std::size_t kept_bytes) {
@@ -100,6 +105,13 @@ class SnapshotService {
     std::uint64_t long_log_bytes() const {
         return freeable_index() > last_index_ ? checkpointer_.replay_bytes() : 0;
     }
+    // About how much the log has grown since the snapshot in progress began; 0 without one.
+    std::uint64_t log_growth_bytes() const {
+        return taking_ && taking_->goes_on() ? checkpointer_.replay_bytes() - taking_->replay_bytes
+                                             : 0;
+    }
+    // The size of the snapshot that the leader is sending; 0: none.
+    std::uint64_t incoming_bytes() const { return incoming_bytes_; }
     // Grows while a snapshot is being taken.
     std::uint64_t written_slices() const { return written_slices_; }
 
@@ -151,6 +163,9 @@ class SnapshotService {
 
     LogNeeds log_needs(bool is_disk_short) const;
     double log_share() const;
+    // Returns the most that the next snapshot may have of events.
+    std::uint64_t event_bytes_max() const;
+    void review_in_memory();
     void maybe_begin(bool is_log_long);
     Procedure<> take_snapshot();
     Procedure<> write_slices();
@@ -179,7 +194,9 @@ class SnapshotService {
     Install install_;
 
     std::int64_t now_ns_ = 0;
+    DiskPlan disk_;
     std::int64_t retry_at_ns_ = 0;
+    std::uint64_t incoming_bytes_ = 0;
     raft::Index last_index_ = 0;        // of the newest snapshot on disk
     raft::Index wanted_index_ = 0;      // by take_including()
     raft::Index unfreed_index_ = 0;     // by free_log_memory()
@@ -195,6 +212,7 @@ class SnapshotService {
     Statistics statistics_;
     std::uint64_t written_slices_ = 0;
     std::shared_ptr<Taking> taking_;
+    std::shared_ptr<MemorySnapshot> in_memory_;  // set while the data is pinned for it
     std::vector<Taken> waiting_;
     Semaphore permits_;
     Semaphore::Permit permit_;  // while a snapshot is due or being taken

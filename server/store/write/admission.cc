@@ -53,7 +53,8 @@ Admission::Admission(const raft::Core& core, raft::Transport& transport, const S
       work_(limits.work_max),
       large_bytes_(limits.large_bytes_max) {}
 
-void Admission::start_turn(std::int64_t now_ns, const NodeState& node, const MemoryUse& own) {
+void Admission::start_turn(std::int64_t now_ns, const NodeState& node, const MemoryUse& own,
+                           std::uint64_t log_growth_bytes) {
     const std::size_t whole = limits_.held_bytes_max;
     const std::size_t bytes =
         std::min(whole, fair_share(node.used.write_bytes - own.write_bytes,
@@ -66,6 +67,8 @@ void Admission::start_turn(std::int64_t now_ns, const NodeState& node, const Mem
     others_log_bytes_ = node.used.log_bytes - own.log_bytes;
     largest_log_bytes_ = node.largest_log_bytes;
     does_large_wait_ = false;
+    const std::uint64_t growth_bytes_max = node.disk_plan.log_growth_bytes_max;
+    disk_ = {growth_bytes_max - std::min(growth_bytes_max, log_growth_bytes), growth_bytes_max};
     measure_logs(now_ns);
 }
 
@@ -132,6 +135,9 @@ void Admission::measure_logs(std::int64_t now_ns) {
     const std::size_t used_bytes = log_memory_bytes(core_.log()) + excess_bytes + others_log_bytes_;
     log_ = {log_bytes_max_ - std::min(log_bytes_max_, used_bytes), log_bytes_max_};
     may_apply_ = log_.free_bytes > 0 || excess_bytes <= log_bytes_max_ / excess_divisor;
+    if (disk_.is_nearly_full() && disk_.free_bytes < log_.free_bytes) {
+        log_ = disk_;
+    }
     if (!core_.is_leader()) {
         report_to_leader(log_, now_ns);
     } else if (const Capacity quorum = capacity_of_quorum(now_ns);

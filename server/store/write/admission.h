@@ -10,6 +10,7 @@
 // A log is nearly full when more than half of its memory is used; a snapshot is due before that.
 // The values that a snapshot keeps beyond the limit for the data count, too. A follower reports a
 // nearly full log to the leader. When the log is full, it drops entries and gets them again later.
+// The same goes for the space on a short disk, while a snapshot is being written.
 //
 // Owned by the replica, on the Raft thread; it is told the time.
 #pragma once
@@ -67,7 +68,9 @@ class Admission {
               const WriteQueueLimits& limits, std::size_t log_bytes_max);
 
     // Call this before anything is proposed in a turn. `own` is this store's part of `node.used`.
-    void start_turn(std::int64_t now_ns, const NodeState& node, const MemoryUse& own);
+    // See SnapshotService::log_growth_bytes().
+    void start_turn(std::int64_t now_ns, const NodeState& node, const MemoryUse& own,
+                    std::uint64_t log_growth_bytes = 0);
     void on_report(raft::NodeId from, const v1::LogRoom& report, std::int64_t now_ns);
 
     // Fills `ticket` if the write may wait for a leader or for its turn.
@@ -128,6 +131,7 @@ class Admission {
     std::size_t others_log_bytes_ = 0;
     std::size_t largest_log_bytes_ = 0;
     std::uint64_t free_data_bytes_ = UINT64_MAX;
+    Capacity disk_;           // for the log, beside the snapshot in progress
     Capacity log_;            // this node's or the quorum's, whichever is fuller
     bool has_plenty_ = true;  // more than a fifth of log_
     bool may_apply_ = true;

@@ -1,9 +1,11 @@
-"""The groups for small requests, large values, paged lists and commands."""
+"""The groups for small requests, WebSocket watchers, large values, paged lists and commands."""
+import contextlib
 import os
 import random
 
 import grpc_load
 from binary_load import names_of, protobuf_field as field
+from client import open_stream
 from regression import calls, verdict
 
 PAGE_VALUES = 500
@@ -21,6 +23,32 @@ def small_requests(comparison):
         for title, load in loads.items():
             comparison.cpu_row(title, load, (len(names), "call"), rounds=15)
         comparison.memory_row()
+
+
+def watchers(comparison):
+    count, changes = comparison.scaled(400), 10  # both sides together stay below 1,024 descriptors
+    streams = {}
+
+    def close(side):
+        for stream in streams.pop(side, ()):
+            stream.socket.shutdown()
+
+    def reconnect(side, _):
+        close(side)
+        streams[side] = [open_stream(side.leader.http_port, "/v1/watch/watched") for _ in range(count)]
+        assert all(stream.receive()["name"] == "watched" for stream in streams[side])
+
+    def deliver(side, _):
+        with contextlib.closing(side.leader.client()) as client:
+            for _ in range(changes):
+                index = client.put("watched", "x" * 100).json["index"]
+                assert all(stream.receive()["index"] == index for stream in streams[side])
+
+    with comparison.clusters() as sides, contextlib.ExitStack() as cleanup:
+        for side in sides:
+            cleanup.callback(close, side)
+        comparison.cpu_row("WebSocket connection", reconnect, (count, "client"), rounds=5)
+        comparison.cpu_row("WebSocket delivery", deliver, (count * changes, "message"))
 
 
 def large_values(comparison):

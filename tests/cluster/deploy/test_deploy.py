@@ -6,7 +6,7 @@ import subprocess
 import sys
 
 import cluster as harness
-from client import Client
+from client import Client, wait_until
 from deployment import Scripts, path_with, two_free_ports
 
 
@@ -32,6 +32,26 @@ def test_up_and_down(directory, name):
         assert os.listdir(scripts.state) == ["lock"]
     finally:
         scripts.run("down")
+
+
+def test_down_spares_a_node_that_has_the_data_only_in_memory(directory):
+    scripts, http = Scripts(directory), two_free_ports()
+    scripts.run("up", "--nodes", 1, "--http-port", http, "--raft-port", two_free_ports())
+    folder = pathlib.Path(scripts.state, "node-1", "data", "snapshot")
+    try:
+        assert Client(http).put("a", "kept").status == 201
+        assert Client(http).request("POST", "/v1/cluster/snapshot").status == 200
+        folder.rename(folder.with_name("moved"))
+        folder.touch()
+        for command in (("down", "--wipe"), ("up",)):  # a second signal would end the node
+            advice = scripts.run(*command, status=1).partition("with: cairn ")[2].splitlines()[0]
+            assert Client(http).get("a").json["value"] == "kept"
+        subprocess.run([harness.binary, *advice.split()], cwd=directory, env=harness.clean_environment(), check=True)
+        assert b"kept" in pathlib.Path(directory, "FILE").read_bytes()
+    finally:
+        if folder.is_file():
+            folder.unlink()
+        wait_until(lambda: "Stopped" in scripts.run("down", status=None), 60 * harness.slowness, "the node repairs its files and stops")
 
 
 def test_up_secure(directory):

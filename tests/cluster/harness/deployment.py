@@ -44,11 +44,11 @@ class Scripts:
         os.symlink(harness.binary, os.path.join(directory, "build", "server", "cairn"))
 
     def run(self, name, *arguments, status=0, through=None, **variables):
-        """`through` is another path to the tree."""
+        """`through` is another path to the tree. With the status None, any is right."""
         ended = subprocess.run([os.path.join(through or self.directory, "deploy", name), *map(str, arguments)],
                                capture_output=True, text=True, timeout=150 * harness.slowness, check=False,
                                env=harness.clean_environment(**{"CAIRN_STATE_DIR": self.state, **variables}))
-        assert ended.returncode == status, ended
+        assert status in (None, ended.returncode), ended
         return ended.stdout + ended.stderr
 
 

@@ -14,6 +14,7 @@ import cluster as harness
 import etcd
 from client import wait_until
 from etcd_grpc import Grpc
+from process_clock import HOUR, ProcessClock
 from program import needs, preloading
 
 DAY = 86400
@@ -219,7 +220,7 @@ def test_a_wrong_clock_changes_no_moment(make_cluster):
         check(node)
         assert value_at(node, "1ms") == str(shift)
         clock.shift(0)
-        values[shown - shift] = values[cluster_time(node)] = str(shift)
+        values[shown] = values[cluster_time(node)] = str(shift)
         check(node)
     restart_from_snapshot(node)
     check(node)
@@ -233,14 +234,14 @@ def test_a_leader_with_a_wrong_clock_changes_no_moment(make_cluster):
     clocks = {node.id: Clock(node) for node in cluster.nodes}
     right, wrong = cluster.start().leader(), cluster.followers()[0]
     values = {write(right, value)[1]: value for value in ("first", "second")}
-    for shift in (-60, 3 * DAY, -60):
+    for shift in (-60, 3 * DAY, -120):
         clocks[wrong.id].set(shift)
         for leader, error in ((wrong, shift), (right, 0)):
             wait_until(lambda n=leader: n.client().request("POST", "/v1/cluster/leader", {"id": n.id}).status == 200,
                        30, "it leads")
             clocks[leader.id].shift(error)
             value = str(len(values))
-            values[write(leader, value)[1] - error] = value
+            values[write(leader, value)[1]] = value
     for node in cluster.nodes:
         assert {seconds: value_at(node, time_text(seconds)) for seconds in values} == values
 
@@ -257,6 +258,7 @@ def test_forget_refuses_a_time_that_the_clock_showed_twice(make_cluster):
     _, repeated = write(node, "removed")
     response = forget(node, time_text(repeated))
     assert response.status == 400 and "twice" in response.json["detail"], response
+    assert "twice" in cairn(node, "revert", "a", "--to", time_text(repeated)).stderr
     assert value_at(node, time_text(repeated)) == "hunter2"
 
 
@@ -272,19 +274,82 @@ def test_a_wrong_clock_changes_and_deletes_nothing_in_a_backup(make_cluster, dir
             for shift in shifts:
                 clock.shift(shift)
                 index, shown = write(node, "value")
-                indexes[shown - shift] = index
+                indexes[shown] = index
                 wait_for(index)
-    for seconds, index in indexes.items():
-        target = tempfile.mkdtemp(dir=directory)
-        restored = done(cairn(None, "restore", path, "--to", time_text(seconds), "--data-dir", target))
-        assert f"index {index} of" in restored, (index, restored)
+
+    def check(source):
+        """A clock that went back later leaves a time in doubt. The refusal then names its index."""
+        for seconds, index in indexes.items():
+            result = cairn(None, "restore", source, "--to", time_text(seconds),
+                           "--data-dir", tempfile.mkdtemp(dir=directory), RCLONE_CONFIG="/dev/null")
+            if any(later > index and stamp < seconds for stamp, later in indexes.items()):
+                assert result.returncode == 2 and f"it is index {index}," in result.stderr, (index, result)
+                result = cairn(None, "restore", path, "--to", index, "--data-dir", tempfile.mkdtemp(dir=directory))
+            assert f"index {index} of" in done(result), (index, result)
+
+    check(path)
     tomorrow = time_text(time.time() + DAY)
     assert cairn(None, "restore", path, "--to", tomorrow, "--data-dir", f"{directory}/no").returncode == 2
     needs("rclone")
-    for seconds, index in indexes.items():
-        restored = done(cairn(None, "restore", f":local:{path}", "--to", time_text(seconds),
-                              "--data-dir", tempfile.mkdtemp(dir=directory), RCLONE_CONFIG="/dev/null"))
-        assert f"index {index} of" in restored, (index, restored)
+    check(f":local:{path}")
+
+
+def work_and_pause(make_cluster):
+    """Restarts a node after a night. Returns it, and a function that works for 25 minutes and pauses its machine for two hours."""
+    cluster = make_cluster(size=1, start=False)
+    node, clock = cluster.nodes[0], ProcessClock(cluster.directory)
+    node.environment.update(clock.environment)
+
+    def shift(wall_seconds, boot_seconds):
+        clock.shift(wall_seconds, boot_seconds)
+        wait_until(lambda: abs(cluster_time(node) - time.time() - wall_seconds) < 30, 30, "the cluster follows the clock")
+
+    cluster.start()
+    write(node, "yesterday")
+    node.terminate()
+    clock.shift(DAY, DAY)
+    cluster.start()
+
+    def work():
+        early, _ = write(node, "hunter2")
+        shift(DAY + 1500, DAY + 1500)
+        good, good_time = write(node, "good")
+        shift(DAY + 1500 + 2 * HOUR, DAY + 1500)
+        return early, good, time_text(good_time), write(node, "bad")[0]
+    return node, work
+
+
+@harness.regular_store_variant
+def test_a_paused_machine_changes_no_time_and_leaves_durations_in_doubt(make_cluster):
+    node, work = work_and_pause(make_cluster)
+    early, good, good_time, _ = work()
+    assert value_at(node, good_time) == value_at(node, "10m") == "good"
+    for words in (("revert", "a", "--to", "10m"), ("revert", "--all", "--to", "10m"), ("forget", "--before", "10m")):
+        refused = cairn(node, *words)
+        assert refused.returncode == 1 and re.findall(r"index (\d+)", refused.stderr) == [str(good), str(early)], refused
+    assert ask(node, "/v1/values", at="10m").json["other_index"] == early
+    assert node.client().get("a").json["value"] == "bad" and value_at(node, early) == "hunter2"
+    done(cairn(node, "revert", "a", "--to", good_time))
+    assert node.client().get("a").json["value"] == "good"
+    # Nothing has changed between the two meanings of this duration.
+    done(cairn(node, "revert", "a", "--to", "10h"))
+    assert node.client().get("a").json["value"] == "yesterday"
+    done(cairn(node, "forget", "--before", good_time))
+    assert value_at(node, early) == 410
+
+
+def test_a_restore_after_a_paused_machine_goes_by_the_stamps(make_cluster, directory):
+    node, work = work_and_pause(make_cluster)
+    path = pathlib.Path(directory, "backup")
+    with continuous_backup(node, path) as wait_for:
+        wait_for(write(node, "before a restart")[0])
+        restart_from_snapshot(node)
+        early, good, good_time, bad = work()
+        wait_for(bad)
+    assert f"index {good} of" in done(cairn(None, "restore", path, "--to", good_time, "--data-dir", f"{directory}/good"))
+    for status, refused in ((1, cairn(node, "store", "restore", "copy", path, "--to", "10m")),
+                            (2, cairn(None, "restore", path, "--to", "10m", "--data-dir", f"{directory}/no", **node.environment))):
+        assert refused.returncode == status and re.findall(r"index (\d+)", refused.stderr) == [str(good), str(early)], refused
 
 
 def test_unreadable_files_are_kept_until_they_are_erased(make_cluster, directory):

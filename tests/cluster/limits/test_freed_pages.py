@@ -2,6 +2,7 @@
 import pathlib
 import resource
 
+import cluster as harness
 import greedy
 from stores import eventually, expect
 
@@ -32,3 +33,23 @@ def test_freed_pages_are_kept_only_while_memory_is_ample(make_cluster):
     expect(client.request("DELETE", "/v1/values?prefix=large/"), 200)
     node.take_snapshot()
     eventually(lambda: fresh_share(node) < 0.3, "lists reuse their pages again")
+
+
+@harness.nightly("memory")
+def test_values_on_reused_pages_return_their_unused_ends_in_a_shortage(make_cluster):
+    """The allocator rounds these values up by a quarter, which costs nothing only on fresh pages."""
+    greedy.skip_with_sanitizer()
+    node = greedy.start_with_memory(make_cluster(size=1, start=False), 512 * greedy.MIB).nodes[0]
+    client = node.client(60)
+
+    def put(name, size):
+        return client.request("PUT", f"/v1/raw/{name}?timeout=30s", b"x" * size).status
+
+    def resident_bytes():
+        return int(pathlib.Path(f"/proc/{node.process.pid}/statm").read_text(encoding="ascii").split()[1]) * resource.getpagesize()
+
+    assert {put(f"v/{number}", 630 << 10) for number in range(280)} == {201}
+    assert {put(f"v/{number}", 512 << 10) for number in range(500)} == {200, 201, 507}
+    node.take_snapshot()
+    # The program, the log and the past take about 42 MiB. The unused ends would add 15 MiB.
+    eventually(lambda: resident_bytes() < greedy.usage(node)["bytes"] + 50 * greedy.MIB, "the values are on fresh pages")

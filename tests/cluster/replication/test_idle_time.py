@@ -129,6 +129,25 @@ def test_the_time_is_saved_rarely_for_a_distant_deadline_and_often_for_a_near_on
     eventually(lambda: idle.client().get("lock").status == 404, "the lock expires")
 
 
+def test_each_write_and_election_saves_the_time_even_for_a_distant_deadline(make_cluster):
+    """After a crash, a reading from before the last entry would count for nothing."""
+    cluster = make_cluster()
+    leader, follower = cluster.leader(), cluster.followers()[0]
+
+    def has_saved_since(before):
+        return all(now != old for now, old in zip(saved_readings(), before))
+
+    def saved_readings():
+        return [pathlib.Path(node.data_dir, "clock").read_bytes()[64:] for node in cluster.nodes]
+
+    expect(leader.client().put("a", "x", ttl="90d"), 201)
+    eventually(lambda: all(map(saved_uptime, cluster.nodes)), "the time is saved")
+    for request in [("PUT", "/v1/values/b", {"value": "x"})] * 4 + [("POST", "/v1/cluster/leader", {"id": follower.id})]:
+        before = saved_readings()
+        assert leader.client().request(*request).status in (200, 201)
+        eventually(lambda: has_saved_since(before), "all nodes save their time")
+
+
 def test_a_damaged_clock_file_shortens_no_ttl(make_cluster):
     machines = Machines(make_cluster, 1)
     holders, node = machines.add_locks(), machines.cluster.nodes[0]
@@ -196,6 +215,32 @@ def test_a_survivor_whose_clock_races_shortens_no_ttl_after_a_reboot(make_cluste
         expect(read(holder, "/v1/values/lock"), 200)
 
 
+def test_a_pause_of_the_leaders_machine_shortens_no_later_lock(make_cluster):
+    for follower_crashes in (False, True):
+        cluster = make_cluster(start=False)
+        clocks = {node.id: ProcessClock(cluster.directory, name=f"clock-{node.id}") for node in cluster.nodes}
+        for node in cluster.nodes:
+            node.environment.update(clocks[node.id].environment)
+        leader, (follower, absent) = cluster.start().leader(), cluster.followers()
+        expect(leader.client().put("other", "makes the nodes save their clocks", ttl="1m"), 201)
+        eventually(lambda: all(map(saved_uptime, cluster.nodes)), "the time is saved")
+        absent.kill()
+        leader.pause()
+        clocks[follower.id].shift(HOUR, HOUR)
+        eventually(lambda: saved_uptime(follower) > HOUR, "the follower has counted the pause")
+        leader.resume()
+        eventually(lambda: leader.client().put("lock", "held", ttl="30m").status < 300, "the lock is granted")
+        leader.kill()
+        if follower_crashes:
+            follower.kill()
+            follower.start()
+        clocks[absent.id].shift(HOUR, HOUR)
+        absent.start()
+        cluster.wait_ready([follower, absent])
+        expect(follower.client().put("later", "moves the store's time"), 201)
+        expect(follower.client().get("lock"), 200)
+
+
 def test_replacing_an_idle_store_does_not_extend_its_tokens(make_cluster):
     machines = Machines(make_cluster, 1)
     holder = machines.add_locks()[1]
@@ -221,7 +266,7 @@ def test_a_new_token_shows_its_expiry_on_the_clock_of_the_cluster(make_cluster):
     assert abs(parse_time(created["expire"]) - parse_time(listed["expire"])) < MINUTE, (created, listed)
 
 
-def test_durations_are_right_after_a_boot_with_a_wrong_clock(make_cluster):
+def test_a_duration_across_a_corrected_boot_clock_is_read_but_not_erased(make_cluster):
     for error in (-5 * HOUR, -HOUR):
         machines = Machines(make_cluster, 1)
         node, store = machines.cluster.nodes[0], machines.stores[1]
@@ -241,9 +286,9 @@ def test_durations_are_right_after_a_boot_with_a_wrong_clock(make_cluster):
         assert error == -HOUR or forget().status == 400
         machines.wait(MINUTE)
         machines.wait_for_time()
-        # The second case looks like a quick restart, after which the clock went wrong.
-        expect(forget(), 400 if error == -HOUR else 200)
-        assert [read(store, f"/v1/values/a?at={at}").json["value"] for at in ("260m", "150m", "30m", "30s")] == list("5310")
+        expect(forget(), 400)
+        # The last write has the stamp of the wrong clock.
+        assert [read(store, f"/v1/values/a?at={at}").json["value"] for at in ("260m", "150m", "30m", "30s")] == list("5300")
 
 
 def test_forget_refuses_a_duration_across_a_jump_but_not_across_drift(make_cluster):

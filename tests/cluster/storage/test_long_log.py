@@ -162,7 +162,7 @@ def test_a_node_repairs_its_log_before_it_stops(make_cluster):
 
 
 @harness.store_variant
-def test_a_node_that_cannot_repair_its_log_keeps_serving_the_data(make_cluster):
+def test_a_node_that_cannot_repair_its_log_keeps_serving_the_data(make_cluster, directory):
     cluster = small_cluster(make_cluster)
     node = cluster.nodes[0]
     with small_disk(node, "tmpfs", 600) as disk:
@@ -179,6 +179,10 @@ def test_a_node_that_cannot_repair_its_log_keeps_serving_the_data(make_cluster):
         node.wait_for_log("not stopping")
         exported = run("export", "--endpoint", f"127.0.0.1:{node.http_port}")
         assert exported.returncode == 0 and exported.stdout.count("<generation") == VALUES, exported.stderr
+        status = run("status", "--endpoint", f"127.0.0.1:{node.http_port}").stdout
+        advice = status.partition("only its memory")[2].partition("with: cairn ")[2].splitlines()[0]
+        saved = run(*advice.replace("FILE", f"{directory}/saved").split())
+        assert saved.returncode == 0 and run("verify", f"{directory}/saved").returncode == 0, saved
         disk.empty()
         node.wait_end(0, 40)
         cluster.start()
@@ -225,7 +229,7 @@ def test_a_refused_start_deletes_no_history(make_cluster, directory):
 
 
 def test_a_snapshot_makes_room_first(make_cluster):
-    for memory_mib in (256, 512):
+    for memory_mib in (256, 512, 4096):
         cluster = small_cluster(make_cluster)
         node = cluster.nodes[0]
         with small_disk(node, "tmpfs", 310):

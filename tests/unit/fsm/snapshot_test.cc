@@ -192,6 +192,34 @@ TEST_CASE("snapshot: applies between the parts don't show, however they fall") {
     }
 }
 
+TEST_CASE("snapshot: one that is rewound gives the same bytes again") {
+    for (std::uint64_t seed = 1; seed <= 20; ++seed) {
+        CAPTURE(seed);
+        Entries entries(seed, seed % 2 == 0 ? 40 : 400);
+        StateMachine machine;
+        for (std::uint64_t i = entries.below(800); i > 0; --i) {
+            apply(machine, entries.next());
+        }
+        const std::uint64_t digest = machine.digest();
+        std::string expected;
+        machine.rewind_snapshot();
+        machine.read_snapshot(SIZE_MAX, expected);
+        for (const std::size_t length : {entries.below(expected.size()), expected.size()}) {
+            machine.rewind_snapshot();
+            std::string bytes;
+            while (bytes.size() < length && machine.read_snapshot(entries.below(1'000), bytes)) {
+                for (std::uint64_t i = entries.below(20); i > 0; --i) {
+                    apply(machine, entries.next());
+                }
+            }
+            REQUIRE(bytes.substr(0, length) == expected.substr(0, length));
+        }
+        const auto loaded = load(expected);
+        REQUIRE(loaded);
+        CHECK(loaded->digest() == digest);
+    }
+}
+
 TEST_CASE("snapshot: what is loaded is the same state, and goes on the same") {
     for (std::uint64_t seed = 100; seed < 130; ++seed) {
         CAPTURE(seed);

@@ -75,7 +75,7 @@ TEST_CASE("cluster clock: it takes two nodes to overrule a message that has wait
 
 TEST_CASE("cluster clock: a restarted node catches up by no more than it was down") {
     ClusterClock clock(last, 0);
-    clock.resume({2, 110 * s, 130 * s}, 20 * s, last, 0);
+    clock.resume({2, 110 * s, 130 * s}, {20 * s}, last, 0);
     CHECK(clock.now_ns(0) == 130 * s);
     clock.catch_up({2, 110 * s, 140 * s, true}, last, 0);
     CHECK(clock.now_ns(0) == 140 * s);
@@ -87,8 +87,34 @@ TEST_CASE("cluster clock: a restarted node catches up by no more than it was dow
 
 TEST_CASE("cluster clock: what a node has gained before the last entry doesn't count") {
     ClusterClock clock(last, 0);
+    clock.resume({2, 100 * s, 100 * s}, {20 * s, 19 * s}, last, 0);
     clock.catch_up({2, 0, 115 * s}, last, 0);
     CHECK(clock.now_ns(0) == 105 * s);
+}
+
+TEST_CASE("cluster clock: a pause of the leader doesn't count against a later entry") {
+    constexpr LogPosition lock{10, 2, 103 * s};
+    const ClockReading with_pause = following().best_reading(18 * s);
+    SUBCASE("the follower neither offers nor takes the reading from before") {
+        ClusterClock clock = following();
+        clock.observe(2, lock.stamp_ns, 18 * s);
+        clock.on_entry(lock.stamp_ns);
+        CHECK(clock.best_reading(18 * s).now_ns == lock.stamp_ns);
+        clock.catch_up(with_pause, lock, 18 * s);
+        CHECK(clock.now_ns(18 * s) == lock.stamp_ns);
+    }
+    SUBCASE("a restarted node takes only the time in which it was surely down") {
+        ClusterClock clock(lock, 0);
+        clock.resume(with_pause, {3 * s, 2 * s}, lock, 0);
+        CHECK(clock.now_ns(0) == lock.stamp_ns);
+        clock.catch_up(with_pause, lock, 0);
+        CHECK(clock.now_ns(0) == lock.stamp_ns + 2 * s);
+    }
+    SUBCASE("a node without a record takes nothing") {
+        ClusterClock clock(lock, 0);
+        clock.catch_up(with_pause, lock, 0);
+        CHECK(clock.now_ns(0) == lock.stamp_ns);
+    }
 }
 
 TEST_CASE("cluster clock: ignores readings of other terms, and impossible ones") {
@@ -97,11 +123,11 @@ TEST_CASE("cluster clock: ignores readings of other terms, and impossible ones")
                                        {3, 200 * s, 200 * s},
                                        {2, INT64_MIN, 200 * s},
                                        {2, 200 * s, INT64_MAX}}) {
-        clock.resume(reading, 0, last, 0);
+        clock.resume(reading, {0}, last, 0);
         clock.catch_up(reading, last, 0);
         CHECK(clock.now_ns(0) == 100 * s);
     }
-    clock.resume({1, 0, 0}, 0, last, 0);
+    clock.resume({1, 0, 0}, {0}, last, 0);
     clock.catch_up({2, 250 * s, 300 * s}, last, 0);
     CHECK(clock.now_ns(0) == 300 * s);
     CHECK(clock.best_reading(0).heard_ns == 100 * s);

@@ -27,6 +27,8 @@ export interface Page {
   next?: string;
   /** With `at`: the index that the moment stands for. */
   index?: number;
+  /** With `at`: the index that the moment can also mean, if a jump of the clock leaves it in doubt. */
+  other_index?: number;
   /** About what it took to load. */
   bytes: number;
 }

@@ -15,6 +15,8 @@ const page_rows = 500;
 interface PastListing extends Listing {
   /** The index that the moment stands for. */
   index: number;
+  /** Set if the moment is in doubt. */
+  other_index?: number;
   next?: string;
 }
 
@@ -26,20 +28,20 @@ async function readRows(prefix: string, at: string | number, after: string | und
     rows.push(rowOf({ ...item, value: decodeValue(item) ?? "" }, { at_ms: item.time ? Date.parse(item.time) : undefined, by: item.by }));
   }
   rows.sort((one, other) => (one.order < other.order ? -1 : 1));
-  return { rows, is_whole, note: "", index: page.index ?? 0, next: page.next };
+  return { rows, is_whole, note: "", index: page.index ?? 0, other_index: page.other_index, next: page.next };
 }
 
 /** `before` with at least one more row, if there is one. */
 async function readMore(prefix: string, at: string, before: PastListing | undefined, signal: AbortSignal): Promise<PastListing> {
   let page = await readRows(prefix, before?.index ?? at, before?.next, false, signal);
-  const index = before?.index ?? page.index;
+  const { index, other_index } = before ?? page;
   while (page.next !== undefined && page.rows.length === 0) page = await readRows(prefix, index, page.next, false, signal);
   // Nodes count only the present, so a folder that is small now may have been large then.
   if (!before && page.next === undefined && page.rows.some((row) => row.index === 0) && isSmall(await countSoon(prefix))) {
     const whole = await readRows(prefix, index, undefined, true, signal);
-    if (whole.next === undefined) return { ...whole, index };
+    if (whole.next === undefined) return { ...whole, index, other_index };
   }
-  return { ...page, index, rows: [...(before?.rows ?? []), ...page.rows] };
+  return { ...page, index, other_index, rows: [...(before?.rows ?? []), ...page.rows] };
 }
 
 /** The folders that were opened in place, by prefix. A folder that failed is read again when it is closed and opened. */

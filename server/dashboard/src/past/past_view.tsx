@@ -128,6 +128,16 @@ function LastChange({ prefix, index, trail }: { prefix: string; index: number; t
   );
 }
 
+function Doubt({ place, index, other_index }: { place: Place; index: number; other_index: number }) {
+  const link = (at: number) => <a href={formatPlace({ ...place, at: String(at) })}>index {at}</a>;
+  return (
+    <p class="warn" role="status">
+      This moment is in doubt, because the cluster's clock has jumped. By the times of the changes it is {link(index)}, but it can also mean {link(other_index)}. To revert,
+      choose one of them.
+    </p>
+  );
+}
+
 function PastFolder({ place, trail }: { place: Place; trail: Trail }) {
   const { prefix, at, name } = place;
   const tree = usePastTree(prefix, at);
@@ -145,11 +155,12 @@ function PastFolder({ place, trail }: { place: Place; trail: Trail }) {
         </p>
         <p class="past-last">{listing && <LastChange prefix={prefix} index={listing.index} trail={trail} />}</p>
         {may_write && (
-          <button type="button" class="primary" disabled={!listing} onClick={() => setReverting(true)}>
+          <button type="button" class="primary" disabled={!listing || listing.other_index !== undefined} onClick={() => setReverting(true)}>
             Revert to this…
           </button>
         )}
       </div>
+      {listing?.other_index !== undefined && <Doubt place={place} index={listing.index} other_index={listing.other_index} />}
       <div class="split">
         {rows.count > 0 ? (
           <PastList place={place} tree={tree} trail={trail} />
@@ -164,13 +175,18 @@ function PastFolder({ place, trail }: { place: Place; trail: Trail }) {
   );
 }
 
-/** A duration becomes a time, or an index if the cluster's clock has jumped, so that all folders show one moment. */
+/**
+ * A duration becomes a time, or an index if the clock has shown that time twice, so that all folders show one moment.
+ * A duration that is in doubt stays, because either would hide the doubt.
+ */
 async function pinnedMoment(prefix: string, duration: string, signal: AbortSignal): Promise<string> {
-  const indexAt = async (at: string) => (await readPage({ prefix, at, details: "true", keys_only: "true", limit: 1 }, signal)).index;
+  const pageAt = (at: string) => readPage({ prefix, at, details: "true", keys_only: "true", limit: 1 }, signal);
   // This response also corrects serverNow().
-  const index = await indexAt(duration);
+  const { index, other_index } = await pageAt(duration);
+  if (index === undefined || other_index !== undefined) return duration;
   const time = fixedMoment(duration, serverNow());
-  return (await indexAt(time).catch(() => null)) === index ? time : String(index ?? duration);
+  const by_time = await pageAt(time).catch(() => null);
+  return by_time?.index === index && by_time.other_index === undefined ? time : String(index);
 }
 
 export function PastView({ place }: { place: Place }) {

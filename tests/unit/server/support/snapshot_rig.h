@@ -68,7 +68,7 @@ struct Rig {
     }
     void turn() {
         procedures.set_time(now);
-        service.turn(now, true, is_disk_short);
+        service.turn(now, true, {.is_short = is_disk_short});
         procedures.turn(now);
     }
     // What the node heard goes to the service; turns and jobs until there are none.

@@ -1,0 +1,97 @@
+#include "server/node/resources/disk_plan.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "server/budget/fair_share.h"
+
+namespace cairn::server {
+namespace {
+
+std::uint64_t bytes_beyond(std::uint64_t bytes, std::uint64_t taken_bytes) {
+    return bytes - std::min(bytes, taken_bytes);
+}
+
+// The past of a store whose snapshots fail must fit into the space that is there now. It stays if
+// dropping it wouldn't help. The limit holds for all stores, so it must also leave the others
+// `kept_bytes` of their versions.
+std::uint64_t past_bytes_for_retry(std::span<const StoreOnDisk> stores,
+                                   std::uint64_t available_bytes, std::uint64_t kept_bytes) {
+    std::uint64_t level = UINT64_MAX;
+    std::uint64_t level_min = 0;
+    for (const auto& [sizes, has_failed] : stores) {
+        const std::uint64_t spare_bytes =
+            bytes_beyond(available_bytes, sizes.snapshot_bytes() - sizes.past_bytes());
+        // A past that has just shrunk to the level must stay there until the retry.
+        if (has_failed && spare_bytes > 0 && sizes.past_bytes() > spare_bytes / 2) {
+            level = std::min(level, spare_bytes / 4 * 3);
+        } else {
+            level_min = std::max(level_min, std::min(sizes.versions_bytes, kept_bytes));
+        }
+    }
+    return level >= level_min ? level : UINT64_MAX;
+}
+
+}  // namespace
+
+bool is_disk_short(std::uint64_t free_bytes, std::uint64_t snapshot_bytes,
+                   std::uint64_t log_bytes_max) {
+    return free_bytes < 2 * snapshot_bytes + log_bytes_max;
+}
+
+// Only a few are written at a time, and about as many replaced ones wait for their deletion.
+std::uint64_t snapshot_reserve_bytes(std::span<const StoreOnDisk> stores) {
+    std::uint64_t sum = 0;
+    std::uint64_t largest = 0;
+    for (const StoreOnDisk& store : stores) {
+        sum += store.sizes.snapshot_bytes();
+        largest = std::max(largest, store.sizes.snapshot_bytes());
+    }
+    return std::min(sum, 2 * NodePermits::snapshots_max * largest);
+}
+
+DiskPlan plan_short_disk(const DiskUse& disk, std::span<const StoreOnDisk> stores,
+                         std::uint64_t segment_bytes) {
+    std::vector<std::uint64_t> pasts;
+    std::vector<StoreOnDisk> presents;  // the same stores without their past
+    std::uint64_t past_bytes = 0;
+    std::uint64_t present_bytes = 0;
+    std::uint64_t content_bytes = 0;
+    std::uint64_t versions_bytes_max = 0;
+    for (const auto& [sizes, has_failed] : stores) {
+        past_bytes += pasts.emplace_back(sizes.past_bytes());
+        presents.push_back({{.usage = sizes.usage, .outcome_bytes = sizes.outcome_bytes}});
+        present_bytes += presents.back().sizes.snapshot_bytes();
+        content_bytes += sizes.content_bytes;
+        versions_bytes_max = std::max(versions_bytes_max, sizes.versions_bytes);
+    }
+    DiskPlan plan{
+        .is_short = true,
+        .past_bytes_max = past_bytes_for_retry(stores, disk.available_bytes, segment_bytes / 2)};
+    const std::uint64_t capacity_bytes = disk.available_bytes + disk.replaceable_bytes;
+    // A snapshot begins before the log has half the size of the data. The log also has two partly
+    // used segments, and two in reserve.
+    const std::uint64_t log_bytes = present_bytes / 2 + 4 * segment_bytes;
+    const std::uint64_t spare_bytes =
+        bytes_beyond(capacity_bytes, present_bytes + snapshot_reserve_bytes(presents) + log_bytes);
+    // The past is in two snapshots at a time.
+    plan.log_growth_bytes_max = std::max(bytes_beyond(spare_bytes, 2 * past_bytes), segment_bytes);
+    const std::uint64_t budget_bytes = bytes_beyond(spare_bytes, segment_bytes) / 2;
+    // Dropping versions can't be undone, and affects all nodes. So they stay on a disk that is too
+    // small even without them, and a past that weighs little stays in any case.
+    if (!stores.empty() && capacity_bytes > content_bytes + 4 * segment_bytes) {
+        const std::uint64_t level = past_bytes <= budget_bytes
+                                        ? std::ranges::max(pasts) + budget_bytes - past_bytes
+                                        : fair_level(pasts, budget_bytes);
+        const std::uint64_t level_min =
+            std::min(fair_level(pasts, segment_bytes / 2), segment_bytes / 2);
+        // Versions give way only to writes, not to another program that fills the disk for a while.
+        const std::uint64_t undisplaced_bytes =
+            bytes_beyond(versions_bytes_max, 2 * disk.changed_bytes);
+        plan.past_bytes_max =
+            std::min(plan.past_bytes_max, std::max({level, level_min, undisplaced_bytes}));
+    }
+    return plan;
+}
+
+}  // namespace cairn::server

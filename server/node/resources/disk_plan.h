@@ -1,0 +1,41 @@
+// The one rule by which the log, the snapshots and the past share a disk that is short.
+//
+// Writes can go on for as long as the next snapshot fits beside the newest one and the log. For
+// that, these give way in this order: older snapshots, a long log and its reserves; the history's
+// files (history_space.h); the recent events in snapshots; old versions of values.
+//
+// Pure functions, for any thread.
+#pragma once
+
+#include <cstdint>
+#include <span>
+
+#include "fsm/state_summary.h"
+#include "server/store/node_state.h"
+
+namespace cairn::server {
+
+struct StoreOnDisk {
+    fsm::StateSizes sizes;
+    bool has_failed = false;  // its own snapshots, for some seconds
+};
+
+struct DiskUse {
+    // The free space, and the files that give way to the next snapshot.
+    std::uint64_t available_bytes = 0;
+    std::uint64_t replaceable_bytes = 0;  // the log and the newest snapshots, which it frees
+    std::uint64_t changed_bytes = 0;  // what the stores have written or deleted since the last plan
+};
+
+// `log_bytes_max` is the size of a long log.
+bool is_disk_short(std::uint64_t free_bytes, std::uint64_t snapshot_bytes,
+                   std::uint64_t log_bytes_max);
+
+// Returns the space for the snapshots that are written at one time.
+std::uint64_t snapshot_reserve_bytes(std::span<const StoreOnDisk> stores);
+
+// `segment_bytes` is the size of the log's files.
+DiskPlan plan_short_disk(const DiskUse& disk, std::span<const StoreOnDisk> stores,
+                         std::uint64_t segment_bytes);
+
+}  // namespace cairn::server

@@ -1,0 +1,174 @@
+"""The past gives way on a short disk, deleting frees space and memory, and a full disk can be saved."""
+import contextlib
+import http.client
+import json
+import os
+import pathlib
+import resource
+
+import cluster as harness
+import greedy
+import metrics
+from disks import small_disk
+from program import run
+from stores import eventually, expect
+
+DROPPING = "dropping old versions"
+
+
+def value(number, generation):
+    return f"<generation {generation} of {number}>".encode().ljust(100_000, b".")
+
+
+def write(node, numbers, generation):
+    with contextlib.closing(node.client(60)) as client:
+        for number in numbers:
+            response = client.request("PUT", f"/v1/raw/v/{number}?timeout=30s", value(number, generation))
+            assert response.status in (200, 201), (number, generation, response)
+
+
+def unstarted(make_cluster, size=1):
+    greedy.skip_with_sanitizer()
+    return make_cluster(size, ["--election-timeout-ms", str(int(1000 * harness.slowness))], start=False)
+
+
+def start(cluster, memory_mib):
+    for node in cluster.nodes:
+        node.enter = lambda: resource.setrlimit(resource.RLIMIT_RSS, (memory_mib * greedy.MIB,) * 2)
+    cluster.start()
+
+
+def fill_for_good(node, disk):
+    """Deleting the node's present files then frees no space."""
+    for number, path in enumerate(list(pathlib.Path(node.data_dir).rglob("*"))):
+        with contextlib.suppress(FileNotFoundError):
+            if path.is_file():
+                os.link(path, f"{disk.filler}-{number}")
+    disk.fill()
+
+
+def versions(node, name):
+    return len(expect(node.client().request("GET", f"/v1/history/{name}"), 200).json["versions"])
+
+
+@harness.store_variant
+def test_many_writers_overwrite_on_a_short_disk(make_cluster):
+    cluster = unstarted(make_cluster)
+    node = cluster.nodes[0]
+    with small_disk(node, "tmpfs", 310):
+        start(cluster, 4096)
+        for generation in range(5):
+            for finish in [harness.in_background(lambda first=first: write(node, range(first, 750, 8), generation))
+                           for first in range(8)]:
+                finish(120)
+        node.wait_for_log(DROPPING)
+
+
+def test_the_leader_drops_versions_for_the_short_disk_of_a_follower(make_cluster):
+    cluster = unstarted(make_cluster, 2)
+    leader, follower = cluster.nodes
+    with small_disk(follower, "tmpfs", 310):
+        start(cluster, 4096)
+        eventually(lambda: leader.client().request("POST", "/v1/cluster/leader", {"id": leader.id}).status == 200, "it leads")
+        for generation in range(4):
+            write(leader, range(750), generation)
+        leader.wait_for_log("the disk of another node is nearly full")
+
+
+def test_a_disk_that_another_program_fills_costs_an_idle_store_no_versions(make_cluster):
+    cluster = unstarted(make_cluster)
+    node = cluster.nodes[0]
+
+    def count_ticks():
+        return metrics.of(node)["cairn_raft_thread_delay_seconds"].value("_count")
+
+    def wait_for_checks():
+        ticks = count_ticks()
+        eventually(lambda: count_ticks() > ticks + 300, "the node has checked its disk a few times")
+
+    with small_disk(node, "tmpfs", 600) as disk:
+        start(cluster, 4096)
+        for generation in range(3):
+            write(node, range(200), generation)
+        node.take_snapshot()
+        wait_for_checks()
+        disk.fill()
+        wait_for_checks()
+        assert sum(versions(node, f"v/{number}") for number in range(200)) == 600
+
+
+def test_deleting_frees_a_disk_that_the_values_have_filled(make_cluster):
+    cluster = unstarted(make_cluster)
+    node = cluster.nodes[0]
+    with small_disk(node, "tmpfs", 200) as disk:
+        start(cluster, 4096)
+        client = node.client()
+        assert any(client.request("PUT", f"/v1/raw/v/{i}", value(i, 0)).status == 507 for i in range(3000))
+        disk.fill()
+        os.truncate(disk.filler, max(os.path.getsize(disk.filler) - 150_000, 0))  # too little for two of the values
+        deleted = expect(client.request("DELETE", "/v1/values?prefix=v/"), 200).json["index"]
+        eventually(lambda: node.status()["snapshot_index"] >= deleted, "a snapshot fits", 40)
+        eventually(lambda: node.client().put("a", "x").status == 201, "writes go on")
+        write(node, range(300), 1)
+
+
+@harness.regular_store_variant
+def test_a_full_disk_is_saved_within_the_memory(make_cluster, directory):
+    cluster = unstarted(make_cluster)
+    node = cluster.nodes[0]
+    with small_disk(node, "tmpfs", 700) as disk:
+        start(cluster, 256)
+        write(node, range(850), 0)
+        node.take_snapshot()
+        write(node, range(10), 1)
+        fill_for_good(node, disk)
+        saved = run("backup", f"{directory}/current", "--endpoint", f"127.0.0.1:{node.http_port}")
+        assert saved.returncode == 0, saved
+        node.wait_for_log("making a backup from memory")
+        # Other clients get an earlier format.
+        pathlib.Path(directory, "earlier").write_bytes(expect(node.client(60).request("GET", "/v1/cluster/backup"), 200).body)
+        assert greedy.peak_bytes(node) < 200 * greedy.MIB
+        assert versions(node, "v/0") == 2, "dropping them can't have helped"
+        disk.empty()
+        eventually(lambda: node.client().request("POST", "/v1/cluster/snapshot").status == 200, "snapshots go on")
+    for name in ("current", "earlier"):
+        assert json.loads(run("verify", f"{directory}/{name}", "--json").stdout)["values"] == 850
+        assert b"<generation 1 of 9>" in pathlib.Path(directory, name).read_bytes()
+
+
+def test_a_backup_from_memory_ends_before_its_old_values_fill_the_memory(make_cluster):
+    cluster = unstarted(make_cluster)
+    node = cluster.nodes[0]
+    with small_disk(node, "tmpfs", 700) as disk, \
+            contextlib.closing(http.client.HTTPConnection(node.host, node.http_port, timeout=60)) as download:
+        start(cluster, 256)
+        write(node, range(850), 0)
+        node.take_snapshot()
+        write(node, range(10), 1)
+        fill_for_good(node, disk)
+        download.request("GET", "/v1/cluster/backup")
+        response = download.getresponse()
+        node.wait_for_log("making a backup from memory")
+        disk.empty()
+        eventually(lambda: node.client().put("a", "x").status == 201, "writes go on")
+        for first in range(0, 850, 10):
+            write(node, range(first, first + 10), 2)
+            with contextlib.suppress(ConnectionError):
+                response.read(300_000)
+        node.wait_for_log("too many values have changed")
+        assert greedy.peak_bytes(node) < 200 * greedy.MIB
+
+
+@harness.store_variant
+def test_a_node_starts_in_little_memory_after_its_values_were_deleted(make_cluster):
+    cluster = unstarted(make_cluster)
+    node = cluster.nodes[0]
+    start(cluster, 4096)
+    write(node, range(2800), 0)
+    for _ in range(2):  # the first request may get a snapshot that had already begun
+        node.take_snapshot()
+    deleted = expect(node.client().request("DELETE", "/v1/values?prefix=v/"), 200).json["index"]
+    eventually(lambda: node.status()["snapshot_index"] >= deleted, "a snapshot lacks the deleted values")
+    node.kill()
+    start(cluster, 256)
+    assert greedy.peak_bytes(node) < 200 * greedy.MIB

@@ -1,0 +1,67 @@
+#include "server/node/resources/disk_plan.h"
+
+#include <vector>
+
+#include <doctest/doctest.h>
+
+namespace cairn::server {
+namespace {
+
+constexpr std::uint64_t mib = std::uint64_t{1} << 20U;
+
+StoreOnDisk store_of(std::uint64_t values_mib, std::uint64_t versions_mib,
+                     bool has_failed = false) {
+    StoreOnDisk store{.sizes = {}, .has_failed = has_failed};
+    store.sizes.usage.bytes = store.sizes.content_bytes = values_mib * mib;
+    store.sizes.versions_bytes = versions_mib * mib;
+    return store;
+}
+
+std::uint64_t past_mib_max(std::uint64_t available_mib, std::uint64_t replaceable_mib,
+                           const std::vector<StoreOnDisk>& stores,
+                           std::uint64_t changed_mib = 100) {
+    const DiskUse disk{available_mib * mib, replaceable_mib * mib, changed_mib * mib};
+    return plan_short_disk(disk, stores, 16 * mib).past_bytes_max / mib;
+}
+
+TEST_CASE("disk plan: the past stays while two snapshots with it fit") {
+    CHECK(past_mib_max(400, 200, {store_of(75, 100)}) >= 100);
+}
+
+TEST_CASE("disk plan: the past shrinks until two snapshots and the log fit") {
+    const std::uint64_t past_mib = past_mib_max(110, 200, {store_of(75, 100)});
+    CHECK(past_mib > 16);
+    CHECK(2 * (75 + past_mib) + 75 / 2 + 64 <= 310);
+}
+
+TEST_CASE("disk plan: the store with the largest past gives way first") {
+    const std::uint64_t past_mib = past_mib_max(110, 200, {store_of(70, 100), store_of(5, 5)});
+    CHECK(past_mib > 5);
+    CHECK(past_mib < 100);
+}
+
+TEST_CASE("disk plan: the past stays if dropping it can't help") {
+    CHECK(past_mib_max(0, 120, {store_of(75, 100, true)}) >= 100);
+}
+
+TEST_CASE("disk plan: a small past stays on a disk that another program fills") {
+    CHECK(past_mib_max(0, 80, {store_of(1, 4, true)}) >= 4);
+}
+
+TEST_CASE("disk plan: after a failed snapshot, the next one fits into the available space") {
+    CHECK(past_mib_max(30, 1000, {store_of(10, 100, true)}) < 20);
+}
+
+TEST_CASE("disk plan: the past gives way only as fast as the stores write") {
+    CHECK(past_mib_max(110, 200, {store_of(75, 100)}, 0) == 100);
+    CHECK(past_mib_max(110, 200, {store_of(75, 100)}, 1) == 98);
+}
+
+TEST_CASE("disk plan: the failed snapshot of a tiny store costs the others no versions") {
+    for (const std::uint64_t versions_mib : {0U, 3U}) {
+        CHECK(past_mib_max(2, 1000, {store_of(0, versions_mib, true), store_of(30, 30)}, 0) >= 30);
+    }
+}
+
+}  // namespace
+}  // namespace cairn::server
