@@ -2,7 +2,8 @@
 
 #include <array>
 #include <cstddef>
-#include <cstring>
+
+#include "raft/core/little_endian.h"
 
 #if defined(__x86_64__)
 #include <nmmintrin.h>
@@ -38,20 +39,13 @@ constexpr std::uint32_t crc_by_table(std::uint32_t crc, char byte) {
 
 #ifdef CAIRN_CRC_INSTRUCTIONS
 
-template <class Word>
-Word unaligned_word(const char* bytes) {
-    Word word = 0;
-    std::memcpy(&word, bytes, sizeof word);
-    return word;
-}
-
 #ifdef __x86_64__
 bool has_crc_instructions() {
     __builtin_cpu_init();
     return __builtin_cpu_supports("sse4.2");
 }
 [[CAIRN_CRC_INSTRUCTIONS]] std::uint64_t crc_of_8(std::uint64_t crc, const char* bytes) {
-    return _mm_crc32_u64(crc, unaligned_word<std::uint64_t>(bytes));
+    return _mm_crc32_u64(crc, get_little_endian<std::uint64_t>(bytes));
 }
 [[CAIRN_CRC_INSTRUCTIONS]] std::uint32_t crc_of_1(std::uint32_t crc, char byte) {
     return _mm_crc32_u8(crc, static_cast<unsigned char>(byte));
@@ -61,7 +55,7 @@ bool has_crc_instructions() {
     return (::getauxval(AT_HWCAP) & HWCAP_CRC32) != 0;
 }
 [[CAIRN_CRC_INSTRUCTIONS]] std::uint64_t crc_of_8(std::uint64_t crc, const char* bytes) {
-    return __crc32cd(static_cast<std::uint32_t>(crc), unaligned_word<std::uint64_t>(bytes));
+    return __crc32cd(static_cast<std::uint32_t>(crc), get_little_endian<std::uint64_t>(bytes));
 }
 [[CAIRN_CRC_INSTRUCTIONS]] std::uint32_t crc_of_1(std::uint32_t crc, char byte) {
     return __crc32cb(crc, static_cast<unsigned char>(byte));
