@@ -150,6 +150,13 @@ std::optional<LocatedTime> Timeline::find(const server::Moment& moment,
     const auto skips = [earliest_ns](const ClockPeriod& each) { return each.end_ns < earliest_ns; };
     if (!std::ranges::all_of(passing, skips)) {
         std::erase_if(passing, skips);
+    } else if (!moment.ago_ns) {
+        // No clock has shown the time, so it means the nearest stamp before it. A clock that was
+        // behind may have made later changes, and then skipped it.
+        const auto nearness = [&skips](const ClockPeriod& each) {
+            return skips(each) ? each.end_ns : INT64_MIN;
+        };
+        passing = {std::ranges::max(all, {}, nearness), passing.back()};
     }
     const StampedTime time = passing.front().at(utc_ns);
     const StampedTime other =

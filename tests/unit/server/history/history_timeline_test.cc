@@ -109,6 +109,14 @@ TEST_CASE("timeline: a clock that was behind for a while leaves the times that i
     CHECK(is_surely_at(clocks.at(50), 1, 50));
 }
 
+TEST_CASE("timeline: a time in an outage is in doubt if the clock has booted behind") {
+    Clocks clocks;
+    clocks.run(600).step(Step::OUTAGE, -240).run(1).step(Step::CHANGE, 300).run(50);
+    CHECK(is_at(clocks.at(630).time, 1, 630));
+    CHECK(is_at(clocks.at(630).other, 2, 630));
+    CHECK(is_surely_at(clocks.step(Step::OUTAGE, 100).at(750), 3, 750));
+}
+
 TEST_CASE("timeline: a clock that was ahead for a while leaves other times alone") {
     Clocks clocks;
     clocks.run(100).step(Step::CHANGE, 5000).run(10).step(Step::CHANGE, -5000).run(50);
