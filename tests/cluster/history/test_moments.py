@@ -295,7 +295,7 @@ def test_a_wrong_clock_changes_and_deletes_nothing_in_a_backup(make_cluster, dir
 
 
 def work_and_pause(make_cluster):
-    """Restarts a node after a night. Returns it, and a function that works for 25 minutes and pauses its machine for two hours."""
+    """Restarts a node after a night. Returns it, and a function that works for 25 minutes and pauses for two hours."""
     cluster = make_cluster(size=1, start=False)
     node, clock = cluster.nodes[0], ProcessClock(cluster.directory)
     node.environment.update(clock.environment)
@@ -347,9 +347,11 @@ def test_a_restore_after_a_paused_machine_goes_by_the_stamps(make_cluster, direc
         early, good, good_time, bad = work()
         wait_for(bad)
     assert f"index {good} of" in done(cairn(None, "restore", path, "--to", good_time, "--data-dir", f"{directory}/good"))
-    for status, refused in ((1, cairn(node, "store", "restore", "copy", path, "--to", "10m")),
-                            (2, cairn(None, "restore", path, "--to", "10m", "--data-dir", f"{directory}/no", **node.environment))):
-        assert refused.returncode == status and re.findall(r"index (\d+)", refused.stderr) == [str(good), str(early)], refused
+    online = cairn(node, "store", "restore", "copy", path, "--to", "10m")
+    offline = cairn(None, "restore", path, "--to", "10m", "--data-dir", f"{directory}/no", **node.environment)
+    for status, refused in ((1, online), (2, offline)):
+        assert refused.returncode == status, refused
+        assert re.findall(r"index (\d+)", refused.stderr) == [str(good), str(early)], refused
 
 
 def test_unreadable_files_are_kept_until_they_are_erased(make_cluster, directory):

@@ -46,7 +46,8 @@ def test_values_on_reused_pages_return_their_unused_ends_in_a_shortage(make_clus
         return client.request("PUT", f"/v1/raw/{name}?timeout=30s", b"x" * size).status
 
     def resident_bytes():
-        return int(pathlib.Path(f"/proc/{node.process.pid}/statm").read_text(encoding="ascii").split()[1]) * resource.getpagesize()
+        pages = pathlib.Path(f"/proc/{node.process.pid}/statm").read_text(encoding="ascii").split()[1]
+        return int(pages) * resource.getpagesize()
 
     assert {put(f"v/{number}", 630 << 10) for number in range(280)} == {201}
     assert {put(f"v/{number}", 512 << 10) for number in range(500)} == {200, 201, 507}

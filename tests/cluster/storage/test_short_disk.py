@@ -69,7 +69,8 @@ def test_the_leader_drops_versions_for_the_short_disk_of_a_follower(make_cluster
     leader, follower = cluster.nodes
     with small_disk(follower, "tmpfs", 310):
         start(cluster, 4096)
-        eventually(lambda: leader.client().request("POST", "/v1/cluster/leader", {"id": leader.id}).status == 200, "it leads")
+        eventually(lambda: leader.client().request("POST", "/v1/cluster/leader", {"id": leader.id}).status == 200,
+                   "it leads")
         for generation in range(4):
             write(leader, range(750), generation)
         leader.wait_for_log("the disk of another node is nearly full")
@@ -126,7 +127,8 @@ def test_a_full_disk_is_saved_within_the_memory(make_cluster, directory):
         assert saved.returncode == 0, saved
         node.wait_for_log("making a backup from memory")
         # Other clients get an earlier format.
-        pathlib.Path(directory, "earlier").write_bytes(expect(node.client(60).request("GET", "/v1/cluster/backup"), 200).body)
+        earlier = expect(node.client(60).request("GET", "/v1/cluster/backup"), 200)
+        pathlib.Path(directory, "earlier").write_bytes(earlier.body)
         assert greedy.peak_bytes(node) < 200 * greedy.MIB
         assert versions(node, "v/0") == 2, "dropping them can't have helped"
         disk.empty()
