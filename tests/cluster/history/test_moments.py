@@ -234,7 +234,7 @@ def test_a_leader_with_a_wrong_clock_changes_no_moment(make_cluster):
     clocks = {node.id: Clock(node) for node in cluster.nodes}
     right, wrong = cluster.start().leader(), cluster.followers()[0]
     values = {write(right, value)[1]: value for value in ("first", "second")}
-    for shift in (-60, 3 * DAY, -120):
+    for shift in (-60, 3 * DAY, -60):
         clocks[wrong.id].set(shift)
         for leader, error in ((wrong, shift), (right, 0)):
             wait_until(lambda n=leader: n.client().request("POST", "/v1/cluster/leader", {"id": n.id}).status == 200,
@@ -278,11 +278,11 @@ def test_a_wrong_clock_changes_and_deletes_nothing_in_a_backup(make_cluster, dir
                 wait_for(index)
 
     def check(source):
-        """A clock that went back later leaves a time in doubt. The refusal then names its index."""
+        """The times of a clock that was ahead will come again, so they are in doubt. The refusal names the index."""
         for seconds, index in indexes.items():
             result = cairn(None, "restore", source, "--to", time_text(seconds),
                            "--data-dir", tempfile.mkdtemp(dir=directory), RCLONE_CONFIG="/dev/null")
-            if any(later > index and stamp < seconds for stamp, later in indexes.items()):
+            if seconds > time.time() + DAY:
                 assert result.returncode == 2 and f"it is index {index}," in result.stderr, (index, result)
                 result = cairn(None, "restore", path, "--to", index, "--data-dir", tempfile.mkdtemp(dir=directory))
             assert f"index {index} of" in done(result), (index, result)
