@@ -9,6 +9,7 @@ import unittest
 import cluster as harness
 import greedy
 from disks import small_disk
+from old_release import cluster_version_of
 from program import run
 from stores import eventually, expect
 
@@ -253,8 +254,13 @@ def test_a_refused_rollback_keeps_the_past(make_cluster):
     index = overwrite_without_snapshot(node)
     node.terminate()
     node.program = os.environ["OLD_CAIRN"]
-    node.start()
-    node.wait_end(1)
+    if cluster_version_of(node.program) < cluster_version_of(harness.binary):
+        node.start()
+        node.wait_end(1)
+    else:  # a release of the same cluster version takes over
+        cluster.start()
+        check_past(node, index)
+        node.terminate()
     node.program = None
     cluster.start()
     check_past(node, index)

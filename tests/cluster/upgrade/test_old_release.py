@@ -34,6 +34,11 @@ def old_cluster(make_cluster, old, *options):
     return cluster.start().require_tokens()
 
 
+def finish_upgrade(cluster, old):
+    word = "now" if cluster_version_of(old) < int(VERSIONS[-1]) else "already"
+    assert f"is {word} {VERSIONS[-1]}" in cairn(cluster, "upgrade", "finish").stdout
+
+
 def roll(cluster, program, loads=()):
     """Each node crashes or stops, misses writes, and starts with that program. Then the leader crashes."""
     for node in random.sample(cluster.nodes, len(cluster.nodes)):
@@ -64,7 +69,7 @@ def test_up_back_and_up_again(make_cluster, directory):
                 eventually(lambda name=quiet[-1].name: any(path.glob(f"stores/{name}/*/*.backup")), "the store is saved")
             cairn(cluster, "verify", path, program=old)
         with following(cluster, path, "--all-stores", token=token, program=old):
-            assert "is now" in cairn(cluster, "upgrade", "finish").stdout
+            finish_upgrade(cluster, old)
             roll(cluster, harness.binary, loads)
     finally:
         records = [load.stop() for load in loads]
@@ -93,13 +98,13 @@ def test_the_steps_of_the_manual(make_cluster, directory):
     early = cairn(cluster, "upgrade", "finish", status=None)  # releases before version 21 don't know the request
     assert "too old" in early.stderr if early.returncode else "is already" in early.stdout, early
     for node in cluster.nodes:
-        if node.id > 1:
+        if node.id > 1 and cluster_version_of(old) < int(VERSIONS[-1]):
             assert f"older release runs on node {node.id}" in cairn(cluster, "upgrade", "finish", status=1).stderr
         node.terminate()
         node.program = harness.binary
         node.start()
         cluster.wait_ready()
-    assert f"is now {VERSIONS[-1]}" in cairn(cluster, "upgrade", "finish").stdout
+    finish_upgrade(cluster, old)
     assert shop.contents() == {"kept": "yes"}
 
 
