@@ -29,6 +29,7 @@ jobs:
           - --nemesis 30m
           - --fuzz 30m
           - --mutants
+          - --upgrade 75b71f2
           - --upgrade f36f946
           - --upgrade e08be4e
           - --upgrade 78c4762
@@ -65,7 +66,7 @@ jobs:
           fetch-depth: 0  # it builds an earlier commit
       - run: git config --global --add safe.directory "$PWD"
       - run: deploy/install-packages test && deploy/build -- server/cairn
-      - run: tests/bench/against 75b71f2 --binary build/server/cairn --no-install
+      - run: tests/bench/against b0acf36 --binary build/server/cairn --no-install
 
   gcc:
     runs-on: ubuntu-24.04
