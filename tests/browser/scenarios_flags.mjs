@@ -1,7 +1,7 @@
 // Flags that are changed in the list, and secrets that lists hide.
 import { connect } from "cairn-client";
 import { checkAccess, choose, equal, good, open, panel, row, scenario, startCluster, toast, until } from "./harness.mjs";
-import { load, same } from "./units.mjs";
+import { examplesOf, load, same } from "./units.mjs";
 
 const phone = { viewport: { width: 390, height: 760 }, hasTouch: true, isMobile: true, bypassCSP: true };
 const button = (page, name) => page.getByRole("button", { name, exact: true });
@@ -14,10 +14,9 @@ scenario("flags: which texts are flags, and which names are secrets", async () =
   same(["", "tRue", "05%", "101%", "-1%", "2.5%", "5 %", "5", "true\nfalse"].filter(flagOf), [], "other texts");
   same(["true", "True", "TRUE"].map((text) => withSetting(flagOf(text), false).text), ["false", "False", "FALSE"], "spellings");
   const { isSecret } = await load("base/secrets.ts");
-  const secrets = "DB_PASSWORD PGPASSWORD db/password apiKey APIKey API_KEY_2 client-secret tls.key secrets/db tokens/ci GITHUB_TOKEN app/.env id_ed25519";
-  same(secrets.split(" ").filter((name) => !isSecret(name, "x")), [], "secrets that show");
-  const others = "keyboard max_tokens monkey key app/key-1 sort_key publicKey tokenizer secretary bypass token_ttl password_min_length app/env";
-  same(others.split(" ").filter((name) => isSecret(name, "x")), [], "others that are hidden");
+  const { secret_names, other_names } = await examplesOf("secrets.json");
+  same(secret_names.filter((name) => !isSecret(name, "x")), [], "secrets that show");
+  same(other_names.filter((name) => isSecret(name, "x")), [], "others that are hidden");
   same([isSecret("reset-password", "true", null), isSecret("password", "true", "x")], [false, true], "flags");
 });
 

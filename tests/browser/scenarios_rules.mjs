@@ -1,12 +1,11 @@
 // What the dashboard objects to, hides and points out in names and values.
 import { spawnSync } from "node:child_process";
-import { readFile } from "node:fs/promises";
 import { connect } from "cairn-client";
 import { checkAccess, choose, equal, field, good, open, panel, row, scenario, startCluster, until } from "./harness.mjs";
-import { load, same } from "./units.mjs";
+import { examplesOf, load, same } from "./units.mjs";
 
 const button = (page, name) => page.getByRole("button", { name, exact: true });
-const examples = JSON.parse(await readFile(`${process.env.REPOSITORY}/tests/browser/validation.json`, "utf8"));
+const examples = await examplesOf("validation.json");
 
 async function misjudged(objects) {
   const wrong = [];
@@ -18,6 +17,14 @@ scenario("rules: the editor asks about the examples of validation.json", async (
   const { checkSave } = await load("editor/content_check.ts");
   same(await misjudged(async ({ name, previous, value }) => (await checkSave(name, previous ?? "", value)).question !== null), [], "misjudged");
   good((await checkSave("flags/a", "true", Buffer.from("\ufefffalse", "utf16le"))).question, "a flag in UTF-16");
+});
+
+scenario("rules: the dashboard sees the switches and lists of readings.json", async () => {
+  const { checkSave, flagOf } = await load("editor/content_check.ts", "base/flag_text.ts");
+  for (const { value, setting } of await examplesOf("readings.json")) {
+    equal(flagOf(value)?.setting, typeof setting === "boolean" ? setting : undefined, value);
+    if (value.includes("[")) equal((await checkSave("a", "[]", value)).question === null, Array.isArray(setting), value);
+  }
 });
 
 scenario("rules: cairn set --validate rejects the examples of validation.json", async () => {
@@ -71,43 +78,12 @@ scenario("rules: a switch begins a rollout, and the editor asks only about a bro
 
 scenario("rules: which parts of a value are passwords", async () => {
   const { maskedPreviewOf, maskPasswords, mask } = await load("base/secrets.ts", "base/preview.ts");
+  const { texts, slow_patterns } = await examplesOf("secrets.json");
   // The password is between « and ».
-  const texts = [
-    "redis://:«hunter2»@cache:6379/0",
-    "postgres://app:«p@ss/w:rd»@db/shop?sslmode=require",
-    "http://a:80,amqp://u:«1234»@b,amqp://u:«x»@c",
-    "https://«ghp_0123456789abcdefghij»@github.com/a",
-    "smtp://me@example.com:«hunter2»@mail:587",
-    "redis://«hunter2»@cache:6379",
-    "app:«hunter2»@/shop",
-    '[{"name": "DB_PASSWORD", "value": "«hunter2»"}, {"name": "PORT", "value": "1"}]',
-    '{"Authorization": "«Bearer hunter2»"}',
-    "secret: «|\r\n  one\r\n  two»\r\nport: 1",
-    "app:«hunter2»@tcp(db:3306)/shop",
-    "jdbc:oracle:thin:scott/«tiger»@db:1521:orcl",
-    "jdbc:mysql://db/shop?user=app&password=«hunter2»&ssl=true",
-    "Server=db;User Id=app;Password=«two words»;Encrypt=true",
-    "Server=db; pwd = «a;b»",
-    "Server=db;Password=\"«a;B=\"\"c»\";Encrypt=true",
-    "Driver={SQL};PWD=«{a;B=}}c}»;UID=app",
-    "AccountName=a;AccountKey=«bXk=»;EndpointSuffix=b",
-    "cache:6379,password=«hunter2,ssl=True»",
-    '{"user": "app", "password": "«a\\"b»", "port": 1}',
-    '{"db": {"apiKey":\n  «1234», "host": "db"}}',
-    '{"credentials": «{"a": "}", "b": [1]}», "port": 1}',
-    '{"Default": "Server=db;Password=«hunter2»", "port": 1}',
-    '{"url": "redis:\\/\\/:«hunter2»@cache"}',
-    '{"inner": "{\\"password\\":\\"«hunter2»\\"}"}',
-    '{"password": "«unfinished»',
-    "db:\n  password: «hunter2»\n  secret: «|\n    one\n    two»\nport: 1",
-  ];
-  for (const text of texts) equal(maskPasswords(text.replace(/[«»]/g, "")), text.replace(/«[^»]*»/g, mask), "masked");
-  const plain = ["http://db:8080/a?to=me@example.com", "ssh://git@host:22/a@b", "http://[::1]:80/@me", "http://secret:8200", "Server=db;Password=;A=1"];
-  plain.push('{"password": "", "token": null, "reset_password": true, "token_ttl": 60, "key": "a"}', "me@example.com");
-  same(plain.filter(maskPasswords), [], "texts without a password");
+  for (const text of texts) equal(maskPasswords(text.replace(/[«»]/g, "")), text.includes("«") ? text.replace(/«[^»]*»/g, mask) : undefined, text);
   equal(maskedPreviewOf(`redis://:${"x".repeat(500)}@cache`), `redis://:${mask}@cache`, "a password that is longer than the preview");
   // A pattern that backtracks would hang here.
-  for (const part of ["a", "://:", "a:", "password=", '"password":{', " ", "\\", "pwd=;  ", 'pwd="']) maskPasswords(`=${part.repeat(1 << 18)}`);
+  for (const part of slow_patterns) maskPasswords(`=${part.repeat(1 << 18)}`);
 });
 
 scenario("rules: lists, events and previews hide passwords inside values", async (browser) => {

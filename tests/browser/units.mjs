@@ -1,6 +1,6 @@
 // What the page decides without a browser: its pure functions, bundled from the sources and called here.
 import { createRequire } from "node:module";
-import { mkdtemp, rm } from "node:fs/promises";
+import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -131,3 +131,6 @@ scenario("unit: what a token allows", async () => {
     same([mayAdminister(everything), mayRead(everything, ""), mayWrite(everything, "x")], [true, true, true], "everything");
   }
 });
+
+/** Reads a table of examples that the command line follows too. */
+export const examplesOf = async (file) => JSON.parse(await readFile(`${process.env.REPOSITORY}/tests/browser/${file}`, "utf8"));

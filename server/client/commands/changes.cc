@@ -13,8 +13,8 @@
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
 #include "server/client/terminal/failure.h"
-#include "server/client/terminal/line_diff.h"
 #include "server/client/terminal/output.h"
+#include "server/client/terminal/secrets.h"
 #include "server/client/terminal/text.h"
 
 namespace cairn::client {
@@ -45,8 +45,8 @@ std::string change_lines(const Json& change, bool with_diff) {
         : !lease.empty()                          ? " (with lease " + server::in_quotes(lease) + ")"
         : value.contains("expire") && !is_expired ? " (with an expiry)"
                                                   : "",
-        with_diff ? line_diff(value_bytes(before).value_or(""),
-                              is_deleted ? "" : value_bytes(change).value_or(""))
+        with_diff ? value_diff(name_of(change), value_bytes(before).value_or(""),
+                               is_deleted ? "" : value_bytes(change).value_or(""))
                   : "");
 }
 

@@ -159,7 +159,7 @@ class Walk {
                       std::string_view begun) {
         const std::string kind = option.get_type_name();
         if (kind == "FILE" || kind == "DIR" || option.get_name() == "FILE" ||
-            option.get_name() == "DIR") {
+            option.get_name() == "DIR" || option.get_name() == "PATH") {
             found_.lines.emplace_back(":files");
             return;
         }

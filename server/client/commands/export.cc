@@ -4,9 +4,11 @@
 #include "server/base/printable.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
-#include "server/client/documents/nested_values.h"
+#include "server/client/export/defaults.h"
+#include "server/client/export/settings_export.h"
 #include "server/client/files/export_folder.h"
 #include "server/client/files/folder_options.h"
+#include "server/client/import/detection.h"
 #include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
@@ -33,17 +35,22 @@ class ExportCommand final : public ClusterCommand {
         add_moment(app, "--at", request_.at, at_help);
         add_option(app, "--dir", "DIR", folder_.directory, server::parse_path,
                    "Write each value to a file in this folder, as cairn sync reads them");
-        add_choice(app, "--format", "json|yaml", format_,
-                   "Write the folder as one nested document");
+        add_choice(app, "--format", "json|yaml|toml|env|properties", format_,
+                   "Write the folder as one file of settings\n[default found from the name of "
+                   "--output or --template]");
         add_option(
             app, "--output,-o", "FILE", output_, server::parse_path,
-            "Replace this file with that document, atomically. Its extension\ngives the format");
-        app.add_flag("--strings", as_strings_,
+            "Write the settings to this file, atomically. An existing file is\nits own template");
+        add_option(
+            app, "--template", "FILE", settings_.template_path, server::parse_path,
+            "Write this file with the folder's values, and keep its types,\norder and comments");
+        add_profiles(app, settings_.profiles);
+        app.add_flag("--strings", settings_.as_strings,
                      "Write numbers, true and false as strings too, except within lists");
-        app.get_option("--dir")->excludes("--format", "--output", "--strings");
+        add_variable_flags(app, keeps_case_, settings_.variables.allowed_variables);
+        app.get_option("--dir")->excludes("--format", "--output", "--strings", "--template");
         add_defaults(app, defaults_);
         add_exclude(app, folder_);
-        app.get_option("--exclude")->needs("--dir");
         app.add_flag("--prune", folder_.prune, "Also delete files that have no value")
             ->needs("--dir");
         app.add_flag("--allow-empty", folder_.allow_empty,
@@ -52,14 +59,35 @@ class ExportCommand final : public ClusterCommand {
                      "Only show the changes; exit status 4 if there are any");
     }
 
+    void check_format() {
+        using importing::named_format;
+        const auto of_template = named_format(format_, settings_.template_path);
+        const auto of_output = named_format(format_, output_);
+        reject_if(of_template && of_output && of_template != of_output,
+                  "--template and --output must have the same format");
+        settings_.format = of_template ? of_template : of_output;
+        settings_.output = is_standard_output(output_) ? "" : output_;
+        settings_.variables.style =
+            keeps_case_ ? VariableStyle::keep_case : VariableStyle::capitals;
+        reject_if(!output_.empty() && !is_settings(),
+                  "--output: the name doesn't end in .json, .yaml, .yml, .toml, .env or "
+                  ".properties; add --format");
+        reject_if(settings_.as_strings && !is_settings(),
+                  "--strings requires --format or --output");
+        reject_if(!settings_.profiles.empty() && settings_.template_path.empty() &&
+                      settings_.output.empty(),
+                  "--profile requires --template or --output");
+        reject_if((keeps_case_ || !settings_.variables.allowed_variables.empty()) &&
+                      settings_.format != importing::Format::env,
+                  "--allow and --keep-case require --format env");
+    }
+
     void check(const CLI::App& /*app*/) override {
-        syntax_ = syntax_of_extension(format_.empty() ? extension_of(output_) : "." + format_);
-        reject_if(
-            !output_.empty() && (!syntax_ || syntax_ == Syntax::toml),
-            "--output: the name doesn't end in .json, .yaml or .yml; add --format json or yaml");
-        reject_if(as_strings_ && !syntax_, "--strings requires --format or --output");
+        check_format();
         reject_if(!defaults_.empty() && !is_folder(),
                   "--defaults requires --format, --output or --dir");
+        reject_if(!folder_.excluded.empty() && !is_folder(),
+                  "--exclude requires --dir, --format or --output");
         reject_if(folder_.allow_empty && !folder_.prune && output_.empty(),
                   "--allow-empty requires --prune or --output");
         reject_if(folder_.dry_run && folder_.directory.empty() && output_.empty(),
@@ -71,10 +99,12 @@ class ExportCommand final : public ClusterCommand {
                   "--output: needs a regular file; without the option, the document is printed");
         prefixes_ = folders_by_precedence(request_.prefix, defaults_);
         folder_.prefix = prefixes_.front();
+        settings_.variables.prefixes = prefixes_;
         check_exclude_patterns(folder_);
     }
 
-    bool is_folder() const { return syntax_ || !folder_.directory.empty(); }
+    bool is_settings() const { return settings_.format || !settings_.template_path.empty(); }
+    bool is_folder() const { return is_settings() || !folder_.directory.empty(); }
 
     std::optional<CurlRequest> curl_request() const override {
         return is_folder() ? std::nullopt : std::optional(CurlRequest{request_.http()});
@@ -96,35 +126,21 @@ class ExportCommand final : public ClusterCommand {
             throw Failure("there are no values under " + server::in_quotes(folder_.prefix) +
                           "; to keep only the defaults, add --allow-empty");
         }
-        StoredValues values;
+        std::vector<exporting::Values> values;
         for (std::size_t i = 0; i < folders.size(); ++i) {
-            if (folders[i].empty() && (syntax_ || folders.size() > 1)) {
+            if (folders[i].empty() && (is_settings() || folders.size() > 1)) {
                 complain("there are no values under " + server::in_quotes(prefixes_[i]));
             }
-            values.merge(folders[i]);
+            values.push_back(bytes_of(std::move(folders[i])));
         }
-        return syntax_ ? export_document(std::move(values), *syntax_, session)
-                       : export_folder(folder_, std::move(values), session);
-    }
-
-    int export_document(StoredValues values, Syntax syntax, Session& session) {
-        std::string text = value_or_throw(
-            nested_text(bytes_of(std::move(values)), folder_.prefix, syntax, as_strings_));
-        if (output_.empty() || is_standard_output(output_)) {
-            return printed(text);
+        if (is_settings()) {
+            return exporting::export_settings(settings_, folder_, std::move(values), session);
         }
-        // The likely cause is a misspelled prefix, or a cluster without its data.
-        if (text == "{}\n" && !folder_.allow_empty) {
-            throw Failure("nothing was written; to write an empty document, add --allow-empty");
+        StoredValues files;
+        for (auto& [rest, bytes] : exporting::with_defaults(std::move(values), false)) {
+            files.try_emplace(files.end(), rest)->second.bytes = std::move(bytes);
         }
-        std::error_code unknown;  // export_folder() reports a path that it can't use
-        folder_.choose_file(std::filesystem::is_symlink(output_, unknown)
-                                ? std::filesystem::weakly_canonical(output_, unknown)
-                                : std::filesystem::path(output_));
-        StoredValues file;
-        file[std::filesystem::path(folder_.file).filename()].bytes = std::move(text);
-        folder_.prefix.clear();
-        return export_folder(folder_, std::move(file), session);
+        return export_folder(folder_, std::move(files), session);
     }
 
     ListValues request_;
@@ -133,8 +149,8 @@ class ExportCommand final : public ClusterCommand {
     std::vector<std::string> prefixes_;  // see folders_by_precedence()
     std::string format_;
     std::string output_;
-    std::optional<Syntax> syntax_;  // set for a nested document
-    bool as_strings_ = false;
+    exporting::SettingsOptions settings_;
+    bool keeps_case_ = false;
 };
 
 }  // namespace

@@ -158,10 +158,18 @@ std::vector<std::string> folders_by_precedence(const std::string& prefix,
     return folders;
 }
 
+void add_variable_flags(CLI::App& command, bool& keeps_case, std::vector<std::string>& allowed) {
+    command.add_flag("--keep-case", keeps_case,
+                     "Don't turn names into capitals, for variables such as TF_VAR_region");
+    server::add_list(command, "--allow", "VARIABLE", allowed, any_text,
+                     "Let a value set this variable, although it controls what programs\n"
+                     "load or trust, such as PATH or LD_PRELOAD. Can be repeated");
+}
+
 void add_exclude(CLI::App& command, FolderOptions& options) {
     add_repeated(command, "--exclude", "PATTERN", options.excluded,
-                 "Skip the files that match this pattern, as in .gitignore or\n"
-                 "DIR/.cairnignore. Can be repeated");
+                 "Skip the files or settings that match this pattern, as in\n"
+                 ".gitignore or .cairnignore. Can be repeated");
 }
 
 void add_plan_flags(CLI::App& command, PlanOptions& options, const char* dry_run_help) {

@@ -67,6 +67,8 @@ void add_idempotency_key(CLI::App& command, std::string& key);
 CLI::Option& add_stop_timeout(CLI::App& command, std::chrono::milliseconds& timeout);
 void add_profiles(CLI::App& command, std::vector<std::string>& profiles);
 void add_defaults(CLI::App& command, std::vector<std::string>& folders);
+// --keep-case and --allow.
+void add_variable_flags(CLI::App& command, bool& keeps_case, std::vector<std::string>& allowed);
 void add_exclude(CLI::App& command, FolderOptions& options);
 // --dry-run, --atomic and --keys-only.
 void add_plan_flags(

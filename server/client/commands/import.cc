@@ -1,7 +1,10 @@
 // `cairn import`.
 #include "server/client/import/import.h"
 
+#include <filesystem>
+
 #include "server/client/commands/command.h"
+#include "server/client/documents/document.h"
 
 namespace cairn::client {
 namespace {
@@ -10,11 +13,13 @@ class ImportCommand final : public ClusterCommand {
     void add_flags(CLI::App& app) override {
         add_option(app, "FILE", "", options_.file, any_text,
                    "File to read; - or nothing reads standard input");
+        add_option(app, "PREFIX", "", options_.prefix, any_text,
+                   "Put the values into this folder, such as app/");
         add_choice(app, "--format", "cairn|consul|etcd|env|properties|json|yaml|toml",
                    options_.format,
                    "Format of the file\n[default found from the content and the extension]");
-        add_option(app, "--prefix", "PREFIX", options_.prefix, any_text,
-                   "Put the values into this folder, such as app/");
+        add_option(app, "--prefix", "PREFIX", options_.prefix, any_text, "The same as PREFIX")
+            .excludes("PREFIX");
         add_option(app, "--strip-prefix", "PREFIX", options_.stripped_prefix, any_text,
                    "Remove this from the start of the names in the file, such as /app/");
         add_profiles(app, options_.profiles);
@@ -25,7 +30,13 @@ class ImportCommand final : public ClusterCommand {
                      "Check the file and show what would change, but write nothing");
     }
 
-    void check(const CLI::App& /*app*/) override {
+    void check(const CLI::App& app) override {
+        // The likely cause is a pattern such as *.yaml.
+        std::error_code unknown;  // then it isn't a file
+        reject_if(
+            app.count("PREFIX") > 0 && !extension_of(options_.prefix).empty() &&
+                std::filesystem::is_regular_file(options_.prefix, unknown),
+            "PREFIX: is a second file; import one at a time, or add a slash if you mean a folder");
         check_name("PREFIX", options_.prefix, true);
         options_.prefix = as_folder(options_.prefix);
         options_.json = is_json();

@@ -9,7 +9,6 @@
 
 #include "server/base/printable.h"
 #include "server/client/commands/command.h"
-#include "server/client/files/git_ignored.h"
 #include "server/client/processes/child_process.h"
 #include "server/client/processes/guard.h"
 #include "server/client/processes/transaction_feed.h"
@@ -17,13 +16,11 @@
 #include "server/client/terminal/faults.h"
 #include "server/client/terminal/output.h"
 #include "server/client/values/listing.h"
-#include "server/settings/cli_option.h"
 
 namespace cairn::client {
 namespace {
 
 struct RunOptions : VariableOptions {
-    std::vector<std::string> command;
     bool restart = false;
     std::chrono::milliseconds stop_timeout{10'000};  // from SIGTERM to SIGKILL
     bool has_stop_timeout = false;                   // it isn't the default
@@ -55,21 +52,10 @@ std::optional<Variables> checked_variables(const RunOptions& options, const Valu
         faults.report(outcome);
         return std::nullopt;
     }
-    std::set<std::string> inexact;
     for (std::size_t i = 0; i < values.size(); ++i) {
         if (values[i].empty() || variables.empty()) {
             complain("there are no values under " + server::in_quotes(options.prefixes[i]));
         }
-        for (const auto& [rest, bytes] : values[i]) {
-            if (options.style == VariableStyle::spring && loses_map_key(rest)) {
-                inexact.insert(options.prefixes[i] + rest);
-            }
-        }
-    }
-    if (!inexact.empty()) {
-        complain("warning: Spring may miss " + listed_paths(inexact) +
-                 ", because a variable can't spell the keys of a map exactly; use cairn export "
-                 "--output");
     }
     return variables;
 }
@@ -253,8 +239,7 @@ class RunCommand final : public ClusterCommand {
             "variables.");
         add_prefix(app, prefix_, "Folder of the values, such as app/").required();
         add_program(app, options_.command);
-        app.add_flag("--keep-case", keeps_case_,
-                     "Don't turn names into capitals, for variables such as TF_VAR_region");
+        add_variable_flags(app, keeps_case_, options_.allowed_variables);
         add_choice(
             app, "--style", "dotnet|spring", style_,
             "Name the variables as this framework reads them, with one for each\nitem of a list")
@@ -264,9 +249,6 @@ class RunCommand final : public ClusterCommand {
                      "Stop the command and start it again when a variable changes, once\n"
                      "for a whole transaction");
         add_stop_timeout(app, options_.stop_timeout).needs("--restart");
-        server::add_list(app, "--allow", "VARIABLE", options_.allowed_variables, any_text,
-                         "Let a value set this variable, although it controls what programs\n"
-                         "load or trust, such as PATH or LD_PRELOAD. Can be repeated");
     }
 
     void check(const CLI::App& app) override {

@@ -14,27 +14,33 @@ class SyncCommand final : public ClusterCommand {
     void add_flags(CLI::App& app) override {
         add_details(
             app,
-            "The file DIR/db/host becomes the value PREFIX/db/host, and so does the setting "
+            "The file PATH/db/host becomes the value PREFIX/db/host, and so does the setting "
             "db.host\n"
             "of a nested file. Only what differs is written, in one transaction if it fits.\n"
             "cairn export PREFIX with --dir or --output is the other direction.\n\n");
-        add_option(app, "DIR", "", options_.directory, server::parse_path,
-                   "Folder with the files, or a file of settings; - is standard input")
+        add_option(app, "PATH", "", options_.directory, server::parse_path,
+                   "A file of settings, or a folder of files; - is standard input")
             .required();
-        add_prefix(app, options_.prefix, "Folder of the values, such as app/").required();
+        add_prefix(app, options_.prefix, "Folder of the values, such as app/");
+        add_option(app, "--prefix", "PREFIX", options_.prefix, any_text, "The same as PREFIX")
+            .excludes("PREFIX");
         add_choice(
             app, "--format", "env|properties|json|yaml|toml", format_,
             "Format of a file of settings\n[default found from the content and the extension]");
         add_profiles(app, profiles_);
         add_exclude(app, options_);
         app.add_flag("--prune", options_.prune, "Also delete values that have no file or setting");
-        app.add_flag("--allow-empty", options_.allow_empty, "Prune even if DIR has no files")
+        app.add_flag("--allow-empty", options_.allow_empty,
+                     "Prune even if PATH has no files or settings")
             ->needs("--prune");
         add_validate(app, options_.validates);
         add_plan_flags(app, writing_, "Only show the changes; exit status 4 if there are any");
     }
 
-    void check(const CLI::App& /*app*/) override {
+    void check(const CLI::App& app) override {
+        if (app.count("PREFIX") + app.count("--prefix") == 0) {
+            throw CLI::RequiredError("PREFIX");
+        }
         writing_.prefix = options_.prefix = as_folder(options_.prefix);
         options_.dry_run = writing_.dry_run;
         check_exclude_patterns(options_);

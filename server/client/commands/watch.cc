@@ -55,6 +55,10 @@ class WatchCommand final : public ClusterCommand {
                          "standard input")
                 ->needs("--exec", "--prefix")
                 ->excludes("--cursor", "--cluster");
+            add_repeated(
+                app, "--defaults", "PREFIX", options_.defaults,
+                "Also follow this folder, for an export with --defaults. Can be\nrepeated");
+            app.get_option("--defaults")->needs("--per-transaction");
             add_stop_timeout(app, options_.stop_timeout).needs("--exec");
         }
         add_option(app, "--count", "N", options_.limit, parse_count,
@@ -62,6 +66,10 @@ class WatchCommand final : public ClusterCommand {
     }
 
     void check(const CLI::App& /*app*/) override {
+        for (std::string& folder : options_.defaults) {
+            check_name("--defaults", folder, false);
+            folder = as_folder(folder);
+        }
         const std::string& cluster = options_.stream.cluster;
         reject_if(!cluster.empty() && cluster != "0" &&
                       (cluster.size() != 16 ||

@@ -29,7 +29,7 @@ std::size_t document_bytes_max() {
     // Two bytes of a list can become two nodes: one in our tree and one in the library's.
     constexpr std::size_t growth_max = 128;
     static const std::size_t bytes = server::usable_memory_bytes() / growth_max;
-    return bytes;
+    return std::min<std::size_t>(bytes, INT32_MAX);  // for TextSpan
 }
 
 DocumentError too_deep_error(std::uint64_t line) {
@@ -43,13 +43,48 @@ std::uint64_t line_at(std::string_view text, std::size_t offset) {
     return 1 + static_cast<std::uint64_t>(std::ranges::count(text.substr(0, offset), '\n'));
 }
 
-void Document::add_key(std::string key, std::uint64_t line) {
-    static const DocumentNode null;
-    open_.back()->members.push_back({std::move(key), line, &null});
+std::size_t skip_blanks(Syntax syntax, std::string_view text, std::size_t at) {
+    while ((at = text.find_first_not_of(" \t\r\n", at)) != std::string_view::npos) {
+        if (text.substr(at).starts_with(syntax == Syntax::json ? "//" : "#")) {
+            at = text.find_first_of("\r\n", at);
+        } else if (syntax == Syntax::json && text.substr(at).starts_with("/*")) {
+            at = std::min(text.find("*/", at + 2), text.size()) + 2;
+        } else {
+            return at;
+        }
+    }
+    return text.size();
 }
 
-const DocumentNode& Document::add(DocumentNode::Kind kind, std::string text) {
-    DocumentNode& node = nodes_.emplace_back(DocumentNode{kind, std::move(text)});
+std::vector<const DocumentNode::Member*> in_reading_order(const DocumentNode& node) {
+    std::vector<const DocumentNode::Member*> members;
+    members.reserve(node.members.size());
+    for (const DocumentNode::Member& member : node.members) {
+        members.push_back(&member);
+    }
+    if (node.unmerged != nullptr) {
+        std::ranges::sort(
+            members, {}, [](const auto* member) { return std::pair(member->merged_rank, member); });
+    }
+    return members;
+}
+
+MembersByKey members_by_key(const DocumentNode& table) {
+    MembersByKey members;
+    for (const DocumentNode::Member& member : table.members) {
+        members.emplace(member.key, &member);
+    }
+    return members;
+}
+
+DocumentNode::Member& Document::add_key(std::string key, std::uint64_t line) {
+    static const DocumentNode null;
+    open_.back()->members.push_back({std::move(key), line, &null});
+    return open_.back()->members.back();
+}
+
+DocumentNode& Document::add(DocumentNode::Kind kind, std::string text) {
+    DocumentNode& node = own({.kind = kind, .text = std::move(text)});
     if (open_.empty()) {
         roots_.push_back(&node);
     } else {
@@ -61,12 +96,13 @@ const DocumentNode& Document::add(DocumentNode::Kind kind, std::string text) {
     return node;
 }
 
-void Document::add_alias(const DocumentNode& node) {
+DocumentNode::Member& Document::add_alias(const DocumentNode& node) {
     DocumentNode& parent = *open_.back();
     if (parent.kind == DocumentNode::Kind::list) {
         parent.members.emplace_back();
     }
     parent.members.back().node = &node;
+    return parent.members.back();
 }
 
 DocumentNode& Document::close() {

@@ -44,14 +44,14 @@ class JsonDocumentReader {
 
     bool end_array() {
         if (document_ != nullptr) {
-            document_->close();
+            document_->close().span.end = take_token().end;
         }
         return true;
     }
 
     bool key(std::string& name) {
         if (document_ != nullptr) {
-            document_->add_key(std::move(name), line());
+            document_->add_key(std::move(name), line()).key_span = take_token();
         }
         return true;
     }
@@ -80,12 +80,33 @@ class JsonDocumentReader {
  private:
     bool add(Kind kind, std::string text = {}) {
         if (document_ != nullptr) {
-            document_->add(kind, std::move(text));
+            DocumentNode& node = document_->add(kind, std::move(text));
+            node.span = take_token();
+            if (!node.is_scalar() && document_->has_spans()) {
+                node.style = DocumentNode::Style::flow;
+            }
             if (document_->depth() > document_depth_max) {
                 error_ = too_deep_error(line());
             }
         }
         return !error_;
+    }
+
+    // Returns the span of the token that the parser has just read.
+    TextSpan take_token() {
+        if (!document_->has_spans()) {
+            return {};
+        }
+        std::size_t begin = skip_blanks(Syntax::json, text_, token_end_);
+        if (text_[begin] == ',' || text_[begin] == ':') {
+            begin = skip_blanks(Syntax::json, text_, begin + 1);
+        }
+        // The parser reads beyond a number to find its end.
+        token_end_ = std::min(text_.find_first_not_of("+-.0123456789eE", begin), text_.size());
+        if (token_end_ == begin) {
+            token_end_ = static_cast<std::size_t>(input_.tellg());
+        }
+        return TextSpan::of(begin, token_end_);
     }
 
     // Returns the line that the parser has reached.
@@ -99,6 +120,7 @@ class JsonDocumentReader {
     std::string_view text_;
     std::istringstream input_;
     Document* document_;
+    std::size_t token_end_ = 0;
     std::size_t counted_bytes_ = 0;
     std::uint64_t line_ = 1;
     std::optional<DocumentError> error_;

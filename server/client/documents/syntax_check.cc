@@ -20,7 +20,7 @@ constexpr auto unchecked_extensions =
                                      ".jsonc", ".tpl", ".tmpl", ".j2"});
 
 // Invalid UTF-16 stays as it is, and fails as UTF-8.
-std::string document_text(std::string_view bytes) {
+std::string utf8_text_of(std::string_view bytes) {
     const Encoding encoding = encoding_of(bytes);
     Utf16Decoder decoder;
     std::string text;
@@ -37,8 +37,7 @@ std::optional<DocumentError> certain_error(Syntax syntax, std::string_view bytes
     if (bytes.size() > document_bytes_max() || (is_utf32 && syntax == Syntax::yaml)) {
         return std::nullopt;
     }
-    const std::optional<DocumentError> error =
-        parse_document(syntax, document_text(bytes), nullptr);
+    const std::optional<DocumentError> error = parse_document(syntax, utf8_text_of(bytes), nullptr);
     return error && error->is_invalid ? error : std::nullopt;
 }
 
@@ -47,7 +46,7 @@ bool is_json_container(std::string_view bytes) {
         return false;
     }
     Document document;
-    const auto error = parse_document(Syntax::json, document_text(bytes), &document);
+    const auto error = parse_document(Syntax::json, utf8_text_of(bytes), &document);
     const DocumentNode* const root = error && error->is_invalid ? nullptr : document.root();
     return root != nullptr &&
            (root->kind == DocumentNode::Kind::table || root->kind == DocumentNode::Kind::list);
@@ -68,7 +67,9 @@ bool is_switch_or_percentage(std::string_view bytes) {
 }  // namespace
 
 bool may_break_flag(std::string_view name, std::string_view bytes) {
-    return name.starts_with(server::default_flag_folder) && !is_switch_or_percentage(bytes);
+    const bool is_flag = name.starts_with(server::default_flag_folder) ||
+                         name.find("-flags/") != std::string_view::npos;
+    return is_flag && !is_switch_or_percentage(bytes);
 }
 
 std::optional<std::string> find_syntax_error(std::string_view name, std::string_view bytes,

@@ -9,6 +9,7 @@
 #include "server/base/printable.h"
 #include "server/base/toml.h"
 #include "server/client/documents/document.h"
+#include "server/client/documents/text_index.h"
 
 namespace cairn::client {
 namespace {
@@ -51,27 +52,57 @@ std::optional<std::size_t> find_deep_toml(std::string_view text) {
     return std::nullopt;
 }
 
-void add_toml_scalar(const toml::node& node, Document& document) {
+DocumentNode& add_toml_scalar(const toml::node& node, Document& document) {
     using Kind = DocumentNode::Kind;
     if (const auto* const text = node.as_string()) {
-        document.add(Kind::string, text->get());
-    } else if (const auto* const integer = node.as_integer()) {
-        document.add(Kind::literal, std::to_string(integer->get()));
-    } else if (const auto* const number = node.as_floating_point()) {
+        return document.add(Kind::string, text->get());
+    }
+    if (const auto* const integer = node.as_integer()) {
+        return document.add(Kind::literal, std::to_string(integer->get()));
+    }
+    if (const auto* const number = node.as_floating_point()) {
         const std::string digits = fmt::format("{}", number->get());
         const bool is_whole = digits.find_first_not_of("-0123456789") == std::string::npos;
-        document.add(std::isfinite(number->get()) ? Kind::literal : Kind::string,
-                     is_whole ? digits + ".0" : digits);
-    } else {
-        std::ostringstream spelling;
-        spelling << toml::node_view<const toml::node>(node);
-        document.add(node.is_boolean() ? Kind::literal : Kind::string, spelling.str());
+        return document.add(std::isfinite(number->get()) ? Kind::literal : Kind::string,
+                            is_whole ? digits + ".0" : digits);
     }
+    std::ostringstream spelling;
+    spelling << toml::node_view<const toml::node>(node);
+    return document.add(node.is_boolean() ? Kind::literal : Kind::string, spelling.str());
 }
 
-std::optional<DocumentError> add_toml_node(const toml::node& node, Document& document) {
+struct TomlSource {
+    TextSpan span_of(const toml::source_region& region) const {
+        return {index.offset_of(region.begin.line - 1, region.begin.column - 1),
+                index.offset_of(region.end.line - 1, region.end.column - 1)};
+    }
+
+    void describe(const toml::node& parsed, DocumentNode& node) const {
+        using Style = DocumentNode::Style;
+        node.span = span_of(parsed.source());
+        const std::string_view start = text.substr(node.span.begin, 3);
+        if (parsed.is_string()) {
+            node.style = start == R"(""")" || start == "'''" ? Style::block
+                         : start.starts_with('"')            ? Style::double_quoted
+                                                             : Style::single_quoted;
+        } else if (parsed.is_value()) {
+            node.style = Style::plain;
+        } else {
+            const toml::node* const first = parsed.is_array() ? parsed.as_array()->get(0) : &parsed;
+            const bool is_block =
+                first != nullptr && first->is_table() && !first->as_table()->is_inline();
+            node.style = is_block ? Style::block : Style::flow;
+        }
+    }
+
+    std::string_view text;
+    TextIndex index;
+};
+
+std::optional<DocumentError> add_toml_node(const toml::node& node, const TomlSource& source,
+                                           Document& document) {
     if (node.is_value()) {
-        add_toml_scalar(node, document);
+        source.describe(node, add_toml_scalar(node, document));
         return std::nullopt;
     }
     if (document.depth() == document_depth_max) {
@@ -90,12 +121,14 @@ std::optional<DocumentError> add_toml_node(const toml::node& node, Document& doc
             members.emplace_back(nullptr, &element);
         }
     }
-    document.add(node.is_table() ? DocumentNode::Kind::table : DocumentNode::Kind::list);
+    source.describe(
+        node, document.add(node.is_table() ? DocumentNode::Kind::table : DocumentNode::Kind::list));
     for (const auto& [key, value] : members) {
         if (key != nullptr) {
-            document.add_key(std::string(key->str()), key->source().begin.line);
+            document.add_key(std::string(key->str()), key->source().begin.line).key_span =
+                source.span_of(key->source());
         }
-        if (auto error = add_toml_node(*value, document)) {
+        if (auto error = add_toml_node(*value, source, document)) {
             return error;
         }
     }
@@ -115,7 +148,11 @@ std::optional<DocumentError> parse_toml_document(std::string_view text, Document
         return DocumentError{parsed.error().source().begin.line, server::printable(cause),
                              cause.find(" exceed") == std::string_view::npos};
     }
-    return document == nullptr ? std::nullopt : add_toml_node(parsed.table(), *document);
+    if (document == nullptr) {
+        return std::nullopt;
+    }
+    const TomlSource source{text, TextIndex(Syntax::toml, document->has_spans() ? text : "")};
+    return add_toml_node(parsed.table(), source, *document);
 }
 
 }  // namespace cairn::client

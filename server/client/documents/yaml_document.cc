@@ -4,18 +4,19 @@
 #include <array>
 #include <map>
 #include <ranges>
-#include <set>
 #include <utility>
 
 #include <nlohmann/json.hpp>
 
 #include "server/base/printable.h"
+#include "server/client/documents/text_index.h"
 #include "server/client/documents/yaml_events.h"
 
 namespace cairn::client {
 namespace {
 
 // Returns "str" for !!str, an empty text without a tag, and nullopt for an application's own tag.
+// The text is a string literal.
 std::optional<std::string_view> yaml_type_of(std::string_view tag) {
     constexpr std::string_view standard = "tag:yaml.org,2002:";
     constexpr auto types =
@@ -25,14 +26,14 @@ std::optional<std::string_view> yaml_type_of(std::string_view tag) {
         return tag.empty() ? "" : "str";
     }
     if (tag.starts_with(standard) && std::ranges::count(types, tag.substr(standard.size())) > 0) {
-        return tag.substr(standard.size());
+        return *std::ranges::find(types, tag.substr(standard.size()));
     }
     return std::nullopt;
 }
 
 DocumentNode::Kind yaml_scalar_kind(const YamlEvent& event, std::string_view type) {
     const std::string_view text = event.text;
-    const bool is_untyped = event.is_plain && type.empty();
+    const bool is_untyped = event.is_plain() && type.empty();
     if (type == "null" || (is_untyped && (text.empty() || text == "~" || text == "null" ||
                                           text == "Null" || text == "NULL"))) {
         return DocumentNode::Kind::null;
@@ -49,12 +50,15 @@ class YamlDocumentReader {
     using Kind = DocumentNode::Kind;
     using Error = std::optional<DocumentError>;
 
-    YamlDocumentReader(Document& document, std::size_t file_bytes)
-        : document_(document), aliased_bytes_max_((std::size_t{16} << 20U) + 20 * file_bytes) {}
+    YamlDocumentReader(Document& document, std::string_view text)
+        : document_(document),
+          text_(text),
+          index_(Syntax::yaml, document.has_spans() ? text : ""),
+          aliased_bytes_max_((std::size_t{16} << 20U) + 20 * text.size()) {}
 
     Error take(const YamlEvent& event) {
         if (event.closes()) {
-            return close();
+            return close(event);
         }
         if (!event.opens() && event.type != YAML_SCALAR_EVENT && event.type != YAML_ALIAS_EVENT) {
             return std::nullopt;
@@ -82,7 +86,6 @@ class YamlDocumentReader {
         Measured measured;
         std::string anchor;
         bool needs_key = false;
-        std::set<std::size_t> merge_keys;  // their positions among the members
     };
 
     static Error refuse(std::uint64_t line, std::string text) {
@@ -95,38 +98,69 @@ class YamlDocumentReader {
     }
     bool needs_key() const { return !open_.empty() && open_.back().needs_key; }
 
+    TextSpan span_of(const YamlEvent& event) const {
+        std::size_t end = index_.offset_of(event.end.line, event.end.column);
+        // A block scalar ends with its last line. Empty lines count only if they are in its text.
+        if (event.type == YAML_SCALAR_EVENT && event.style == DocumentNode::Style::block &&
+            end > 0) {
+            end = text_[end - 1] == '\n' && (event.text.ends_with("\n\n") || event.text == "\n")
+                      ? end - 1
+                      : std::min(text_.find('\n', text_.find_last_not_of(" \n", end - 1)), end);
+        }
+        return TextSpan::of(index_.offset_of(event.begin.line, event.begin.column), end);
+    }
+
+    DocumentNode::Member& add_key(const DocumentNode& key, const YamlEvent& event) {
+        DocumentNode::Member& member = document_.add_key(key.text, event.line);
+        member.key_span = span_of(event);
+        member.is_key_plain = key.style == DocumentNode::Style::plain && key.tag == nullptr;
+        return member;
+    }
+
+    // If a key has no colon, libyaml puts its value at the next token, which may be far away.
+    void place_missing_value(DocumentNode& node) const {
+        if (document_.has_spans() && node.is_scalar() && node.span.begin == node.span.end &&
+            !open_.empty() && open_.back().measured.node->kind == Kind::table) {
+            const std::uint32_t end = open_.back().measured.node->members.back().key_span.end;
+            if (!text_.substr(skip_blanks(Syntax::yaml, text_, end)).starts_with(':')) {
+                node.span = {end, end};
+            }
+        }
+    }
+
     Error take_node(const YamlEvent& event, std::string_view type) {
         const std::string anchor(event.anchor);
+        const bool is_table = event.type == YAML_MAPPING_START_EVENT;
+        const Kind kind = is_table        ? Kind::table
+                          : event.opens() ? Kind::list
+                                          : yaml_scalar_kind(event, type);
+        DocumentNode node{.kind = kind,
+                          .style = event.style,
+                          .has_anchor = !anchor.empty() && !needs_key(),
+                          .text = std::string(event.text),
+                          .span = span_of(event),
+                          .tag = type.empty() ? nullptr : type.data()};
+        Measured measured{.depth = event.opens() ? 1U : 0U};
+        measured.bytes += event.text.size();
+        if (!needs_key()) {
+            place_missing_value(node);
+            measured.node = &(document_.add(kind) = std::move(node));
+        } else if (event.opens()) {
+            return refuse_key(event.line);
+        } else {
+            DocumentNode::Member& member = add_key(node, event);
+            member.is_merge_key = type == "merge" || (member.key == "<<" && member.is_key_plain);
+            measured.node = anchor.empty() ? nullptr : &document_.own(std::move(node));
+        }
         if (event.opens()) {
-            if (needs_key()) {
-                return refuse_key(event.line);
-            }
-            const bool is_table = event.type == YAML_MAPPING_START_EVENT;
             anchors_.erase(anchor);
-            open_.push_back(
-                {{.node = &document_.add(is_table ? Kind::table : Kind::list), .depth = 1},
-                 anchor,
-                 is_table,
-                 {}});
+            open_.push_back({measured, anchor, is_table});
             return std::nullopt;
         }
-        const Kind kind = yaml_scalar_kind(event, type);
-        Measured scalar;
-        scalar.bytes += event.text.size();
-        if (!needs_key()) {
-            document_.add(kind, std::string(event.text));
-        } else {
-            if (type == "merge" || (event.text == "<<" && event.is_plain && type.empty())) {
-                open_.back().merge_keys.insert(open_.back().measured.node->members.size());
-            }
-            document_.add_key(std::string(event.text), event.line);
-        }
         if (!anchor.empty()) {
-            scalar.node =
-                &anchored_scalars_.emplace_back(DocumentNode{kind, std::string(event.text)});
-            anchors_[anchor] = scalar;
+            anchors_[anchor] = measured;
         }
-        count(scalar);
+        count(measured);
         return std::nullopt;
     }
 
@@ -147,11 +181,9 @@ class YamlDocumentReader {
             return refuse_key(event.line);
         }
         if (needs_key()) {
-            document_.add_key(target.node->text, event.line);
-        } else if (target.depth == 0) {
-            document_.add(target.node->kind, target.node->text);
+            add_key(*target.node, event);
         } else {
-            document_.add_alias(*target.node);
+            document_.add_alias(*target.node).alias_span = span_of(event);
         }
         count(target);
         return std::nullopt;
@@ -167,7 +199,7 @@ class YamlDocumentReader {
         }
     }
 
-    Error close() {
+    Error close(const YamlEvent& event) {
         const Open closed = std::move(open_.back());
         open_.pop_back();
         if (!closed.anchor.empty()) {
@@ -176,23 +208,29 @@ class YamlDocumentReader {
         }
         count(closed.measured);
         DocumentNode& node = document_.close();
-        return closed.merge_keys.empty() ? std::nullopt : merge(node, closed.merge_keys);
+        // libyaml ends a block at the next token, after any comments.
+        node.span.end = node.members.empty() || event.end.index > event.begin.index
+                            ? span_of(event).end
+                            : node.members.back().value_span().end;
+        return std::ranges::any_of(node.members, &DocumentNode::Member::is_merge_key)
+                   ? merge(node)
+                   : std::nullopt;
     }
 
     // A table's own keys take precedence, then those of its last merge key. Within a list of merged
     // tables, the first table wins.
-    static Error merge(DocumentNode& table, const std::set<std::size_t>& merge_keys) {
-        const std::vector<DocumentNode::Member> given = std::exchange(table.members, {});
-        std::vector<DocumentNode::Member> own;
-        std::set<std::string_view> keys;
-        for (std::size_t i = 0; i < given.size(); ++i) {
-            if (!merge_keys.contains(i)) {
-                own.push_back(given[i]);
-                keys.insert(given[i].key);
-            }
+    Error merge(DocumentNode& table) {
+        table.unmerged = &document_.own({.members = std::exchange(table.members, {})});
+        std::map<std::string_view, bool> is_taken;
+        std::map<std::string_view, std::uint32_t> ranks;
+        const auto is_own = [](const DocumentNode::Member& member) { return !member.is_merge_key; };
+        for (const DocumentNode::Member& member : table.written()) {
+            is_taken[member.key] |= is_own(member);
         }
-        for (const std::size_t position : std::views::reverse(merge_keys)) {
-            const DocumentNode::Member& key = given[position];
+        for (const DocumentNode::Member& key : std::views::reverse(table.written())) {
+            if (is_own(key)) {
+                continue;
+            }
             for (const auto& source :
                  key.node->kind == Kind::list ? key.node->members : std::vector{key}) {
                 if (source.node->kind != Kind::table) {
@@ -200,20 +238,27 @@ class YamlDocumentReader {
                 }
                 std::ranges::copy_if(
                     source.node->members, std::back_inserter(table.members),
-                    [&keys](const auto& member) { return keys.insert(member.key).second; });
+                    [&](const auto& member) { return !std::exchange(is_taken[member.key], true); });
+                for (const DocumentNode::Member* const member : in_reading_order(*source.node)) {
+                    ranks.emplace(member->key, ranks.size());
+                }
             }
         }
-        table.members.insert(table.members.end(), own.begin(), own.end());
+        std::ranges::copy_if(table.written(), std::back_inserter(table.members), is_own);
+        for (DocumentNode::Member& member : table.members) {
+            const auto rank = ranks.find(member.key);
+            member.merged_rank = rank == ranks.end() ? UINT32_MAX : rank->second;
+        }
         return std::nullopt;
     }
 
     Document& document_;
+    std::string_view text_;
+    const TextIndex index_;
     const std::size_t aliased_bytes_max_;
     std::size_t aliased_bytes_ = 0;
     std::vector<Open> open_;
     std::map<std::string, Measured, std::less<>> anchors_;  // only the anchors of finished nodes
-    std::deque<DocumentNode>
-        anchored_scalars_;  // copies, because a key has no node in the document
 };
 
 }  // namespace
@@ -222,7 +267,7 @@ std::optional<DocumentError> parse_yaml_document(std::string_view text, Document
     if (document == nullptr) {
         return read_yaml_events(text, [](const YamlEvent& /*event*/) { return std::nullopt; });
     }
-    YamlDocumentReader reader(*document, text.size());
+    YamlDocumentReader reader(*document, text);
     return read_yaml_events(text, [&reader](const YamlEvent& event) { return reader.take(event); });
 }
 

@@ -17,7 +17,11 @@ std::string_view yaml_text(const yaml_char_t* text) {
 }
 
 YamlEvent yaml_event_of(const yaml_event_t& parsed) {
-    YamlEvent event{parsed.type, parsed.start_mark.line + 1};
+    using Style = DocumentNode::Style;
+    YamlEvent event{.type = parsed.type,
+                    .line = parsed.start_mark.line + 1,
+                    .begin = parsed.start_mark,
+                    .end = parsed.end_mark};
     const auto take_properties = [&event](const auto& node) {
         event.anchor = yaml_text(node.anchor);
         event.tag = yaml_text(node.tag);
@@ -26,11 +30,18 @@ YamlEvent yaml_event_of(const yaml_event_t& parsed) {
         const auto& scalar = parsed.data.scalar;
         take_properties(scalar);
         event.text = {reinterpret_cast<const char*>(scalar.value), scalar.length};
-        event.is_plain = scalar.style == YAML_PLAIN_SCALAR_STYLE;
+        event.style = scalar.style == YAML_PLAIN_SCALAR_STYLE           ? Style::plain
+                      : scalar.style == YAML_SINGLE_QUOTED_SCALAR_STYLE ? Style::single_quoted
+                      : scalar.style == YAML_DOUBLE_QUOTED_SCALAR_STYLE ? Style::double_quoted
+                                                                        : Style::block;
     } else if (parsed.type == YAML_MAPPING_START_EVENT) {
         take_properties(parsed.data.mapping_start);
+        event.style =
+            parsed.data.mapping_start.style == YAML_FLOW_MAPPING_STYLE ? Style::flow : Style::block;
     } else if (parsed.type == YAML_SEQUENCE_START_EVENT) {
         take_properties(parsed.data.sequence_start);
+        event.style = parsed.data.sequence_start.style == YAML_FLOW_SEQUENCE_STYLE ? Style::flow
+                                                                                   : Style::block;
     } else if (parsed.type == YAML_ALIAS_EVENT) {
         event.anchor = yaml_text(parsed.data.alias.anchor);
     }

@@ -17,8 +17,11 @@ struct YamlEvent {
     std::string_view anchor = {};  // the one that a node defines, or that an alias names
     std::string_view tag = {};
     std::string_view text = {};
-    bool is_plain = false;  // a scalar without quotes
+    DocumentNode::Style style = DocumentNode::Style::any;
+    yaml_mark_t begin = {};
+    yaml_mark_t end = {};
 
+    bool is_plain() const { return style == DocumentNode::Style::plain; }
     bool opens() const {
         return type == YAML_MAPPING_START_EVENT || type == YAML_SEQUENCE_START_EVENT;
     }

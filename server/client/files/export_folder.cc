@@ -39,7 +39,7 @@ class FolderExport {
           folder_(options.directory),
           rules_(options.root(), ignore_file_name, options.excluded, faults_) {}
 
-    int run();
+    int run(std::string_view diff);
 
  private:
     using Found = FolderWriter::Found;
@@ -385,7 +385,7 @@ void FolderExport::verify() {
     faults_.throw_if_any("the folder differs from the values");
 }
 
-int FolderExport::run() {
+int FolderExport::run(std::string_view diff) {
     if (const std::string fault = directory_fault(options_.directory); !fault.empty()) {
         throw Failure((options_.file.empty() ? "--dir: " : "--output: ") + fault);
     }
@@ -406,6 +406,7 @@ int FolderExport::run() {
         warn_of_ignored_files();
     }
     print_changes(session_, options_.prefix, folder_.path_of(""), changes_, false);
+    print_or_throw(changes_.empty() ? "" : diff);
     if (!options_.dry_run) {
         write_all();
     }
@@ -416,8 +417,9 @@ int FolderExport::run() {
 
 }  // namespace
 
-int export_folder(const FolderOptions& options, StoredValues values, Session& session) {
-    return FolderExport(options, std::move(values), session).run();
+int export_folder(const FolderOptions& options, StoredValues values, Session& session,
+                  std::string_view diff) {
+    return FolderExport(options, std::move(values), session).run(diff);
 }
 
 }  // namespace cairn::client

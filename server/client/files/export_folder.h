@@ -10,6 +10,8 @@
 
 namespace cairn::client {
 
-int export_folder(const FolderOptions& options, StoredValues values, Session& session);
+// It prints `diff` after the changed files, if there are any.
+int export_folder(const FolderOptions& options, StoredValues values, Session& session,
+                  std::string_view diff = "");
 
 }  // namespace cairn::client

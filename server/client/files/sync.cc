@@ -12,7 +12,7 @@
 #include "fsm/text.h"
 #include "server/base/printable.h"
 #include "server/client/api/value_requests.h"
-#include "server/client/documents/nested_values.h"
+#include "server/client/documents/setting.h"
 #include "server/client/documents/syntax_check.h"
 #include "server/client/files/exclude_checks.h"
 #include "server/client/files/folder_reader.h"
@@ -150,16 +150,24 @@ void hide_ignored_settings(const FolderOptions& options, SyncPlan& plan) {
     }
 }
 
-// Drops the excluded settings. A list that only has another layout counts as unchanged, because
-// exports and imports give lists their own layout.
+// Drops the excluded settings. A value that an export would write as the file has it counts as
+// unchanged, such as a list with another layout, or a line that `echo` has ended.
 void match_settings(IgnoreRules& rules, const StoredValues& values, FolderFiles& settings) {
     std::erase_if(settings, [&](const auto& each) { return rules.excludes(each.first, false); });
+    std::set<std::string> padded;
     for (auto& [rest, bytes] : settings) {
         if (const auto stored = values.find(rest); stored != values.end() &&
                                                    stored->second.bytes != bytes &&
-                                                   are_same_list(stored->second.bytes, bytes)) {
+                                                   is_same_setting(stored->second.bytes, bytes)) {
+            if (!starts_like_json(bytes)) {
+                padded.insert(rest);
+            }
             bytes = stored->second.bytes;
         }
+    }
+    if (!padded.empty()) {
+        complain("sync keeps the line end or other white space around " + listed_paths(padded) +
+                 ", which run and export ignore; to remove it, use cairn set");
     }
 }
 

@@ -78,7 +78,8 @@ void refuse_other_files(std::string_view head, const InputReport& report) {
     }
 }
 
-// `is_after_return` carries over from one chunk to the next.
+}  // namespace
+
 void unify_line_ends(std::string& chunk, bool& is_after_return) {
     if (!is_after_return && chunk.find('\r') == std::string::npos) {
         return;
@@ -91,8 +92,6 @@ void unify_line_ends(std::string& chunk, bool& is_after_return) {
     }
     chunk.resize(kept);
 }
-
-}  // namespace
 
 Spool decode_file(int descriptor, const InputReport& report) {
     std::string chunk;

@@ -38,6 +38,9 @@ class PieceLimit {
 // Throws Failure, with the name that `report` has for the file, if it isn't text.
 Spool decode_file(int descriptor, const InputReport& report);
 
+// Turns each line end into "\n". `is_after_return` carries over from one chunk to the next.
+void unify_line_ends(std::string& chunk, bool& is_after_return);
+
 // Walks through decoded text. Skips a byte order mark at the start of any line, because files get
 // joined. The spool must outlive it.
 class TextCursor {
@@ -46,8 +49,9 @@ class TextCursor {
 
     explicit TextCursor(const Spool& text) : reader_(text) { skip_byte_order_mark(); }
 
-    // Of the next byte. Columns count characters.
+    // These say where the next byte is. Columns count characters.
     Place place() const { return place_; }
+    std::uint64_t offset() const { return reader_.offset(); }
 
     // The next byte, or `end`.
     int peek() {

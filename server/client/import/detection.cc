@@ -2,9 +2,12 @@
 
 #include <algorithm>
 #include <array>
+#include <cctype>
 #include <initializer_list>
+#include <map>
 
 #include <boost/algorithm/string/case_conv.hpp>
+#include <boost/algorithm/string/predicate.hpp>
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/nearest_word.h"
@@ -12,6 +15,7 @@
 #include "server/client/import/decoding.h"
 #include "server/client/import/entry_file.h"
 #include "server/client/import/export_signs.h"
+#include "server/client/import/input.h"
 #include "server/client/import/json_reader.h"
 
 namespace cairn::client::importing {
@@ -300,14 +304,88 @@ Detected line_format(const Spool& text, const InputReport& report) {
         report.place_text(*difference), whole_file_advice));
 }
 
+// Returns nullopt if the text isn't valid in the format.
+std::optional<std::map<std::string, std::string>> settings_as(Format format, const Spool& text) {
+    std::map<std::string, std::string> settings;
+    InputReport errors;
+    Document document;
+    read_all_settings(
+        format, text, document,
+        [&](Entry& entry) { settings[entry.name] = std::move(entry.value); }, errors);
+    return errors.error_count() == 0 ? std::optional(std::move(settings)) : std::nullopt;
+}
+
+// Returns nullopt if the text may be something else, such as the response of a failed download.
+std::optional<Format> nested_format(const Spool& text) {
+    const auto is_of_error = [](const auto& setting) {
+        return is_one_of(boost::to_lower_copy(setting.first.substr(0, setting.first.find('/'))),
+                         {"message", "error", "errors", "errorcode", "detail"});
+    };
+    InputReport ignored;
+    if (JsonReader(text, ignored).peek() == '{') {
+        const auto settings =
+            resembles_export(text) ? std::nullopt : settings_as(Format::json, text);
+        return settings && std::ranges::none_of(*settings, is_of_error)
+                   ? std::optional(Format::json)
+                   : std::nullopt;
+    }
+    const Signs signs = signs_of(text);
+    if (signs.application_kind == "YAML") {
+        return Format::yaml;
+    }
+    if (signs.application_kind.starts_with("TOML") && settings_as(Format::toml, text)) {
+        return Format::toml;
+    }
+    if (!signs.has_colon || signs.suggests_properties()) {
+        return std::nullopt;
+    }
+    // Flat YAML is also valid as properties, and so is a line such as "404: Not Found".
+    const auto settings = settings_as(Format::yaml, text);
+    const bool is_clear =
+        settings && !settings->empty() && settings == settings_as(Format::properties, text) &&
+        (settings->size() > 1 || settings->begin()->second.find(' ') == std::string::npos) &&
+        std::isdigit(static_cast<unsigned char>(settings->rbegin()->first[0])) == 0;
+    return is_clear ? std::optional(Format::yaml) : std::nullopt;
+}
+
 }  // namespace
 
-Detected detect_format(std::string_view named, const Spool& text, const InputReport& report) {
+std::optional<Format> named_format(std::string_view named, std::string_view path) {
     constexpr std::array<std::string_view, 8> names{"cairn",      "consul", "etcd", "env",
                                                     "properties", "json",   "yaml", "toml"};
-    const std::string file =
-        boost::to_lower_copy(report.path().substr(report.path().rfind('/') + 1));
-    const std::string extension = extension_of(file);
+    const std::string extension = extension_of(path);
+    if (named.empty() &&
+        is_one_of(extension, {".env", ".properties", ".json", ".yaml", ".yml", ".toml"})) {
+        named = extension == ".yml" ? "yaml" : std::string_view(extension).substr(1);
+    }
+    if (named.empty()) {
+        return boost::istarts_with(path.substr(path.rfind('/') + 1), ".env.")
+                   ? std::optional(Format::env)
+                   : std::nullopt;
+    }
+    return static_cast<Format>(std::ranges::find(names, named) - names.begin());
+}
+
+Detected detect_settings_format(std::string_view named, const Spool& text,
+                                const InputReport& report) {
+    const std::string extension = extension_of(report.path());
+    // An export of ours can have any names, even those of an error response, but has several lines.
+    if (named.empty() && extension == ".json" && SpoolReader(text).ahead(2).starts_with("{\n")) {
+        return {Format::json};
+    }
+    if (!named_format(named, report.path()) && extension != ".ini" &&
+        text.size_bytes() <= document_bytes_max()) {
+        refuse_other_output(text, false, report);
+        if (const std::optional<Format> format = nested_format(text)) {
+            return {*format};
+        }
+    }
+    return detect_format(named, text, report);
+}
+
+Detected detect_format(std::string_view named, const Spool& text, const InputReport& report) {
+    const std::optional<Format> by_name = named_format(named, report.path());
+    const std::string extension = extension_of(report.path());
     const std::optional<Syntax> syntax = syntax_of_extension(extension);
     InputReport ignored;
     const int first = JsonReader(text, ignored).peek();
@@ -316,19 +394,17 @@ Detected detect_format(std::string_view named, const Spool& text, const InputRep
         refuse_other_output(
             text, named == "properties" || named == "yaml" || extension == ".properties", report);
     }
-    if (!named.empty()) {
+    if (by_name && !named.empty()) {
         if (first == '{' && named == "properties") {
             refuse_application_file(report, "JSON");
         }
-        return {static_cast<Format>(std::ranges::find(names, named) - names.begin())};
+        return {*by_name};
     }
     if (first == TextCursor::end) {
         return {.is_empty = true};
     }
-    if (syntax && !resembles_export(text)) {
-        return {syntax == Syntax::json   ? Format::json
-                : syntax == Syntax::yaml ? Format::yaml
-                                         : Format::toml};
+    if (by_name && syntax && !resembles_export(text)) {
+        return {*by_name};
     }
     if (is_json) {
         return {.format = json_format(text, syntax.has_value(), report),
@@ -337,11 +413,8 @@ Detected detect_format(std::string_view named, const Spool& text, const InputRep
     if (is_one_of(extension, {".ini", ".xml"})) {
         refuse_application_file(report, extension);
     }
-    if (extension == ".properties") {
-        return {Format::properties};
-    }
-    if (extension == ".env" || file.starts_with(".env.")) {
-        return {Format::env};
+    if (by_name && !syntax) {
+        return {*by_name};
     }
     refuse_text_before_json(text, report);
     if (is_one_of(extension, {".ndjson", ".jsonl", ".json"})) {

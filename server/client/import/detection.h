@@ -22,4 +22,11 @@ struct Detected {
 // db.host or comments with ! indicate properties.
 Detected detect_format(std::string_view named, const Spool& text, const InputReport& report);
 
+// The same for a file that should have settings. Nested ones need no extension here.
+Detected detect_settings_format(std::string_view named, const Spool& text,
+                                const InputReport& report);
+
+// Returns the format that --format names, or else the format of settings that `path` shows.
+std::optional<Format> named_format(std::string_view named, std::string_view path);
+
 }  // namespace cairn::client::importing

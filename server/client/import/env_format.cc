@@ -100,24 +100,36 @@ class EnvReader {
     // Takes a backslash and the character after it.
     void take_escape(char quote, std::string& value);
     void warn_if(bool condition, const char* warning);
+    bool take_line() {
+        line_offset_ = cursor_.offset();
+        return cursor_.take_line(line_);
+    }
+    // `part` is in `line_`.
+    TextSpan span_of(std::string_view part) const {
+        const std::size_t begin =
+            line_offset_ + static_cast<std::size_t>(part.data() - line_.data());
+        return TextSpan::of(begin, begin + part.size());
+    }
 
     TextCursor cursor_;
     InputReport& report_;
     std::string line_;
     std::string_view rest_;  // of `line_`
-    // Of the current assignment.
+    std::uint64_t line_offset_ = 0;
+    // These describe the current assignment.
+    TextSpan value_span_;
     std::uint64_t start_line_ = 0;
     bool is_exported_ = false;
     std::vector<const char*> warnings_;
 };
 
 void EnvReader::read(const EntrySink& sink) {
-    for (Place place = cursor_.place(); cursor_.take_line(line_); place = cursor_.place()) {
+    for (Place place = cursor_.place(); take_line(); place = cursor_.place()) {
         rest_ = without_indent(line_);
         if (rest_.empty() || rest_.front() == '#') {
             continue;
         }
-        Entry entry{.place = {place.line}};
+        Entry entry{.place = {place.line}, .name_offset = span_of(rest_).begin};
         start_line_ = place.line;
         is_exported_ = false;
         warnings_.clear();
@@ -133,6 +145,7 @@ void EnvReader::read(const EntrySink& sink) {
         for (const char* const warning : warnings_) {
             report_.warn(entry.place, entry.name, warning);
         }
+        entry.value_span = value_span_;
         sink(entry);
     }
 }
@@ -178,6 +191,7 @@ void EnvReader::take_unquoted(std::string& value) {
     std::string_view text = without_indent(rest_.substr(0, comment));
     text = text.substr(0, text.find_last_not_of(" \t\f") + 1);
     value = text;
+    value_span_ = span_of(text.empty() ? rest_.substr(0, 0) : text);
     warn_if(text.find('#') != std::string_view::npos ||
                 (comment != std::string_view::npos && (text.empty() || rest_[comment] == '\t')),
             hash_warning);
@@ -196,6 +210,8 @@ void EnvReader::take_unquoted(std::string& value) {
 std::string EnvReader::take_quoted(std::string& value) {
     const char quote = rest_.front();
     const std::size_t next = rest_.find(quote, 1);
+    const TextSpan to_next_quote = span_of(rest_.substr(0, next + 1));
+    value_span_ = to_next_quote;
     if (next == std::string_view::npos || rest_[next - 1] != '\\' ||
         !is_comment_or_empty(rest_.substr(next + 1))) {
         return take_to_closing_quote(value);
@@ -205,6 +221,7 @@ std::string EnvReader::take_quoted(std::string& value) {
     std::string literal(rest_.substr(1, next - 1));
     if (!take_to_closing_quote(value).empty()) {
         cursor_ = after_line;
+        value_span_ = to_next_quote;
         warnings_ = earlier_warnings;
         warn_if(true, last_backslash_warning);
         value = std::move(literal);
@@ -240,7 +257,7 @@ std::string EnvReader::take_to_closing_quote(std::string& value) {
             is_one_line = false;
             last_line = cursor_.place().line;
             limit.check(value);
-            if (!cursor_.take_line(line_)) {
+            if (!take_line()) {
                 return fmt::format("the closing {} is missing", quote);
             }
             value += '\n';
@@ -256,6 +273,7 @@ std::string EnvReader::take_to_closing_quote(std::string& value) {
             rest_.remove_prefix(plain.size());
         }
     }
+    value_span_.end = span_of(rest_.substr(0, 1)).end;
     warn_if(is_exported_ && rest_.substr(1).starts_with('#'), shell_warning);
     if (is_comment_or_empty(rest_.substr(1))) {
         return {};

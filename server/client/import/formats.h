@@ -17,6 +17,14 @@ namespace cairn::client::importing {
 
 enum class Format : std::uint8_t { cairn, consul, etcd, env, properties, json, yaml, toml };
 
+// Returns nullopt unless the format has nested settings.
+inline std::optional<Syntax> syntax_of(Format format) {
+    return format == Format::json   ? Syntax::json
+           : format == Format::yaml ? Syntax::yaml
+           : format == Format::toml ? std::optional(Syntax::toml)
+                                    : std::nullopt;
+}
+
 struct Entry {
     // Whether it is the first of its document. Spring ignores a separator beside a comment.
     enum class Start : std::uint8_t { none, document, separator_in_comment };
@@ -28,6 +36,12 @@ struct Entry {
     std::optional<std::int64_t> expire_ns;  // UTC, not negative
     std::int64_t ttl_ns = 0;                // counts from the write; 0: none
     Start start = Start::none;
+
+    // An export finds the setting in its template with these.
+    std::size_t ordinal = 0;             // the readers leave it to their caller
+    const DocumentNode* node = nullptr;  // in nested settings; it lives as long as their Document
+    std::uint32_t name_offset = 0;       // in .env and properties
+    TextSpan value_span = {};            // in these too; it includes quotes
 };
 
 using EntrySink = std::function<void(Entry&)>;
@@ -50,7 +64,8 @@ void read_properties(const Spool& text, const EntrySink& sink, InputReport& repo
 bool has_document_separator(const Spool& text);
 
 // Nested settings, whose keys are joined with slashes. Unlike the others, it holds the whole file
-// in memory, and throws Failure if that is too large.
-void read_settings(Syntax syntax, const Spool& text, const EntrySink& sink, InputReport& report);
+// in `document`, and throws Failure if that is too large.
+void read_settings(Syntax syntax, const Spool& text, Document& document, const EntrySink& sink,
+                   InputReport& report);
 
 }  // namespace cairn::client::importing

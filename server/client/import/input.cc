@@ -12,14 +12,6 @@
 #include "server/client/values/listing.h"
 
 namespace cairn::client::importing {
-namespace {
-
-// An export of ours can have any names, even those of an error response, but has several lines.
-bool is_indented_json(const Spool& text, const InputReport& report) {
-    return extension_of(report.path()) == ".json" && SpoolReader(text).ahead(2).starts_with("{\n");
-}
-
-}  // namespace
 
 Spool read_input(const InputReport& report) {
     if (report.path().empty()) {
@@ -35,19 +27,34 @@ Spool read_input(const InputReport& report) {
     return decode_file(file.get(), report);
 }
 
-std::uint64_t read_entries(Format format, const Spool& text, const Profiles& profiles,
-                           const EntrySink& sink, InputReport& report) {
-    // A plain file of properties needs no memory.
-    const bool has_documents =
-        format == Format::yaml ||
-        (format == Format::properties && (!profiles.names.empty() || has_document_separator(text)));
-    if (!has_documents && !profiles.names.empty()) {
+bool has_documents(Format format, const Spool& text, const Profiles& profiles,
+                   const InputReport& report) {
+    if (format != Format::yaml && format != Format::properties && !profiles.names.empty()) {
         throw Failure("--profile: needs YAML or Java properties, but " + report.source() +
                       " is neither");
     }
+    // A plain file of properties needs no memory.
+    return format == Format::yaml || (format == Format::properties &&
+                                      (!profiles.names.empty() || has_document_separator(text)));
+}
+
+void read_all_settings(Format format, const Spool& text, Document& document, const EntrySink& sink,
+                       InputReport& report) {
+    if (const std::optional<Syntax> syntax = syntax_of(format)) {
+        read_settings(*syntax, text, document, sink, report);
+    } else if (format == Format::env) {
+        read_env(text, sink, report);
+    } else {
+        read_properties(text, sink, report);
+    }
+}
+
+std::uint64_t read_entries(Format format, const Spool& text, const Profiles& profiles,
+                           const EntrySink& sink, InputReport& report) {
+    const bool merges = has_documents(format, text, profiles, report);
     std::vector<Entry> entries;
     const EntrySink take =
-        has_documents ? [&entries](Entry& entry) { entries.push_back(std::move(entry)); } : sink;
+        merges ? [&entries](Entry& entry) { entries.push_back(std::move(entry)); } : sink;
     switch (format) {
         case Format::consul:
             return read_consul(text, sink, report);
@@ -57,22 +64,11 @@ std::uint64_t read_entries(Format format, const Spool& text, const Profiles& pro
         case Format::etcd:
             read_etcd(text, sink, report);
             break;
-        case Format::env:
-            read_env(text, sink, report);
-            break;
-        case Format::properties:
-            read_properties(text, take, report);
-            break;
-        case Format::json:
-        case Format::yaml:
-        case Format::toml:
-            read_settings(format == Format::json   ? Syntax::json
-                          : format == Format::yaml ? Syntax::yaml
-                                                   : Syntax::toml,
-                          text, take, report);
-            break;
+        default:
+            Document document;
+            read_all_settings(format, text, document, take, report);
     }
-    if (has_documents) {
+    if (merges) {
         apply_documents(std::move(entries), profiles, format == Format::properties, sink, report);
     }
     return 0;
@@ -94,8 +90,7 @@ std::map<std::string, std::string> read_settings_by_name(const std::string& path
         }
     };
     const Spool text = read_input(report);
-    const Detected found = detect_format(
-        format.empty() && is_indented_json(text, report) ? "json" : format, text, report);
+    const Detected found = detect_settings_format(format, text, report);
     if (!found.note.empty()) {
         complain(found.note);
     }

@@ -13,6 +13,14 @@ namespace cairn::client::importing {
 // Reads the file of `report`, or standard input. Throws Failure.
 Spool read_input(const InputReport& report);
 
+// Whether the entries need apply_documents(). Throws Failure if the format has no profiles.
+bool has_documents(Format format, const Spool& text, const Profiles& profiles,
+                   const InputReport& report);
+
+// Reads the settings of all documents, in any format but an export. `document` gets nested ones.
+void read_all_settings(Format format, const Spool& text, Document& document, const EntrySink& sink,
+                       InputReport& report);
+
 // Calls the reader of the format, and applies the documents of these Spring profiles. Returns the
 // number of Consul's folders. Throws Failure.
 std::uint64_t read_entries(Format format, const Spool& text, const Profiles& profiles,

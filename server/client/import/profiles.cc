@@ -1,7 +1,6 @@
 #include "server/client/import/profiles.h"
 
 #include <algorithm>
-#include <cctype>
 #include <map>
 #include <set>
 #include <utility>
@@ -12,29 +11,13 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/printable.h"
-#include "server/client/documents/nested_values.h"
+#include "server/client/documents/setting.h"
 #include "server/client/import/decoding.h"
 
 namespace cairn::client::importing {
 namespace {
 
 using ProfileNames = std::set<std::string, std::less<>>;
-
-// Spring has many spellings for one property, and replaces a list as a whole. So this returns the
-// same for server/max-size and server.maxSize[1].
-std::string property_of(std::string_view name) {
-    std::string property;
-    for (std::size_t at = 0; at < name.size(); ++at) {
-        const auto letter = static_cast<unsigned char>(name[at]);
-        if (letter == '[' && name.find_first_not_of("0123456789", at + 1) == name.find(']', at)) {
-            break;
-        }
-        if (letter != '-' && letter != '_') {
-            property += letter == '/' ? '.' : static_cast<char>(std::tolower(letter));
-        }
-    }
-    return property;
-}
 
 bool is_profile_condition(const std::string& property) {
     return property == "spring.config.activate.onprofile" || property == "spring.profiles";
@@ -124,12 +107,15 @@ class DocumentMerger {
         }
     }
 
-    void apply(const Profiles& profiles, bool are_properties, const EntrySink& sink) {
+    std::vector<EntryRange> apply(const Profiles& profiles, bool are_properties,
+                                  const EntrySink& sink) {
+        std::vector<EntryRange> applied;
         activate(profiles.names);
         // A file for one profile, such as application-prod.yaml, needs no option.
         const bool has_conditions = documents_.size() > 1 || !profiles.names.empty();
         for (std::vector<Entry>& document : documents_) {
             if (!has_conditions || is_met(document)) {
+                applied.push_back({document.front().ordinal, document.back().ordinal});
                 std::erase_if(document, [&](const Entry& each) {
                     return has_conditions && is_condition(each);
                 });
@@ -155,6 +141,7 @@ class DocumentMerger {
                 }
             }
         }
+        return applied;
     }
 
  private:
@@ -288,9 +275,10 @@ class DocumentMerger {
 
 }  // namespace
 
-void apply_documents(std::vector<Entry> entries, const Profiles& profiles, bool are_properties,
-                     const EntrySink& sink, InputReport& report) {
-    DocumentMerger(std::move(entries), report).apply(profiles, are_properties, sink);
+std::vector<EntryRange> apply_documents(std::vector<Entry> entries, const Profiles& profiles,
+                                        bool are_properties, const EntrySink& sink,
+                                        InputReport& report) {
+    return DocumentMerger(std::move(entries), report).apply(profiles, are_properties, sink);
 }
 
 }  // namespace cairn::client::importing

@@ -13,10 +13,18 @@ struct Profiles {
     bool refuses_unknown = false;  // it is an error if the file has only other profiles
 };
 
+// The ordinals of a document's first and last entry.
+struct EntryRange {
+    std::size_t first = 0;
+    std::size_t last = 0;
+};
+
 // `entries` are those of the whole file, in their order. It passes on those that count with these
 // profiles, and reports each document that it leaves out. Without Spring's keys, a name in two
-// documents is an error unless they are properties. Throws Failure.
-void apply_documents(std::vector<Entry> entries, const Profiles& profiles, bool are_properties,
-                     const EntrySink& sink, InputReport& report);
+// documents is an error unless they are properties. Returns the documents that apply. Throws
+// Failure.
+std::vector<EntryRange> apply_documents(std::vector<Entry> entries, const Profiles& profiles,
+                                        bool are_properties, const EntrySink& sink,
+                                        InputReport& report);
 
 }  // namespace cairn::client::importing

@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <cctype>
 #include <charconv>
+#include <utility>
 
 #include "fsm/text.h"
 #include "server/client/import/decoding.h"
@@ -15,15 +16,18 @@ bool is_document_separator(std::string_view line) {
 }
 
 // Replaces `joined` with the next line and its continuations, without comments and blank lines.
-// Sets the place and the start of `entry`. False at the end of the text.
+// Sets the place, the start and the outer offsets of `entry`. False at the end of the text.
 bool take_logical_line(TextCursor& cursor, Entry& entry, std::string& joined) {
     joined.clear();
     std::string line;
     Place& place = entry.place;
     PieceLimit limit(place);
     char comment = 0;  // the first character of the last comment
+    std::uint64_t offset = cursor.offset();
     for (Place next = cursor.place(); cursor.take_line(line); next = cursor.place()) {
         const std::string_view part = without_indent(line);
+        const std::uint64_t end = std::exchange(offset, cursor.offset()) + line.size();
+        const TextSpan span = TextSpan::of(end - part.size(), end);
         if (joined.empty()) {
             if (part.empty()) {
                 continue;
@@ -38,8 +42,10 @@ bool take_logical_line(TextCursor& cursor, Entry& entry, std::string& joined) {
                 continue;
             }
             place = {next.line};
+            entry.name_offset = span.begin;
             limit = PieceLimit(place);
         }
+        entry.value_span.end = span.end;
         joined += part;
         limit.check(joined);
         const std::size_t backslashes = part.size() - (part.find_last_not_of('\\') + 1);
@@ -187,6 +193,11 @@ void read_properties(const Spool& text, const EntrySink& sink, InputReport& repo
             report.error(place, entry.name, fault);
             continue;
         }
+        // If the name is continued on another line, or was converted, this is too early or too
+        // late.
+        entry.value_span.begin =
+            std::min(entry.value_span.end,
+                     entry.name_offset + static_cast<std::uint32_t>(line.size() - written.size()));
         if (!is_utf8) {
             report.warn(place, entry.name, "the text is not UTF-8, so it is read as ISO-8859-1");
         }

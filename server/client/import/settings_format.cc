@@ -6,7 +6,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/byte_size.h"
-#include "server/base/compact_json.h"
+#include "server/client/documents/setting.h"
 #include "server/client/import/formats.h"
 
 namespace cairn::client::importing {
@@ -32,8 +32,10 @@ class SettingsFlattener {
         if (!check_keys(table, folder)) {
             return;
         }
-        for (const auto& [key, line, node] : table.members) {
-            Entry entry{.place = {line}, .name = folder + key};
+        for (const DocumentNode::Member& member : table.members) {
+            const std::uint64_t line = member.line;
+            const DocumentNode* const node = member.node;
+            Entry entry{.place = {line}, .name = folder + member.key, .node = node};
             // Each leaf repeats the keys above it.
             name_bytes_ += entry.name.size();
             if (name_bytes_ > name_bytes_max_) {
@@ -41,12 +43,13 @@ class SettingsFlattener {
                               ": the names are too long; shorten the outer keys");
             }
             // At the top level, a slash is the usual way to write a whole name.
-            if (!folder.empty() && key.find('/') != std::string::npos) {
-                report_.warn(
-                    entry.place, entry.name,
-                    "the key has a slash, so an export or a variable will show it as several keys");
+            if (!folder.empty() && member.key.find('/') != std::string::npos) {
+                report_.warn(entry.place, entry.name,
+                             "the key has a slash, so a variable or an export without a template "
+                             "will show it as "
+                             "several keys");
             }
-            if (node->kind == Kind::table && !node->members.empty()) {
+            if (node->is_folder()) {
                 add_table(*node, entry.name + "/");
             } else if (const auto [first, is_new] = lines_.emplace(entry.name, line); !is_new) {
                 report_repeat(entry.name, line, first->second);
@@ -81,29 +84,18 @@ class SettingsFlattener {
     }
 
     std::string value_of(const DocumentNode& leaf) {
-        if (leaf.kind != Kind::list && leaf.kind != Kind::table) {
+        if (leaf.is_scalar()) {
             return leaf.kind == Kind::null ? "" : leaf.text;
         }
-        server::CompactJson json;
-        write_json(leaf, json);
-        return json.take();
+        check_all_keys(leaf);
+        return compact_json(leaf);
     }
 
-    void write_json(const DocumentNode& node, server::CompactJson& json) {
-        const bool is_table = node.kind == Kind::table;
-        if (node.kind == Kind::string) {
-            json.string(node.text);
-        } else if (!is_table && node.kind != Kind::list) {
-            json.literal(node.kind == Kind::null ? "null" : node.text);
-        } else if (!is_table || check_keys(node, "")) {
-            json.open(is_table ? '{' : '[');
+    void check_all_keys(const DocumentNode& node) {
+        if (node.kind != Kind::table || check_keys(node, "")) {
             for (const DocumentNode::Member& member : node.members) {
-                if (is_table) {
-                    json.key(member.key);
-                }
-                write_json(*member.node, json);
+                check_all_keys(*member.node);
             }
-            json.close(is_table ? '}' : ']');
         }
     }
 
@@ -118,7 +110,8 @@ class SettingsFlattener {
 
 }  // namespace
 
-void read_settings(Syntax syntax, const Spool& text, const EntrySink& sink, InputReport& report) {
+void read_settings(Syntax syntax, const Spool& text, Document& document, const EntrySink& sink,
+                   InputReport& report) {
     if (text.size_bytes() > document_bytes_max()) {
         throw Failure(
             fmt::format("{} is too large; with this machine's memory, nested settings can have {}",
@@ -128,7 +121,6 @@ void read_settings(Syntax syntax, const Spool& text, const EntrySink& sink, Inpu
     if (syntax == Syntax::json) {
         blank_final_commas(whole);
     }
-    Document document;
     if (const auto error = parse_document(syntax, whole, &document)) {
         report.error({error->line}, error->text);
         return;

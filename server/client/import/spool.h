@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "raft/base/descriptor.h"
 #include "server/client/terminal/failure.h"
@@ -14,6 +15,10 @@ namespace cairn::client::importing {
 // this user can read. Throws Failure if that file fails.
 class Spool {
  public:
+    Spool() = default;
+    // Bytes that are already in memory need no file.
+    explicit Spool(std::string bytes) : tail_(std::move(bytes)) {}
+
     std::uint64_t size_bytes() const { return file_bytes_ + tail_.size(); }
 
     void append(std::string_view bytes);

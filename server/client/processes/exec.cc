@@ -5,9 +5,11 @@
 #include <condition_variable>
 #include <csignal>
 #include <deque>
+#include <list>
 #include <map>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <thread>
@@ -269,6 +271,51 @@ std::string lines_of_batch(const ValueBatch& batch) {
     return lines;
 }
 
+// Follows the prefix and its defaults. Their feeds don't keep pace with each other, so a
+// transaction that changes several folders can come in several batches. Each has the newest index.
+class JoinedFeeds {
+ public:
+    JoinedFeeds(const ExecOptions& options, const Endpoints& endpoints, const ChildProcess& child) {
+        std::set<std::string> prefixes(options.defaults.begin(), options.defaults.end());
+        prefixes.insert(options.stream.name);
+        for (const std::string& prefix : prefixes) {
+            starting_.insert(&feeds_.emplace_back(
+                prefix, endpoints, TransactionFeed::Patience::timeout, [&child] { child.wake(); }));
+        }
+    }
+
+    // The first batch has the current values of all folders.
+    std::optional<ValueBatch> take() {
+        for (TransactionFeed& feed : feeds_) {
+            if (std::optional<ValueBatch> batch = feed.take()) {
+                starting_.erase(&feed);
+                // A feed's own index goes back only if the cluster was restored or created again.
+                std::uint64_t& last = last_indexes_[&feed];
+                index_ = batch->index < last ? batch->index : std::max(index_, batch->index);
+                last = std::exchange(batch->index, index_);
+                (joined_ ? *joined_ : joined_.emplace()).add(*std::move(batch));
+            }
+        }
+        return starting_.empty() ? std::exchange(joined_, std::nullopt) : std::nullopt;
+    }
+
+    std::optional<Asked> failure() {
+        for (TransactionFeed& feed : feeds_) {
+            if (std::optional<Asked> failure = feed.failure()) {
+                return failure;
+            }
+        }
+        return std::nullopt;
+    }
+
+ private:
+    std::list<TransactionFeed> feeds_;
+    std::set<const TransactionFeed*> starting_;  // the feeds that have sent nothing yet
+    std::map<const TransactionFeed*, std::uint64_t> last_indexes_;
+    std::optional<ValueBatch> joined_;
+    std::uint64_t index_ = 0;
+};
+
 // Runs the command once for each transaction.
 class TransactionExecutor : ScriptExecutor {
  public:
@@ -284,8 +331,7 @@ class TransactionExecutor : ScriptExecutor {
     std::optional<ValueBatch> due_;  // between commands: those for which it has failed
     milliseconds pause_{0};
     Endpoints::Clock::time_point retry_at_;
-    TransactionFeed feed_{options_.stream.name, session_.endpoints,
-                          TransactionFeed::Patience::timeout, [this] { child_.wake(); }};
+    JoinedFeeds feed_{options_, session_.endpoints, child_};
 };
 
 int TransactionExecutor::run() {

@@ -6,6 +6,7 @@
 #include <chrono>
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "server/client/api/value_requests.h"
 #include "server/client/session/session.h"
@@ -18,6 +19,7 @@ struct ExecOptions {
     std::string script;
     bool retry = false;
     bool per_transaction = false;
+    std::vector<std::string> defaults;               // further prefixes for `per_transaction`
     std::chrono::milliseconds stop_timeout{10'000};  // from SIGTERM to SIGKILL
 };
 

@@ -12,7 +12,8 @@
 
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
-#include "server/client/documents/nested_values.h"
+#include "server/client/documents/setting.h"
+#include "server/client/processes/spring_json.h"
 #include "server/client/values/listing.h"
 
 namespace cairn::client {
@@ -56,16 +57,12 @@ bool is_framework(VariableStyle style) {
     return style == VariableStyle::dotnet || style == VariableStyle::spring;
 }
 
-// Editors add a line end to a file of one line, and some a byte order mark. Neither is part of
-// the setting.
-std::string_view without_editor_marks(std::string_view bytes) {
-    constexpr std::string_view byte_order_mark = "\xef\xbb\xbf";
-    if (bytes.find('\n') < bytes.size() - 1) {
-        return bytes;
-    }
-    bytes.remove_prefix(bytes.starts_with(byte_order_mark) ? byte_order_mark.size() : 0);
-    bytes.remove_suffix(bytes.ends_with("\r\n") ? 2 : bytes.ends_with('\n') ? 1 : 0);
-    return bytes;
+// A shell expands ENV, and loads the file that it names. A word such as "production" runs no
+// command, and leads into no other folder.
+bool is_harmless(const std::string& name, std::string_view text) {
+    return boost::iequals(name, "ENV") && std::ranges::all_of(text, [](unsigned char letter) {
+               return std::isalnum(letter) != 0 || letter == '-' || letter == '_' || letter == ' ';
+           });
 }
 
 std::string variable_fault(const std::string& name, std::string_view bytes,
@@ -78,7 +75,7 @@ std::string variable_fault(const std::string& name, std::string_view bytes,
                    : "can't be a variable: after the prefix, a name must be printable ASCII and "
                      "not empty";
     }
-    if (is_guarded_variable(name, options.style) &&
+    if (is_guarded_variable(name, options.style) && !is_harmless(name, bytes) &&
         std::ranges::find(allowed, name) == allowed.end()) {
         return "would set " + name + ", which controls what programs load or trust; if you want " +
                "that, add --allow " + name;
@@ -95,8 +92,7 @@ std::string variable_fault(const std::string& name, std::string_view bytes,
     return "";
 }
 
-// Checked here, because a restart must not stop a command that can't be started again.
-void check_environment_size(const Variables& variables, Faults& faults) {
+std::size_t environment_bytes(const Variables& variables) {
     constexpr std::size_t arguments_bytes = 16'384;
     std::size_t bytes = arguments_bytes;
     for (char** inherited = environ; *inherited != nullptr; ++inherited) {
@@ -105,10 +101,7 @@ void check_environment_size(const Variables& variables, Faults& faults) {
     for (const auto& [name, value] : variables) {
         bytes += name.size() + value.size() + 2 + sizeof(char*);
     }
-    if (const auto limit = static_cast<std::size_t>(::sysconf(_SC_ARG_MAX)); bytes > limit) {
-        faults.add("the environment would have " + server::byte_size_text(bytes) +
-                   ", and this system allows " + server::byte_size_text(limit));
-    }
+    return bytes;
 }
 
 // .NET splits a variable at each __, and also takes a colon in a key as a separator.
@@ -127,8 +120,8 @@ std::string dotnet_name(std::string_view rest) {
 
 class VariableMaker {
  public:
-    VariableMaker(const VariableOptions& options, Faults& faults)
-        : options_(options), faults_(faults) {}
+    VariableMaker(const VariableOptions& options, Variables in_file, Faults& faults)
+        : options_(options), in_file_(std::move(in_file)), faults_(faults) {}
 
     void add_folder(const std::string& prefix, const ValuesByRest& values) {
         const std::set<std::string> overridden = taken_;
@@ -136,24 +129,46 @@ class VariableMaker {
             const std::string key = key_of(variable_name(rest, options_.style));
             const std::string list_key = list_key_of(rest, key);
             if (is_folder_marker(rest, bytes) || overridden.contains(key) ||
-                overridden.contains(list_key)) {
+                overridden.contains(list_key) || is_other_spelling(rest, overridden)) {
                 continue;
             }
+            if (options_.style == VariableStyle::spring) {
+                taken_.insert(rest == key ? letters_of(rest) : property_of(rest));
+            }
             taken_.insert({key, list_key});
+            used_.emplace(rest, bytes);
             Document document;
-            const std::string_view text = without_editor_marks(bytes);
             if (const DocumentNode* const list =
-                    is_framework(options_.style) ? parse_list_value(text, document) : nullptr) {
+                    is_framework(options_.style) ? parse_list_value(bytes, document) : nullptr) {
                 add_items(prefix + rest, rest, *list, overridden);
             } else {
-                add(prefix + rest, rest, text);
+                add(prefix + rest, rest, is_in_file(rest, bytes) ? bytes : flat_setting(bytes));
             }
         }
     }
 
+    const ValuesByRest& used() const { return used_; }
     Variables take() { return std::move(variables_); }
 
  private:
+    // Spring takes the variable DB_MAX_SIZE for any property with these letters. The space keeps
+    // the result apart from other keys.
+    static std::string letters_of(const std::string& rest) {
+        std::string letters = " " + property_of(rest);
+        std::erase(letters, '.');
+        return letters;
+    }
+
+    bool is_other_spelling(const std::string& rest, const std::set<std::string>& taken) const {
+        return options_.style == VariableStyle::spring && !taken.empty() &&
+               (taken.contains(property_of(rest)) || taken.contains(letters_of(rest)));
+    }
+
+    bool is_in_file(const std::string& name, std::string_view text) const {
+        const auto found = in_file_.find(name);
+        return found != in_file_.end() && found->second == text;
+    }
+
     // .NET ignores case.
     std::string key_of(const std::string& variable) const {
         return options_.style == VariableStyle::dotnet ? boost::to_upper_copy(variable) : variable;
@@ -183,8 +198,10 @@ class VariableMaker {
     }
 
     void add(const std::string& source, const std::string& rest, std::string_view text) {
-        const std::string name = variable_name(rest, options_.style);
-        if (const std::string fault = variable_fault(name, text, options_); !fault.empty()) {
+        const std::string name =
+            in_file_.contains(rest) ? rest : variable_name(rest, options_.style);
+        if (const std::string fault = variable_fault(name, text, options_);
+            !fault.empty() && !is_in_file(name, text)) {
             faults_.add(server::in_quotes(source) + " " + fault);
         } else if (const auto [first, is_new] = sources_.emplace(key_of(name), source); !is_new) {
             // A file can have one setting both nested and with dots.
@@ -205,7 +222,9 @@ class VariableMaker {
     }
 
     const VariableOptions& options_;
+    const Variables in_file_;
     Faults& faults_;
+    ValuesByRest used_;  // the values that nothing overrides
     Variables variables_;
     std::map<std::string, std::string> sources_;  // the names of values, by key_of()
     std::set<std::string> taken_;                 // the keys of variables and of whole lists
@@ -234,23 +253,6 @@ std::string variable_name(std::string_view rest, VariableStyle style) {
     return name;
 }
 
-bool loses_map_key(std::string_view rest) {
-    // Only the application knows its maps. These are common, and their keys must be exact.
-    constexpr std::array maps{"LOGGING_LEVEL",       "JPA_PROPERTIES",      "KAFKA_PROPERTIES",
-                              "CONSUMER_PROPERTIES", "PRODUCER_PROPERTIES", "MAIL_PROPERTIES",
-                              "CLIENT_SERVICEURL",   "METADATAMAP",         "ZUUL_ROUTES"};
-    for (std::size_t end = 0; (end = rest.find_first_of("./", end + 1)) != std::string::npos;) {
-        const std::string map = variable_name(rest.substr(0, end), VariableStyle::spring);
-        if (std::ranges::any_of(maps, [&](const char* name) { return map.ends_with(name); })) {
-            const std::string_view key = rest.substr(end + 1);
-            return key != "ROOT" && std::ranges::any_of(key, [](unsigned char letter) {
-                       return std::isupper(letter) != 0 || letter == '-' || letter == '_';
-                   });
-        }
-    }
-    return false;
-}
-
 bool is_guarded_variable(std::string_view name, VariableStyle style) {
     const std::string capitals = variable_name(name, VariableStyle::capitals);
     const auto is_start = [&](const char* start) {
@@ -263,13 +265,31 @@ bool is_guarded_variable(std::string_view name, VariableStyle style) {
 
 Variables make_variables(const VariableOptions& options, const std::vector<ValuesByRest>& folders,
                          Faults& faults) {
-    VariableMaker maker(options, faults);
+    VariableMaker maker(options, {}, faults);
     for (std::size_t i = 0; i < folders.size(); ++i) {
         maker.add_folder(options.prefixes[i], folders[i]);
     }
     Variables variables = maker.take();
-    check_environment_size(variables, faults);
+    // This is checked here, because a restart must not stop a command that can't be started again.
+    const std::size_t bytes = environment_bytes(variables);
+    if (const auto limit = static_cast<std::size_t>(::sysconf(_SC_ARG_MAX)); bytes > limit) {
+        faults.add("the environment would have " + server::byte_size_text(bytes) +
+                   ", and this system allows " + server::byte_size_text(limit));
+    } else if (options.style == VariableStyle::spring && faults.empty()) {
+        add_spring_json(maker.used(), options.command, std::min(limit - bytes, variable_bytes_max),
+                        variables);
+    }
     return variables;
+}
+
+Variables make_file_variables(const VariableOptions& options,
+                              const std::vector<ValuesByRest>& folders, Variables in_file,
+                              Faults& faults) {
+    VariableMaker maker(options, std::move(in_file), faults);
+    for (std::size_t i = 0; i < folders.size(); ++i) {
+        maker.add_folder(options.prefixes[i], folders[i]);
+    }
+    return maker.take();
 }
 
 }  // namespace cairn::client

@@ -22,9 +22,6 @@ enum class VariableStyle : std::uint8_t {
 // Empty if `rest` is, or if it has a character that the style can't have.
 std::string variable_name(std::string_view rest, VariableStyle style);
 
-// Whether `rest` is in a well-known map of Spring, and has a key that no variable can spell.
-bool loses_map_key(std::string_view rest);
-
 // Whether the variable chooses the code that programs load, or the servers that they trust. Write
 // access to a value must not give that much unless the user says so. Letter case doesn't count,
 // because programs also read names such as http_proxy and npm_config_registry.
@@ -39,11 +36,18 @@ struct VariableOptions {
     std::vector<std::string> prefixes;  // a folder's values count unless an earlier one has them
     VariableStyle style = VariableStyle::capitals;
     std::vector<std::string> allowed_variables;  // although they are guarded
+    std::vector<std::string> command;  // the program that gets the variables, with its arguments
 };
 
 // `folders` has the values of each prefix, by the rest of their names. The result is incomplete
 // if `faults` got any.
 Variables make_variables(const VariableOptions& options, const std::vector<ValuesByRest>& folders,
                          Faults& faults);
+
+// The same for a .env file that already has the variables `in_file`. Those keep their names, and
+// the guard applies only if their values change.
+Variables make_file_variables(const VariableOptions& options,
+                              const std::vector<ValuesByRest>& folders, Variables in_file,
+                              Faults& faults);
 
 }  // namespace cairn::client

@@ -294,11 +294,11 @@ std::string sizes_text(std::string_view what, std::string_view before, std::stri
             : fmt::format("; they differ from byte {}", common_head_size(before, after) + 1));
 }
 
+}  // namespace
+
 bool is_diffable(std::string_view bytes) {
     return bytes.find('\0') == std::string_view::npos && fsm::is_valid_utf8(bytes);
 }
-
-}  // namespace
 
 std::string line_diff(std::string_view before, std::string_view after) {
     if (!is_diffable(before) || !is_diffable(after)) {

@@ -1,10 +1,13 @@
-// The differences between two versions of a value, for people. A pure function, any thread.
+// The differences between two versions of a value, for people. Pure functions, any thread.
 #pragma once
 
 #include <string>
 #include <string_view>
 
 namespace cairn::client {
+
+// Whether line_diff() treats the bytes as text.
+bool is_diffable(std::string_view bytes);
 
 // Lines that start with "  - ", "  + " or, for the unchanged ones around them, four spaces. Nothing
 // in them acts on a terminal. Long lines are cut to the parts that differ, and long differences

@@ -5,8 +5,8 @@
 
 #include "server/base/printable.h"
 #include "server/client/terminal/failure.h"
-#include "server/client/terminal/line_diff.h"
 #include "server/client/terminal/output.h"
+#include "server/client/terminal/secrets.h"
 #include "server/client/terminal/text.h"
 
 namespace cairn::client {
@@ -30,7 +30,8 @@ void print_changes(const Session& session, const std::string& prefix, const std:
                 fmt::format("{} {}{}\n{}", kind_of(change), server::printable(folder + change.rest),
                             change.note,
                             with_diff && !change.hides_content
-                                ? line_diff(change.before.value_or(""), change.after.value_or(""))
+                                ? value_diff(prefix + change.rest, change.before.value_or(""),
+                                             change.after.value_or(""))
                                 : ""));
         }
     }

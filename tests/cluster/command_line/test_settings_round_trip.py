@@ -1,7 +1,6 @@
 """A file of settings goes into Cairn with `sync`, and comes back with `export` and `run`."""
 import json
 import os
-import pathlib
 import random
 import subprocess
 
@@ -9,7 +8,8 @@ import yaml
 
 import cluster as harness
 import conda_forge
-from commands import cairn, done, ports_of, start
+from commands import start
+from settings_folder import TEXTS, Folder
 
 SPRING = """spring.application.name: shop
 server: {port: 80, max-size: 1}
@@ -35,41 +35,8 @@ APPSETTINGS = r"""{ // as Visual Studio writes it
   "Hosts": ["a", "b",], "Empty": [], "Flat:Key": "x",
   "Serilog": {"WriteTo": [{"Name": "File", "Args": {"paths": [["x"], ["y", 2]]}}]},
 }"""
-TEXTS = ("", " ", "true", "True", "NO", "on", "y", "null", "~", "010", "1.10", "1.0", "1e3", "-0", "0x1f", "1_000",
-         "12:30", "2026-01-02", "9007199254740993", "0.00001", ".inf", "<<", "=", "a: b", "a\nb: c\n", "- a", "#",
-         "a #b", "!tag x", "&a", "*a", "{a}", '{"a":1}', "[", "[1,]", '[{"a":1,"a":2}]', "[/**/]", "'", '"', "\\", "\0",
-         "\x7f", "\x85", "\r\n", "\u2028", "\ufeff", "\uffff", "\U0001f600", "${a}", "---", "%", "@a@", "x" * 300,
-         "cairn", "name", "value", "error")
 TYPED = {"true": True, "false": False, "-5": -5, "0": 0, "0.25": 0.25, "{}": {}, "[]": [], '[1, "NO"]\n': [1, "NO"],
          '[{"a/b":[null,true,{}]},"\\u00e9"]': [{"a/b": [None, True, {}]}, "é"]}
-
-
-class Folder:
-    def __init__(self, cluster, directory, name):
-        self.ports, self.client, self.prefix = ports_of(cluster), cluster.nodes[0].client(), f"{name}/"
-        self.home = pathlib.Path(directory)
-
-    def cairn(self, *words, status=0, **more):
-        result = cairn(self.ports, *map(str, words), **more)
-        assert result.returncode == status, result
-        return (result.stdout + result.stderr).decode()
-
-    def sync(self, file, text, *more, status=0, below=""):
-        (self.home / file).write_text(text, encoding="utf-8")
-        return self.cairn("sync", self.home / file, self.prefix + below, *more, status=status)
-
-    def values(self):
-        listed = self.client.get(self.prefix).json["values"]
-        return {each["name"].removeprefix(self.prefix): each["value"] for each in listed}
-
-    def export(self, *more, below=""):
-        return done(cairn(self.ports, "export", self.prefix + below, *more)).decode()
-
-    def variables(self, *more, below=""):
-        output = done(cairn(self.ports, "run", self.prefix + below, *more, "--", "/usr/bin/env", "-0")).decode()
-        pairs = dict(line.split("=", 1) for line in output.split("\0")[:-1])
-        added = pairs.items() - harness.clean_environment().items()
-        return {key: value for key, value in added if not key.startswith("CAIRN_")}
 
 
 @harness.quick
@@ -210,7 +177,7 @@ def test_an_export_replaces_its_file_or_nothing(cluster, directory, name):
         assert cause in folder.cairn("export", name, "--output", file, status=1)
         folder.client.delete(f"{name}/{rest}")
     assert (file.stat().st_ino, file.stat().st_mtime_ns) == (before.st_ino, before.st_mtime_ns)
-    for words in (("--output", "a.toml"), ("--strings",), ("--defaults", "a"), ("--format", "json", "--dir", "a"),
+    for words in (("--output", "a.ini"), ("--strings",), ("--defaults", "a"), ("--format", "json", "--dir", "a"),
                   ("--format", "json", "-o", "/dev/null"), ("--format", "json", "--dry-run"),
                   ("--format", "json", "--defaults", "")):
         folder.cairn("export", name, *words, status=2)
@@ -222,8 +189,10 @@ def test_styles_name_variables_and_guard_them(cluster, directory, name):
                           "text: \"a\\nB=1\"")
     assert folder.variables("--style", "dotnet") == {"Db__max-pool": "1", "Db__a.b_c": "2", "Hosts__0": "a", "empty": "",
                                                      "Hosts__1__x-y__0": "b", "m[0].n": "3", "text": "a\nB=1"}
-    assert folder.variables("--style", "spring") == {"DB_MAXPOOL": "1", "DB_A_B_C": "2", "HOSTS_0": "a", "EMPTY": "",
-                                                     "HOSTS_1_XY_0": "b", "M_0_N": "3", "TEXT": "a\nB=1"}
+    assert folder.variables("--style", "spring") == {
+        "DB_MAXPOOL": "1", "DB_A_B_C": "2", "HOSTS_0": "a", "EMPTY": "", "HOSTS_1_XY_0": "b", "M_0_N": "3", "TEXT": "a\nB=1",
+        "SPRING_APPLICATION_JSON": '{"Db.a.b_c":"${DB_A_B_C}","Db.max-pool":"${DB_MAXPOOL}",'
+                                   '"Hosts[0]":"${HOSTS_0}","Hosts[1].x-y[0]":"${HOSTS_1_XY_0}"}'}
     for style, text, cause in (("spring", "pa-th: x", "--allow PATH"), ("spring", "ld: {preload: x}", "--allow LD_PRELOAD"),
                                ("dotnet", "Path: x", "--allow Path"), ("dotnet", "CORECLR_PROFILER: x", "--allow"),
                                ("dotnet", "PATH=/tmp: x", "without ="), ("dotnet", "a: [{b=c: x}]", "without ="),
@@ -232,8 +201,7 @@ def test_styles_name_variables_and_guard_them(cluster, directory, name):
         folder.sync("a.yaml", text, "--prune")
         assert cause in folder.cairn("run", name, "--style", style, "--", "true", status=125), text
     folder.sync("a.yaml", "a.b: 1\na: {b: 1}\nlogging.level: {ROOT: warn, org.Shop: info}", "--prune")
-    warning = folder.cairn("run", name, "--style", "spring", "--", "true")
-    assert "org.Shop" in warning and "ROOT" not in warning
+    assert "logging.level.org.Shop" in json.loads(folder.variables("--style", "spring")["SPRING_APPLICATION_JSON"])
     folder.sync("a.yaml", "Path: x", "--prune")
     assert folder.variables("--style", "dotnet", "--allow", "Path") == {"Path": "x"}
 

@@ -14,9 +14,9 @@ const flag_pattern = /^\ufeff?[ \t-\r]*(true|false|True|False|TRUE|FALSE|(?:100|
 // Lists keep the text of every flag in memory.
 const flag_characters_max = 1024;
 
-/** Whether programs read this name as a flag unless they choose another folder. */
+/** Whether the name is in the default folder of flags, or in one such as web-flags/. */
 export function isFlagName(name: string): boolean {
-  return name.startsWith("flags/");
+  return name.startsWith("flags/") || name.includes("-flags/");
 }
 
 export function flagOf(text: Bytes): Flag | undefined {

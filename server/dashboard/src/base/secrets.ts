@@ -1,11 +1,13 @@
 // Guesses which values, and which parts of values, should stay off a shared screen. This is no access control. Pure.
+// The command line has the same rules in terminal/secrets.h; tests/browser/secrets.json has the examples for both.
 import type { Bytes } from "cairn-client/values";
 import { flagOf } from "./flag_text";
 
 // These patterns match the result of wordsOf().
 const secret_words = [
   /(password|passwd|passphrase|secret|credential)s?\b/,
-  /token\b|\b(pwd|creds|dsn)\b|\bpass$/,
+  /(token|pwd)\b|\b(creds|dsn)\b/,
+  /((?<!by|com|over|low|high|multi)pass|pw|\bauth)$/,
   /(\/ |^)tokens \/|\b(api|access|auth|refresh) tokens\b/,
   /\b(api|access|auth|encryption|license|master|priv|private|signing|ssh|tls) ?keys?\b/,
   /(?<!\b(cache|foreign|partition|primary|public|routing|sort)) key( pem)?$/,
@@ -41,8 +43,8 @@ const address_passwords = [
   /(:(?:\\?\/){2})[\w-]{20,}(?=@)/g,
   // redis-cli takes a lone word for the password.
   /(rediss?:\/\/)[^\s:/@"]+(?=@)/g,
-  // Go's MySQL driver, and Oracle's JDBC driver.
-  /((?<![^\s"'=])[\w.-]+:)(?!\/\/)[^\s"]{1,256}(?=@(?:tcp\(|unix\(|\/))/g,
+  // An address without a scheme, unless it is an image with its digest; and Oracle's JDBC driver.
+  /((?<![^\s"'=])(?!mailto:|jdbc:oracle:)[\w.-]+:)(?!\\?\/\\?\/)(?:(?!:\\?\/\\?\/)[^\s"]){1,256}(?=@(?!sha256:))/g,
   /(jdbc:oracle:\w+:\w+\/)[^\s@]{1,256}(?=@)/g,
 ];
 

@@ -1,0 +1,15 @@
+// Joins a folder with its --defaults. For the main thread; prints warnings.
+#pragma once
+
+#include <vector>
+
+#include "server/client/export/parsed_file.h"
+
+namespace cairn::client::exporting {
+
+// `folders` begins with the one that counts most. A value is left out if an earlier folder has its
+// name, as a value or as a folder, or has a value in the place of one of its folders. With
+// `are_settings`, the other spellings that Spring or .NET take for a name count too.
+Values with_defaults(std::vector<Values> folders, bool are_settings);
+
+}  // namespace cairn::client::exporting

@@ -1,0 +1,221 @@
+#include "server/client/export/settings_export.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <memory>
+#include <utility>
+
+#include "server/client/documents/setting.h"
+#include "server/client/export/defaults.h"
+#include "server/client/export/file_diff.h"
+#include "server/client/export/settings_text.h"
+#include "server/client/files/exclude_checks.h"
+#include "server/client/files/export_folder.h"
+#include "server/client/files/git_ignored.h"
+#include "server/client/terminal/secrets.h"
+
+namespace cairn::client::exporting {
+namespace {
+
+class SettingsExport {
+ public:
+    SettingsExport(const SettingsOptions& options, FolderOptions folder,
+                   std::vector<Values> folders)
+        : options_(options),
+          folder_(std::move(folder)),
+          folders_(std::move(folders)),
+          text_{.format = options.format.value_or(Format::json),
+                .prefix = folder_.prefix,
+                .profiles = {.names = options.profiles, .refuses_unknown = true},
+                .as_strings = options.as_strings} {}
+
+    int run(Session& session) {
+        read_template();
+        Values values = take_excluded();
+        // The likely cause is a misspelled prefix, or a cluster without its data.
+        if (!options_.output.empty() && !folder_.allow_empty &&
+            std::ranges::all_of(folders_, &Values::empty)) {
+            throw Failure("nothing was written; to write an empty document, add --allow-empty");
+        }
+        if (folder_.dry_run) {
+            find_secret_names();
+        }
+        Values stored =
+            text_.format == Format::env ? variables() : with_defaults(std::move(folders_), true);
+        values.merge(stored);
+        if (file_ && !is_edited_ && !text_.as_strings) {
+            warn_of_lost_strings(values);
+        }
+        std::string bytes = is_edited_ ? edited_text(*file_, selected_, std::move(values), text_)
+                                       : sorted_text(std::move(values), text_);
+        return options_.output.empty() ? printed(bytes) : write(std::move(bytes), session);
+    }
+
+ private:
+    // Returns null if there is no such file, or else if it has no settings, after a warning.
+    std::unique_ptr<ParsedFile> read_output() const {
+        std::error_code unknown;  // export_folder() reports a path that it can't use
+        if (!std::filesystem::is_regular_file(options_.output, unknown)) {
+            return nullptr;
+        }
+        try {
+            return std::make_unique<ParsedFile>(
+                options_.output, read_value(options_.output, document_bytes_max()), text_.format);
+        } catch (const Failure& failure) {
+            // With these options, the user counts on parts of the file to stay.
+            if (options_.template_path.empty() &&
+                (!folder_.excluded.empty() || !options_.profiles.empty())) {
+                throw Failure(std::string(failure.what()) + "; nothing was written");
+            }
+            complain(std::string("warning: the export replaces the whole file, because it can't be "
+                                 "read as settings: ") +
+                     failure.what());
+            return nullptr;
+        }
+    }
+
+    void read_template() {
+        if (const std::string& path = options_.template_path; !path.empty()) {
+            file_ = std::make_unique<ParsedFile>(
+                path == "-" ? "" : path, read_value(path, document_bytes_max()), options_.format);
+            text_.format = file_->format();
+            is_edited_ = true;
+        } else if (file_ = read_output(); file_) {
+            // An export of these values would have other names.
+            const bool has_other_names =
+                text_.format == Format::env &&
+                std::ranges::any_of(file_->entries(), [&](const Entry& entry) {
+                    return variable_name(entry.name, options_.variables.style) != entry.name;
+                });
+            const bool is_sorted =
+                is_sorted_text(*file_, text_) ||
+                (text_.as_strings && is_sorted_text(*file_, {.format = text_.format}));
+            is_edited_ = !file_->bytes().empty() && (has_other_names || !is_sorted);
+        }
+        if (file_ && (is_edited_ || !folder_.excluded.empty() || text_.format == Format::env)) {
+            selected_ = file_->select(text_.profiles);
+        }
+    }
+
+    // Drops the excluded values, and returns the file's excluded settings, which stay.
+    Values take_excluded() {
+        FolderOptions patterns = folder_;
+        patterns.choose_file("/dev/null");  // no .cairnignore applies
+        Faults faults;
+        IgnoreRules rules(patterns.root(), ignore_file_name, folder_.excluded, faults);
+        const auto is_excluded = [&](const auto& value) {
+            return rules.excludes(value.first, false);
+        };
+        Values kept;
+        for (const auto& setting : selected_.settings) {
+            // Even without patterns, sync skips a key named .cairnignore.
+            const bool may_be_excluded =
+                !folder_.excluded.empty() ||
+                (setting.first.find(ignore_file_name) != std::string::npos &&
+                 !folders_.front().contains(setting.first));
+            if (may_be_excluded && is_excluded(setting)) {
+                kept[setting.first] = setting.second.back()->value;
+            }
+        }
+        if (!folder_.excluded.empty()) {
+            FolderFiles names;
+            std::ranges::for_each(selected_.settings, [&](const auto& each) { names[each.first]; });
+            for (Values& values : folders_) {
+                std::ranges::for_each(values, [&](const auto& each) { names[each.first]; });
+                std::erase_if(values, is_excluded);
+            }
+            check_exclusions(patterns, rules, {}, names);
+        }
+        faults.throw_if_any("nothing was written");
+        return kept;
+    }
+
+    Values variables() const {
+        Variables present;
+        for (const auto& [name, entries] : selected_.settings) {
+            present[name] = entries.back()->value;
+        }
+        Faults faults;
+        Variables variables =
+            make_file_variables(options_.variables, folders_, std::move(present), faults);
+        faults.throw_if_any("nothing was written");
+        return variables;
+    }
+
+    // A short file of the user's can look like an export by chance.
+    void warn_of_lost_strings(const Values& values) const {
+        std::set<std::string> names;
+        Document owner;
+        for (const Entry& entry : file_->entries()) {
+            const auto value = values.find(entry.name);
+            if (entry.node != nullptr && entry.node->kind == Kind::string &&
+                value != values.end() && value->second != entry.value &&
+                read_setting(value->second, owner).kind != Kind::string) {
+                names.insert(text_.prefix + entry.name);
+            }
+        }
+        if (!names.empty()) {
+            complain(
+                "warning: the file looks like an earlier export, so it is no template, and no "
+                "longer has a string for " +
+                listed_paths(names) + "; to keep its types, name it with --template");
+        }
+    }
+
+    void find_secret_names() {
+        for (std::size_t i = 0; i < folders_.size(); ++i) {
+            for (const auto& [rest, bytes] : folders_[i]) {
+                if (is_secret(options_.variables.prefixes[i] + rest, bytes)) {
+                    secret_names_.insert({rest, variable_name(rest, options_.variables.style)});
+                }
+            }
+        }
+    }
+
+    std::string diff_to(const std::string& bytes) const {
+        const std::string name = std::filesystem::path(folder_.file).filename();
+        if (!ignored_by_git(folder_.directory, {name}).empty()) {
+            return "    git ignores this file, so its values aren't shown\n";
+        }
+        if (bytes.size() > document_bytes_max()) {
+            return "    the file is too large to compare\n";
+        }
+        const std::unique_ptr<ParsedFile> other =
+            options_.template_path.empty() ? nullptr : read_output();
+        const ParsedFile* const before = options_.template_path.empty() ? file_.get() : other.get();
+        const ParsedFile empty("", "", text_.format);
+        return file_diff(before != nullptr ? *before : empty, ParsedFile(name, bytes, text_.format),
+                         text_.prefix, secret_names_);
+    }
+
+    int write(std::string bytes, Session& session) {
+        std::error_code unknown;  // export_folder() reports a path that it can't use
+        folder_.choose_file(std::filesystem::is_symlink(options_.output, unknown)
+                                ? std::filesystem::weakly_canonical(options_.output, unknown)
+                                : std::filesystem::path(options_.output));
+        const std::string diff = folder_.dry_run && !session.json ? diff_to(bytes) : "";
+        StoredValues file;
+        file[std::filesystem::path(folder_.file).filename()].bytes = std::move(bytes);
+        folder_.prefix.clear();
+        folder_.excluded.clear();
+        return export_folder(folder_, std::move(file), session, diff);
+    }
+
+    const SettingsOptions& options_;
+    FolderOptions folder_;
+    std::vector<Values> folders_;
+    TextOptions text_;
+    std::unique_ptr<ParsedFile> file_;  // the template, or else the existing output; can be null
+    Selection selected_;
+    SecretNames secret_names_;
+    bool is_edited_ = false;  // the file is a template
+};
+
+}  // namespace
+
+int export_settings(const SettingsOptions& options, FolderOptions folder,
+                    std::vector<Values> folders, Session& session) {
+    return SettingsExport(options, std::move(folder), std::move(folders)).run(session);
+}
+
+}  // namespace cairn::client::exporting

@@ -1,0 +1,327 @@
+#include "server/client/export/settings_text.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "server/client/documents/document_writer.h"
+#include "server/client/documents/setting.h"
+#include "server/client/export/line_editor.h"
+#include "server/client/export/tree_builder.h"
+#include "server/client/export/tree_editor.h"
+#include "server/client/files/git_ignored.h"
+#include "server/client/values/listing.h"
+
+namespace cairn::client::exporting {
+namespace {
+
+using Roots = std::vector<const DocumentNode*>;
+
+constexpr const char* result_name = "the export";
+
+void warn_of_doubts(const TreeBuilder& builder, bool has_template) {
+    if (!builder.doubtful_types().empty()) {
+        complain("warning: the type of " + listed_paths(builder.doubtful_types()) +
+                 " is in doubt, so the export has a string; " +
+                 (has_template ? "for another type, edit the template"
+                               : "to keep the types of a file, use --template FILE"));
+    }
+    if (!builder.doubtful_keys().empty()) {
+        complain("warning: in " + listed_paths(builder.doubtful_keys()) +
+                 ", a slash may be part of a key; " +
+                 (has_template ? "check the new keys"
+                               : "to keep the keys of a file, use --template FILE"));
+    }
+}
+
+// `sync` stores a table without members as {} or as an empty value. That gives way when the table
+// gets members, unless the template has both, as keys with slashes.
+void drop_filled_tables(const Selection& selected, Values& values) {
+    const auto is_folder_in = [](const auto& names, const std::string& name) {
+        const auto below = names.lower_bound(name + "/");
+        return below != names.end() && below->first.starts_with(name + "/");
+    };
+    std::erase_if(values, [&](const auto& value) {
+        const auto& [name, bytes] = value;
+        return (bytes.empty() || bytes == "{}") && is_folder_in(values, name) &&
+               !(selected.settings.contains(name) && is_folder_in(selected.settings, name));
+    });
+}
+
+// Removing a setting can uncover the one that it overrides in an earlier document.
+void remove_missing(const ParsedFile& file, const Selection& selected, const Values& values,
+                    importing::Profiles profiles, Changes& changes) {
+    std::vector<bool> applies(file.entries().size());
+    for (const auto [first, last] : selected.documents) {
+        std::fill_n(applies.begin() + static_cast<std::ptrdiff_t>(first), last - first + 1, true);
+    }
+    const auto remove_from = [&](const Selection& selection) {
+        const std::size_t count = changes.removed.size();
+        for (const auto& [name, entries] : selection.settings) {
+            for (const Entry* const entry : entries) {
+                if (applies[entry->ordinal] && !values.contains(name)) {
+                    changes.removed.insert(entry->ordinal);
+                }
+            }
+        }
+        return changes.removed.size() > count;
+    };
+    profiles.refuses_unknown = false;
+    bool has_removed = remove_from(selected);
+    for (std::size_t round = 1; has_removed && round < selected.documents.size(); ++round) {
+        has_removed = remove_from(file.select(profiles, changes.removed));
+    }
+}
+
+Changes find_changes(const ParsedFile& file, const Selection& selected, const Values& values,
+                     const TextOptions& options) {
+    Changes changes{.documents = selected.documents};
+    if (!options.profiles.names.empty()) {  // an addition then affects the fewest other profiles
+        std::ranges::reverse(changes.documents);
+    }
+    for (const auto& [name, bytes] : values) {
+        const auto setting = selected.settings.find(name);
+        if (setting == selected.settings.end()) {
+            changes.added.emplace_hint(changes.added.end(), name, bytes);
+        } else if (const Entry& entry = *setting->second.back();
+                   !is_same_setting(bytes, entry.value)) {
+            changes.updated[entry.ordinal] = bytes;
+        }
+    }
+    if (changes.documents.empty() && !file.entries().empty() && !changes.added.empty()) {
+        throw Failure("no document of " + server::printable(file.path()) +
+                      " applies; choose one with --profile");
+    }
+    remove_missing(file, selected, values, options.profiles, changes);
+    return changes;
+}
+
+// This is the view of `cairn sync`, in which one setting can also change which documents apply.
+void check_values(const ParsedFile& result, const Values& values, const TextOptions& options) {
+    const Selection found = result.select({.names = options.profiles.names});
+    std::set<std::string> wrong;
+    for (const auto& [name, bytes] : values) {
+        const auto setting = found.settings.find(name);
+        const Entry* const entry =
+            setting == found.settings.end() ? nullptr : setting->second.back();
+        // The trees of lists are compared elsewhere, because TOML reorders and respells their
+        // parts.
+        if (entry == nullptr || !((entry->node != nullptr && entry->node->kind == Kind::list) ||
+                                  is_same_setting(bytes, entry->value))) {
+            wrong.insert(options.prefix + name);
+        }
+    }
+    for (const auto& [name, entries] : found.settings) {
+        if (!values.contains(name)) {
+            wrong.insert(options.prefix + name);
+        }
+    }
+    if (!wrong.empty()) {
+        throw Failure("nothing was written, because the export would be wrong for " +
+                      listed_paths(wrong) + "; make this change in the file by hand");
+    }
+}
+
+std::string text_with_lines(const ParsedFile& file, Changes changes) {
+    if (file.format() == Format::properties) {  // variables have been read as settings already
+        const auto read = [](std::string& bytes) {
+            bytes = setting_text(bytes).empty() ? bytes : flat_setting(bytes);
+        };
+        std::ranges::for_each(changes.updated, [&](auto& value) { read(value.second); });
+        std::ranges::for_each(changes.added, [&](auto& value) { read(value.second); });
+    }
+    TextEdits edits(file.text());
+    edit_lines(file, changes, edits);
+    return file.edited(edits);
+}
+
+// Finds a text for the wanted trees that keeps as much of the file as possible.
+class NestedEdit {
+ public:
+    NestedEdit(const ParsedFile& file, Syntax syntax, Roots wanted)
+        : file_(file), syntax_(syntax), wanted_(std::move(wanted)) {}
+
+    std::unique_ptr<ParsedFile> run() {
+        // The lines after a block of text can become part of it. The second attempt quotes such
+        // texts.
+        for (int attempt = 0; attempt < 2; ++attempt) {
+            if (std::unique_ptr<ParsedFile> result = read(text(false))) {
+                return result;
+            }
+        }
+        std::unique_ptr<ParsedFile> result = read(text(true));
+        if (!result) {
+            throw Failure("nothing was written, because " + fault_);
+        }
+        complain("warning: " + server::printable(file_.path()) +
+                 " can't take this change in place; the document is written again with its types "
+                 "and order, but its comments are gone");
+        return result;
+    }
+
+ private:
+    std::string text(bool rewrites) const {
+        const Roots& roots = file_.document().roots();
+        TextEdits edits(file_.text());
+        if (roots.empty()) {
+            edits.insert_lines(file_.text().size(), document_text(syntax_, *wanted_.front()));
+        }
+        for (std::size_t i = 0; i < roots.size(); ++i) {
+            const DocumentNode& old = *roots[i];
+            if (&old == wanted_[i]) {
+                continue;
+            }
+            if (rewrites) {
+                const bool is_yaml = syntax_ == Syntax::yaml;
+                const std::size_t begin = is_yaml ? old.span.begin : 0;
+                edits.insert_lines(begin, document_text(syntax_, *wanted_[i]));
+                edits.replace(begin, is_yaml ? edits.next_line(old.span.end) : file_.text().size(),
+                              "");
+            } else if (syntax_ == Syntax::yaml) {
+                edit_yaml(old, *wanted_[i], requoted_, edits);
+            } else {
+                (syntax_ == Syntax::json ? edit_json : edit_toml)(old, *wanted_[i], edits);
+            }
+        }
+        return file_.edited(edits);
+    }
+
+    // Returns null, and sets `fault_`, unless the bytes have the wanted trees.
+    std::unique_ptr<ParsedFile> read(std::string bytes) {
+        std::unique_ptr<ParsedFile> result;
+        try {
+            result = std::make_unique<ParsedFile>(result_name, std::move(bytes), file_.format());
+        } catch (const Failure& failure) {
+            fault_ = std::string("it would be invalid: ") + failure.what();
+            return nullptr;
+        }
+        requoted_.clear();
+        const bool is_same =
+            result->entries().empty()
+                ? std::ranges::none_of(wanted_, &DocumentNode::is_folder)
+                : std::ranges::equal(wanted_, result->document().roots(),
+                                     [this](const DocumentNode* a, const DocumentNode* b) {
+                                         return have_same_meaning(syntax_, *a, *b, &requoted_);
+                                     });
+        fault_ =
+            "the export would have other types or another order; make this change in the file by "
+            "hand";
+        return is_same && requoted_.empty() ? std::move(result) : nullptr;
+    }
+
+    const ParsedFile& file_;
+    Syntax syntax_;
+    Roots wanted_;
+    std::set<const DocumentNode*> requoted_;
+    std::string fault_;
+};
+
+// The libraries named dotenv differ from Docker Compose and shells, and no spelling suits them all.
+void check_for_dotenv(const ParsedFile& before, const ParsedFile& result) {
+    std::set<std::string_view> old_texts;
+    for (const Entry& entry : before.entries()) {
+        old_texts.insert(entry.value_span.in(before.text()));
+    }
+    std::set<std::string> doubtful;
+    const Entry* unclosed = nullptr;
+    for (const Entry& entry : result.entries()) {
+        const std::string_view text = entry.value_span.in(result.text());
+        if (old_texts.contains(text)) {
+            unclosed = text.ends_with("\\\"") ? &entry : unclosed;
+            continue;
+        }
+        if (unclosed != nullptr && text.find('\n', text.find('"')) != std::string_view::npos) {
+            complain("warning: python-dotenv would read the lines of " +
+                     server::in_quotes(entry.name) + " as variables, because " +
+                     server::in_quotes(unclosed->name) + " ends with a backslash");
+        }
+        unclosed = text.ends_with("\\\"") ? &entry : unclosed;
+        if (text.find("${") != std::string_view::npos ||
+            text.find(text.starts_with('"') ? "\\" : "\\\\") != std::string_view::npos) {
+            doubtful.insert(entry.name);
+        }
+    }
+    if (!doubtful.empty()) {
+        complain("warning: .env parsers disagree about " + listed_paths(doubtful) +
+                 "; the spelling is that of Docker Compose");
+    }
+}
+
+void warn_of_slashes(const Values& added, const TextOptions& options) {
+    const auto nested = std::ranges::find_if(
+        added, [](const auto& value) { return value.first.find('/') != std::string::npos; });
+    if (options.format == Format::properties && nested != added.end()) {
+        complain("warning: a key such as " + server::in_quotes(nested->first) +
+                 " keeps its slash in properties; for nested settings, use --format yaml");
+    }
+}
+
+}  // namespace
+
+std::string sorted_text(Values values, const TextOptions& options) {
+    const std::optional<Syntax> syntax = syntax_of(options.format);
+    if (!syntax) {
+        return edited_text(ParsedFile("", "", options.format), {}, std::move(values),
+                           {.format = options.format, .prefix = options.prefix});
+    }
+    TreeBuilder builder(*syntax, options.prefix, options.as_strings);
+    drop_filled_tables({}, values);
+    const DocumentNode& wanted = builder.build(values);
+    std::string text = document_text(*syntax, wanted);
+    // The result has no more nodes than the tree that is already in memory.
+    Document result;
+    if (const auto error = parse_document(*syntax, text, &result);
+        error || !have_same_meaning(*syntax, wanted, *result.root())) {
+        throw Failure("nothing was written, because this format can't represent the values" +
+                      (error ? ": " + error->text : ""));
+    }
+    warn_of_doubts(builder, false);
+    return text;
+}
+
+bool is_sorted_text(const ParsedFile& file, const TextOptions& options) {
+    Values values;
+    for (const Entry& entry : file.entries()) {
+        if (is_folder_marker(entry.name, entry.value) ||
+            !values.emplace(entry.name, entry.value).second) {
+            return false;
+        }
+    }
+    const std::optional<Syntax> syntax = syntax_of(options.format);
+    try {
+        return file.bytes() ==
+               (syntax ? document_text(*syntax,
+                                       TreeBuilder(*syntax, "", options.as_strings).build(values))
+                       : text_with_lines(ParsedFile("", "", options.format), {.added = values}));
+    } catch (const Failure&) {
+        return false;  // only a template can have these values
+    }
+}
+
+std::string edited_text(const ParsedFile& file, const Selection& selected, Values values,
+                        const TextOptions& options) {
+    if (syntax_of(file.format())) {
+        drop_filled_tables(selected, values);
+    }
+    const Changes changes = find_changes(file, selected, values, options);
+    if (changes.added.empty() && changes.updated.empty() && changes.removed.empty()) {
+        return file.bytes();
+    }
+    std::unique_ptr<ParsedFile> result;
+    if (const std::optional<Syntax> syntax = syntax_of(file.format())) {
+        TreeBuilder builder(*syntax, options.prefix, options.as_strings);
+        result = NestedEdit(file, *syntax, builder.revise(file, changes)).run();
+        warn_of_doubts(builder, true);
+    } else {
+        result = std::make_unique<ParsedFile>(result_name, text_with_lines(file, changes),
+                                              file.format());
+        warn_of_slashes(changes.added, options);
+        if (file.format() == Format::env) {
+            check_for_dotenv(file, *result);
+        }
+    }
+    check_values(*result, values, options);
+    return result->bytes();
+}
+
+}  // namespace cairn::client::exporting

@@ -1,0 +1,29 @@
+// Turns values into the bytes of a file of settings, and reads those again to check them.
+//
+// For the main thread. Prints warnings, and throws Failure.
+#pragma once
+
+#include <string>
+
+#include "server/client/export/parsed_file.h"
+
+namespace cairn::client::exporting {
+
+struct TextOptions {
+    Format format = Format::json;
+    std::string prefix;  // only messages show it
+    importing::Profiles profiles;
+    bool as_strings = false;
+};
+
+// Returns a file with sorted keys. For .env, `values` has the names of the variables.
+std::string sorted_text(Values values, const TextOptions& options);
+
+// Whether the file is exactly what sorted_text() gives for its own values.
+bool is_sorted_text(const ParsedFile& file, const TextOptions& options);
+
+// Returns the file with `values` instead of its `selected` settings.
+std::string edited_text(const ParsedFile& file, const Selection& selected, Values values,
+                        const TextOptions& options);
+
+}  // namespace cairn::client::exporting

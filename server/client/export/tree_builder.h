@@ -1,0 +1,62 @@
+// Builds the trees that an export of nested settings must have. It knows nothing of their text.
+//
+// For one thread. Throws Failure for values that the syntax can't have.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "server/client/export/parsed_file.h"
+
+namespace cairn::client::exporting {
+
+class TreeBuilder {
+ public:
+    // Only messages show `prefix`. `as_strings` is --strings.
+    TreeBuilder(Syntax syntax, std::string prefix, bool as_strings)
+        : syntax_(syntax), prefix_(std::move(prefix)), as_strings_(as_strings) {}
+
+    // Call one of these two, once. The trees live as long as this builder and `file`.
+    const DocumentNode& build(const Values& values);
+    // Returns a tree for each root of the file. An unchanged part is the file's own node. A changed
+    // list or table is a copy with its style; a new one has Style::any.
+    std::vector<const DocumentNode*> revise(const ParsedFile& file, const Changes& changes);
+
+    // The values that became strings, although they look like something else.
+    const std::set<std::string>& doubtful_types() const { return doubtful_types_; }
+    // The values in whose name a slash may or may not separate two keys.
+    const std::set<std::string>& doubtful_keys() const { return doubtful_keys_; }
+
+ private:
+    using Additions = std::vector<const Values::value_type*>;
+
+    [[noreturn]] void refuse(const std::string& name, const std::string& cause) const;
+    const DocumentNode& leaf(const std::string& name, const std::string& bytes,
+                             const DocumentNode* old, std::size_t depth);
+    std::vector<Member> new_members(const DocumentNode& table, const std::string& folder,
+                                    const Additions& additions, std::size_t depth);
+    void assign_additions(const ParsedFile& file, const Changes& changes);
+    const DocumentNode& revise_table(const DocumentNode& table, const std::string& folder,
+                                     const Changes& changes, std::size_t depth);
+
+    Syntax syntax_;
+    std::string prefix_;
+    bool as_strings_;
+    Document owner_;
+    // The key is the position of a root, and the folder of one of its tables.
+    std::map<std::pair<std::size_t, std::string>, Additions> additions_;
+    std::size_t root_ = 0;     // the position of the root that is being revised
+    std::size_t ordinal_ = 0;  // of the next setting
+    std::set<std::string> doubtful_types_;
+    std::set<std::string> doubtful_keys_;
+};
+
+// Whether programs read the same values, types and order from both. In TOML, the syntax decides
+// where tables go. With `other_texts`, strings may differ, and it gets those of `wanted` that do.
+bool have_same_meaning(Syntax syntax, const DocumentNode& wanted, const DocumentNode& found,
+                       std::set<const DocumentNode*>* other_texts = nullptr);
+
+}  // namespace cairn::client::exporting

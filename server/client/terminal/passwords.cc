@@ -1,0 +1,242 @@
+// Finds passwords inside of texts. It uses no std::regex, which overflows the stack on long ones.
+#include <algorithm>
+#include <cctype>
+
+#include <boost/algorithm/string/predicate.hpp>
+
+#include "server/client/terminal/secrets.h"
+
+namespace cairn::client {
+namespace {
+
+class PasswordFinder {
+ public:
+    explicit PasswordFinder(std::string_view text) : text_(text) {}
+
+    std::vector<SecretRange> find() {
+        for (std::size_t at = 0; (at = text_.find('@', at)) != none;) {
+            const std::size_t begin = text_.find_last_of(address_ends, at) + 1;
+            at = until(address_ends, at);
+            add_addresses(text_.substr(begin, at - begin));
+        }
+        for (std::size_t at = 0; at < text_.size();) {
+            const std::size_t end = at + name_bytes(from(at));
+            at = end == at ? at + 1 : add_keyed_value(at, end);
+        }
+        return std::move(ranges_);
+    }
+
+ private:
+    static constexpr std::size_t none = std::string_view::npos;
+    static constexpr std::string_view spaces = " \t\r\n";
+    static constexpr std::string_view address_ends = " \t\r\n\"";
+
+    static bool is_in_name(unsigned char letter) {
+        return std::isalnum(letter) != 0 || letter == '_' || letter == '.' || letter == '-';
+    }
+    static std::size_t name_bytes(std::string_view text) {
+        return static_cast<std::size_t>(std::ranges::find_if_not(text, is_in_name) - text.begin());
+    }
+
+    std::string_view from(std::size_t at) const { return text_.substr(std::min(at, text_.size())); }
+    bool is_any(std::string_view letters, std::size_t at) const {
+        return at < text_.size() && letters.find(text_[at]) != none;
+    }
+    std::size_t until(std::string_view letters, std::size_t at) const {
+        return std::min(text_.find_first_of(letters, at), text_.size());
+    }
+    std::size_t after(std::string_view letters, std::size_t at) const {
+        return std::min(text_.find_first_not_of(letters, at), text_.size());
+    }
+
+    void add(std::string_view part) {
+        if (const auto begin = static_cast<std::size_t>(part.data() - text_.data());
+            !part.empty()) {
+            ranges_.push_back({begin, begin + part.size()});
+        }
+    }
+
+    // `word` can have several URLs, whose slashes JSON may have escaped.
+    void add_addresses(std::string_view word) {
+        std::size_t begin = 0;
+        std::string_view before;
+        for (std::size_t at = 0; at <= word.size(); ++at) {
+            const std::string_view rest = word.substr(at);
+            if (rest.empty() || rest.starts_with("://") || rest.starts_with(R"(:\/\/)")) {
+                const std::string_view part = word.substr(begin, at - begin);
+                if (part.find('@') != none) {
+                    add(begin == 0 ? password_without_scheme(part) : url_password(before, part));
+                }
+                before = part;
+                begin = at + (rest.starts_with("://") ? 3 : 5);
+            }
+        }
+    }
+
+    // A user can have @ in it, and a password also /, but digits before a slash are a port.
+    static std::string_view url_password(std::string_view scheme, std::string_view rest) {
+        const std::string_view login = rest.substr(0, rest.rfind('@'));
+        if (const std::size_t colon = login.find_first_of(":/[");
+            colon != none && login[colon] == ':') {
+            const std::string_view password = login.substr(colon + 1);
+            const std::size_t digits = password.find_first_not_of("0123456789");
+            if (digits == 0 || digits == none || digits != password.find_first_of("/?#,;\\")) {
+                return password;
+            }
+        }
+        // A token can take the place of the user, and redis-cli takes a lone word for the password.
+        const std::string_view user = rest.substr(0, rest.find('@'));
+        const bool is_secret =
+            scheme.ends_with("redis") || scheme.ends_with("rediss")
+                ? user.find_first_of(":/") == none
+                : user.size() >= 20 && name_bytes(user) == user.size() && user.find('.') == none;
+        return user.substr(0, is_secret ? none : 0);
+    }
+
+    // This is for user:password@host, and for Oracle's user/password@host.
+    static std::string_view password_without_scheme(std::string_view word) {
+        const std::string_view login = word.substr(0, word.rfind('@'));
+        if (const std::size_t oracle = login.find("jdbc:oracle:"); oracle != none) {
+            return login.substr(std::min(login.find('/', oracle), login.size() - 1) + 1);
+        }
+        const bool is_image = word.substr(login.size()).starts_with("@sha256:");
+        for (std::size_t at = 0; at < login.size() && !is_image;
+             at = std::min(login.find_first_of("'=", at), login.size()) + 1) {
+            const std::string_view user = login.substr(at, name_bytes(login.substr(at)));
+            if (!user.empty() && user != "mailto" &&
+                login.substr(at + user.size()).starts_with(':')) {
+                return login.substr(at + user.size() + 1);
+            }
+        }
+        return login.substr(0, 0);
+    }
+
+    // Returns where the value after a key begins, as in JSON, also inside a string of JSON; in a
+    // connection string or a query; in YAML; or in {"name": KEY, "value": …}.
+    std::size_t value_begin(std::size_t at) const {
+        if (const std::size_t sign = after(" \t", at); is_any("=", sign)) {
+            return after(" \t", sign + 1);
+        }
+        if (is_any(":", at) && is_any(" \t", at + 1)) {
+            return after(" \t", at + 1);
+        }
+        if (from(at).starts_with("\",") &&
+            boost::istarts_with(from(after(spaces, at + 2)), "\"value")) {
+            at = after(spaces, at + 2) + 6;
+        }
+        at = after("\\", at);
+        const std::size_t colon = after(spaces, at + 1);
+        return is_any("\"'", at) && is_any(":", colon) ? after(spaces, colon + 1) : none;
+    }
+
+    // Returns where the search goes on.
+    std::size_t add_keyed_value(std::size_t key_begin, std::size_t key_end) {
+        const std::string_view key = text_.substr(key_begin, key_end - key_begin);
+        std::size_t begin = value_begin(key_end);
+        if (begin == none ||
+            !(is_secret_name(key) || boost::iequals(key, "Authorization") ||
+              boost::iequals(key, "sig") || boost::iequals(key, "SharedAccessSignature"))) {
+            return key_end;
+        }
+        std::size_t end = 0;
+        if (const std::size_t quote = from(begin).starts_with("\\\"") ? 2
+                                      : is_any("\"'", begin)          ? 1
+                                                                      : 0;
+            quote > 0) {
+            end = quoted_end(text_.substr(begin, quote), begin + quote);
+            begin += quote;
+        } else if (is_any("=", after(" \t", key_end))) {
+            end = key_begin > 0 && is_any("?&", key_begin - 1) ? until("& \t\r\n\"", begin)
+                                                               : assigned_end(begin);
+        } else if (is_any("{[", begin)) {
+            end = brackets_end(begin);
+        } else {
+            end = is_any(":", key_end) ? yaml_end(begin) : until(" \t\r\n,}]", begin);
+        }
+        const std::string_view value = text_.substr(begin, end - begin);
+        const auto empty_values = {"null", "true", "false", "{}", "[]"};
+        if (std::ranges::none_of(empty_values,
+                                 [value](auto word) { return boost::iequals(value, word); })) {
+            add(value);
+        }
+        return end;
+    }
+
+    // A connection string doubles a quote.
+    std::size_t quoted_end(std::string_view quote, std::size_t at) const {
+        while (at < text_.size()) {
+            if (!from(at).starts_with(quote)) {
+                at += text_[at] == '\\' ? 2U : 1U;
+            } else if (const std::size_t next = at + 2 * quote.size();
+                       next < text_.size() && from(at + quote.size()).starts_with(quote) &&
+                       !is_any(" \t\r\n,;}]", next)) {
+                at = next;
+            } else {
+                return at;
+            }
+        }
+        return text_.size();
+    }
+
+    // Only a connection string ends its values with a semicolon, and another key follows it there.
+    std::size_t assigned_end(std::size_t at) const {
+        if (is_any("{", at)) {
+            for (at = until("}\n", at); from(at).starts_with("}}");) {
+                at = until("}\n", at + 2);
+            }
+        }
+        for (; is_any(";\"", at = until(";\"\r\n", at)); ++at) {
+            const std::size_t quote = text_[at] == ';' ? at + 1 : at;
+            const std::string_view next = from(after(spaces, at + 1)).substr(0, 41);
+            const std::string_view key = next.substr(0, next.find('='));
+            const bool is_key =
+                !key.empty() && key != next && std::ranges::all_of(key, [](unsigned char letter) {
+                    return std::isalnum(letter) != 0 || letter == '_' || letter == ' ';
+                });
+            if ((text_[at] == ';' && (next.empty() || is_key)) ||
+                (is_any("\"", quote) && is_any(",}]", after(spaces, quote + 1)))) {
+                break;
+            }
+        }
+        return at;
+    }
+
+    std::size_t brackets_end(std::size_t at) const {
+        for (std::size_t depth = 0; (at = until("\"{}[]", at)) < text_.size(); ++at) {
+            if (text_[at] == '"') {
+                at = quoted_end("\"", at + 1);
+            } else if (is_any("{[", at)) {
+                ++depth;
+            } else if (--depth == 0) {
+                return at + 1;
+            }
+        }
+        return text_.size();
+    }
+
+    // A block of text goes on while its lines are indented as far as its first.
+    std::size_t yaml_end(std::size_t begin) const {
+        std::size_t end = until("\r\n", begin);
+        for (std::size_t first_indent = 0; is_any("|>", begin);) {
+            const std::size_t next = after(spaces, end);
+            const std::size_t indent = next - text_.find_last_of("\r\n", next) - 1;
+            first_indent = first_indent == 0 ? indent : first_indent;
+            if (next == text_.size() || indent == 0 || indent < first_indent) {
+                break;
+            }
+            end = until("\r\n", next);
+        }
+        return end;
+    }
+
+    std::string_view text_;
+    std::vector<SecretRange> ranges_;
+};
+
+}  // namespace
+
+std::vector<SecretRange> find_passwords(std::string_view text) {
+    return PasswordFinder(text).find();
+}
+
+}  // namespace cairn::client
