@@ -40,13 +40,13 @@ def bundled(program):
     return os.path.join(os.path.dirname(program), "dashboard", "work")
 
 
-def check_types(program, what, project, *options):
-    """TypeScript's own check of sources. Whether it found nothing."""
+def check_types(program, what, arguments_for):
+    """TypeScript's own check of sources. Whether it found nothing. Node.js runs arguments_for(compiler)."""
     compiler = os.path.join(bundled(program), "node_modules", "typescript", "bin", "tsc")
     if not os.path.exists(compiler):
         print("FAIL browser: the program was built without the dashboard")
         return False
-    command = limited(LIMIT_SECONDS * clusters.slowness, "node", compiler, "-p", project, "--skipLibCheck", *options)
+    command = limited(LIMIT_SECONDS * clusters.slowness, "node", *arguments_for(compiler))
     checked = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                              check=False)
     print(checked.stdout + f"{'PASS' if checked.returncode == 0 else 'FAIL'} browser: the types of the {what}", flush=True)
@@ -61,7 +61,7 @@ def check_dashboard_types(program, work):
     shutil.copytree(os.path.join(CLIENT, "src"), os.path.join(project, "client"))
     shutil.copy(os.path.join(DASHBOARD, "tsconfig.json"), project)
     os.symlink(os.path.join(bundled(program), "node_modules"), os.path.join(project, "node_modules"))
-    return check_types(program, "dashboard", project, "--noEmit")
+    return check_types(program, "dashboard", lambda compiler: [compiler, "-p", project, "--skipLibCheck", "--noEmit"])
 
 
 def install_client(program, work):
@@ -70,7 +70,8 @@ def install_client(program, work):
     shutil.rmtree(package, ignore_errors=True)
     os.makedirs(package)
     shutil.copy(os.path.join(CLIENT, "package.json"), package)
-    return check_types(program, "client", CLIENT, "--outDir", os.path.join(package, "dist"))
+    build = [os.path.join(CLIENT, "build.mjs"), os.path.join(package, "dist")]
+    return check_types(program, "client", lambda compiler: [*build, compiler])
 
 
 class Nodes:
