@@ -193,7 +193,8 @@ RaftThreadOptions App::raft_options() {
         std::max(raft.replica.membership.hear_ns, 2 * options_.election_timeout_ms * ns_per_ms);
     raft.replica.membership.first_request_id = random_number() >> 1U;
     raft.replica.lineage.founding_id = random_number();
-    if (options_.raft_given) {  // otherwise no node on another machine can have joined it
+    // Otherwise no node on another machine can have joined it.
+    if (options_.raft_given && !options_.is_raft_port_picked) {
         raft.replica.lineage.founding_wait_ns =
             (raft.transport.reconnect_pause_ms + 50) * ns_per_ms;
     }
@@ -294,6 +295,11 @@ Expected<> App::open_data(const std::optional<Retirement>& earlier) {
     RAFT_RETURN_IF_FAILED(security_.load(options_));
     defer_reloads();
     RAFT_RETURN_IF_FAILED(node_data_.claim(options_, earlier));
+    if (options_.is_raft_port_picked && !node_data_.is_new() && !node_data_.peers().empty()) {
+        return Error::invalid(
+            "--raft: port 0 is only for a single node, but this one has other members; choose a "
+            "port");
+    }
     const Address raft = node_data_.listen_address(options_);
     RAFT_RETURN_IF_FAILED(check_exposure(options_, raft, !node_data_.is_new()));
     RAFT_RETURN_IF_FAILED(find_addresses(raft));
@@ -519,21 +525,35 @@ App::~App() {
     gateways_.clear();
 }
 
+// Returns the exit status.
+int report_failed_start(const Error& error) {
+    spdlog::default_logger()->flush();
+    std::fprintf(stderr, "cairn: %s\n", error.text.c_str());
+    return error.kind == Error::Kind::invalid ? 2 : 1;
+}
+
 }  // namespace
 
-int serve(const ServeOptions& options) {
+int serve(ServeOptions options) {
     exit_when_told_to_stop();
     setup_logging(options.log_level, log_format(options));
     for (const std::string& warning : options.warnings) {
         spdlog::warn("{}", warning);
     }
+    // The node records its Raft address before it listens there.
+    std::optional<OwnAddress> reserved;
+    if (options.raft.port == 0) {
+        if (const Expected<> found = reserved.emplace().reserve_port("raft", options.raft);
+            !found) {
+            return report_failed_start(found.error());
+        }
+        options.is_raft_port_picked = true;
+    }
     std::optional<Retirement> retirement;
     for (bool runs = true; runs; runs = retirement.has_value()) {
         App app(options);
         if (const Expected<> started = app.start(retirement); !started) {
-            spdlog::default_logger()->flush();
-            std::fprintf(stderr, "cairn: %s\n", started.error().text.c_str());
-            return started.error().kind == Error::Kind::invalid ? 2 : 1;
+            return report_failed_start(started.error());
         }
         app.run();
         retirement = app.retirement();

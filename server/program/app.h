@@ -11,6 +11,6 @@ namespace cairn::server {
 // Runs on the main thread, which becomes the Raft thread. Returns the exit status: 0 after a normal
 // shutdown, 2 if the options don't fit the data directory or this machine's addresses, 1 if
 // something else prevents the start. The reason is one line on stderr.
-int serve(const ServeOptions& options);
+int serve(ServeOptions options);
 
 }  // namespace cairn::server

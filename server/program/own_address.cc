@@ -21,6 +21,22 @@ std::string listen_failure(const Address& given, const boost::system::error_code
 
 }  // namespace
 
+Expected<> OwnAddress::reserve_port(const std::string& option, Address& given) {
+    RAFT_RETURN_IF_FAILED(find(option, given));
+    const boost::asio::ip::tcp::endpoint any_port(acceptor_.local_endpoint().address(), 0);
+    try {
+        acceptor_.close();
+        acceptor_.open(any_port.protocol());
+        acceptor_.bind(any_port);
+        acceptor_.set_option(boost::asio::socket_base::reuse_address(true));
+    } catch (const boost::system::system_error& error) {
+        return Error::unavailable("--" + option +
+                                  ": can't get a free port: " + error.code().message());
+    }
+    given.port = acceptor_.local_endpoint().port();
+    return {};
+}
+
 Expected<> OwnAddress::find(const std::string& option, const Address& given) {
     constexpr std::chrono::milliseconds pause{250};
     const auto give_up_at = std::chrono::steady_clock::now() + std::chrono::minutes(1);

@@ -21,6 +21,10 @@ class OwnAddress {
     // exit status 2. `option` is "http", "etcd" or "raft".
     Expected<> find(const std::string& option, const Address& given);
 
+    // Replaces port 0 with a free port. While this object exists, the system gives that port to no
+    // other program, but the node can listen on it.
+    Expected<> reserve_port(const std::string& option, Address& given);
+
     // After find() has succeeded. With it, the name needs no second lookup.
     const std::string& ip() const { return ip_; }
 

@@ -177,11 +177,12 @@ void add_cluster_options(OptionTable& table, ServeOptions& options) {
         table, "raft", "HOST:PORT", options.raft,
         [&options](std::string_view text) {
             options.raft_given = true;
-            return parse_peer_address(text);
+            return parse_address(text, PortZero::allowed);
         },
         Clients::ignore_it,
         "Address for the other nodes. With --initial-cluster, the default\n"
-        "is this node's address in that list");
+        "is this node's address in that list. A single node can use\n"
+        "port 0, which picks a free port");
     add(table, "advertise-http", "HOST:PORT", options.advertise_http, parse_peer_address,
         Clients::ignore_it,
         "HTTP address that the other members and the dashboard use for\n"
@@ -463,7 +464,12 @@ std::string complete_options(ServeOptions& options) {
         return "--advertise-http: clients can't connect to " + options.advertise_http->text() +
                "; use a host name or IP address of this node";
     }
-    if (options.http == options.raft) {
+    if (options.raft.port == 0 &&
+        (options.initial_cluster || options.join || options.rejoin || options.advertise_raft)) {
+        return "--raft: port 0 is only for a single node, without --initial-cluster, --join, "
+               "--rejoin and --advertise-raft; choose a port";
+    }
+    if (options.http == options.raft && options.http.port != 0) {
         return "--http and --raft: both are " + options.http.text() + "; use two different ports";
     }
     const std::string objection = etcd_objection(options);

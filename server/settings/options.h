@@ -28,6 +28,7 @@ struct ServeOptions {
     std::string data_dir = "./cairn-data";
     Address http{"127.0.0.1", 8080};  // port 0: any free one
     Address raft{"127.0.0.1", 7080};
+    bool is_raft_port_picked = false;               // --raft had port 0
     bool raft_given = false;                        // otherwise an existing data directory decides
     std::optional<Address> advertise_http;          // none: see advertised_http()
     std::optional<Address> advertise_raft;          // none: the list of members, or `raft`

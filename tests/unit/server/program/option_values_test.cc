@@ -129,8 +129,9 @@ TEST_CASE("addresses") {
     CHECK(serve({"--http", "0.0.0.0:0"}).http == Address{"0.0.0.0", 0});
     CHECK(serve({"--raft", "[::]:1"}).raft == Address{"::", 1});
     CHECK(refusal({"--http", "nonsense"}).starts_with("--http: \"nonsense\" is not HOST:PORT"));
-    CHECK(refusal({"--raft", "127.0.0.1:0"}) ==
-          "--raft: port \"0\" is not a number from 1 to 65535");
+    CHECK(serve({"--raft", "127.0.0.1:0", "--http", "127.0.0.1:0"}).raft.port == 0);
+    CHECK(refusal({"--raft", "127.0.0.1:0", "--initial-cluster", "1=a:1,2=b:1"})
+              .starts_with("--raft: port 0 is only for a single node"));
     CHECK(refusal({}, {{"CAIRN_HTTP", "a:65536"}}) ==
           "CAIRN_HTTP: port \"65536\" is not a number from 0 to 65535");
     CHECK(refusal({"--http", "127.0.0.1:7080"}) ==
