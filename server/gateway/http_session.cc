@@ -10,6 +10,7 @@
 #include "server/base/printable.h"
 #include "server/connections/http/credentials.h"
 #include "server/connections/streams/websocket_session.h"
+#include "server/gateway/formats/flag_json.h"
 #include "server/gateway/standard_headers.h"
 #include "server/gateway/streams/http_stream_session.h"
 #include "server/gateway/streams/single_stream.h"
@@ -130,7 +131,7 @@ Task HttpSession::run(std::shared_ptr<HttpSession> self) {
 Awaitable<std::optional<HttpResponse>> HttpSession::respond() {
     Service& service = *gateway_->service;
     const HttpRequest& http = reader_.head().request;
-    identify(credentials_of(http));
+    identify(credentials_of(http, is_ofrep(http) && !socket_.common_name().empty()));
     ApiRequest request(http, gateway_->options.api, service, context_, socket_.is_secure());
     const std::optional<Problem> surplus = take_slot(context_, purpose_of(request));
     bool is_whole = !surplus && may_send_body(request);
@@ -248,6 +249,11 @@ void HttpSession::complete(const ApiRequest& request, std::int64_t received_ns,
     if (response.problem && response.body.empty()) {  // OFREP has its own bodies for errors
         explain_problem(request, response.problem->status, response.problem->problem);
         response.render_problem();
+        if (is_ofrep(request.http)) {
+            add_flag_error(
+                request.name.empty() ? std::nullopt : std::optional<std::string_view>(request.name),
+                {"GENERAL", response.problem->problem.detail}, response.body);
+        }
     }
     const std::int64_t now_ns = system_clock().steady_ns();
     add_standard_headers(request, response);
@@ -265,6 +271,9 @@ HttpResponse HttpSession::refuse(HttpProblem problem) {
     HttpResponse response(std::move(problem));
     response.close = true;
     response.render_problem();
+    if (response.problem && is_ofrep(reader_.head().request)) {
+        add_flag_error(std::nullopt, {"GENERAL", response.problem->problem.detail}, response.body);
+    }
     add_node_headers(gateway_->service->view(), 0, response);
     add_cors_headers(reader_.head().request, gateway_->options.api.origins, response);
     // The request may be invalid, so the log has no details.

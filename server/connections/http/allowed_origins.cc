@@ -139,7 +139,7 @@ void add_preflight_headers(const HttpRequest& request, const AllowedOrigins& all
     response.add_header(
         "Access-Control-Allow-Headers",
         "Authorization, Content-Type, If-Match, If-None-Match, Idempotency-Key, Last-Event-ID, "
-        "traceparent, X-Request-Id, Cairn-Store, Cairn-Prefix");
+        "traceparent, X-Request-Id, Cairn-Store, Cairn-Prefix, X-API-Key");
     response.add_header("Access-Control-Max-Age", "600");
 }
 

@@ -7,13 +7,21 @@
 
 namespace cairn::server {
 
-std::optional<std::string_view> credentials_of(const HttpRequest& request) {
+bool is_ofrep(const HttpRequest& request) {
+    return request.target.starts_with("/ofrep/") || request.target.starts_with("//ofrep/");
+}
+
+std::optional<std::string_view> credentials_of(const HttpRequest& request, bool has_certificate) {
     constexpr std::string_view bearer_scheme = "Bearer ";
     // For web pages, which can't set headers of a WebSocket.
     constexpr std::string_view bearer_subprotocol = "cairn.bearer.";
     const std::string_view header = request.header("Authorization");
     if (equal_ignoring_case(header.substr(0, bearer_scheme.size()), bearer_scheme)) {
         return header.substr(bearer_scheme.size());
+    }
+    if (is_ofrep(request) && request.count("X-API-Key") == 1 &&
+        (!has_certificate || request.header("X-API-Key").starts_with("cairn_"))) {
+        return request.header("X-API-Key");
     }
     if (request.upgrade_websocket) {
         for (const std::string_view offered : request.elements("Sec-WebSocket-Protocol")) {

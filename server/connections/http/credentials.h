@@ -15,8 +15,13 @@ namespace cairn::server {
 
 inline constexpr std::string_view login_cookie = "cairn_login";
 
-// The token in Authorization, or in a subprotocol of a WebSocket.
-std::optional<std::string_view> credentials_of(const HttpRequest& request);
+// Whether the path belongs to OpenFeature's remote evaluation protocol.
+bool is_ofrep(const HttpRequest& request);
+
+// The token in Authorization, in a subprotocol of a WebSocket, or in OFREP's X-API-Key. A proxy
+// that has a certificate may pass on its own keys in that header, so then only our tokens count.
+std::optional<std::string_view> credentials_of(const HttpRequest& request,
+                                               bool has_certificate = false);
 
 // The store in Cairn-Store or the query. If they differ, or the query is malformed, the result is
 // the name of no store.

@@ -160,4 +160,12 @@ void append_flag_error(std::optional<std::string_view> key, const FlagError& err
     out += '}';
 }
 
+void add_flag_error(std::optional<std::string_view> key, const FlagError& error,
+                    std::string& problem) {
+    const std::size_t end = problem.rfind('}');
+    problem.resize(end);
+    append_flag_error(key, error, problem);
+    problem[end] = ',';
+}
+
 }  // namespace cairn::server

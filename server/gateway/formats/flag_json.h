@@ -33,4 +33,8 @@ std::optional<FlagError> append_flag(std::string_view key, std::string_view byte
 void append_flag_error(std::optional<std::string_view> key, const FlagError& error,
                        std::string& out);
 
+// Adds the members of OFREP's errors to the JSON object of one of our own, which keeps its members.
+void add_flag_error(std::optional<std::string_view> key, const FlagError& error,
+                    std::string& problem);
+
 }  // namespace cairn::server

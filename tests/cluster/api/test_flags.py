@@ -110,7 +110,8 @@ def test_flags_are_reads_of_a_store_and_contexts_reach_no_log(make_cluster, dire
     cluster.require_tokens()
     store, node = stores.create(cluster, "shop"), cluster.node(1)
     store.write("flags/a", "50%")
-    client = store.with_token({"prefix": "flags/", "access": "read"}).client()
+    reader = store.with_token({"prefix": "flags/", "access": "read"})
+    client = reader.client()
     person = {"context": {"targetingKey": "personal", "email": "personal"}}
     for key in ("a", None):
         response = expect(evaluate(client, key, person, Origin="https://other.example"), 200)
@@ -118,6 +119,13 @@ def test_flags_are_reads_of_a_store_and_contexts_reach_no_log(make_cluster, dire
         expect(evaluate(client, key, b'{"personal'), 400)
         assert "outcome" not in expect(evaluate(client, key, person, "secrets/"), 403).json
         assert "outcome" not in expect(evaluate(stores.StoreClient(node, None), key, person), 401).json
+        anonymous = stores.StoreClient(node, None)
+        expect(evaluate(anonymous, key, person, **{"X-API-Key": reader.token}), 200)
+        expect(anonymous.request("GET", "/v1/values/flags/a", headers={"X-API-Key": reader.token}), 401)
+        for status, failed in ((401, evaluate(anonymous, key, person)), (403, evaluate(client, key, person, "secrets/")),
+                               (400, client.request("POST", f"{FLAGS}?unknown=1")), (405, client.request("GET", FLAGS))):
+            assert expect(failed, status).json["errorCode"] == "GENERAL"
+            assert failed.json["errorDetails"] == failed.json["detail"]
     assert evaluate(node.client()).json == {"flags": []}
     assert f'route="{FLAGS}/{{key}}"' in node.client().request("GET", "/metrics").body.decode()
     node.terminate()
