@@ -90,9 +90,10 @@ Verdict judge(const server::HttpReply& reply, Repeat repeat, bool unknown_before
     // A server error that doesn't say whether a write was applied leaves that open.
     const bool is_open = is_whole ? may_succeed && reply.status != 429 && outcome != "not_applied"
                                   : reply.may_have_arrived;
-    // These say nothing about a value, although their status is 404.
-    const bool is_misdirected =
-        is_from_etcd(reply, problem) || problem_reason(reply) == Reason::no_such_store;
+    // These say nothing about a value, although their status is 404. Without a code, it comes from
+    // a proxy or from etcd.
+    const bool is_misdirected = (reply.status == 404 && string_of(problem, "code").empty()) ||
+                                problem_reason(reply) == Reason::no_such_store;
     // These come from the state machine, so they hold for earlier attempts with the same key too.
     const bool is_decided =
         is_whole && !is_misdirected && (reply.status == 404 || reply.status == 412);

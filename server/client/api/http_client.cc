@@ -42,7 +42,9 @@ struct HttpTransfer {
 };
 
 void limit_wait(TcpStream& socket, std::chrono::milliseconds wait, const HttpPatience& patience) {
-    socket.expires_at(std::min(std::chrono::steady_clock::now() + wait, patience.end_at));
+    socket.expires_at(
+        std::min(std::chrono::steady_clock::now() + wait,
+                 patience.body_end_at != nullptr ? *patience.body_end_at : patience.end_at));
 }
 
 http::request<http::string_body> make_request(const HttpTransfer& transfer) {

@@ -63,6 +63,8 @@ struct HttpPatience {
     std::chrono::steady_clock::time_point end_at = std::chrono::steady_clock::time_point::max();
     std::stop_token stop;
     std::function<bool()> is_too_late = {};  // called after connecting; true: nothing is sent
+    // If it is set, it replaces `end_at` in a body with `silence`. The body's sink may change it.
+    const std::chrono::steady_clock::time_point* body_end_at = nullptr;
 };
 
 // Gets a part of a body. False ends the request.

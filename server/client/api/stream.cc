@@ -30,7 +30,7 @@ milliseconds opening_time(const Endpoints& endpoints) {
 class StreamReader {
  public:
     StreamReader(Subscribe request, Endpoints& endpoints, const MessageSink& sink,
-                 Endpoints::Clock::time_point end_at)
+                 const Endpoints::Clock::time_point& end_at)
         : request_(std::move(request)), endpoints_(endpoints), sink_(sink), end_at_(end_at) {}
 
     Asked run();
@@ -46,7 +46,7 @@ class StreamReader {
     Subscribe request_;  // with the cursor of the last message
     Endpoints& endpoints_;
     const MessageSink& sink_;
-    Endpoints::Clock::time_point end_at_;
+    const Endpoints::Clock::time_point& end_at_;
     // The cluster that gave out the cursor; "0": unknown.
     std::string cluster_ = request_.cluster.empty() ? "0" : request_.cluster;
     bool is_done_ = false;
@@ -100,7 +100,8 @@ server::HttpReply StreamReader::connect(bool with_heartbeat) {
         {.timeout = opening_time(endpoints_),
          .silence = with_heartbeat ? heartbeats_missed : silence_without_heartbeat,
          .end_at = end_at_,
-         .stop = endpoints_.stop()},
+         .stop = endpoints_.stop(),
+         .body_end_at = &end_at_},
         [&](std::string_view piece) { return lines.feed(piece, take); });
 }
 
@@ -177,7 +178,7 @@ bool Lines::feed(std::string_view piece, const Sink& sink) {
 }
 
 Asked read_stream(const Subscribe& request, Endpoints& endpoints, const MessageSink& sink,
-                  Endpoints::Clock::time_point end_at) {
+                  const Endpoints::Clock::time_point& end_at) {
     return StreamReader(request, endpoints, sink, end_at).run();
 }
 

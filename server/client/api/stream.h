@@ -32,7 +32,8 @@ using MessageSink = std::function<bool(const Json& message, std::string_view lin
 
 // Reads the stream. The verdict is exit_done if the sink, the stop token
 // of `endpoints` or `end_at` ended it; otherwise a node refused it, or none could continue it.
+// The sink may change `end_at`.
 Asked read_stream(const Subscribe& request, Endpoints& endpoints, const MessageSink& sink,
-                  Endpoints::Clock::time_point end_at = Endpoints::Clock::time_point::max());
+                  const Endpoints::Clock::time_point& end_at = Endpoints::Clock::time_point::max());
 
 }  // namespace cairn::client

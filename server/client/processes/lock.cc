@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <csignal>
+#include <cstdlib>
 #include <limits>
 #include <optional>
 #include <string>
@@ -15,13 +16,13 @@
 #include "server/base/clock.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
-#include "server/base/random_number.h"
 #include "server/client/api/endpoints.h"
 #include "server/client/api/reason.h"
 #include "server/client/api/stopwatch.h"
 #include "server/client/api/stream.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/processes/child_process.h"
+#include "server/client/processes/lock_backoff.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {
@@ -78,17 +79,17 @@ bool is_lost(const Verdict& verdict) {
 // Waits up to `limit`. True: the value is gone, or has another index or another `holder`. A cluster
 // that was set up anew can give the same index to somebody else.
 bool wait_for_change(const LockOptions& options, std::uint64_t index, milliseconds limit,
-                     Endpoints& endpoints, const std::optional<std::string>& holder = {}) {
+                     Endpoints& endpoints, const std::string& holder) {
     bool has_changed = false;
     const auto take = [&](const Json& message, std::string_view) {
         has_changed = string_of(message, "type") == "value" &&
                       (!value_bytes(message) || number_of(message, "index") != index ||
-                       (holder && value_bytes(message) != holder));
+                       value_bytes(message) != holder);
         return !has_changed;
     };
     const Asked asked =
         read_stream({.name = options.name}, endpoints, take, Endpoints::Clock::now() + limit);
-    if (holder && problem_reason(asked.reply) == Reason::no_such_store) {
+    if (problem_reason(asked.reply) == Reason::no_such_store) {
         complain(asked.verdict.reason);
         return true;
     }
@@ -98,26 +99,34 @@ bool wait_for_change(const LockOptions& options, std::uint64_t index, millisecon
     return has_changed;
 }
 
-// Waits until a write has a chance, or until `give_up_at_ns`. Each refused write costs a log entry,
-// so a waiter that has lost `races` pauses for a random time and reads first. After some seconds it
-// joins a race again, or it could starve.
-void wait_until_free(const LockOptions& options, std::uint64_t index, int races,
-                     std::int64_t give_up_at_ns, Endpoints& endpoints) {
-    const Stopwatch since_attempt;
-    const auto left = [&] { return milliseconds((give_up_at_ns - now_ns()) / ns_per_ms + 1); };
-    const unsigned window_ms = races < 3 ? 16U << (2U * races) : 1000;
-    while (left().count() > 0 &&
-           wait_for_change(options, index, std::min(left(), wait_per_stream), endpoints) &&
-           since_attempt.elapsed_ns() < races * server::ns_per_s) {
-        endpoints.pause(std::min(left(), milliseconds(server::random_number() % window_ms)));
-        if (left().count() <= 0) {
-            return;
+double steady_seconds() {
+    return std::chrono::duration<double>(Endpoints::Clock::now().time_since_epoch()).count();
+}
+
+// Waits until the next write is due, or until `give_up_at_ns`.
+void wait_for_turn(const LockOptions& options, LockBackoff& backoff, std::int64_t give_up_at_ns,
+                   Endpoints& endpoints) {
+    const milliseconds limit =
+        std::min(milliseconds((give_up_at_ns - now_ns()) / ns_per_ms + 1), wait_per_stream);
+    const auto last = Endpoints::Clock::now() + limit;
+    auto end_at = last;
+    const auto take = [&](const Json& message, std::string_view) {
+        if (string_of(message, "type") == "value") {
+            const double now_s = steady_seconds();
+            const std::optional<double> due_s = backoff.on_update(
+                value_bytes(message) ? number_of(message, "index") : 0,
+                std::strtoull(string_of(message, "cursor").c_str(), nullptr, 10), now_s);
+            const std::chrono::duration<double> delay(due_s.value_or(now_s) - now_s);
+            end_at = due_s
+                         ? std::min(last, Endpoints::Clock::now() +
+                                              std::chrono::floor<std::chrono::microseconds>(delay))
+                         : last;
         }
-        const auto found = call(endpoints, GetValue{options.name});
-        if (!found) {
-            return;
-        }
-        index = number_of(parse_json(found.asked.reply.body), "index");
+        return Endpoints::Clock::now() < end_at;
+    };
+    if (read_stream({.name = options.name}, endpoints, take, end_at).verdict.exit_status !=
+        exit_done) {
+        endpoints.pause(std::min(pause_after_failure, limit));  // the next write finds out why
     }
 }
 
@@ -130,9 +139,10 @@ std::optional<Held> acquire(const LockOptions& options, std::int64_t give_up_at_
     const PutValue create{
         .name = options.name, .bytes = holder, .ttl = options.ttl, .create = true};
     bool was_full = false;
-    int races = 0;
+    LockBackoff backoff;
     while (true) {
         Held held;
+        const double sent_s = steady_seconds();
         const auto [asked, created] = call(endpoints, create);
         const Verdict& verdict = asked.verdict;
         const Json answer = parse_json(asked.reply.body);
@@ -167,9 +177,8 @@ std::optional<Held> acquire(const LockOptions& options, std::int64_t give_up_at_
             return std::nullopt;
         }
         if (is_taken) {
-            wait_until_free(options, number_of(answer, "current_index"), races, give_up_at_ns,
-                            endpoints);
-            races = std::min(races + 1, 10);
+            backoff.on_refusal(number_of(answer, "current_index"), sent_s);
+            wait_for_turn(options, backoff, give_up_at_ns, endpoints);
         }
     }
 }

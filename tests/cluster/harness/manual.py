@@ -65,7 +65,8 @@ class Block:
     def steps(self):
         """Pairs of a shell script and the lines that it prints."""
         if self.language == "js":
-            start = "exec node" if "cairn.watch(" in self.text and "break;" not in self.text else "node"
+            is_endless = re.search(r"cairn\.(watch|follow)\(", self.text) and not re.search(r"break;|\.close\(", self.text)
+            start = "exec node" if is_endless else "node"
             printed = re.findall(r"console\.log\(.*\); +// (.*)", self.text)
             return [(f"printf %s {shlex.quote(self.text)} > example.mjs\n{start} example.mjs\n", printed)]
         if self.language in ("python", "go"):

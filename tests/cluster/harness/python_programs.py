@@ -1,5 +1,6 @@
 """The Python client of this checkout, in the test's process and in programs of their own."""
 import contextlib
+import importlib.util
 import os
 import subprocess
 import sys
@@ -8,6 +9,7 @@ import unittest
 
 import cluster as harness
 from client import wait_until
+from program import MissingTool
 
 SOURCE = os.path.join(harness.ROOT, "server", "client", "python")
 PYTHONPATH = os.pathsep.join(filter(None, [SOURCE, os.environ.get("PYTHONPATH")]))
@@ -16,6 +18,11 @@ import cairn_client  # noqa: E402
 
 _case = unittest.TestCase()
 raises, logs = _case.assertRaises, _case.assertLogs
+
+
+def needs_module(name):
+    if importlib.util.find_spec(name) is None:
+        raise MissingTool(f"Python's {name} is not installed")
 
 
 def urls(nodes, scheme="http"):

@@ -1,13 +1,60 @@
 // The JavaScript client's part in test_client_table.py.
+import { existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const { connect } = await import(process.env.TABLE_MODULE);
 const cairn = connect(process.env.CAIRN_ENDPOINT.split(","), { store: process.env.CAIRN_STORE, timeout: "30s" });
+const printOutcome = (call) => call.then((result) => (result === null ? "missing" : "done"), () => "failed").then(console.log);
+const untilExists = async (file) => {
+  while (!existsSync(file)) await sleep(10);
+};
 const actions = {
+  get: (name) => printOutcome(cairn.get(name)),
+  delete: (name) => printOutcome(cairn.delete(name)),
+  txn: (name) => printOutcome(cairn.txn([{ put: { name, value: "1" } }])),
+  store: (name) => printOutcome(cairn.createStore(name)),
+  async many(name, count) {
+    process.on("warning", (warning) => warning.name !== "ExperimentalWarning" && console.log(warning.name));
+    await Promise.all(Array.from({ length: Number(count) }, () => actions.get(name)));
+  },
+  async subscribe(name) {
+    const events = cairn.events(name);
+    await cairn.set(name, "1");
+    console.log("loaded");
+    for await (const { value } of events) console.log(value);
+  },
+  folder: (name) => cairn.follow(name, (values) => console.log([...values.keys()].sort().join())),
   create: (name) => cairn.set(name, "1", { create: true }),
   lock: (name, ttl, wait, count) => {
     const work = () => sleep(20).then(() => console.log("held"));
     return Promise.all(Array.from({ length: Number(count) }, () => cairn.lock(name, work, { ttl, wait })));
+  },
+  turns(name, workers, count, pause_ms) {
+    const work = async (_, worker) => {
+      const own = connect(process.env.CAIRN_ENDPOINT.split(","), { timeout: "30s" });
+      for (let turn = 0; turn < Number(count); turn += 1) {
+        console.log(`waits ${worker}`);
+        await own.lock(name, () => sleep(50, console.log(`holds ${worker}`)), { wait: "5m" });
+        if (pause_ms !== "0") await sleep(Math.random() * Number(pause_ms));
+      }
+    };
+    return Promise.all(Array.from({ length: Number(workers) }, work));
+  },
+  lead: (name) => cairn.elect(name, "me", ({ signal }) => sleep(1e9, console.log("leading"), { signal }), { ttl: "2s" }),
+  async hold(name, file) {
+    const work = () => {
+      console.log("held");
+      return untilExists(file);
+    };
+    await cairn.lock(name, work, { ttl: "1h" }).catch(({ code }) => console.log(code === "LOCK_LOST" ? "lost" : code));
+  },
+  async abandon(name, file) {
+    const request = new AbortController();
+    const ended = Promise.allSettled([cairn.lock(name, () => console.log("held"), { ttl: "1h", wait: "1h", signal: request.signal })]);
+    await untilExists(file);
+    request.abort();
+    console.log("cancelled");
+    await ended;
   },
   async events(name, cursor, cluster) {
     for await (const event of cairn.events(name, { prefix: true, cursor, ...(cluster && cluster !== "0" && { cluster }) })) {

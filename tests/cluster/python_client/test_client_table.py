@@ -20,14 +20,35 @@ import stores
 from python_programs import SOURCE, eventually, urls
 
 DRIVER = os.path.join(harness.ROOT, "tests", "cluster", "harness", "table_driver")
+LOCK_SCRIPTS = {
+    "turns": """for worker in $(seq $2); do for _ in $(seq $3); do
+                    echo waits $worker
+                    $0 lock $1 --wait=5m -- sh -c "echo holds $worker; sleep 0.05"
+                    sleep $((RANDOM % ($4 + 1)))e-3
+                done & done; wait""",
+    "lead": "exec $0 elect $1 me --ttl=2s -- sh -c 'echo leading; exec sleep 1000'",
+    "hold": "$0 lock $1 --ttl=1h -- sh -c 'echo held; exec sleep 1000' || echo lost",
+}
+# Actions that print "done", "missing" or "failed", as scripts for the command line.
+CALLS = {
+    "get": '"$0" get "$1"',
+    "delete": '"$0" delete "$1"',
+    "txn": """printf '{"operations":[{"put":{"name":"%s","value":"1"}}]}' "$1" | "$0" txn""",
+    "store": '"$0" store create "$1"',
+}
+PRINT_OUTCOME = "case $? in 0) echo done;; 3) echo missing;; *) echo failed;; esac"
 
 
 def command_line(action, name, *rest):
+    if action in CALLS:
+        return ["sh", "-c", f"{CALLS[action]} --timeout=30s >/dev/null; {PRINT_OUTCOME}", harness.binary, name, *rest]
     start = [harness.binary, {"create": "set", "follow": "watch"}.get(action, action), name, "--timeout=30s"]
     if action == "lock":
         ttl, wait, count = rest
         return ["sh", "-c", f'seq {count} | xargs -P0 -I@@ "$@"', "sh", *start, f"--ttl={ttl}",
                 *([] if wait == "0s" else [f"--wait={wait}"]), "--", "sh", "-c", "sleep 0.02; echo held"]
+    if action in LOCK_SCRIPTS:
+        return ["bash", "-c", LOCK_SCRIPTS[action], harness.binary, name, *rest]
     if action == "events":
         return [*start, "--prefix", "--json", *map("--{}={}".format, ("cursor", "cluster"), rest)]
     if action == "create":
@@ -94,6 +115,19 @@ class Scene(contextlib.ExitStack):
         self.callback(server.shutdown)
         self.endpoints.insert(0, f"http://127.0.0.1:{server.server_port}")
 
+    def use_proxy(self, status):
+        """The only endpoint responds with this status, and with the node as the location."""
+        node = self.endpoints.pop()
+
+        def respond(request):
+            request.rfile.read(int(request.headers.get("Content-Length", 0)))
+            request.send_response_only(status)
+            request.send_header("Location", node + request.path)
+            request.send_header("Content-Length", "0")
+            request.end_headers()
+
+        self.add_first_node(respond)
+
     def forward(self, request):
         body = request.rfile.read(int(request.headers.get("Content-Length", 0)))
         with contextlib.closing(http.client.HTTPConnection(self.node.host, self.node.http_port)) as connection:
@@ -151,6 +185,58 @@ def lost_response(scene):
     assert len(scene.node.client().request("GET", "/v1/history/a").json["versions"]) == 1
     assert scene.start("lock", "job", "1h", "0s", 1).output() == ["held"]
     assert scene.node.client().get("job").status == 404
+
+
+@row()
+def not_found_from_a_proxy(scene):
+    assert scene.start("get", "a").output() == ["missing"]
+    scene.use_proxy(404)
+    for action in ("get", "delete"):
+        assert (lines := scene.start(action, "a").output()) == ["failed"], (action, lines)
+
+
+@row()
+def address_that_ends_in_v1(scene):
+    scene.fill(1)
+    scene.endpoints[0] += "/v1"
+    program = scene.start("get", "app/00")
+    program.wait_for_output()
+    assert program.lines == ["failed"] or (not program.lines and program.process.wait() != 0), program.lines
+
+
+@row()
+def redirect_that_would_turn_a_write_into_a_read(scene):
+    assert scene.start("txn", "a").output() == ["done"]
+    scene.use_proxy(303)
+    for action in ("txn", "store", "delete"):
+        assert (lines := scene.start(action, "a").output()) == ["failed"], (action, lines)
+
+
+@row()
+def write_without_a_key_and_a_dead_first_node(scene):
+    scene.endpoints.insert(0, f"http://127.0.0.1:{harness.free_port()}")
+    assert scene.start("store", "blue").output() == ["done"]
+
+
+@row(but=["command_line"])  # each process makes one call
+def many_calls_at_once(scene):
+    assert (lines := scene.start("many", "a", 30).output()) == ["missing"] * 30, lines
+
+
+@row(but=["command_line"])
+def change_between_subscribing_and_reading(scene):
+    program = scene.start("subscribe", "a")
+    eventually(lambda: program.lines == ["loaded", "1"])
+
+
+@row(but=["command_line"])
+def folder_in_a_new_cluster(scene):
+    scene.fill(3)
+    program = scene.start("folder", "app/")
+    eventually(lambda: program.lines == ["00,01,02"])
+    scene.recreate()
+    scene.fill(1)
+    eventually(lambda: program.lines[-1] == "00")
 
 
 def check_uses_second_node(scene):
@@ -243,6 +329,64 @@ def slow_consumer_and_a_dead_node(scene):
     eventually(lambda: program.lines[-1] == "back")
 
 
+def check_overtaking(scene, turns, pause_ms):
+    overtaken, most = {}, 0
+    lines = scene.start("turns", "job", 5, turns, pause_ms).output()
+    for verb, worker in map(str.split, lines):
+        if verb == "waits":
+            overtaken[worker] = 0
+        else:
+            most = max(most, overtaken.pop(worker))
+            overtaken = {other: count + 1 for other, count in overtaken.items()}
+    print(f"    at most {most} others went first; {scene.node.applied() / (5 * turns):.1f} log entries for each turn")
+    assert len(lines) == 10 * turns and most <= 20
+
+
+@row(tier=harness.long)
+def five_workers_take_turns(scene):
+    check_overtaking(scene, 130, 200)
+
+
+@row()
+def workers_that_return_at_once_take_turns(scene):
+    check_overtaking(scene, 15, 0)
+
+
+@row()
+def leader_after_a_long_outage(scene):
+    program = scene.start("lead", "leader")
+    eventually(lambda: program.lines)
+    scene.node.terminate()
+    count = len(program.lines)
+    time.sleep(2)  # the TTL
+    scene.node.start()
+    eventually(lambda: len(program.lines) > count)
+
+
+@row()
+def lock_that_an_operator_gave_away(scene):
+    file, client = pathlib.Path(scene.cluster.directory, "end"), scene.node.client()
+    program = scene.start("hold", "job", file)
+    eventually(lambda: program.lines)
+    client.delete("job")
+    client.put("job", "other")
+    file.touch()
+    assert program.output() == ["held", "lost"] and client.get("job").json["value"] == "other"
+
+
+@row(but=["command_line"])  # a signal ends it, so nothing can renew its lock
+def request_that_ends_while_the_lock_is_taken(scene):
+    def end_the_request(request):
+        scene.forward(request)
+        file.touch()
+        eventually(lambda: program.lines)
+
+    file = pathlib.Path(scene.cluster.directory, "end")
+    scene.add_first_node(end_the_request)
+    program = scene.start("abandon", "job", file)
+    eventually(lambda: program.lines == ["cancelled"] and scene.node.client().get("job").status == 404)
+
+
 def check_log_entries(scene, waiters):
     first = scene.node.client().put("job", "test").json["index"]
     program = scene.start("lock", "job", "1m", "5m", waiters)
@@ -252,7 +396,7 @@ def check_log_entries(scene, waiters):
     assert program.output() == ["held"] * waiters
     entries, seconds = scene.node.applied() - first, time.monotonic() - began
     print(f"    {waiters} waiters: {entries} log entries in {seconds:.1f} s")
-    # Each waiter also writes every few seconds, so that it doesn't starve.
+    # The command line also writes twice a minute, in case its node is cut off.
     assert entries < waiters * (8 + seconds / 5)
 
 

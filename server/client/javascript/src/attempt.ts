@@ -1,6 +1,9 @@
 // One exchange with one node, and when to give it up.
+import { onAbort } from "./abort.js";
 
 const step_ms = 1000;
+// A longer timer would fire at once.
+const timer_ms_max = 2 ** 31 - 1;
 
 /** Ends when its time is over, or when one of the given signals aborts. */
 export class Attempt {
@@ -15,14 +18,13 @@ export class Attempt {
     for (const other of others) {
       const abort = () => this.controller.abort(other?.reason);
       if (other?.aborted) abort();
-      other?.addEventListener("abort", abort);
-      this.forget.push(() => other?.removeEventListener("abort", abort));
+      this.forget.push(onAbort(other, abort));
     }
   }
 
   /** Aborts `signal` if `work` takes longer. `work` must end when `signal` aborts. */
   async within<T>(limit_ms: number, work: Promise<T>): Promise<T> {
-    const timer = setTimeout(() => this.controller.abort(new Error("The node did not respond in time.")), limit_ms);
+    const timer = setTimeout(() => this.controller.abort(new Error("The node did not respond in time.")), Math.min(limit_ms, timer_ms_max));
     try {
       return await work;
     } finally {
@@ -71,12 +73,12 @@ export function pause(duration_ms: number, signal?: AbortSignal): Promise<void> 
   return new Promise((done) => {
     const end = () => {
       clearTimeout(timer);
-      signal?.removeEventListener("abort", end);
+      forget();
       done();
     };
-    const timer = setTimeout(end, duration_ms);
+    const timer = setTimeout(end, Math.min(duration_ms, timer_ms_max));
+    const forget = onAbort(signal, end);
     if (signal?.aborted) end();
-    signal?.addEventListener("abort", end);
   });
 }
 

@@ -1,11 +1,9 @@
 import {
   a_boolean,
   a_duration,
-  a_function,
   a_name,
   a_quota,
   a_store_name,
-  a_string,
   a_value,
   an_index,
   ArgumentError,
@@ -23,9 +21,8 @@ import {
   type Moment,
   type PastChange,
 } from "./changes.js";
-import { elect, lock, type ElectOptions, type LockOptions, type Work } from "./lock.js";
-import { isMissing } from "./error.js";
-import { Nodes, type CallOptions, type ConnectOptions } from "./nodes.js";
+import { CairnError, isMissingValue } from "./error.js";
+import { hasIdempotencyKey, Nodes, type CallOptions, type ConnectOptions } from "./nodes.js";
 import type { StreamOptions } from "./opening.js";
 import {
   call_rules,
@@ -35,11 +32,9 @@ import {
   checkedOperations,
   checkedRequest,
   connect_rules,
-  elect_rules,
   events_rules,
   get_rules,
   list_rules,
-  lock_rules,
   read_rules,
   set_rules,
   store_rules,
@@ -58,9 +53,12 @@ import {
   type Operation,
   type Request,
   type SetOptions,
+  type StreamMessage,
 } from "./requests.js";
+import { objectWith, readJsonOrBytes } from "./responses.js";
 import { createStoreRequest, deleteStoreRequest, storeOf, updateStoreRequest, type StoreInfo, type StoreSettings } from "./stores.js";
 import { changeOf, follow, Watched, type Change, type Update } from "./stream.js";
+import { Subscription } from "./subscription.js";
 import { decodeValue, expiryOf, type Bytes, type Expiry, type JsonBytes, type Value } from "./values.js";
 
 export interface ReadOptions extends CallOptions {
@@ -148,12 +146,21 @@ function previousOf({ prev_value }: WirePrevious): { previous?: { value: Bytes; 
   return prev_value ? { previous: { value: decodeValue(prev_value) ?? "", index: prev_value.index } } : {};
 }
 
+async function* changesOf(messages: () => AsyncIterable<StreamMessage>, onSynced?: () => void): AsyncGenerator<Change> {
+  for await (const message of messages()) {
+    const change = changeOf(message);
+    if (change) yield change;
+    if (message.type === "synced") onSynced?.();
+  }
+}
+
 /**
  * One client for all requests of a program. Every method throws a CairnError, or the reason of its signal. For a wrong
  * argument it throws a TypeError and sends nothing.
  */
-export class Client {
-  private readonly nodes: Nodes;
+export class BaseClient {
+  protected readonly nodes: Nodes;
+  private has_warned_of_slash = false;
 
   constructor(endpoints: readonly string[], options: ConnectOptions) {
     this.nodes = new Nodes(endpoints, checkedOptions("connect()", options, connect_rules));
@@ -175,9 +182,9 @@ export class Client {
     const { consistency, at, ...options } = checkedOptions("get()", given, get_rules);
     const request = getRequest(name, consistency, momentText(at));
     try {
-      return valueOf((await this.nodes.ask(request, "harmless", options)) as Wire);
+      return valueOf((await this.nodes.ask(request, "harmless", options, objectWith("index", name))) as Wire);
     } catch (error) {
-      if (isMissing(error)) return null;
+      if (error instanceof CairnError && isMissingValue(error)) return null;
       throw error;
     }
   }
@@ -197,7 +204,7 @@ export class Client {
     check(where, "the name", name, a_name);
     check(where, "the value", value, a_value);
     checkCombination(where, options);
-    const answer = await this.nodes.ask(setRequest(name, value, options), "keyed", options);
+    const answer = await this.nodes.ask(setRequest(name, value, options), "keyed", options, objectWith("index", name));
     const { index, ...rest } = answer as { index: number } & WirePrevious;
     return { index, ...previousOf(rest) };
   }
@@ -216,9 +223,9 @@ export class Client {
     check("delete()", "the name", name, a_name);
     const { index, ...options } = checkedDeleteOptions(name, given);
     try {
-      return valueOf((await this.nodes.ask(deleteRequest(name, index), "keyed", options)) as Wire);
+      return valueOf((await this.nodes.ask(deleteRequest(name, index), "keyed", options, objectWith("index", name))) as Wire);
     } catch (error) {
-      if (isMissing(error)) return null;
+      if (error instanceof CairnError && isMissingValue(error)) return null;
       throw error;
     }
   }
@@ -228,7 +235,7 @@ export class Client {
     check("deletePrefix()", "the prefix", prefix, a_name);
     const options = checkedOptions("deletePrefix()", given, call_rules);
     const request: Request = { method: "DELETE", path: withQuery("/v1/values", { prefix }) };
-    return ((await this.nodes.ask(request, "keyed", options)) as { deleted: number }).deleted;
+    return ((await this.nodes.ask(request, "keyed", options, objectWith("deleted"))) as { deleted: number }).deleted;
   }
 
   /**
@@ -283,7 +290,7 @@ export class Client {
   /** Applies all operations at one index, or throws an error with status 412 and `failed`. */
   async txn(operations: readonly Operation[], given: CallOptions = {}): Promise<TransactionResult> {
     const request = transactionRequest(checkedOperations(operations));
-    const answer = await this.nodes.ask(request, "keyed", checkedOptions("txn()", given, call_rules));
+    const answer = await this.nodes.ask(request, "keyed", checkedOptions("txn()", given, call_rules), objectWith("results"));
     const { index, results } = answer as { index: number; results: (OperationResult & JsonBytes & WirePrevious)[] };
     return {
       index,
@@ -342,6 +349,7 @@ export class Client {
   async *watch(name: string, given: WatchOptions = {}): AsyncGenerator<Update> {
     check("watch()", "the name", name, a_name);
     const { onSynced, ...options } = checkedOptions("watch()", given, watch_rules);
+    this.warnOfSlash("watch", name, options);
     const reading = new Attempt(options.signal);
     const messages = follow(this.nodes, "watch", name, { ...options, signal: reading.signal });
     try {
@@ -351,33 +359,29 @@ export class Client {
     }
   }
 
-  /** Every change from now on, or after `cursor`. */
-  async *events(name: string, given: WatchOptions & { cursor?: string; cluster?: string } = {}): AsyncGenerator<Change> {
-    check("events()", "the name", name, a_name);
-    const { cursor, cluster, onSynced, ...options } = checkedOptions("events()", given, events_rules);
-    for await (const message of follow(this.nodes, "events", name, options, cursor, cluster)) {
-      const change = changeOf(message);
-      if (change) yield change;
-      if (message.type === "synced") onSynced?.();
+  /** Every change after this call, or after `cursor`. Later calls of this client wait until a node has subscribed it. */
+  events(name: string, given: WatchOptions & { cursor?: string; cluster?: string } = {}): AsyncGenerator<Change> {
+    try {
+      check("events()", "the name", name, a_name);
+      const { cursor, cluster, onSynced, ...options } = checkedOptions("events()", given, events_rules);
+      this.warnOfSlash("events", name, options);
+      if (cursor !== undefined) return changesOf(() => follow(this.nodes, "events", name, options, cursor, cluster), onSynced);
+      const subscription = new Subscription(this.nodes, name, options, cluster);
+      return changesOf(() => subscription.messages(), onSynced);
+    } catch (error) {
+      // As with the other iterators, the loop gets all errors.
+      return changesOf(() => {
+        throw error;
+      });
     }
   }
 
-  /**
-   * Calls `work` while holding a lock, and returns what it returns. Throws an error with status 412 if somebody else has
-   * the lock for longer than `wait`, and one with the code LOCK_LOST if the lock was lost meanwhile.
-   */
-  async lock<T>(name: string, work: Work<T>, given: LockOptions = {}): Promise<T> {
-    check("lock()", "the name", name, a_name);
-    check("lock()", "the work", work, a_function);
-    return lock(this, name, work, checkedOptions("lock()", given, lock_rules));
-  }
-
-  /** Calls `work` while being the leader, again whenever leadership was lost, until it returns or `signal` aborts. */
-  async elect<T>(name: string, candidate: string, work: Work<T>, given: ElectOptions = {}): Promise<T> {
-    check("elect()", "the name", name, a_name);
-    check("elect()", "the candidate", candidate, a_string);
-    check("elect()", "the work", work, a_function);
-    return elect(this, name, candidate, work, checkedOptions("elect()", given, elect_rules));
+  /** Such a name is valid, but most callers mean the folder. */
+  private warnOfSlash(method: string, name: string, { prefix }: StreamOptions): void {
+    if (prefix !== undefined || !name.endsWith("/") || this.has_warned_of_slash) return;
+    this.has_warned_of_slash = true;
+    const advice = "Pass { prefix: true } to follow the folder, or { prefix: false } to hide this warning.";
+    console.warn(`cairn-client: ${method}(${JSON.stringify(name)}) follows one value. ${advice}`);
   }
 
   /** All stores in name order, with "default". This and the next three methods are for administrators of the cluster. */
@@ -391,7 +395,7 @@ export class Client {
   async createStore(name: string, given: StoreSettings & CallOptions = {}): Promise<StoreInfo> {
     check("createStore()", "the name", name, a_store_name);
     const { maxBytes, ...options } = checkedOptions("createStore()", given, store_rules);
-    return storeOf(await this.nodes.ask(createStoreRequest(name, maxBytes), "unsafe", options));
+    return storeOf(await this.nodes.ask(createStoreRequest(name, maxBytes), "unsafe", options, objectWith("name", name)));
   }
 
   /** Sets or removes the quota. */
@@ -409,15 +413,11 @@ export class Client {
     await this.nodes.ask(deleteStoreRequest(name, force), "unsafe", options);
   }
 
-  /** Any other request of the HTTP API. Returns its JSON. A write is sent again only if it can't have been applied. */
+  /** Any other request of the HTTP API. Returns its JSON, or else its bytes. A write is sent again only if that is safe. */
   async request(request: Request, given: CallOptions = {}): Promise<unknown> {
     const checked = checkedRequest(request);
     const options = checkedOptions("request()", given, call_rules);
-    return this.nodes.ask(checked, checked.method === "GET" ? "harmless" : "unsafe", options);
+    const repeat = checked.method === "GET" ? "harmless" : hasIdempotencyKey(checked) ? "keyed" : "unsafe";
+    return this.nodes.ask(checked, repeat, options, readJsonOrBytes);
   }
-}
-
-/** `endpoints` are the addresses of all nodes, such as "http://10.0.0.1:8080". */
-export function connect(endpoints: string | readonly string[], options: ConnectOptions = {}): Client {
-  return new Client(typeof endpoints === "string" ? [endpoints] : endpoints, options);
 }

@@ -1,5 +1,7 @@
 import { parseJson } from "./names.js";
 
+const brand = Symbol.for("cairn-client.CairnError");
+
 /** What a node answered, or why no node did. */
 export class CairnError extends Error {
   override readonly name = "CairnError";
@@ -27,6 +29,12 @@ export class CairnError extends Error {
     this.currentIndex = about.currentIndex;
     this.failed = about.failed;
     this.retryAfter = about.retryAfter;
+    Object.defineProperty(this, brand, { value: true });
+  }
+
+  /** A program that uses both `import` and `require` has two copies of this class. */
+  static override [Symbol.hasInstance](given: unknown): boolean {
+    return Function.prototype[Symbol.hasInstance].call(this, given) || (this === CairnError && brand in Object(given));
   }
 }
 
@@ -74,6 +82,13 @@ function reasonOf({ reason, detail }: Problem, status: number): string | undefin
   return reason ?? old_texts.find(([, words]) => may_match && detail.includes(words))?.[0];
 }
 
+/** Advice for a response that a wrong address has caused. */
+function addressHint({ status, url, redirected }: Response, { reason }: Problem): string {
+  if (reason === "no_such_path" && /\/v1\/v1\//.test(url)) return " (remove /v1 from the address in connect())";
+  const is_redirect = [301, 302, 303, 307, 308].includes(status) || (redirected && status === 405);
+  return is_redirect ? " (the address redirects; pass the final address to connect())" : "";
+}
+
 /** The error that a response describes. */
 export async function errorOf(response: Response): Promise<CairnError> {
   const { status } = response;
@@ -83,7 +98,7 @@ export async function errorOf(response: Response): Promise<CairnError> {
   } catch {
     // A proxy sent something else. The status has to do.
   }
-  return new CairnError(problem.detail || problem.title || `HTTP status ${status}`, {
+  return new CairnError((problem.detail || problem.title || `HTTP status ${status}`) + addressHint(response, problem), {
     status,
     code: problem.code ?? "INTERNAL",
     reason: reasonOf(problem, status),
@@ -109,6 +124,11 @@ export function hasReason(error: unknown, ...reasons: string[]): error is CairnE
 /** What was asked for doesn't exist. An unknown store has the same status, but says nothing about that. */
 export function isMissing(error: unknown): boolean {
   return hasStatus(error, 404) && error.reason !== "no_such_store";
+}
+
+/** A proxy's error page and an unknown path or store have the same status, but say nothing about the value. */
+export function isMissingValue({ status, code, reason = "no_such_value" }: Partial<ErrorDetails>): boolean {
+  return status === 404 && code === "NOT_FOUND" && reason === "no_such_value";
 }
 
 /** 0: no node responded. */

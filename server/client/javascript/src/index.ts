@@ -1,10 +1,9 @@
-export { connect } from "./client.js";
+export { connect, type Client } from "./connect.js";
 export { CairnError } from "./error.js";
 export { nameFromBytes, nameToBytes, toBytes } from "./values.js";
 export type { TokenSource } from "./attempt.js";
 export type { ChangeFilter, Moment, PastChange } from "./changes.js";
 export type {
-  Client,
   GetOptions,
   Grant,
   History,
@@ -17,6 +16,7 @@ export type {
   Written,
 } from "./client.js";
 export type { FailedCondition } from "./error.js";
+export type { Folder, OnChange } from "./folder.js";
 export type { ElectOptions, Held, LockOptions, Work } from "./lock.js";
 export type { CallOptions, ConnectOptions } from "./nodes.js";
 export type { StreamOptions } from "./opening.js";

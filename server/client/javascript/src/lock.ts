@@ -1,12 +1,14 @@
 // Locks and leader election, with the same rules and defaults as `cairn lock` and `cairn elect`.
-import { pause, stopwatch } from "./attempt.js";
+import { onAbort } from "./abort.js";
+import { Attempt, pause, stopwatch } from "./attempt.js";
 import { CairnError, hasStatus, maySucceedLater } from "./error.js";
-import type { CallOptions } from "./nodes.js";
+import { Backoff, type Releases } from "./lock_backoff.js";
+import type { CallOptions, Nodes } from "./nodes.js";
 import type { DeleteOptions } from "./options.js";
 import type { SetOptions } from "./requests.js";
-import type { Update } from "./stream.js";
+import { follow } from "./stream.js";
 import { isTlsFault } from "./unreachable.js";
-import { parseDuration, type Bytes, type Value } from "./values.js";
+import { decodeValue, parseDuration, type Bytes, type Value } from "./values.js";
 
 /** The methods of the client that locks use. */
 interface Client {
@@ -14,7 +16,12 @@ interface Client {
   set(name: string, value: Bytes, options: SetOptions & CallOptions): Promise<{ index: number }>;
   renew(name: string, ttl: string, index: number, options: CallOptions): Promise<void>;
   delete(name: string, options: DeleteOptions): Promise<Value | null>;
-  watch(name: string, options: CallOptions): AsyncIterable<Update>;
+}
+
+interface ClientParts {
+  client: Client;
+  nodes: Nodes;
+  releases: Releases;
 }
 
 export interface Held {
@@ -45,6 +52,7 @@ export interface LockOptions extends ElectOptions {
 }
 
 const full_pause_ms = 1000;
+const cleanup_ms = 500;
 
 /** Milliseconds since the last successful request was sent. The lock never expires before the whole ttl is over. */
 export function lockTimes(ttl_ms: number) {
@@ -57,8 +65,7 @@ interface Acquired {
   age: () => number;
 }
 
-interface Campaign {
-  client: Client;
+interface Campaign extends ClientParts {
   name: string;
   holder: string;
   ttl: string;
@@ -66,6 +73,7 @@ interface Campaign {
   signal: AbortSignal | undefined;
   timeout: string | undefined;
   has_reached_cluster?: boolean;
+  has_waited?: boolean;
 }
 
 function ttlOf(ttl = "15s"): string {
@@ -79,37 +87,47 @@ function defaultHolder(): string {
   return process?.pid ? `Node.js pid ${process.pid}` : `web page ${globalThis.location?.href ?? ""}`;
 }
 
-/** Waits until the value doesn't exist, or the limit is over. */
-async function waitUntilFree({ client, name, signal }: Campaign, limit_ms: number): Promise<void> {
-  const waiting = new AbortController();
-  const end = () => waiting.abort();
-  signal?.addEventListener("abort", end);
+/** Waits until the next write is due, or the limit is over. */
+async function waitForTurn({ nodes, name, signal }: Campaign, backoff: Backoff, limit_ms: number): Promise<void> {
+  const waiting = new Attempt(signal);
   // Timers can't be longer.
-  const timer = setTimeout(end, Math.min(limit_ms, 2 ** 31 - 1));
+  const limit = setTimeout(() => waiting.end(), Math.min(limit_ms, 2 ** 31 - 1));
+  let due: typeof limit | undefined;
   try {
-    for await (const { value } of client.watch(name, { signal: waiting.signal })) if (value === null) return;
+    for await (const message of follow(nodes, "watch", name, { signal: waiting.signal })) {
+      if (message.type !== "value") continue;
+      const now_ms = performance.now();
+      const delay_ms = backoff.onUpdate(decodeValue(message) === null ? 0 : (message.index ?? 0), parseInt(message.cursor), now_ms) - now_ms;
+      clearTimeout(due);
+      if (delay_ms <= 0) return;
+      if (delay_ms < Infinity) due = setTimeout(() => waiting.end(), delay_ms);
+    }
   } catch (error) {
     if (!waiting.signal.aborted) throw error;
   } finally {
-    clearTimeout(timer);
-    signal?.removeEventListener("abort", end);
+    clearTimeout(limit);
+    clearTimeout(due);
+    waiting.end();
   }
 }
 
-/**
- * Waits until a write has a chance. Each refused write costs a log entry, so a waiter that has lost `races` pauses for a
- * random time and reads first. After some seconds it joins a race again, or it could starve.
- */
-async function waitForChance(campaign: Campaign, races: number, limit_ms: number): Promise<void> {
-  const { client, name, signal, timeout } = campaign;
-  const waited = stopwatch();
-  // The next write reports a failure.
-  const exists = () => client.get(name, { signal, timeout }).catch(() => null);
-  do {
-    await waitUntilFree(campaign, limit_ms - waited());
-    if (waited() >= Math.min(races * 1000, 10_000, limit_ms)) return;
-    await pause(Math.min(Math.random() * Math.min(1000, 16 * 4 ** races), limit_ms - waited()), signal);
-  } while ((await exists()) && waited() < limit_ms);
+/** After an abort, the response gets a moment to arrive, because only its index can release the lock. */
+async function create({ client, name, holder, ttl, signal, timeout }: Campaign): Promise<{ index: number }> {
+  signal?.throwIfAborted();
+  const sending = new AbortController();
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  const stopListening = onAbort(signal, () => (timer = setTimeout(() => sending.abort(signal?.reason), cleanup_ms)));
+  try {
+    return await client.set(name, holder, { create: true, ttl, signal: sending.signal, timeout });
+  } finally {
+    stopListening();
+    clearTimeout(timer);
+  }
+}
+
+/** Whether the value is gone, or somebody else's. A proxy's 404 says nothing about it. */
+function isLost(error: unknown): boolean {
+  return error instanceof CairnError && (error.status === 412 || (error.status === 404 && error.code === "NOT_FOUND"));
 }
 
 /** After a late response, little of the ttl may be left, or none. A renewal shows which. Null: the lock can't be used. */
@@ -122,7 +140,7 @@ async function confirm({ client, name, ttl, signal, timeout }: Campaign, { index
       await client.renew(name, ttl, index, { signal, timeout });
       age = sent;
     } catch (error) {
-      if (hasStatus(error, 404, 412)) return null;
+      if (isLost(error)) return null;
       if (age() >= times.stop) throw error;
     }
   }
@@ -130,17 +148,21 @@ async function confirm({ client, name, ttl, signal, timeout }: Campaign, { index
 }
 
 async function acquire(campaign: Campaign, wait_ms: number): Promise<Acquired> {
-  const { client, name, holder, ttl, signal, timeout } = campaign;
+  const { name, signal } = campaign;
   const waited = stopwatch();
-  let races = 0;
+  const backoff = new Backoff();
+  const pause_ms = Math.min(campaign.releases.pauseMs(name), wait_ms);
+  if (pause_ms > 0) await pause(pause_ms, signal);
   while (true) {
+    const sent_ms = performance.now();
     const age = stopwatch();
     try {
-      const { index } = await client.set(name, holder, { create: true, ttl, signal, timeout });
+      const { index } = await create(campaign);
       campaign.has_reached_cluster = true;
       const acquired = await confirm(campaign, { index, age });
       if (acquired) return acquired;
     } catch (error) {
+      signal?.throwIfAborted();
       const left_ms = wait_ms - waited();
       const is_taken = hasStatus(error, 412);
       // If all candidates gave up, nobody would lead once there is room again.
@@ -151,7 +173,11 @@ async function acquire(campaign: Campaign, wait_ms: number): Promise<Acquired> {
       campaign.has_reached_cluster ||= is_taken;
       if (needs_room || isTlsFault(error)) await pause(full_pause_ms, signal);
       if (left_ms <= 0) throw is_taken ? new CairnError(`${JSON.stringify(name)} is locked.`, error) : error;
-      if (is_taken) await waitForChance(campaign, races++, left_ms);
+      if (is_taken) {
+        campaign.has_waited = true;
+        backoff.onRefusal(error.currentIndex ?? 0, sent_ms);
+        await waitForTurn(campaign, backoff, left_ms);
+      }
     }
     signal?.throwIfAborted();
   }
@@ -161,6 +187,8 @@ interface Outcome<T> {
   result: PromiseSettledResult<T>;
   /** Why the lock was lost; null: it was released. */
   lost: CairnError | null;
+  /** The value was gone only at the end, and nobody else had it. The work may have deleted it. */
+  may_have_resigned?: boolean;
 }
 
 /** Calls `work` and renews the lock until it has ended. */
@@ -189,7 +217,7 @@ async function hold<T>(campaign: Campaign, { index, age }: Acquired, work: Work<
       // A cluster that was set up anew can give the same index to somebody else.
       if ((await client.get(name, options))?.value !== holder) lose();
     } catch (error) {
-      if (hasStatus(error, 404, 412)) lose(error);
+      if (isLost(error)) lose(error);
     }
     is_renewing = false;
   };
@@ -202,8 +230,7 @@ async function hold<T>(campaign: Campaign, { index, age }: Acquired, work: Work<
   const timer = setInterval(() => {
     if (isValid() && !is_renewing && since_attempt() >= times.renew) void renew();
   }, times.check);
-  const stop = () => held.abort(signal?.reason);
-  signal?.addEventListener("abort", stop);
+  const stopListening = onAbort(signal, () => held.abort(signal?.reason));
   const begin = async () => {
     signal?.throwIfAborted();
     return work({ index, signal: held.signal, isValid });
@@ -211,14 +238,16 @@ async function hold<T>(campaign: Campaign, { index, age }: Acquired, work: Work<
   const [result] = await Promise.allSettled([begin()]);
   clearInterval(timer);
   ended.abort();
-  signal?.removeEventListener("abort", stop);
+  stopListening();
   if (lost) return { result, lost };
   // The work has kept the timer from running. Only a lock that is still there was held all the time.
   const is_in_doubt = since_success() >= times.stop;
   // Others needn't wait for the ttl. If this fails, they have to.
-  const released = await client.delete(name, { index, timeout }).catch(() => null);
-  if (is_in_doubt && !released) lose();
-  return { result, lost };
+  const [released] = await Promise.allSettled([client.delete(name, { index, timeout })]);
+  campaign.releases.record(name, index, campaign.has_waited ?? false);
+  const is_missing = released.status === "fulfilled" && !released.value;
+  if (is_missing || (released.status === "rejected" && (is_in_doubt || isLost(released.reason)))) lose();
+  return { result, lost, may_have_resigned: is_missing && !is_in_doubt };
 }
 
 function settled<T>(result: PromiseSettledResult<T>): T {
@@ -226,25 +255,25 @@ function settled<T>(result: PromiseSettledResult<T>): T {
   return result.value;
 }
 
-export async function lock<T>(client: Client, name: string, work: Work<T>, options: LockOptions): Promise<T> {
+export async function lock<T>(parts: ClientParts, name: string, work: Work<T>, options: LockOptions): Promise<T> {
   const { signal, timeout, wait = "0s", holder = defaultHolder() } = options;
-  const campaign = { client, name, holder, ttl: ttlOf(options.ttl), signal, timeout };
+  const campaign = { ...parts, name, holder, ttl: ttlOf(options.ttl), signal, timeout };
   const { result, lost } = await hold(campaign, await acquire(campaign, parseDuration(wait)), work);
   if (lost) throw lost;
   return settled(result);
 }
 
 export async function elect<T>(
-  client: Client,
+  parts: ClientParts,
   name: string,
   candidate: string,
   work: Work<T>,
   options: ElectOptions,
 ): Promise<T> {
   const { signal, timeout } = options;
-  const campaign = { client, name, holder: candidate, ttl: ttlOf(options.ttl), signal, timeout };
+  const campaign = { ...parts, name, holder: candidate, ttl: ttlOf(options.ttl), signal, timeout };
   while (true) {
-    const { result, lost } = await hold(campaign, await acquire(campaign, Infinity), work);
-    if (!lost) return settled(result);
+    const { result, lost, may_have_resigned } = await hold(campaign, await acquire(campaign, Infinity), work);
+    if (!lost || may_have_resigned) return settled(result);
   }
 }

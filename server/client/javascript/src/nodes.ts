@@ -1,15 +1,20 @@
 // Sends requests to one node after the other until one can answer or time is up.
 import { a_string, an_array, ArgumentError, check } from "./arguments.js";
 import { Attempt, pause, stopwatch, withToken, type TokenSource } from "./attempt.js";
-import { CairnError, errorOf, isTemporary } from "./error.js";
-import { parseJson } from "./names.js";
+import { Barrier } from "./barrier.js";
+import { CairnError, errorOf, isMissingValue, isTemporary } from "./error.js";
+import { fetchKeepingMethod } from "./redirects.js";
 import { inStore, withQuery, type Request } from "./requests.js";
-import { isTlsFault, moreTelling, unreachable, withOriginHint } from "./unreachable.js";
+import { readJson, type Reader } from "./responses.js";
+import { isTlsFault, moreTelling, unreachable, wasNotSent, withOriginHint } from "./unreachable.js";
 import { parseDuration } from "./values.js";
 
 /** Nodes remember an idempotency key for 10 minutes. */
 const retry_ms_max = 540_000;
 const sleep_check_ms = 50;
+const first_attempt_ms_max = 5000;
+/** The longest `timeout` that nodes accept. */
+const node_ms_max = 60_000;
 
 export interface ConnectOptions {
   /** An access token, or a function that returns the current one. */
@@ -50,16 +55,38 @@ export function judge(
 ): Verdict {
   const may_succeed = isTemporary(status, code);
   // A server error that doesn't say whether a write was applied leaves that open.
-  const is_open = may_succeed && status !== 429 && outcome !== "not_applied";
+  const is_open = (may_succeed || status > 507) && status !== 429 && outcome !== "not_applied";
   // These come from the state machine, so they hold for earlier attempts with the same key too.
-  const is_decided = (status === 404 && reason !== "no_such_store") || status === 412;
+  const is_decided = isMissingValue({ status, code, reason }) || status === 412;
   const unknown = repeat !== "harmless" && (is_open || outcome === "unknown" || (unknown_before && !is_decided));
   return { unknown, again: may_succeed && (repeat !== "unsafe" || !unknown) };
 }
 
 /** The longest time for one attempt, which leaves time for others. */
 export function attemptTime(timeout_ms: number, endpoints: number): number {
-  return Math.min(timeout_ms, 5000, Math.max(timeout_ms / Math.min(endpoints, 3), 500));
+  return Math.min(timeout_ms, first_attempt_ms_max, Math.max(timeout_ms / Math.min(endpoints, 3), 500));
+}
+
+/** The limits of one attempt: for the node's work, and for the arrival of its response. */
+interface Patience {
+  node_ms: number;
+  response_ms: number;
+}
+
+function patienceFor({ path }: Request, repeat: Repeat, attempt_ms: number, left_ms: number): Patience {
+  // An unsafe write can't be repeated after a timeout. Half of the time remains for other nodes if this one refuses it.
+  const work_ms = Math.min(repeat === "unsafe" ? Math.max(attempt_ms, left_ms / 2) : attempt_ms, left_ms, node_ms_max);
+  const own_limits = Array.from(path.matchAll(/[?&](?:wait|timeout)=((?:\d+(?:\.\d+)?(?:ms|[smhd]))+)/g), ([, text = ""]) => parseDuration(text));
+  return {
+    // Earlier than ours, so that the node can still respond.
+    node_ms: Math.ceil(Math.max(work_ms - 250, work_ms / 2)),
+    response_ms: repeat === "unsafe" ? left_ms : Math.min(work_ms + Math.max(0, ...own_limits), left_ms),
+  };
+}
+
+/** Only writes of values support a key. */
+export function hasIdempotencyKey({ path, headers = {} }: Request): boolean {
+  return /^\/v1\/(values|raw|txn)\b/.test(path) && Object.keys(headers).some((name) => name.toLowerCase() === "idempotency-key");
 }
 
 /** The pause after a round, counted from 0, in which no node could answer. */
@@ -80,10 +107,10 @@ function newKey(): string {
 
 function baseOf(endpoint: string): string {
   check("connect()", "each address", endpoint, a_string);
-  // Without it, a token could be sent unencrypted by mistake.
-  if (!/^https?:\/\//.test(endpoint))
-    throw new TypeError(`Write http:// or https:// before ${JSON.stringify(endpoint)}`);
-  return endpoint.replace(/\/+$/, "");
+  // Without it, a token could be sent unencrypted by mistake. Text other than HOST:PORT may be a secret.
+  if (!/^https?:\/\//.test(endpoint.trim()))
+    throw new TypeError(`Write http:// or https:// before ${/^[\w.[\]:-]*:\d+$/.test(endpoint) ? JSON.stringify(endpoint) : "each address"}`);
+  return endpoint.trim().replace(/\/+$/, "");
 }
 
 /** Without the byte order mark and line end that a file may have. */
@@ -107,6 +134,7 @@ interface Reply {
   status: number;
   json?: unknown;
   error?: CairnError;
+  was_not_sent?: boolean;
 }
 
 export class Nodes {
@@ -115,6 +143,7 @@ export class Nodes {
   private left = new AbortController();
   private readonly timeout_ms: number;
   readonly token: TokenSource;
+  readonly barrier = new Barrier();
 
   constructor(
     endpoints: readonly string[],
@@ -167,9 +196,9 @@ export class Nodes {
   }
 
   async fetch(url: string, init: RequestInit, token: string | undefined): Promise<Response> {
-    const headers = { ...init.headers, ...(token === undefined ? {} : { Authorization: `Bearer ${token}` }) };
+    const headers = { ...(init.headers as Record<string, string>), ...(token ? { Authorization: `Bearer ${token}` } : {}) };
     try {
-      return await (this.options.fetch ?? fetch)(url, { ...init, headers, cache: "no-store" });
+      return await fetchKeepingMethod(this.options.fetch ?? fetch, url, { ...init, headers, cache: "no-store" });
     } catch (failure) {
       throw withOriginHint(url, failure);
     }
@@ -184,13 +213,16 @@ export class Nodes {
   }
 
   /** The JSON of a successful response; otherwise throws a CairnError, or the reason of the signal. */
-  async ask(request: Request, repeat: Repeat, { signal, timeout }: CallOptions = {}): Promise<unknown> {
+  async ask(request: Request, repeat: Repeat, { signal, timeout }: CallOptions = {}, read: Reader = readJson): Promise<unknown> {
     const timeout_ms = this.callTime(timeout);
     const give_up_at = performance.now() + timeout_ms;
-    const headers = repeat === "keyed" ? { ...request.headers, "Idempotency-Key": newKey() } : request.headers;
+    const recordAttempt = this.barrier.recorder();
+    if (this.barrier.pending.size > 0) await this.barrier.wait(timeout_ms / 2, signal);
+    const headers = repeat === "keyed" && !hasIdempotencyKey(request) ? { ...request.headers, "Idempotency-Key": newKey() } : request.headers;
     // A write without time for its response would end as "unknown", although nothing was changed.
     const least_left_ms = repeat === "harmless" ? 0 : Math.min(400, timeout_ms / 4);
     const untrusted = new Set<string>();
+    let attempt_ms = attemptTime(timeout_ms, this.count);
     let unknown = false;
     let cause: CairnError | undefined;
     // Since the first attempt that may have been applied.
@@ -200,13 +232,17 @@ export class Nodes {
       if (!unknown) age = stopwatch();
       signal?.throwIfAborted();
       const base = this.current;
-      const patience_ms = Math.max(1, Math.min(attemptTime(timeout_ms, this.count), give_up_at - performance.now()));
-      const reply = await this.exchange(base, { ...request, headers }, patience_ms, signal, unknown ? isTooLate : undefined);
+      const began = performance.now();
+      const patience = patienceFor(request, repeat, attempt_ms, Math.max(1, give_up_at - began));
+      recordAttempt();
+      const reply = await this.exchange(base, { ...request, headers }, read, patience, signal, unknown ? isTooLate : undefined);
       const { error } = reply;
       if (!error) return reply.json;
       signal?.throwIfAborted();
+      // A large value on a slow network needs longer.
+      if (error.status === 0 && attempt_ms >= first_attempt_ms_max && performance.now() - began > patience.node_ms) attempt_ms *= 1.5;
       if (isTlsFault(error)) untrusted.add(base);
-      const verdict = judge(error.status, isTlsFault(error) ? "not_applied" : error.outcome, repeat, unknown, error);
+      const verdict = judge(error.status, reply.was_not_sent ? "not_applied" : error.outcome, repeat, unknown, error);
       unknown = verdict.unknown;
       cause = verdict.again ? moreTelling(cause, error) : error;
       const again = verdict.again && this.endpoints.some((endpoint) => !untrusted.has(endpoint));
@@ -221,30 +257,31 @@ export class Nodes {
   private async exchange(
     base: string,
     request: Request,
-    patience_ms: number,
+    read: Reader,
+    { node_ms, response_ms }: Patience,
     signal?: AbortSignal,
     isTooLate?: () => boolean,
   ): Promise<Reply> {
-    const { method, headers, body } = request;
-    // Earlier than ours, so that the node can still respond.
-    const deadline_ms = Math.ceil(Math.max(patience_ms - 250, patience_ms / 2));
-    const url = base + withQuery(inStore(request.path, this.options.store), { timeout: `${deadline_ms}ms` });
+    const { method, path, headers, body } = request;
+    const timeout = /^\/(v1|ofrep)\//.test(path) && !/[?&]timeout=/.test(path) ? `${node_ms}ms` : undefined;
+    const url = base + withQuery(inStore(path, this.options.store), { timeout });
+    let has_begun = false;
     const attempt = this.begin(signal);
     // The machine can also sleep while fetch() connects, and no callback comes between that and sending.
     const timer = isTooLate && setInterval(() => isTooLate() && attempt.end(), sleep_check_ms);
     const send = async (token: string | undefined): Promise<Reply> => {
       if (isTooLate?.()) throw new Error("It is too late for a safe retry.");
+      has_begun = true;
       const response = await this.fetch(url, { method, headers, body, signal: attempt.signal }, token);
       const { status } = response;
       if (!response.ok) return { status, error: await errorOf(response) };
-      const text = await response.text();
-      return { status, json: text ? parseJson(text) : undefined };
+      return { status, json: await read(response) };
     };
     try {
-      return await withToken(this.token, (token) => attempt.within(patience_ms, send(token)));
+      return await withToken(this.token, (token) => attempt.within(response_ms, send(token)));
     } catch (cause) {
       if (cause instanceof ArgumentError) throw cause;
-      return { status: 0, error: unreachable(base, cause) };
+      return { status: 0, error: unreachable(base, cause), was_not_sent: !has_begun || wasNotSent(cause) };
     } finally {
       clearInterval(timer);
       attempt.end();

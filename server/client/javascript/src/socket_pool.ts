@@ -56,7 +56,7 @@ export class SocketPool {
     // Other characters can't be in the name of a subprotocol.
     if (token !== undefined && !/^[\w!#$%&'*+.^`|~-]*$/.test(token)) return null;
     const { openSocket, store } = this.options;
-    const protocols = token === undefined ? [] : ["cairn.v1.json", `cairn.bearer.${token}`];
+    const protocols = !token ? [] : ["cairn.v1.json", `cairn.bearer.${token}`];
     const address = this.base.replace(/^http/, "ws") + inStore("/v1/stream", store);
     return openSocket ? openSocket(address, protocols) : new WebSocket(address, protocols);
   }

@@ -39,16 +39,24 @@ class TransactionBuffer {
   }
 }
 
+interface FollowOptions extends StreamOptions {
+  /**
+   * Each connection starts with the current values, because a resumed watch doesn't say when it has caught up. The caller
+   * gets each message at once, and must discard an incomplete transaction.
+   */
+  reloads?: boolean;
+}
+
 /** All messages after `cursor`. Ends only with an error: that of the signal, or a refusal. */
 export async function* follow(
   nodes: Nodes,
   kind: StreamKind,
   name: string,
-  options: StreamOptions,
+  options: FollowOptions,
   cursor?: string,
   cluster = "0",
 ): AsyncGenerator<StreamMessage> {
-  const { prefix = false, signal, timeout, onConnection } = options;
+  const { prefix = false, reloads, signal, timeout, onConnection } = options;
   const timeout_ms = nodes.callTime(timeout);
   const transaction = new TransactionBuffer();
   let lost: string | undefined;
@@ -57,6 +65,7 @@ export async function* follow(
   while (true) {
     // From there, a node would send only changes, and so nothing about a value that a new cluster never had.
     if (kind === "watch" && !prefix && cursor === before_everything) cursor = undefined;
+    if (reloads) cursor = undefined;
     const open_ms = attemptTime(timeout_ms, nodes.count);
     const silence_ms = () => silenceLimit(fruitless);
     const request = { stream: () => ({ kind, name, prefix, cursor }), cluster: () => cluster, open_ms, silence_ms };
@@ -74,7 +83,7 @@ export async function* follow(
         if (has_place || message.type !== "progress") cursor = message.cursor;
         cluster = message.cluster ?? cluster;
         if (cluster !== "0") message.cluster = cluster;
-        yield* transaction.take(message, text.length);
+        yield* reloads ? [message] : transaction.take(message, text.length);
       }
     } catch (error) {
       failure = error;
@@ -113,6 +122,7 @@ export class Watched {
   private readonly known = new Map<string, string>();
   /** After a gap: the names that the node hasn't sent again. */
   private unconfirmed: Set<string> | null = null;
+  private is_in_transaction = false;
 
   constructor(private readonly prefix: boolean) {}
 
@@ -129,7 +139,10 @@ export class Watched {
     this.unconfirmed?.delete(name);
     const value = decodeValue(message);
     const now = value === null ? "" : versionOf(message);
-    if (this.known.get(name) === now) return [];
+    // The loop waits for the end of a transaction, even if it knows that version.
+    const ends_transaction = this.is_in_transaction && !message.more && message.cursor !== before_everything;
+    if (this.known.get(name) === now && !ends_transaction) return [];
+    this.is_in_transaction = message.more === true;
     if (value === null && this.prefix) this.known.delete(name);
     else this.known.set(name, now);
     const more = message.more || (this.prefix && message.cursor === before_everything);

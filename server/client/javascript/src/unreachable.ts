@@ -3,19 +3,22 @@ import { CairnError } from "./error.js";
 
 const unknown_ca = /^(UNABLE_TO_(GET_ISSUER_CERT|VERIFY_LEAF_SIGNATURE)|.*SELF_SIGNED_CERT|CERT_SIGNATURE_FAILURE)/;
 const other_tls_fault = /^(CERT_|ERR_TLS_CERT_|ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG))/;
+// The last one is Bun's.
+const not_connected = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|ERR_INVALID_URL|ConnectionRefused)$/;
 const causes_max = 5;
 
 interface SystemError {
   code: string;
   message: string;
+  syscall?: string;
 }
 
-/** fetch() wraps it in other errors. */
+/** fetch() wraps it in other errors. Under Jest they come from another VM context, where `instanceof` fails. */
 function systemErrorIn(failure: unknown): SystemError | undefined {
   let error = failure;
-  for (let depth = 0; depth < causes_max && error instanceof Object; depth += 1) {
-    const { code, message, cause, errors } = error as Partial<SystemError> & { cause?: unknown; errors?: unknown[] };
-    if (typeof code === "string" && message && !(error instanceof CairnError)) return { code, message };
+  for (let depth = 0; depth < causes_max && typeof error === "object" && error !== null; depth += 1) {
+    const { code, message, syscall, cause, errors } = error as Partial<SystemError> & { cause?: unknown; errors?: unknown[] };
+    if (typeof code === "string" && message && !(error instanceof CairnError)) return { code, message, syscall };
     error = errors?.at(-1) ?? cause;
   }
   return undefined;
@@ -25,6 +28,12 @@ function systemErrorIn(failure: unknown): SystemError | undefined {
 export function isTlsFault(failure: unknown): boolean {
   const code = systemErrorIn(failure)?.code ?? "";
   return unknown_ca.test(code) || other_tls_fault.test(code);
+}
+
+/** There was no connection, so the request can't have been applied. */
+export function wasNotSent(failure: unknown): boolean {
+  const { code = "", syscall } = systemErrorIn(failure) ?? {};
+  return syscall === "connect" || not_connected.test(code) || isTlsFault(failure);
 }
 
 /** A TypeError, like the failure of fetch() that it replaces. */

@@ -6,13 +6,15 @@ from typing import Any
 
 from ._arguments import (DURATION, Consistency, Duration, Moment, Name, bytes_of, check_type, duration_text,
                          encode_operation, if_match, moment_text, name_path, put_body, seconds_of, with_query)
+from ._backoff import Releases
 from ._connection import stopwatch
 from ._errors import CairnError, is_missing
 from ._folder import Folder, Values
-from ._lock import Lock, Tenure
+from ._lock import Lock
 from ._nodes import Nodes, new_key
 from ._settings import File, resolve
 from ._stream import Stream
+from ._tenure import Tenure
 from ._values import (Change, Json, TransactionResult, Value, Written, change_of, decode, decode_name, result_of,
                       value_of)
 
@@ -21,7 +23,7 @@ class Client:
     """The result of connect(). Threads and forked processes can share it. `timeout` limits a call with all its retries."""
 
     def __init__(self, nodes: Nodes) -> None:
-        self._nodes = nodes
+        self._nodes, self._releases = nodes, Releases()
 
     def get(self, name: Name, *, at: Moment | None = None, consistency: Consistency | None = None,
             timeout: Duration | None = None) -> Value | None:
@@ -121,7 +123,7 @@ class Client:
              timeout: Duration | None = None) -> Lock:
         """Returns a lock that isn't held yet. Acquiring it raises ConflictError after `wait`; None waits forever."""
         wait_seconds = math.inf if wait is None else seconds_of("wait", wait, 0)
-        return Lock(lambda: Tenure(self._nodes, name, holder, ttl, timeout), wait_seconds)
+        return Lock(lambda: Tenure(self._nodes, self._releases, name, holder, ttl, timeout), wait_seconds)
 
     def elect(self, name: Name, candidate: str, *, ttl: Duration = 15,
               timeout: Duration | None = None) -> Lock:

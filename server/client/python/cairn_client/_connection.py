@@ -30,6 +30,15 @@ _IDLE_CONNECTIONS_MAX = 32  # for each node
 _urllib3: Any = urllib3  # only version 2 has complete types
 
 
+def monotonic() -> float:
+    """freezegun stops time.monotonic(), and only in some threads. It leaves this clock alone."""
+    return time.clock_gettime(time.CLOCK_MONOTONIC) if hasattr(time, "CLOCK_MONOTONIC") else time.monotonic()
+
+
+def _wall_clock() -> float:
+    return time.clock_gettime(time.CLOCK_REALTIME) if hasattr(time, "CLOCK_REALTIME") else time.time()
+
+
 def stopwatch(counts_jumps: bool = True) -> Callable[[], float]:
     """Counts the seconds that may have passed on the nodes.
 
@@ -37,17 +46,17 @@ def stopwatch(counts_jumps: bool = True) -> Callable[[], float]:
     Without `counts_jumps`, the wall clock counts only on systems where no other clock shows sleep.
     """
     def steady() -> float:
-        return time.clock_gettime(time.CLOCK_BOOTTIME) if hasattr(time, "CLOCK_BOOTTIME") else time.monotonic()
+        return time.clock_gettime(time.CLOCK_BOOTTIME) if hasattr(time, "CLOCK_BOOTTIME") else monotonic()
 
-    steady_start, wall_start = steady(), time.time()
+    steady_start, wall_start = steady(), _wall_clock()
     if not counts_jumps and hasattr(time, "CLOCK_BOOTTIME"):
         return lambda: steady() - steady_start
-    return lambda: max(steady() - steady_start, time.time() - wall_start)
+    return lambda: max(steady() - steady_start, _wall_clock() - wall_start)
 
 
 def pause(seconds: float, cancelled: Cancelled) -> None:
-    end = time.monotonic() + seconds
-    while not cancelled() and (left := end - time.monotonic()) > 0:
+    end = monotonic() + seconds
+    while not cancelled() and (left := end - monotonic()) > 0:
         time.sleep(min(left, _POLL_SECONDS))
 
 
@@ -133,8 +142,8 @@ class TimedSocket(io.RawIOBase):
 
     def _transfer(self, operation: Callable[[Any], int], buffer: Any, wait_until_ready: Callable[..., bool]) -> int:
         limits = _exchange.get()
-        deadline = time.monotonic() + limits.silence_seconds if limits.silence_seconds else limits.deadline
-        while (left := deadline - time.monotonic()) > 0 and not limits.cancelled():
+        deadline = monotonic() + limits.silence_seconds if limits.silence_seconds else limits.deadline
+        while (left := deadline - monotonic()) > 0 and not limits.cancelled():
             if _identity(self._socket) != self._identity:
                 raise NetworkFailure("the connection is closed")
             try:
@@ -179,12 +188,13 @@ class TimedSocket(io.RawIOBase):
         """Each response calls this. The socket closes with its last reference, or with disconnect()."""
 
 
-class _Connection(urllib3.connection.HTTPConnection):
+class _Connecting:
+    """Replaces connect() of a connection class, whose other methods stay as they are."""
     sock: Any
 
     def __init__(self, tls: Tls, **options: Any) -> None:
         self._tls, self._address = tls, (options["host"], options["port"])
-        _urllib3.connection.HTTPConnection.__init__(self, **options)
+        super().__init__(**options)
 
     def connect(self) -> None:
         limits = _exchange.get()
@@ -195,20 +205,28 @@ class _Connection(urllib3.connection.HTTPConnection):
             start_thread("cairn-connect", self._open, opened, deadline)
         except RuntimeError:
             self._open(opened, deadline)  # Python may refuse new threads in atexit handlers
-        while not wait([opened], min(deadline - time.monotonic(), _POLL_SECONDS)).done:
-            if limits.cancelled() or time.monotonic() >= deadline:
+        while not wait([opened], min(deadline - monotonic(), _POLL_SECONDS)).done:
+            if limits.cancelled() or monotonic() >= deadline:
                 raise NetworkFailure("the node did not accept the connection in time")
         self.sock = opened.result()
 
     def _open(self, opened: Future[TimedSocket], deadline: float) -> None:
         try:
-            pid, made = os.getpid(), socket.create_connection(self._address, max(deadline - time.monotonic(), 0.01))
+            pid, made = os.getpid(), socket.create_connection(self._address, max(deadline - monotonic(), 0.01))
             made.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if self._tls:  # urllib3 1.26 fails if a context has to verify an IP address
-                made = self._tls().wrap_socket(made, server_hostname=self.host)
+                made = self._tls().wrap_socket(made, server_hostname=self._address[0].rstrip("."))
             opened.set_result(TimedSocket(made, pid == os.getpid() and _identity(made)))  # a greenlet survives a fork
         except Exception as failure:
             opened.set_exception(NetworkFailure(failure))
+
+
+def _with_own_connect(base: type) -> Any:
+    # If this module is imported while vcrpy records, `base` is a stub that names the real class.
+    return type("Connection", (_Connecting, getattr(base, "_baseclass", base)), {})
+
+
+_StreamConnection = _with_own_connect(http.client.HTTPConnection)
 
 
 class _IdleConnections:
@@ -227,7 +245,7 @@ class _IdleConnections:
 
 
 class _Pool(urllib3.HTTPConnectionPool):
-    ConnectionCls: ClassVar[Any] = _Connection
+    ConnectionCls: ClassVar[Any] = _with_own_connect(urllib3.connection.HTTPConnection)
     QueueCls: ClassVar[Any] = _IdleConnections
 
 
@@ -244,6 +262,6 @@ def new_pool(url: SplitResult, tls: Tls) -> Any:
 def open_stream(url: SplitResult, tls: Tls, path: str,
                 headers: dict[str, str]) -> tuple[TimedSocket, http.client.HTTPResponse]:
     """Use it inside exchange(). Unlike urllib3's response, this one can read lines as they arrive."""
-    connection = _Connection(**_options(url, tls))
+    connection = _StreamConnection(**_options(url, tls))
     connection.request("GET", path, headers=headers)
-    return connection.sock, http.client.HTTPConnection.getresponse(connection)
+    return connection.sock, connection.getresponse()

@@ -6,16 +6,17 @@ import math
 import os
 import threading
 import time
+from collections import deque
 from collections.abc import Callable, Mapping
 from types import MappingProxyType
 from typing import Any, Generic, TypeVar, cast
 
-from ._arguments import Name, bytes_of, check_callback
-from ._connection import pause, start_thread, stopwatch
+from ._arguments import Duration, Name, bytes_of, check_callback, check_type
+from ._connection import monotonic, pause, start_thread, stopwatch
 from ._errors import CairnError, UnavailableError, log
 from ._nodes import Nodes
 from ._stream import Subscription, stream_path
-from ._values import decode, decode_name
+from ._values import cursor_index, decode, decode_name
 
 Values = Mapping[str, str | bytes]
 _Member = TypeVar("_Member")
@@ -113,6 +114,10 @@ class Folder:
         self._callback_error: BaseException | None = None
         self._pid, self._changed, self._reporter = os.getpid(), threading.Event(), (0, 0)  # its process and thread
         self._claims = {self._pid: (self._changed, -math.inf)}  # with each process's deadline for catching up
+        # `values` has all writes up to a heartbeat's index. An update proves only its own, because a node skips an
+        # overwritten value, and sends the newer one later.
+        self._complete_index, self._must_reload = 0, False
+        self._update_indexes: deque[int] = deque(maxlen=1000)
         subscription = self._load()
         self._reported: Values = self._values
         self._start_reader(subscription)
@@ -140,6 +145,21 @@ class Folder:
         self._catch_up()
         return self._is_current()
 
+    def wait_for(self, index: int, timeout: Duration | None = None) -> None:
+        """Returns once `values` includes the write with this index. Raises UnavailableError after the timeout."""
+        check_type("index", index, int)
+        seconds, began = self._nodes.call_seconds(timeout), monotonic()
+        self._resume()
+        while index > self._complete_index and index not in (updates := self._update_indexes.copy()):
+            if self._is_closed() or self not in _folders:
+                raise CairnError("The folder is no longer followed.", code="CLOSED") from self._connection_error
+            if (waited := monotonic() - began) >= seconds:
+                raise UnavailableError(f"The folder didn't reach index {index} in time.") from self._connection_error
+            # A busy folder gets no heartbeat, so only a download can prove an index that no update had.
+            if waited > 1 and updates and updates[-1] > index:
+                self._must_reload = True
+            time.sleep(min(0.001 + waited / 10, 0.05))
+
     def _is_current(self) -> bool:
         return self._age() < self._current_seconds and not self._is_closed()
 
@@ -149,14 +169,14 @@ class Folder:
     def _catch_up(self) -> None:
         """A worker's first requests may come hours after the fork. They all wait until the same deadline."""
         self._resume()
-        if (claim := self._claims.get(os.getpid())) and (left := claim[1] - time.monotonic()) > 0:
+        if (claim := self._claims.get(os.getpid())) and (left := claim[1] - monotonic()) > 0:
             pause(left, lambda: self._is_current() or self._connection_error is not None or self._is_closed())
 
     def _resume(self, start: _StartThread = start_thread) -> None:
         """Starts the threads in a child, once."""
         if (pid := os.getpid()) == self._pid or self._is_closed() or self not in _folders:
             return
-        claim = threading.Event(), time.monotonic() + _CATCH_UP_SECONDS
+        claim = threading.Event(), monotonic() + _CATCH_UP_SECONDS
         if self._claims.setdefault(pid, claim) is not claim:
             return
         self._changed, self._pid = claim[0], pid
@@ -165,11 +185,11 @@ class Folder:
             self._start_reporter(start)
 
     def _load(self) -> Subscription:
-        deadline = time.monotonic() + self._seconds
+        deadline = monotonic() + self._seconds
         while True:
             cancel_at = math.inf  # limits only the download of the values
-            subscription = Subscription(self._nodes, self._path, max(deadline - time.monotonic(), 0.001),
-                                        lambda: self._is_closed() or time.monotonic() > cancel_at)
+            subscription = Subscription(self._nodes, self._path, max(deadline - monotonic(), 0.001),
+                                        lambda: self._is_closed() or monotonic() > cancel_at)
             try:
                 cancel_at = deadline
                 self._advance(subscription, is_synced=False)
@@ -177,7 +197,7 @@ class Folder:
                 return subscription
             except UnavailableError:
                 pause(0.1, self._is_closed)
-                if time.monotonic() >= deadline:
+                if monotonic() >= deadline:
                     raise
 
     def _advance(self, subscription: Subscription, is_synced: bool) -> None:
@@ -205,6 +225,13 @@ class Folder:
                 break
         if draft is not None and draft != self._values:
             self._values = MappingProxyType(draft)
+        if message["type"] == "synced":
+            self._update_indexes.clear()
+            self._must_reload = False
+        if message["type"] == "value":
+            self._update_indexes.append(cursor_index(message))
+        elif "." not in message.get("cursor", ""):  # a cursor with a dot is inside a transaction
+            self._complete_index = cursor_index(message)
         self._age, self._current_seconds = subscription.socket.backlog_age, subscription.silence_seconds
         self._connection_error = None
 
@@ -228,10 +255,11 @@ class Folder:
                 is_synced = subscription is not None
                 subscription = subscription or Subscription(self._nodes, self._path, self._seconds, must_stop)
                 with contextlib.closing(subscription):
-                    while not must_stop():
+                    while not must_stop() and not (is_synced and self._must_reload):
                         self._advance(subscription, is_synced)
                         is_synced = True
                         self._changed.set()
+                subscription = None
             except Exception as error:
                 if must_stop():
                     break

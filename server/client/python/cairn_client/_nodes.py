@@ -4,13 +4,13 @@ import json
 import os
 import random
 import re
-import time
 from collections.abc import Callable, Mapping
+from concurrent.futures import Future, wait
 from typing import Any, Literal
 from urllib.parse import SplitResult
 
 from ._arguments import Duration, Name, bytes_of, duration_text, seconds_of, with_query
-from ._connection import Cancelled, NetworkFailure, exchange, new_pool, pause, stopwatch
+from ._connection import Cancelled, NetworkFailure, exchange, monotonic, new_pool, pause, stopwatch
 from ._errors import CairnError, UnavailableError, error_of, is_missing
 from ._settings import Settings, authorization
 from ._values import Json, decode_name, parse_json
@@ -30,6 +30,7 @@ class Nodes:
         self.urls, self.current, self.tls, self.store = settings.urls, settings.urls[0], settings.tls, settings.store
         self.is_closed, self.rotates_token = False, callable(settings.token)
         self.after_fork: set[Callable[[], object]] = set()  # run at the first call in a child
+        self.subscribing: dict[Future[None], int] = {}  # the streams that a coroutine has begun, with their process
         self._settings, self._token, self._timeout_seconds = settings, settings.token, timeout_seconds
         self._pid, self._is_signed_in = os.getpid(), False
         self._pools: dict[SplitResult, Any] = {}
@@ -83,7 +84,7 @@ class Nodes:
     def retry(self, attempt: Attempt, seconds: float, cancelled: Cancelled,
               repeat: Literal["harmless", "keyed", "unsafe"] = "harmless") -> Any:
         """Calls attempt(url, deadline, must_stop) until it raises no UnavailableError. An unsafe write has no key."""
-        deadline, count = time.monotonic() + seconds, len(self.urls)
+        deadline, count = monotonic() + seconds, len(self.urls)
         attempt_seconds = min(5, max(seconds / min(count, 3), min(0.5, seconds / 2)))
         # A write without time for its response would needlessly end with an unknown outcome.
         reserve_seconds = 0 if repeat == "harmless" else min(0.4, seconds / 4)
@@ -95,7 +96,7 @@ class Nodes:
             return cancelled() or (is_unknown and age() > min(seconds, _RETRY_SECONDS_MAX))
 
         for tried in itertools.takewhile(lambda _: not must_stop(), itertools.count(1)):
-            url, began, age = self.current, time.monotonic(), age if is_unknown else stopwatch()
+            url, began, age = self.current, monotonic(), age if is_unknown else stopwatch()
             try:
                 return self._signed_in(attempt, url, min(deadline, began + attempt_seconds), must_stop)
             except UnavailableError as failure:
@@ -117,10 +118,10 @@ class Nodes:
                 break
             if tried % count == 0:
                 backoff_seconds = 0.025 * 2 ** min(tried // count, 5) * random.SystemRandom().uniform(0.5, 1)
-                pause(min(backoff_seconds, deadline - time.monotonic()), cancelled)
-            if time.monotonic() - began >= attempt_seconds >= 5:
+                pause(min(backoff_seconds, deadline - monotonic()), cancelled)
+            if monotonic() - began >= attempt_seconds >= 5:
                 attempt_seconds = min(60, attempt_seconds * 1.5)  # a large value on a slow network needs longer
-            if time.monotonic() + reserve_seconds >= deadline:
+            if monotonic() + reserve_seconds >= deadline:
                 break
         if error is None or cancelled():
             error = CairnError("The client or stream is closed.", code="CLOSED")
@@ -137,7 +138,12 @@ class Nodes:
              name: Name | None = None) -> Any:
         """Returns the response's JSON, which must be about `name`. With `raw`, other responses are bytes or None."""
         fields, seconds = dict(headers or {}), self.call_seconds(timeout)
-        is_cancelled, end = cancelled or (lambda: self.is_closed), time.monotonic() + seconds
+        # A program that subscribes and then loads must miss no change. A lock's own calls don't wait.
+        if self.subscribing and cancelled is None and method != "PATCH":
+            began = monotonic()
+            wait([future for future, pid in self.subscribing.copy().items() if pid == os.getpid()], seconds)
+            seconds = max(seconds - (monotonic() - began), 0)
+        is_cancelled, end = cancelled or (lambda: self.is_closed), monotonic() + seconds
         content = json.dumps(body, ensure_ascii=False).encode() if isinstance(body, dict) else body
         if isinstance(body, dict):
             fields.setdefault("Content-Type", "application/json")
@@ -155,7 +161,7 @@ class Nodes:
 
         def attempt(url: SplitResult, deadline: float, must_stop: Cancelled) -> Any:
             all_fields, response_deadline = self.authorization() | fields, end if is_unsafe or has_own_timeout else deadline
-            left = min(response_deadline - time.monotonic(), 60)
+            left = min(response_deadline - monotonic(), 60)
             node_timeout = duration_text(max(left - 0.25, left / 2, 0.001))  # leaves time for the response
             target = with_query(path, timeout=node_timeout) if is_api and not has_own_timeout else path
             with exchange(url, response_deadline, must_stop) as limits:

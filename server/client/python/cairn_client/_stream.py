@@ -1,17 +1,23 @@
 """Watches and event streams, which continue on another node when theirs fails."""
+import contextlib
 import http.client
+import math
 import os
+import threading
 from collections import deque
 from collections.abc import Callable, Iterator
+from concurrent.futures import Future, wait
 from urllib.parse import SplitResult
 
 from ._arguments import Name, bytes_of, check_callback, check_type, name_path, with_query
+from ._asyncio import current_task, in_thread, result_of
 from ._connection import Cancelled, NetworkFailure, TimedSocket, exchange, open_stream, pause
 from ._errors import CairnError, UnavailableError, error_of, log
 from ._nodes import Nodes
-from ._values import Change, Json, change_of, parse_json
+from ._values import Change, Json, change_of, cursor_index, parse_json
 
 _EVENT_TYPES = ("created", "updated", "deleted", "gap", "value", "synced")
+_BLOCKED_LOOP_SECONDS_MAX = 0.05
 
 
 def stream_path(kind: str, name: Name, prefix: bool) -> str:
@@ -59,11 +65,11 @@ class Subscription:
             raise NetworkFailure("the node ended the stream")
         return parse_json(line)
 
-    def read(self) -> Json:
-        """Raises UnavailableError when the connection fails or is cancelled."""
+    def read(self, seconds: float = math.inf) -> Json:
+        """Raises UnavailableError when the connection fails, is cancelled, or is silent for `seconds`."""
         first, self._first = self._first, None
         try:
-            with exchange(self._url, 0, self._cancelled, self.silence_seconds):
+            with exchange(self._url, 0, self._cancelled, min(self.silence_seconds, seconds)):
                 return first or self._read_line()
         except UnavailableError as error:
             self.close()
@@ -77,7 +83,7 @@ class Subscription:
 
 
 class Stream(Iterator[Change]):
-    """The iterator of watch() and events(). One thread reads it, and any thread may close it."""
+    """The iterator of watch() and events(). One thread or task reads it, and any thread may close it."""
 
     def __init__(self, nodes: Nodes, kind: str, name: Name, prefix: bool | None, cursor: str | None, seconds: float,
                  on_synced: Callable[[], object] | None, cluster: str | None = None) -> None:
@@ -93,27 +99,85 @@ class Stream(Iterator[Change]):
         # The connection must not refer to this object, so that leaving a `for` loop frees both.
         self._closed = closed = [False]
         self._is_closed: Cancelled = lambda: closed[0] or nodes.is_closed
-        self._receive()
+        self._is_unwanted = is_unwanted = threading.Event()  # the task that was reading has been cancelled
+        # Until there is a cursor, events would be lost without the connection.
+        self._can_resume = can_resume = [self._is_watch]
+        self._must_stop: Cancelled = lambda: closed[0] or nodes.is_closed or (is_unwanted.is_set() and can_resume[0])
+        self._reading: Future[None] | None = None  # a thread that receives for a task
+        if current_task() is None:
+            self._receive()
+        else:
+            self._subscribe_in_thread()
 
-    def __next__(self) -> Change:
-        while not self._is_closed():
-            if self._pending:
-                if (change := self._pending.popleft()).type != "synced":
-                    return change
-                if self._on_synced:
-                    self._on_synced()
-                continue
+    def _subscribe_in_thread(self) -> None:
+        """A slow node must not stop the event loop. The first read then gets any error, and other calls wait instead."""
+        subscribing = self._nodes.subscribing
+        seconds = 0 if subscribing else _BLOCKED_LOOP_SECONDS_MAX
+        self._reading = in_thread(self._receive)
+        subscribing[self._reading] = os.getpid()
+        self._reading.add_done_callback(subscribing.pop)
+        if wait([self._reading], seconds).done:
+            self._finish_reading()
+
+    def _finish_reading(self) -> None:
+        reading, self._reading = self._reading, None
+        try:
+            if reading:
+                reading.result()
+        except CairnError as error:
+            if error.code != "CLOSED":
+                raise
+
+    def _take(self) -> Change | None:
+        while self._pending and not self._is_closed():
+            if (change := self._pending.popleft()).type != "synced":
+                return change
+            if self._on_synced:
+                self._on_synced()
+        return None
+
+    def _fill(self) -> None:
+        while not self._pending and not self._must_stop():
             try:
                 self._receive()
             except CairnError as error:
-                if self._is_closed():
+                if self._must_stop():
                     break
                 if not isinstance(error, UnavailableError):
                     raise
                 log.warning("Reconnecting %s: %s", self._path, error)
-                pause(1 if error.reason else 0.1, self._is_closed)
+                pause(1 if error.reason else 0.1, self._must_stop)
+
+    def __next__(self) -> Change:
+        self._finish_reading()
+        if self._is_unwanted.is_set():
+            self._is_unwanted.clear()
+        while not self._is_closed():
+            if change := self._take():
+                return change
+            self._fill()
         self.close()
         raise StopIteration
+
+    def __aiter__(self) -> "Stream":
+        return self
+
+    async def __anext__(self) -> Change:
+        """Cancelling it ends the thread and the connection. The next read resumes, and misses nothing."""
+        self._is_unwanted.clear()
+        while not self._is_closed():
+            if self._reading is None and (change := self._take()):
+                return change
+            self._reading = self._reading or in_thread(self._fill)
+            try:
+                with contextlib.suppress(Exception):  # _finish_reading() raises it
+                    await result_of(self._reading)
+            except BaseException:
+                self._is_unwanted.set()
+                raise
+            self._finish_reading()
+        self.close()
+        raise StopAsyncIteration
 
     def _receive(self) -> None:
         # After any exception, such as Ctrl-C in the middle of a line, the next call resumes from the cursor.
@@ -122,7 +186,7 @@ class Stream(Iterator[Change]):
             if self._is_watch and self._cursor == "0":  # the current values were incomplete
                 self._cursor, self._unconfirmed = None, set(self._versions)
             path, self._pid = with_query(self._path, cursor=self._cursor), os.getpid()
-            subscription = Subscription(self._nodes, path, self._seconds, self._is_closed, self._cluster or "0")
+            subscription = Subscription(self._nodes, path, self._seconds, self._must_stop, self._cluster or "0")
         message = subscription.read()
         cursor, cluster = message.get("cursor", self._cursor), message.get("cluster") or self._cluster
         if self._is_watch:
@@ -130,6 +194,7 @@ class Stream(Iterator[Change]):
         if message["type"] in (("synced",) if self._is_watch else _EVENT_TYPES):
             self._pending.append(change_of(message | {"cluster": cluster}))
         self._cursor, self._cluster, self._subscription = cursor, cluster, subscription
+        self._can_resume[0] = True
 
     def _updates(self, message: Json) -> Iterator[Change]:
         if message["type"] == "gap":
@@ -137,7 +202,7 @@ class Stream(Iterator[Change]):
         elif message["type"] == "synced":
             while self._unconfirmed:
                 del self._versions[(name := self._unconfirmed.pop())]
-                yield Change("value", name, None, int(message["cursor"].partition(".")[0]), more=True)
+                yield Change("value", name, None, cursor_index(message), more=True)
         elif message["type"] == "value":
             change = change_of(message | {"more": True} if self._is_prefix and message["cursor"] == "0" else message)
             self._unconfirmed.discard(change.name)
@@ -156,4 +221,14 @@ class Stream(Iterator[Change]):
         return self
 
     def __exit__(self, *_: object) -> None:
+        self.close()
+
+    async def aclose(self) -> None:
+        """The same as close(), for contextlib.aclosing()."""
+        self.close()
+
+    async def __aenter__(self) -> "Stream":
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
         self.close()

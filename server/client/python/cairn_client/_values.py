@@ -77,6 +77,10 @@ def decode_name(item: Json, field: str = "name") -> str:
     return name if isinstance(name, str) else name.decode(errors="surrogateescape")
 
 
+def cursor_index(message: Json) -> int:
+    return int(message.get("cursor", "0").partition(".")[0])
+
+
 def _time(text: str | None) -> datetime | None:
     if text is None:
         return None

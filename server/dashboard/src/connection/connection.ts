@@ -4,7 +4,7 @@
 // client moves to one that is ready. Until then, what the page shows is marked as old. While all is well, the others are
 // asked about themselves less often, which keeps the page's traffic small.
 import { withToken } from "cairn-client/attempt";
-import { connect } from "cairn-client/client";
+import { BaseClient } from "cairn-client/client";
 import { CairnError, errorOf, hasReason, hasStatus } from "cairn-client/error";
 import { parseJson } from "cairn-client/names";
 import { Nodes } from "cairn-client/nodes";
@@ -115,7 +115,7 @@ async function fetchCounted(url: string, init: RequestInit): Promise<Response> {
 const client_options = { token: sessionToken, store: chosen_store, fetch: fetchCounted, openSocket: openWatchedSocket };
 
 /** For all requests except those that must go to a certain node. */
-export const cairn = connect(location.origin, client_options);
+export const cairn = new BaseClient([location.origin], client_options);
 
 watchPolicy((host) => connection.update({ barred: new Set([...connection.get().barred, host]) }));
 

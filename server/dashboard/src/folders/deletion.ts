@@ -1,5 +1,5 @@
 // Deletes a folder of any size. One request takes 10,000 values, so a larger folder goes in parts.
-import type { Client } from "cairn-client/client";
+import type { BaseClient } from "cairn-client/client";
 import { hasStatus } from "cairn-client/error";
 import { withQuery } from "cairn-client/requests";
 import { deletePrefix } from "../connection/connection";
@@ -23,7 +23,7 @@ export class Deletion {
 
   /** `stop` lets the current request end, so that the count is right. */
   constructor(
-    private readonly client: Client,
+    private readonly client: BaseClient,
     private readonly folder: string,
     private readonly stop: AbortSignal,
     private readonly onProgress: (deleted: number) => void,

@@ -1,5 +1,5 @@
 // The requests of an import: it reads the values that the file names, and later writes what the preview showed.
-import type { Client } from "cairn-client/client";
+import type { BaseClient } from "cairn-client/client";
 import type { Operation } from "cairn-client/requests";
 import { operations_max } from "../parts/parts_of";
 import { isExpired, isSameValue, storedBytes, type CurrentValue, type Item, type PlacedEntry } from "./import_plan";
@@ -12,7 +12,7 @@ const reads_at_once = 4;
 
 /** Those names and leases of the entries that exist. */
 export async function readCurrents(
-  client: Client,
+  client: BaseClient,
   entries: readonly PlacedEntry[],
   stop: AbortSignal,
   show: (done: number, total: number) => void,

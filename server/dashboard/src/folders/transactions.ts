@@ -1,5 +1,5 @@
 // Reads and writes more values than one transaction takes.
-import type { Client, OperationResult } from "cairn-client/client";
+import type { BaseClient, OperationResult } from "cairn-client/client";
 import { hasStatus } from "cairn-client/error";
 import { operations_max } from "../parts/parts_of";
 
@@ -38,7 +38,7 @@ export function orderedBatches<Item>(items: readonly Item[], footprintOf: (item:
 }
 
 /** A transaction refuses to return more than 4 MiB, and a node with a small --max-value-bytes takes few long names. */
-export async function readNames(client: Client, names: string[], signal: AbortSignal): Promise<OperationResult[]> {
+export async function readNames(client: BaseClient, names: string[], signal: AbortSignal): Promise<OperationResult[]> {
   if (names.length > operations_max) {
     const parts = [names.slice(0, operations_max), names.slice(operations_max)];
     return (await Promise.all(parts.map((part) => readNames(client, part, signal)))).flat();

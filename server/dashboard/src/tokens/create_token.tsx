@@ -1,6 +1,6 @@
 // Creates an access token and shows it, once. The first one turns authentication on.
 import { useState } from "preact/hooks";
-import { connect } from "cairn-client/client";
+import { BaseClient } from "cairn-client/client";
 import { CairnError } from "cairn-client/error";
 import { withQuery, type Request } from "cairn-client/requests";
 import { createTokenRequest, type NewToken } from "../connection/api";
@@ -24,7 +24,7 @@ const lost_answer_text =
 
 async function createFirst(request: Request): Promise<NewToken> {
   try {
-    const without_token = connect(cairn.endpoint, { fetch: fetchThere });
+    const without_token = new BaseClient([cairn.endpoint], { fetch: fetchThere });
     return await signInWithFirst(async () => (await without_token.request(request)) as NewToken);
   } catch (error) {
     if (error instanceof CairnError && error.outcome !== "unknown") throw error;

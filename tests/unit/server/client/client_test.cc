@@ -260,7 +260,10 @@ TEST_CASE("client: what an answer means") {
     check_verdict(reply(429), Repeat::keyed, false, {true, false, exit_unavailable});
     // What the log decides holds for all attempts with the key; what a node refuses does not.
     for (const bool before : {false, true}) {
-        check_verdict(reply(404), Repeat::keyed, before, {false, false, exit_not_found});
+        check_verdict(reply(404, R"({"code":"NOT_FOUND"})"), Repeat::keyed, before,
+                      {false, false, exit_not_found});
+        check_verdict(reply(404), Repeat::keyed, before,
+                      {false, before, before ? exit_unknown : exit_refused});
         check_verdict(reply(412, R"({"code":"CONFLICT"})"), Repeat::keyed, before,
                       {false, false, exit_condition});
         check_verdict(reply(412, R"({"code":"ALREADY_EXISTS"})"), Repeat::keyed, before,
