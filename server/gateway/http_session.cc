@@ -250,9 +250,11 @@ void HttpSession::complete(const ApiRequest& request, std::int64_t received_ns,
         explain_problem(request, response.problem->status, response.problem->problem);
         response.render_problem();
         if (is_ofrep(request.http)) {
-            add_flag_error(
-                request.name.empty() ? std::nullopt : std::optional<std::string_view>(request.name),
-                {"GENERAL", response.problem->problem.detail}, response.body);
+            add_flag_error(request.route == nullptr || !request.route->has_variable() ||
+                                   request.name.starts_with("/ofrep/")
+                               ? std::nullopt
+                               : std::optional<std::string_view>(request.name),
+                           {"GENERAL", response.problem->problem.detail}, response.body);
         }
     }
     const std::int64_t now_ns = system_clock().steady_ns();

@@ -5,6 +5,7 @@
 
 #include <spdlog/spdlog.h>
 
+#include "raft/disk/file_system.h"
 #include "raft/peers/listening.h"
 #include "server/program/service_manager.h"
 

@@ -101,3 +101,15 @@ longScenario("client calls: slow responses get more than five seconds", async ()
   const poll = cairn.request({ method: "GET", path: "/v1/values/k?after=1&wait=6s" });
   await Promise.all([poll, cairn.createStore("k"), cairn.get("k", { timeout: "20s" })]);
 });
+
+scenario("client calls: work can release its lock by the index, but any other deletion is a loss", async () => {
+  const cairn = connect((await startCluster(1)).base);
+  await cairn.lock("job", ({ index }) => cairn.delete("job", { index }));
+  await assert.rejects(cairn.lock("job", () => cairn.delete("job")), { code: "LOCK_LOST" });
+  await cairn.elect("job", "me", () => cairn.delete("job"));
+  await cairn.lock("job", async ({ index }) => {
+    await cairn.txn([{ check: { name: "job", index } }, { delete: { name: "job" } }]);
+    await cairn.set("job", "the next holder");
+  });
+  assert.equal((await cairn.get("job")).value, "the next holder");
+});

@@ -68,7 +68,7 @@ Response<typename Request::Result> call(Endpoints& endpoints, const Request& req
         }
     }
     if constexpr (requires { Request::ability; }) {
-        if (response.status() == exit_not_found) {
+        if (response.status() == exit_not_found || is_unexplained_404(response.asked.reply)) {
             mark_too_old(response.asked, Request::ability);
         }
     }

@@ -142,7 +142,7 @@ void add_backup_format(fsm::Version version, HttpQuestion& question) {
 }
 
 void explain_store_failure(Asked& asked) {
-    if (asked.verdict.exit_status == exit_not_found) {
+    if (asked.verdict.exit_status == exit_not_found || is_unexplained_404(asked.reply)) {
         mark_too_old(asked, "have stores");
     } else if (problem_reason(asked.reply) == Reason::no_such_store && !asked.verdict.unknown) {
         asked.verdict.exit_status = exit_not_found;

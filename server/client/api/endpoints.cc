@@ -79,6 +79,14 @@ bool says_more(const server::HttpReply& later, const server::HttpReply& earlier)
 
 }  // namespace
 
+bool is_unexplained_404(const server::HttpReply& reply) {
+    if (reply.status != 404) {
+        return false;
+    }
+    const Json problem = parse_json(reply.body);
+    return string_of(problem, "code").empty() && !is_from_etcd(reply, problem);
+}
+
 Verdict judge(const server::HttpReply& reply, Repeat repeat, bool unknown_before) {
     const bool is_whole = reply.failure.empty();
     if (is_whole && (reply.status == 200 || reply.status == 201)) {
@@ -90,9 +98,9 @@ Verdict judge(const server::HttpReply& reply, Repeat repeat, bool unknown_before
     // A server error that doesn't say whether a write was applied leaves that open.
     const bool is_open = is_whole ? may_succeed && reply.status != 429 && outcome != "not_applied"
                                   : reply.may_have_arrived;
-    // These say nothing about a value, although their status is 404. Without a code, it comes from
-    // a proxy or from etcd.
-    const bool is_misdirected = (reply.status == 404 && string_of(problem, "code").empty()) ||
+    // These say nothing about a value, although their status is 404.
+    const bool is_misdirected = is_from_etcd(reply, problem) ||
+                                (is_whole && is_unexplained_404(reply)) ||
                                 problem_reason(reply) == Reason::no_such_store;
     // These come from the state machine, so they hold for earlier attempts with the same key too.
     const bool is_decided =

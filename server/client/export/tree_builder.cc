@@ -185,13 +185,12 @@ void TreeBuilder::assign_additions(const ParsedFile& file, const Changes& change
 }
 
 // This visits the settings in the order of their ordinals.
-const DocumentNode& TreeBuilder::revise_table(const DocumentNode& table, const std::string& folder,
+const DocumentNode* TreeBuilder::revise_table(const DocumentNode& table, const std::string& folder,
                                               const Changes& changes, std::size_t depth) {
     std::vector<Member> members = table.members;
     for (Member& member : members) {
         if (member.node->is_folder()) {
-            member.node =
-                &revise_table(*member.node, folder + member.key + "/", changes, depth + 1);
+            member.node = revise_table(*member.node, folder + member.key + "/", changes, depth + 1);
             // An empty table would be a value of its own.
             member.node = member.node->is_folder() ? member.node : nullptr;
         } else if (const std::size_t ordinal = ordinal_++; changes.removed.contains(ordinal)) {
@@ -217,12 +216,12 @@ const DocumentNode& TreeBuilder::revise_table(const DocumentNode& table, const s
         }
     }
     if (std::ranges::equal(members, table.members, {}, &Member::node, &Member::node)) {
-        return table;
+        return &table;
     }
     std::erase_if(members, [](const Member& member) { return member.node == nullptr; });
     DocumentNode& revised = owner_.own(table);
     revised.members = std::move(members);
-    return revised;
+    return &revised;
 }
 
 std::vector<const DocumentNode*> TreeBuilder::revise(const ParsedFile& file,
@@ -233,7 +232,7 @@ std::vector<const DocumentNode*> TreeBuilder::revise(const ParsedFile& file,
     }
     assign_additions(file, changes);
     for (; root_ < roots.size(); ++root_) {
-        roots[root_] = &revise_table(*roots[root_], "", changes, 1);
+        roots[root_] = revise_table(*roots[root_], "", changes, 1);
     }
     return roots;
 }

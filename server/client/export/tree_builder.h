@@ -39,7 +39,7 @@ class TreeBuilder {
     std::vector<Member> new_members(const DocumentNode& table, const std::string& folder,
                                     const Additions& additions, std::size_t depth);
     void assign_additions(const ParsedFile& file, const Changes& changes);
-    const DocumentNode& revise_table(const DocumentNode& table, const std::string& folder,
+    const DocumentNode* revise_table(const DocumentNode& table, const std::string& folder,
                                      const Changes& changes, std::size_t depth);
 
     Syntax syntax_;

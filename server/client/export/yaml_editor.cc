@@ -103,12 +103,9 @@ class YamlEditor final : public FlowEditor {
         return "";
     }
 
-    const DocumentNode& styled(const DocumentNode& node) {
-        if (!requoted_.contains(&node)) {
-            return node;
-        }
-        DocumentNode& copy = owner_.own(node);
-        copy.style = Style::double_quoted;
+    DocumentNode styled(const DocumentNode& node) const {
+        DocumentNode copy = node;
+        copy.style = requoted_.contains(&node) ? Style::double_quoted : node.style;
         return copy;
     }
 

@@ -46,7 +46,7 @@ struct MergeRevision {
     const Anchors& anchors;
     bool is_in_list;
     Document& owner;
-    MembersByKey supplied = {};  // what the table gets without new keys
+    MembersByKey supplied;  // what the table gets without new keys
 };
 
 }  // namespace
@@ -56,7 +56,7 @@ MemberPairs pair_written_members(const DocumentNode& old, const DocumentNode& wa
     if (old.unmerged == nullptr) {
         return pair_members(old, wanted);
     }
-    MergeRevision revision{members_by_key(wanted), anchors, is_in_list, owner};
+    MergeRevision revision{members_by_key(wanted), anchors, is_in_list, owner, {}};
     MemberPairs pairs;
     for (const Member& member : old.written()) {
         const auto kept =

@@ -48,12 +48,14 @@ class LockBackoff {
     static constexpr double step_s = 0.02;  // enough to learn of another waiter's write
     static constexpr double delay_s_max = 1;
 
-    // The entries since the winner's write are those of the losers, and unrelated ones. A lone
-    // loser keeps its turn. Others spread over three positions each, so that few collide again.
+    // The entries since the winner's write are those of the losers, and unrelated ones. A few
+    // losers keep their turns. A crowd spreads over three positions each, so that few collide
+    // again.
     void draw_position(double entries, double elapsed_s) {
         const double crowd = entries - entries_per_s_.value_or(0) * elapsed_s;
         const double share = static_cast<double>(server::random_number() % 1000) / 1000;
-        position_ = share * 3 * std::max(crowd - 1.5, 0.0);
+        is_crowded_ = is_crowded_ || crowd >= std::min(4 + holders_seen_, 8.0);
+        position_ = is_crowded_ ? share * 3 * std::max(crowd - 1.5, 0.0) : 0;
         position_s_ = std::clamp(elapsed_s, step_s, 3 * step_s);
     }
 
@@ -69,6 +71,7 @@ class LockBackoff {
 
     std::uint64_t holder_index_ = 0;
     double holders_seen_ = 0;  // after the first
+    bool is_crowded_ = false;
     double position_ = 0;
     double position_s_ = step_s;  // the delay for each position, which is longer on a slow machine
     std::optional<double> free_since_s_;

@@ -125,7 +125,7 @@ def test_flags_are_reads_of_a_store_and_contexts_reach_no_log(make_cluster, dire
         for status, failed in ((401, evaluate(anonymous, key, person)), (403, evaluate(client, key, person, "secrets/")),
                                (400, client.request("POST", f"{FLAGS}?unknown=1")), (405, client.request("GET", FLAGS))):
             assert expect(failed, status).json["errorCode"] == "GENERAL"
-            assert failed.json["errorDetails"] == failed.json["detail"]
+            assert failed.json["errorDetails"] == failed.json["detail"] and failed.json.get("key") in (None, key)
     assert evaluate(node.client()).json == {"flags": []}
     assert f'route="{FLAGS}/{{key}}"' in node.client().request("GET", "/metrics").body.decode()
     node.terminate()

@@ -40,7 +40,9 @@ def test_nested_repositories_hide_no_ignore_rule(cluster: harness.Cluster, name:
     for more in ({}, {"GIT_DIR": f"{directory}/top/sub/.git"}, {"GIT_LITERAL_PATHSPECS": "1"}):
         result = cairn(cluster, "sync", f"{directory}/top", name, "--dry-run", **user, **more)
         assert listed in result.stderr and "can't check" not in result.stderr, result
-        assert "hunter2" not in result.stdout and "+ sub-text" in result.stdout, result
+        # A tracked file has a diff, which is masked because of its name.
+        assert "hunter2" not in result.stdout and "sub/tracked.key\n  + •" in result.stdout, result
+        assert "vault/tracked.key\n  +" not in result.stdout and "new.key\n  +" not in result.stdout, result
     above = cairn(cluster, "sync", directory, name, "--dry-run", **user)
     assert '"top/.env"' in above.stderr and "hunter2" not in above.stdout, above
 

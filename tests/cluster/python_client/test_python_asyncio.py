@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import socket
 import threading
+import time
 import urllib.request
 
 import cluster as harness
@@ -57,10 +58,32 @@ def test_only_its_holder_takes_a_lost_lock_again(cluster, name):
     with connect(cluster.nodes) as cairn:
         lock = cairn.lock(name, ttl=3)
         asyncio.run(lead_twice())
-        with raises(cairn_client.ConflictError):
-            lock.acquire()
+        for other_caller in (lock.acquire, lambda: asyncio.run(asyncio.to_thread(lock.acquire))):
+            with raises(cairn_client.ConflictError):
+                other_caller()
         with raises(cairn_client.LockLostError):
             lock.release()
+        lock.acquire()
+        cairn.delete(name)
+        harness.in_background(lock.wait_lost)()  # a worker that has been given the lock, and will release it
+        with raises(cairn_client.ConflictError):
+            lock.acquire()
+
+
+def test_a_task_that_is_cancelled_with_its_result_leaves_no_lock(cluster, name):
+    async def main():
+        task = asyncio.create_task(asyncio.to_thread(lock.acquire))
+        await asyncio.sleep(0)
+        eventually(lock.is_valid)
+        time.sleep(0.05)  # the result then waits in the loop, just before the cancellation
+        asyncio.get_running_loop().call_soon(task.cancel)
+        with raises(asyncio.CancelledError):
+            await task
+
+    with connect(cluster.nodes) as cairn:
+        lock = cairn.lock(name, ttl="1h")
+        asyncio.run(main())
+        eventually(lambda: cairn.get(name) is None)
 
 
 def test_a_cancelled_read_loses_no_event(cluster, name):
@@ -83,11 +106,14 @@ def test_a_cancelled_read_loses_no_event(cluster, name):
 
 def test_a_silent_node_does_not_stop_the_loop(cluster, name):
     async def main():
-        events = cairn.events(name)
-        assert has_threads(), "it is still connecting"
-        silent.close()
-        await asyncio.to_thread(cairn.set, name, "1")
-        assert (await anext(events)).value == "1"
+        asyncio.get_running_loop().call_soon(silent.close)
+        async with cairn.events(name) as events:
+            assert silent.fileno() == -1, "the loop went on"
+            cluster.nodes[0].client().put(name, "1")
+            assert (await anext(events)).value == "1"
+        async for update in cairn.watch(name):
+            assert update.value == "1"
+            break
 
     with socket.create_server(("127.0.0.1", 0)) as silent:
         with connect(f"127.0.0.1:{silent.getsockname()[1]},{urls(cluster.nodes)}") as cairn:

@@ -50,7 +50,7 @@ def test_lost_responses(make_cluster):
             assert (error.status, error.outcome) == (403, "unknown")
         for interruption in (KeyboardInterrupt(), cairn_client.CairnError("refused", 403)):
             token = mock.Mock(side_effect=itertools.chain(["", interruption], itertools.repeat("")))
-            with mock.patch("cairn_client._lock._CLEANUP_SECONDS", 30), raises(type(interruption)):
+            with mock.patch("cairn_client._tenure._CLEANUP_SECONDS", 30), raises(type(interruption)):
                 connect(both, token=token).lock("lock", ttl="1h").__enter__()
             assert cairn.get("lock") is None
         assert len(list(cairn.history("lock"))) == 4, "both interrupted attempts took the lock and released it"

@@ -18,7 +18,14 @@ interface Client {
   delete(name: string, options: DeleteOptions): Promise<Value | null>;
 }
 
+export interface HeldLock {
+  name: string;
+  index: number;
+  is_released: boolean;
+}
+
 interface ClientParts {
+  held: Set<HeldLock>;
   client: Client;
   nodes: Nodes;
   releases: Releases;
@@ -235,11 +242,14 @@ async function hold<T>(campaign: Campaign, { index, age }: Acquired, work: Work<
     signal?.throwIfAborted();
     return work({ index, signal: held.signal, isValid });
   };
+  const own = { name, index, is_released: false };
+  campaign.held.add(own);
   const [result] = await Promise.allSettled([begin()]);
+  campaign.held.delete(own);
   clearInterval(timer);
   ended.abort();
   stopListening();
-  if (lost) return { result, lost };
+  if (lost || own.is_released) return { result, lost };
   // The work has kept the timer from running. Only a lock that is still there was held all the time.
   const is_in_doubt = since_success() >= times.stop;
   // Others needn't wait for the ttl. If this fails, they have to.

@@ -11,6 +11,7 @@ const delay_ms_max = 1000;
 export class Backoff {
   private holder_index = 0;
   private holders_seen = 0;
+  private is_crowded = false;
   private position = 0;
   private position_ms = step_ms;
   /** The lowest rate between two updates, which is that of unrelated writes. */
@@ -45,7 +46,8 @@ export class Backoff {
   /** The entries since the winner's write are those of the losers, and unrelated ones. */
   private drawPosition(entries: number, elapsed_ms: number): void {
     const crowd = entries - (this.entries_per_ms ?? 0) * elapsed_ms;
-    this.position = Math.random() * 3 * Math.max(crowd - 1.5, 0);
+    this.is_crowded ||= crowd >= Math.min(4 + this.holders_seen, 8);
+    this.position = this.is_crowded ? Math.random() * 3 * Math.max(crowd - 1.5, 0) : 0;
     this.position_ms = Math.min(Math.max(elapsed_ms, step_ms), 3 * step_ms);
   }
 

@@ -1,13 +1,16 @@
 """Lets coroutines wait for the blocking client. asyncio is imported late, so that other programs start without it."""
+import dis
 import inspect
 import sys
+import threading
+import time
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextvars import copy_context
 from types import FrameType
 from typing import Any, TypeVar
 
-from ._connection import Cancelled, start_thread
+from ._connection import start_thread
 
 _Result = TypeVar("_Result")
 
@@ -39,21 +42,58 @@ def current_task() -> object:
         return None
 
 
-def awaiter_of(caller: FrameType | None) -> Cancelled | None:
-    """If `caller` is the worker of asyncio.to_thread(), returns a test for whether its coroutine has stopped waiting.
+def is_async_statement(caller: FrameType | None) -> bool:
+    """Whether the result of the caller's current call goes straight into `async for` or `async with`."""
+    opcodes = caller.f_code.co_code[caller.f_lasti + 2::2].lstrip(b"\0") if caller else b""  # zeros are inline caches
+    return bool(opcodes) and dis.opname[opcodes[0]] in ("GET_AITER", "BEFORE_ASYNC_WITH")
 
-    Python has no public way to learn that. If its executor ever looks different, the test is never true.
+
+class Awaiter:
+    """The task that waits for this thread, if `caller` is the worker of asyncio.to_thread().
+
+    Python has no public way to find it. If its executor ever looks different, there is no task, and nothing is cancelled.
     """
-    if caller and caller.f_code.co_name == "<lambda>":
-        caller = caller.f_back
-    job: Any = None
-    while caller and job is None and caller.f_globals.get("__name__") == "concurrent.futures.thread":
-        job, caller = getattr(caller.f_locals.get("self"), "future", None), caller.f_back
 
-    def is_cancelled() -> bool:
-        callbacks = filter(inspect.isfunction, getattr(job, "_done_callbacks", ()))
-        cells = (cell for each in callbacks if each.__module__ == "asyncio.futures"
-                 for name, cell in zip(each.__code__.co_freevars, each.__closure__ or ()) if name == "destination")
-        return any(cell.cell_contents.cancelled() for cell in cells)
+    def __init__(self, caller: FrameType | None) -> None:
+        self._future: Any = None
+        self._is_result_dropped, job = False, None
+        self.task: Any = None
+        while caller and job is None and caller.f_globals.get("__name__") == "concurrent.futures.thread":
+            job, caller = getattr(caller.f_locals.get("self"), "future", None), caller.f_back
+        # The thread can begin before the task has started to wait. Other executors may have no task at all.
+        for _ in range(50 if threading.current_thread().name.startswith("asyncio") else 2):
+            if job is None or self._find_task(job):
+                break
+            time.sleep(0.001)
 
-    return None if job is None else is_cancelled
+    def _find_task(self, job: object) -> bool:
+        for callback in filter(inspect.isfunction, getattr(job, "_done_callbacks", ())):
+            if callback.__module__ == "asyncio.futures":
+                self._future = inspect.getclosurevars(callback).nonlocals.get("destination")
+        for callback, _ in self._callbacks():
+            self.task = getattr(callback, "__self__", self.task)
+        return self.task is not None or self.is_cancelled()
+
+    def _callbacks(self) -> list[tuple[Any, Any]]:
+        return list(getattr(self._future, "_callbacks", None) or ())
+
+    def is_cancelled(self) -> bool:
+        return self._is_result_dropped or (self._future is not None and self._future.cancelled())
+
+    def watch_delivery(self) -> None:
+        """A task that is cancelled just after the result has arrived never gets it. That shows only before it wakes."""
+        def check(_: object) -> None:
+            self._is_result_dropped = getattr(self.task, "_must_cancel", False)
+
+        def insert_check() -> None:
+            callbacks = self._callbacks()
+            self._future.add_done_callback(check)
+            for callback, context in callbacks:
+                self._future.remove_done_callback(callback)
+                self._future.add_done_callback(callback, context=context)
+
+        if self.task is not None:
+            try:
+                self._future.get_loop().call_soon_threadsafe(insert_check)
+            except RuntimeError:  # the loop is closed
+                self._is_result_dropped = True

@@ -18,7 +18,7 @@ class Backoff:
         self._holder_index, self._holders_seen, self._position, self._position_seconds = 0, 0, 0.0, _STEP_SECONDS
         self._free_since: float | None = None
         self._lost_race_at: float | None = None
-        self._last_update = 0, math.inf
+        self._last_update, self._is_crowded = (0, math.inf), False
         self._entries_per_second = math.inf  # the lowest rate between two updates, which is that of unrelated writes
 
     def on_refusal(self, holder_index: int, sent_at: float) -> None:
@@ -43,7 +43,8 @@ class Backoff:
     def _draw_position(self, entries: int, seconds: float) -> None:
         """The entries since the winner's write are those of the losers, and unrelated ones."""
         crowd = entries - (0 if self._entries_per_second == math.inf else self._entries_per_second * seconds)
-        self._position = random.SystemRandom().uniform(0, 3 * max(crowd - 1.5, 0))
+        self._is_crowded = self._is_crowded or crowd >= min(4 + self._holders_seen, 8)
+        self._position = random.SystemRandom().uniform(0, 3 * max(crowd - 1.5, 0)) if self._is_crowded else 0
         self._position_seconds = min(max(seconds, _STEP_SECONDS), 3 * _STEP_SECONDS)
 
     def _on_holder(self, index: int, now: float) -> None:

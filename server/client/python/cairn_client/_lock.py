@@ -10,21 +10,20 @@ from dataclasses import dataclass, field
 from typing import ParamSpec, TypeVar
 
 from ._arguments import Duration, seconds_of
-from ._asyncio import awaiter_of, current_task, in_thread, result_of
+from ._asyncio import Awaiter, current_task, in_thread, result_of
 from ._connection import Cancelled, monotonic
 from ._errors import ConflictError
 from ._tenure import Tenure
 
 _Parameters = ParamSpec("_Parameters")
 _Result = TypeVar("_Result")
-_EXECUTOR = "any thread of an executor"
 
 
 @dataclass(eq=False)
 class _Claim:
     """One caller's place among those that share a Lock object."""
     tenure: Tenure
-    owner: object  # a thread, a task or _EXECUTOR
+    owner: object  # the thread or task that called acquire(); None for a block
     is_abandoned: Cancelled = field(default_factory=lambda: lambda: False)
     is_first: threading.Event = field(default_factory=threading.Event)
     is_loss_seen: bool = False
@@ -45,11 +44,14 @@ class Lock:
         self._queues: dict[int, list[_Claim]] = {}  # by process; the first claim has its turn
 
     def acquire(self) -> bool:
-        """Returns True, or raises ConflictError after `wait`. The holder of a lost lock needs no release() before it."""
-        if is_cancelled := awaiter_of(sys._getframe().f_back):
-            self._acquire(_Claim(self._new_tenure(), _EXECUTOR, is_cancelled))
-        else:
-            self._acquire(_Claim(self._new_tenure(), current_task() or threading.current_thread()))
+        """Returns True, or raises ConflictError after `wait`. A holder that has seen its loss needs no release() first."""
+        awaiter = Awaiter(sys._getframe().f_back)
+        owner, held = awaiter.task or current_task() or threading.current_thread(), self._held
+        # Any other claim stays, because its release() is still to come and would end the new one.
+        if held and held.owner is owner and held.is_loss_seen:
+            self._end(held)
+        self._acquire(_Claim(self._new_tenure(), owner, awaiter.is_cancelled))
+        awaiter.watch_delivery()
         return True
 
     def release(self) -> None:
@@ -69,15 +71,14 @@ class Lock:
     def _wait_lost(self, seconds: float) -> bool:
         if (held := self._held) is None:
             return True
-        held.is_loss_seen = is_lost = held.tenure.wait_lost(seconds)
+        is_lost = held.tenure.wait_lost(seconds)
+        if is_lost and held.owner is not None:
+            caller = Awaiter(sys._getframe(1).f_back).task or current_task() or threading.current_thread()
+            held.is_loss_seen |= caller is held.owner
         return is_lost
 
     def _acquire(self, claim: _Claim) -> None:
-        deadline, queue, held = monotonic() + self._wait_seconds, self._queues.setdefault(os.getpid(), []), self._held
-        # Another caller's claim stays, or its release() would end this one.
-        if held and held.owner is claim.owner and not held.tenure.is_valid():
-            if held.is_loss_seen or held.owner is not _EXECUTOR:
-                self._end(held)
+        deadline, queue = monotonic() + self._wait_seconds, self._queues.setdefault(os.getpid(), [])
         try:
             queue.append(claim)
             while queue[0] is not claim:
@@ -112,7 +113,7 @@ class Lock:
             first.is_first.set()
 
     def __enter__(self) -> "Lock":
-        self.acquire()
+        self._acquire(_Claim(self._new_tenure(), None))
         return self
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
@@ -125,7 +126,7 @@ class Lock:
                 self._end(claim)
 
         abandoned = threading.Event()
-        claim = _Claim(self._new_tenure(), current_task(), abandoned.is_set)
+        claim = _Claim(self._new_tenure(), None, abandoned.is_set)
         acquired = in_thread(lambda: self._acquire(claim))
         try:
             await result_of(acquired)

@@ -5,7 +5,6 @@ import os
 import random
 import re
 from collections.abc import Callable, Mapping
-from concurrent.futures import Future, wait
 from typing import Any, Literal
 from urllib.parse import SplitResult
 
@@ -30,7 +29,6 @@ class Nodes:
         self.urls, self.current, self.tls, self.store = settings.urls, settings.urls[0], settings.tls, settings.store
         self.is_closed, self.rotates_token = False, callable(settings.token)
         self.after_fork: set[Callable[[], object]] = set()  # run at the first call in a child
-        self.subscribing: dict[Future[None], int] = {}  # the streams that a coroutine has begun, with their process
         self._settings, self._token, self._timeout_seconds = settings, settings.token, timeout_seconds
         self._pid, self._is_signed_in = os.getpid(), False
         self._pools: dict[SplitResult, Any] = {}
@@ -138,11 +136,6 @@ class Nodes:
              name: Name | None = None) -> Any:
         """Returns the response's JSON, which must be about `name`. With `raw`, other responses are bytes or None."""
         fields, seconds = dict(headers or {}), self.call_seconds(timeout)
-        # A program that subscribes and then loads must miss no change. A lock's own calls don't wait.
-        if self.subscribing and cancelled is None and method != "PATCH":
-            began = monotonic()
-            wait([future for future, pid in self.subscribing.copy().items() if pid == os.getpid()], seconds)
-            seconds = max(seconds - (monotonic() - began), 0)
         is_cancelled, end = cancelled or (lambda: self.is_closed), monotonic() + seconds
         content = json.dumps(body, ensure_ascii=False).encode() if isinstance(body, dict) else body
         if isinstance(body, dict):

@@ -3,21 +3,21 @@ import contextlib
 import http.client
 import math
 import os
+import sys
 import threading
 from collections import deque
 from collections.abc import Callable, Iterator
-from concurrent.futures import Future, wait
+from concurrent.futures import Future
 from urllib.parse import SplitResult
 
 from ._arguments import Name, bytes_of, check_callback, check_type, name_path, with_query
-from ._asyncio import current_task, in_thread, result_of
+from ._asyncio import in_thread, is_async_statement, result_of
 from ._connection import Cancelled, NetworkFailure, TimedSocket, exchange, open_stream, pause
 from ._errors import CairnError, UnavailableError, error_of, log
 from ._nodes import Nodes
 from ._values import Change, Json, change_of, cursor_index, parse_json
 
 _EVENT_TYPES = ("created", "updated", "deleted", "gap", "value", "synced")
-_BLOCKED_LOOP_SECONDS_MAX = 0.05
 
 
 def stream_path(kind: str, name: Name, prefix: bool) -> str:
@@ -100,24 +100,13 @@ class Stream(Iterator[Change]):
         self._closed = closed = [False]
         self._is_closed: Cancelled = lambda: closed[0] or nodes.is_closed
         self._is_unwanted = is_unwanted = threading.Event()  # the task that was reading has been cancelled
-        # Until there is a cursor, events would be lost without the connection.
-        self._can_resume = can_resume = [self._is_watch]
-        self._must_stop: Cancelled = lambda: closed[0] or nodes.is_closed or (is_unwanted.is_set() and can_resume[0])
+        self._must_stop: Cancelled = lambda: closed[0] or nodes.is_closed or is_unwanted.is_set()
         self._reading: Future[None] | None = None  # a thread that receives for a task
-        if current_task() is None:
-            self._receive()
+        # Such a statement awaits the connection next. Any other caller counts on it as soon as this returns.
+        if is_async_statement(sys._getframe(1).f_back):
+            self._reading = in_thread(self._receive)
         else:
-            self._subscribe_in_thread()
-
-    def _subscribe_in_thread(self) -> None:
-        """A slow node must not stop the event loop. The first read then gets any error, and other calls wait instead."""
-        subscribing = self._nodes.subscribing
-        seconds = 0 if subscribing else _BLOCKED_LOOP_SECONDS_MAX
-        self._reading = in_thread(self._receive)
-        subscribing[self._reading] = os.getpid()
-        self._reading.add_done_callback(subscribing.pop)
-        if wait([self._reading], seconds).done:
-            self._finish_reading()
+            self._receive()
 
     def _finish_reading(self) -> None:
         reading, self._reading = self._reading, None
@@ -169,15 +158,18 @@ class Stream(Iterator[Change]):
             if self._reading is None and (change := self._take()):
                 return change
             self._reading = self._reading or in_thread(self._fill)
-            try:
-                with contextlib.suppress(Exception):  # _finish_reading() raises it
-                    await result_of(self._reading)
-            except BaseException:
-                self._is_unwanted.set()
-                raise
-            self._finish_reading()
+            await self._await_reading(self._reading)
         self.close()
         raise StopAsyncIteration
+
+    async def _await_reading(self, reading: Future[None]) -> None:
+        try:
+            with contextlib.suppress(Exception):  # _finish_reading() raises it
+                await result_of(reading)
+        except BaseException:
+            self._is_unwanted.set()
+            raise
+        self._finish_reading()
 
     def _receive(self) -> None:
         # After any exception, such as Ctrl-C in the middle of a line, the next call resumes from the cursor.
@@ -194,7 +186,6 @@ class Stream(Iterator[Change]):
         if message["type"] in (("synced",) if self._is_watch else _EVENT_TYPES):
             self._pending.append(change_of(message | {"cluster": cluster}))
         self._cursor, self._cluster, self._subscription = cursor, cluster, subscription
-        self._can_resume[0] = True
 
     def _updates(self, message: Json) -> Iterator[Change]:
         if message["type"] == "gap":
@@ -228,6 +219,8 @@ class Stream(Iterator[Change]):
         self.close()
 
     async def __aenter__(self) -> "Stream":
+        if self._reading:
+            await self._await_reading(self._reading)
         return self
 
     async def __aexit__(self, *_: object) -> None:
