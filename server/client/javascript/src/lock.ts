@@ -255,7 +255,7 @@ async function hold<T>(campaign: Campaign, { index, age }: Acquired, work: Work<
   // Others needn't wait for the ttl. If this fails, they have to.
   const [released] = await Promise.allSettled([client.delete(name, { index, timeout })]);
   campaign.releases.record(name, index, campaign.has_waited ?? false);
-  const is_missing = released.status === "fulfilled" && !released.value;
+  const is_missing = released.status === "fulfilled" ? !released.value : hasStatus(released.reason, 412) && !released.reason.currentIndex;
   if (is_missing || (released.status === "rejected" && (is_in_doubt || isLost(released.reason)))) lose();
   return { result, lost, may_have_resigned: is_missing && !is_in_doubt };
 }
