@@ -93,8 +93,7 @@ struct DocumentNode {
     const DocumentNode* unmerged = nullptr;
 };
 
-// Returns the members in the order that programs see: a key that overrides a merged one takes its
-// position.
+// Returns the members in the order that programs see: an override takes the merged key's position.
 std::vector<const DocumentNode::Member*> in_reading_order(const DocumentNode& node);
 
 using MembersByKey = std::map<std::string_view, const DocumentNode::Member*>;

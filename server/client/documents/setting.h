@@ -35,8 +35,7 @@ bool is_stable_number(const std::string& text);
 
 // Whether YAML 1.1 reads the text without quotes as true or false.
 bool is_yaml_boolean(std::string_view text);
-// Whether a common parser of YAML 1.1 or 1.2 reads the text without quotes as anything but a
-// string.
+// Whether a common parser of YAML 1.1 or 1.2 reads the unquoted text as anything but a string.
 bool has_implicit_type(std::string_view text);
 // Whether the node is such a text, like False or 010, or else a date of TOML. Cairn stores these
 // like strings, so only a template can say that they have no quotes.

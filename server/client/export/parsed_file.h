@@ -41,8 +41,8 @@ struct Changes {
 
 class ParsedFile {
  public:
-    // Only errors and the detection of a missing `format` use `path`. Throws Failure with the first
-    // error.
+    // Only errors and the detection of a missing `format` use `path`.
+    // Throws Failure with the first error.
     ParsedFile(std::string path, std::string bytes, std::optional<Format> format);
 
     const std::string& path() const { return path_; }

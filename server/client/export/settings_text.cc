@@ -104,8 +104,7 @@ void check_values(const ParsedFile& result, const Values& values, const TextOpti
         const auto setting = found.settings.find(name);
         const Entry* const entry =
             setting == found.settings.end() ? nullptr : setting->second.back();
-        // The trees of lists are compared elsewhere, because TOML reorders and respells their
-        // parts.
+        // NestedEdit compares lists, because TOML reorders and respells their parts.
         if (entry == nullptr || !((entry->node != nullptr && entry->node->kind == Kind::list) ||
                                   is_same_setting(bytes, entry->value))) {
             wrong.insert(options.prefix + name);
@@ -142,8 +141,7 @@ class NestedEdit {
         : file_(file), syntax_(syntax), wanted_(std::move(wanted)) {}
 
     std::unique_ptr<ParsedFile> run() {
-        // The lines after a block of text can become part of it. The second attempt quotes such
-        // texts.
+        // The lines after a block of text can become part of it. The second attempt quotes it.
         for (int attempt = 0; attempt < 2; ++attempt) {
             if (std::unique_ptr<ParsedFile> result = read(text(false))) {
                 return result;

@@ -1,5 +1,4 @@
-// Edits YAML. An alias stays as long as its anchor has the wanted content, and is written out
-// otherwise.
+// Edits YAML. An alias stays if its anchor has the wanted content, and is written out otherwise.
 #include <algorithm>
 #include <utility>
 

@@ -21,8 +21,8 @@ struct EntryRange {
 
 // `entries` are those of the whole file, in their order. It passes on those that count with these
 // profiles, and reports each document that it leaves out. Without Spring's keys, a name in two
-// documents is an error unless they are properties. Returns the documents that apply. Throws
-// Failure.
+// documents is an error unless they are properties. Returns the documents that apply.
+// Throws Failure.
 std::vector<EntryRange> apply_documents(std::vector<Entry> entries, const Profiles& profiles,
                                         bool are_properties, const EntrySink& sink,
                                         InputReport& report);

@@ -193,8 +193,7 @@ void read_properties(const Spool& text, const EntrySink& sink, InputReport& repo
             report.error(place, entry.name, fault);
             continue;
         }
-        // If the name is continued on another line, or was converted, this is too early or too
-        // late.
+        // If the name is continued on another line, or was converted, this offset is inexact.
         entry.value_span.begin =
             std::min(entry.value_span.end,
                      entry.name_offset + static_cast<std::uint32_t>(line.size() - written.size()));

@@ -49,8 +49,7 @@ class LockBackoff {
     static constexpr double delay_s_max = 1;
 
     // The entries since the winner's write are those of the losers, and unrelated ones. A few
-    // losers keep their turns. A crowd spreads over three positions each, so that few collide
-    // again.
+    // losers keep their turns. A crowd spreads over three positions each, so that few collide.
     void draw_position(double entries, double elapsed_s) {
         const double crowd = entries - entries_per_s_.value_or(0) * elapsed_s;
         const double share = static_cast<double>(server::random_number() % 1000) / 1000;
