@@ -121,13 +121,26 @@ class SettingsExport {
             FolderFiles names;
             std::ranges::for_each(selected_.settings, [&](const auto& each) { names[each.first]; });
             for (Values& values : folders_) {
-                std::ranges::for_each(values, [&](const auto& each) { names[each.first]; });
+                for (const auto& value : values) {
+                    names[value.first];
+                    if (text_.format == Format::env && is_excluded(value)) {
+                        keep_variable(value.first, kept);
+                    }
+                }
                 std::erase_if(values, is_excluded);
             }
             check_exclusions(patterns, rules, {}, names);
         }
         faults.throw_if_any("nothing was written");
         return kept;
+    }
+
+    // A .env file has the value db/host as DB_HOST, which the pattern for that value doesn't match.
+    void keep_variable(const std::string& rest, Values& kept) const {
+        const auto setting = selected_.settings.find(variable_name(rest, options_.variables.style));
+        if (setting != selected_.settings.end()) {
+            kept[setting->first] = setting->second.back()->value;
+        }
     }
 
     Values variables() const {

@@ -138,7 +138,13 @@ class YamlEditor final : public FlowEditor {
                 }
             } else if (const BlockEntry entry = locate(old, *before, begin); after != nullptr) {
                 if (std::exchange(is_after_dash, false)) {
-                    edits_.replace(begin, entry.begin, leading);
+                    // The comments above the successor move up with it.
+                    const std::size_t end =
+                        before == old.written().data()
+                            ? begin
+                            : text_.find_first_not_of(
+                                  " \t\n", edits_.line_end((before - 1)->value_span().end));
+                    edits_.replace(begin, end, leading);
                 }
                 learn_step(*before, entry);
                 if (!edit_in_place(*before, *after->node)) {

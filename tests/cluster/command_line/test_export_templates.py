@@ -37,6 +37,7 @@ EDITS = (
      "z:\n    a: 1\n    d:\n        e: 2\n# next\n"),
     ("a.yaml", "z: # c\n  a: 1\nb: 2 # d\n", {"z/a": None, "z": "1", "b": None, "b/c": "3"}, "z: 1 # c\nb: # d\n  c: 3\n"),
     ("a.yaml", "z:\nlabels: {}\n", {"z/a": "1", "labels/b": "2"}, "z:\n  a: 1\nlabels:\n  b: 2\n"),
+    ("a.yaml", "l:\n- a: 1 # one\n  # two\n  b: 2\n", {"l": '[{"b":2}]'}, "l:\n- # two\n  b: 2\n"),
     ("a.yaml", "# nothing yet", {"a": "1"}, "# nothing yet\na: 1\n"),
     ("a.yaml", "r:\n  /api: a\np:\n  '@a/*':\n    access: x\n", {"r//api/v2": "b", "p/@b/*/access": "z"},
      "r:\n  /api: a\n  \"/api/v2\": b\np:\n  '@a/*':\n    access: x\n  \"@b/*\":\n    access: z\n"),
@@ -135,6 +136,8 @@ def test_which_files_are_templates(cluster, directory, name):
     for text in ("a: 1\nlocal:\n  b: 2\n", "local: {b: 2}\na: 1\n"):
         assert folder.edit("a.yaml", text, {"a": "3", "local/c": "4"}, "--exclude", "local/")[0] == text.replace("1", "3")
     assert "local/b" in folder.cairn("export", name, "-o", folder.home / "a.yaml", "--exclude", "local.b", status=2)
+    changes = {"LOCAL_C": None, "A": "2"}
+    assert folder.edit("a.env", "LOCAL_C=own\nA=1\n", changes, "--exclude", "local/")[0] == "LOCAL_C=own\nA=2\n"
 
 
 def test_a_value_stays_text_in_flat_formats_and_toml(cluster, directory, name):
