@@ -27,7 +27,7 @@ class LockBackoff {
                                     double now_s) {
         const auto index = static_cast<double>(cursor);
         if (lost_race_s_) {
-            draw_position(index - static_cast<double>(holder_index_), now_s - *lost_race_s_);
+            draw_position(entries_while_held(holder_index, cursor), now_s - *lost_race_s_);
             lost_race_s_.reset();
         } else if (last_update_s_ && now_s - *last_update_s_ >= step_s) {
             const double rate = std::max(index - last_index_ - 1, 0.0) / (now_s - *last_update_s_);
@@ -48,12 +48,23 @@ class LockBackoff {
     static constexpr double step_s = 0.02;  // enough to learn of another waiter's write
     static constexpr double delay_s_max = 1;
 
-    // The entries since the winner's write are those of the losers, and unrelated ones. A few
+    // A late update also covers the winner's release and the next race, which would make a few
+    // waiters seem a crowd.
+    [[nodiscard]] double entries_while_held(std::uint64_t holder_index,
+                                            std::uint64_t cursor) const {
+        const auto winner = static_cast<double>(holder_index_);
+        if (holder_index == holder_index_) {
+            return static_cast<double>(cursor) - winner;
+        }
+        return static_cast<double>(holder_index != 0 ? holder_index : cursor + 1) - winner - 2;
+    }
+
+    // The entries during the winner's turn are those of the losers, and unrelated ones. A few
     // losers keep their turns. A crowd spreads over three positions each, so that few collide.
     void draw_position(double entries, double elapsed_s) {
         const double crowd = entries - entries_per_s_.value_or(0) * elapsed_s;
         const double share = static_cast<double>(server::random_number() % 1000) / 1000;
-        is_crowded_ = is_crowded_ || crowd >= std::min(4 + holders_seen_, 8.0);
+        is_crowded_ = is_crowded_ || crowd >= std::min(4 + 2 * holders_seen_, 8.0);
         position_ = is_crowded_ ? share * 3 * std::max(crowd - 1.5, 0.0) : 0;
         position_s_ = std::clamp(elapsed_s, step_s, 3 * step_s);
     }

@@ -30,7 +30,7 @@ export class Backoff {
     const last = this.last_update;
     this.last_update = { cursor, ms: now_ms };
     if (this.lost_race_ms !== undefined) {
-      this.drawPosition(cursor - this.holder_index, now_ms - this.lost_race_ms);
+      this.drawPosition(this.entriesWhileHeld(holder_index, cursor), now_ms - this.lost_race_ms);
       this.lost_race_ms = undefined;
     } else if (now_ms - last.ms >= step_ms) {
       this.entries_per_ms = Math.min(this.entries_per_ms ?? Infinity, Math.max(cursor - last.cursor - 1, 0) / (now_ms - last.ms));
@@ -43,10 +43,15 @@ export class Backoff {
     return (this.free_since_ms ??= now_ms) + Math.min(step_ms * youth * youth + this.position * this.position_ms, delay_ms_max);
   }
 
-  /** The entries since the winner's write are those of the losers, and unrelated ones. */
+  /** A late update also covers the winner's release and the next race, which would make a few waiters seem a crowd. */
+  private entriesWhileHeld(holder_index: number, cursor: number): number {
+    return holder_index === this.holder_index ? cursor - this.holder_index : (holder_index || cursor + 1) - this.holder_index - 2;
+  }
+
+  /** The entries during the winner's turn are those of the losers, and unrelated ones. */
   private drawPosition(entries: number, elapsed_ms: number): void {
     const crowd = entries - (this.entries_per_ms ?? 0) * elapsed_ms;
-    this.is_crowded ||= crowd >= Math.min(4 + this.holders_seen, 8);
+    this.is_crowded ||= crowd >= Math.min(4 + 2 * this.holders_seen, 8);
     this.position = this.is_crowded ? Math.random() * 3 * Math.max(crowd - 1.5, 0) : 0;
     this.position_ms = Math.min(Math.max(elapsed_ms, step_ms), 3 * step_ms);
   }

@@ -29,7 +29,7 @@ class Backoff:
         """`holder_index` is 0 if the lock is free. Returns the time for the next write, or infinity while it is held."""
         (last_cursor, last_at), self._last_update = self._last_update, (cursor, now)
         if self._lost_race_at is not None:
-            self._draw_position(cursor - self._holder_index, now - self._lost_race_at)
+            self._draw_position(self._entries_while_held(holder_index, cursor), now - self._lost_race_at)
             self._lost_race_at = None
         elif now - last_at >= _STEP_SECONDS:
             self._entries_per_second = min(self._entries_per_second, max(cursor - last_cursor - 1, 0) / (now - last_at))
@@ -40,10 +40,16 @@ class Backoff:
         delay = _STEP_SECONDS * youth * youth + self._position * self._position_seconds
         return self._free_since + min(delay, _DELAY_SECONDS_MAX)
 
+    def _entries_while_held(self, holder_index: int, cursor: int) -> int:
+        """A late update also covers the winner's release and the next race, which would make a few waiters seem a crowd."""
+        if holder_index == self._holder_index:
+            return cursor - self._holder_index
+        return (holder_index or cursor + 1) - self._holder_index - 2
+
     def _draw_position(self, entries: int, seconds: float) -> None:
-        """The entries since the winner's write are those of the losers, and unrelated ones."""
+        """The entries during the winner's turn are those of the losers, and unrelated ones."""
         crowd = entries - (0 if self._entries_per_second == math.inf else self._entries_per_second * seconds)
-        self._is_crowded = self._is_crowded or crowd >= min(4 + self._holders_seen, 8)
+        self._is_crowded = self._is_crowded or crowd >= min(4 + 2 * self._holders_seen, 8)
         self._position = random.SystemRandom().uniform(0, 3 * max(crowd - 1.5, 0)) if self._is_crowded else 0
         self._position_seconds = min(max(seconds, _STEP_SECONDS), 3 * _STEP_SECONDS)
 
