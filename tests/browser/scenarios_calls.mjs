@@ -113,3 +113,40 @@ scenario("client calls: work can release its lock by the index, but any other de
   });
   assert.equal((await cairn.get("job")).value, "the next holder");
 });
+
+scenario("client calls: a leader that resigns ends its election, also if a successor is there at once", async () => {
+  const { base } = await startCluster(1);
+  const [cairn, other] = [connect(base), connect(base)];
+  const terms = async (deleter, remove) => {
+    let count = 0;
+    await cairn.elect("leader", "me", async () => {
+      if ((count += 1) > 1) return;
+      await remove(deleter);
+      await other.set("leader", "the successor", { ttl: "1s" });
+    });
+    await other.delete("leader");
+    return count;
+  };
+  assert.equal(await terms(cairn, (client) => client.delete("leader")), 1);
+  assert.equal(await terms(cairn, (client) => client.txn([{ delete: { name: "leader" } }])), 1);
+  assert.equal(await terms(other, (client) => client.delete("leader")), 2);
+});
+
+scenario("client calls: LOCK_LOST keeps the error of the work as its cause", async () => {
+  const cairn = connect((await startCluster(1)).base);
+  const cause = new Error("the work failed");
+  const work = () => cairn.delete("job").then(() => Promise.reject(cause));
+  await assert.rejects(cairn.lock("job", work), { code: "LOCK_LOST", cause });
+});
+
+scenario("client calls: an aborted candidate sends nothing more if no request has arrived", async () => {
+  const stop = new AbortController();
+  let requests = 0;
+  const refusing = () => {
+    requests += 1;
+    stop.abort(new Error("stop"));
+    return Promise.reject(Object.assign(new Error("refused"), { code: "ECONNREFUSED" }));
+  };
+  await assert.rejects(mocked(refusing).elect("leader", "me", assert.fail, { signal: stop.signal }), /stop/);
+  assert.equal(requests, 1);
+});

@@ -145,7 +145,7 @@ scenario("client following: a late subscription delays calls, or else begins wit
   let release;
   delay = new Promise((done) => (release = done));
   const overtaken = cairn.events("k");
-  await cairn.set("k", "2", { timeout: `${patience_ms / 10}ms` });
+  await until("a write with a short timeout", () => cairn.set("k", "2", { timeout: `${patience_ms / 10}ms` }));
   release();
   assert.deepEqual([await next(overtaken), await next(overtaken)], ["gap", "value"]);
   await Promise.all([late.return(), overtaken.return()]);

@@ -132,7 +132,8 @@ class Scene(contextlib.ExitStack):
         body = request.rfile.read(int(request.headers.get("Content-Length", 0)))
         with contextlib.closing(http.client.HTTPConnection(self.node.host, self.node.http_port)) as connection:
             connection.request(request.command, request.path, body, dict(request.headers))
-            connection.getresponse()
+            response = connection.getresponse()
+            return response.status, response.read()
 
     def fill(self, count):
         client = self.node.client()
@@ -374,6 +375,37 @@ def lock_that_an_operator_gave_away(scene):
     assert program.output() == ["held", "lost"] and client.get("job").json["value"] == "other"
 
 
+@row(but=["command_line"])  # its status is that of the command, whatever the release gets
+def not_found_from_a_proxy_is_no_lost_lock(scene):
+    def respond(request):
+        status, body = (404, b"") if file.exists() else scene.forward(request)
+        request.wfile.write(b"HTTP/1.0 %d Proxy\r\n\r\n%s" % (status, body))
+
+    file = pathlib.Path(scene.cluster.directory, "end")
+    scene.endpoints.clear()
+    scene.add_first_node(respond)
+    program = scene.start("hold", "job", file)
+    eventually(lambda: program.lines)
+    file.touch()
+    assert (lines := program.output()) == ["held"], lines
+
+
+@row()
+def lock_whose_index_a_new_cluster_gave_away(scene):
+    scene.fill(10)
+    file = pathlib.Path(scene.cluster.directory, "end")
+    program = scene.start("hold", "job", file)
+    eventually(lambda: program.lines)
+    index = scene.node.client().get("job").json["index"]
+    scene.recreate()
+    client = scene.node.client()
+    while client.put("job", "other").json["index"] < index:
+        continue
+    file.touch()
+    assert (lines := program.output()) == ["held", "lost"], lines
+    assert client.get("job").json["value"] == "other"
+
+
 @row(but=["command_line"])  # a signal ends it, so nothing can renew its lock
 def request_that_ends_while_the_lock_is_taken(scene):
     def end_the_request(request):
@@ -385,6 +417,23 @@ def request_that_ends_while_the_lock_is_taken(scene):
     scene.add_first_node(end_the_request)
     program = scene.start("abandon", "job", file)
     eventually(lambda: program.lines == ["cancelled"] and scene.node.client().get("job").status == 404)
+
+
+@row(but=["command_line"])
+def request_that_ends_during_a_short_outage(scene):
+    def stop_the_node(request):
+        if not file.exists():
+            scene.forward(request)
+            scene.node.pause()
+            file.touch()
+
+    file = pathlib.Path(scene.cluster.directory, "end")
+    scene.add_first_node(stop_the_node)
+    program = scene.start("abandon", "job", file)
+    eventually(lambda: program.lines == ["cancelled"])
+    time.sleep(1)  # longer than the caller waits for the release
+    scene.node.resume()
+    eventually(lambda: scene.node.client().get("job").status == 404)
 
 
 def check_log_entries(scene, waiters):

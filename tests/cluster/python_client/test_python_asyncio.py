@@ -86,6 +86,41 @@ def test_a_task_that_is_cancelled_with_its_result_leaves_no_lock(cluster, name):
         eventually(lambda: cairn.get(name) is None)
 
 
+def test_a_task_that_starts_to_wait_late_leaves_no_lock(cluster, name):
+    class SlowExecutor(concurrent.futures.ThreadPoolExecutor):
+        def submit(self, *arguments):
+            job = super().submit(*arguments)
+            eventually(has_sent.is_set)  # as if the loop's thread got no CPU time
+            return job
+
+    async def main():
+        asyncio.get_running_loop().set_default_executor(SlowExecutor())
+        with raises(asyncio.TimeoutError):
+            await asyncio.wait_for(asyncio.to_thread(waiter.lock(name, ttl="1h", wait=None).acquire), 0.01)
+        cairn.delete(name)
+
+    has_sent = threading.Event()
+    with connect(cluster.nodes) as cairn, connect(cluster.nodes, token=lambda: has_sent.set() or "") as waiter:
+        cairn.set(name, "other")
+        asyncio.run(main())
+        eventually(lambda: cairn.get(name) is None)
+
+
+def test_a_holder_that_is_cancelled_during_a_short_outage_leaves_no_lock(make_cluster):
+    async def hold():
+        async with cairn.lock("job", ttl="1h"):
+            node.pause()
+            asyncio.current_task().cancel()
+            await asyncio.sleep(1000)
+
+    node = make_cluster(1).nodes[0]
+    with connect([node]) as cairn:
+        with raises(asyncio.CancelledError):
+            asyncio.run(hold())
+        node.resume()
+        eventually(lambda: cairn.get("job") is None)
+
+
 def test_a_cancelled_read_loses_no_event(cluster, name):
     async def main():
         async with cairn.events(f"{name}/") as events:

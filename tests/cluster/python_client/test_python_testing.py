@@ -2,6 +2,7 @@
 import os
 import pathlib
 import re
+import shutil
 import socket
 import subprocess
 import sys
@@ -63,6 +64,38 @@ def test_a_folder_waits_for_a_write(cluster, name):
             finish()
             assert failure(folder.wait_for, 2**60, timeout=0.05).code == "UNAVAILABLE"
         assert failure(folder.wait_for, 2**60).code == "CLOSED"
+
+
+def test_an_update_proves_only_its_own_index():
+    def send():
+        connection, _ = listener.accept()
+        connection.sendall(b'HTTP/1.0 200 OK\r\n\r\n{"type":"synced","cursor":"1"}\n'
+                           b'{"type":"value","name":"a","value":"1","index":5,"cursor":"5"}\n')
+        connections.append(connection)
+
+    connections = []
+    with socket.create_server(("127.0.0.1", 0)) as listener, connect(f"127.0.0.1:{listener.getsockname()[1]}") as cairn:
+        finish = harness.in_background(send)
+        folder = cairn.follow("")
+        finish()
+        with connections[0]:
+            folder.wait_for(5)
+            assert failure(folder.wait_for, 4, timeout=0.01).code == "UNAVAILABLE", "the node may have skipped that write"
+
+
+def test_a_folder_waits_for_a_write_to_a_new_cluster(make_cluster):
+    cluster = make_cluster(1)
+    with connect(cluster.nodes) as cairn:
+        for _ in range(20):
+            old = cairn.set("app/a", "old").index
+        folder = cairn.follow("app/")
+        cluster.nodes[0].kill()
+        eventually(lambda: folder.error)
+        assert failure(folder.wait_for, old, timeout=0.01).code == "UNAVAILABLE", "the next cluster may reuse the index"
+        shutil.rmtree(cluster.nodes[0].data_dir)
+        cluster.start()
+        folder.wait_for(cairn.set("app/a", "new").index)
+        assert folder.values == {"a": "new"}
 
 
 def test_freezegun_and_vcrpy_change_nothing(cluster, name, directory):

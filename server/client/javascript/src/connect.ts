@@ -28,7 +28,10 @@ export class Client extends BaseClient {
 
   /** Work that deletes its lock by its index, such as together with its last write, has released it. */
   private recordRelease(name: string, index: number | undefined): void {
-    for (const each of this.held) each.is_released ||= each.name === name && each.index === index;
+    for (const each of this.held) {
+      each.is_deleted ||= each.name === name;
+      each.is_released ||= each.name === name && each.index === index;
+    }
   }
 
   /**

@@ -1,19 +1,20 @@
 // Locks and leader election, with the same rules and defaults as `cairn lock` and `cairn elect`.
 import { onAbort } from "./abort.js";
+import { a_text, check } from "./arguments.js";
 import { Attempt, pause, stopwatch } from "./attempt.js";
 import { CairnError, hasStatus, maySucceedLater } from "./error.js";
 import { Backoff, type Releases } from "./lock_backoff.js";
 import type { CallOptions, Nodes } from "./nodes.js";
 import type { DeleteOptions } from "./options.js";
-import type { SetOptions } from "./requests.js";
+import { setRequest } from "./requests.js";
+import { objectWith } from "./responses.js";
 import { follow } from "./stream.js";
 import { isTlsFault } from "./unreachable.js";
-import { decodeValue, parseDuration, type Bytes, type Value } from "./values.js";
+import { decodeValue, parseDuration, type Value } from "./values.js";
 
 /** The methods of the client that locks use. */
 interface Client {
   get(name: string, options: CallOptions): Promise<Value | null>;
-  set(name: string, value: Bytes, options: SetOptions & CallOptions): Promise<{ index: number }>;
   renew(name: string, ttl: string, index: number, options: CallOptions): Promise<void>;
   delete(name: string, options: DeleteOptions): Promise<Value | null>;
 }
@@ -21,7 +22,10 @@ interface Client {
 export interface HeldLock {
   name: string;
   index: number;
+  /** This client has deleted it by its index. */
   is_released: boolean;
+  /** This client has deleted it in any way. */
+  is_deleted: boolean;
 }
 
 interface ClientParts {
@@ -60,6 +64,8 @@ export interface LockOptions extends ElectOptions {
 
 const full_pause_ms = 1000;
 const cleanup_ms = 500;
+// Enough for a change of the leader. It can delay the end of the program.
+const background_cleanup_ms = 5000;
 
 /** Milliseconds since the last successful request was sent. The lock never expires before the whole ttl is over. */
 export function lockTimes(ttl_ms: number) {
@@ -118,18 +124,29 @@ async function waitForTurn({ nodes, name, signal }: Campaign, backoff: Backoff, 
   }
 }
 
-/** After an abort, the response gets a moment to arrive, because only its index can release the lock. */
-async function create({ client, name, holder, ttl, signal, timeout }: Campaign): Promise<{ index: number }> {
+/**
+ * After an abort, the caller waits a moment for the response, because only its index can release the lock. A later
+ * response releases the lock in the background.
+ */
+async function create({ client, nodes, name, holder, ttl, signal, timeout }: Campaign): Promise<{ index: number }> {
   signal?.throwIfAborted();
-  const sending = new AbortController();
   let timer: ReturnType<typeof setTimeout> | undefined;
-  const stopListening = onAbort(signal, () => (timer = setTimeout(() => sending.abort(signal?.reason), cleanup_ms)));
+  let stopListening = () => {};
+  const given_up = new Promise<null>((done) => (stopListening = onAbort(signal, () => (timer = setTimeout(done, cleanup_ms, null)))));
+  const sending = new Attempt();
+  const request = setRequest(name, holder, { create: true, ttl });
+  const options = { signal: sending.signal, timeout, unwanted: signal };
+  const created = nodes.ask(request, "keyed", options, objectWith("index", name)) as Promise<{ index: number }>;
   try {
-    return await client.set(name, holder, { create: true, ttl, signal: sending.signal, timeout });
+    const response = await Promise.race([created, given_up]);
+    if (response) return response;
   } finally {
     stopListening();
     clearTimeout(timer);
   }
+  const released = created.then(({ index }) => client.delete(name, { index, signal: sending.signal, timeout }));
+  sending.within(background_cleanup_ms, released).catch(() => {});
+  throw signal?.reason;
 }
 
 /** Whether the value is gone, or somebody else's. A proxy's 404 says nothing about it. */
@@ -194,13 +211,25 @@ interface Outcome<T> {
   result: PromiseSettledResult<T>;
   /** Why the lock was lost; null: it was released. */
   lost: CairnError | null;
-  /** The value was gone only at the end, and nobody else had it. The work may have deleted it. */
+  /** The loss showed only at the end, and this client has deleted the value or nobody else has it. */
   may_have_resigned?: boolean;
+}
+
+async function release({ client, name, holder, timeout }: Campaign, index: number): Promise<"released" | "missing" | "taken" | "failed"> {
+  try {
+    // A cluster that was set up anew can give the same index to somebody else.
+    const found = await client.get(name, { timeout });
+    if (found && found.value !== holder) return "taken";
+    return found && (await client.delete(name, { index, timeout })) ? "released" : "missing";
+  } catch (error) {
+    if (hasStatus(error, 412) && !error.currentIndex) return "missing";
+    return isLost(error) ? "taken" : "failed";
+  }
 }
 
 /** Calls `work` and renews the lock until it has ended. */
 async function hold<T>(campaign: Campaign, { index, age }: Acquired, work: Work<T>): Promise<Outcome<T>> {
-  const { client, name, holder, ttl, signal, timeout } = campaign;
+  const { client, name, holder, ttl, signal } = campaign;
   const times = lockTimes(parseDuration(ttl));
   const ended = new AbortController();
   const held = new AbortController();
@@ -242,7 +271,7 @@ async function hold<T>(campaign: Campaign, { index, age }: Acquired, work: Work<
     signal?.throwIfAborted();
     return work({ index, signal: held.signal, isValid });
   };
-  const own = { name, index, is_released: false };
+  const own = { name, index, is_released: false, is_deleted: false };
   campaign.held.add(own);
   const [result] = await Promise.allSettled([begin()]);
   campaign.held.delete(own);
@@ -253,11 +282,10 @@ async function hold<T>(campaign: Campaign, { index, age }: Acquired, work: Work<
   // The work has kept the timer from running. Only a lock that is still there was held all the time.
   const is_in_doubt = since_success() >= times.stop;
   // Others needn't wait for the ttl. If this fails, they have to.
-  const [released] = await Promise.allSettled([client.delete(name, { index, timeout })]);
+  const ending = await release(campaign, index);
   campaign.releases.record(name, index, campaign.has_waited ?? false);
-  const is_missing = released.status === "fulfilled" ? !released.value : hasStatus(released.reason, 412) && !released.reason.currentIndex;
-  if (is_missing || (released.status === "rejected" && (is_in_doubt || isLost(released.reason)))) lose();
-  return { result, lost, may_have_resigned: is_missing && !is_in_doubt };
+  if (ending === "failed" ? is_in_doubt : ending !== "released") lose(result.status === "rejected" ? result.reason : undefined);
+  return { result, lost, may_have_resigned: (ending === "missing" || own.is_deleted) && !is_in_doubt };
 }
 
 function settled<T>(result: PromiseSettledResult<T>): T {
@@ -267,6 +295,7 @@ function settled<T>(result: PromiseSettledResult<T>): T {
 
 export async function lock<T>(parts: ClientParts, name: string, work: Work<T>, options: LockOptions): Promise<T> {
   const { signal, timeout, wait = "0s", holder = defaultHolder() } = options;
+  check("lock()", "the holder", holder, a_text);
   const campaign = { ...parts, name, holder, ttl: ttlOf(options.ttl), signal, timeout };
   const { result, lost } = await hold(campaign, await acquire(campaign, parseDuration(wait)), work);
   if (lost) throw lost;
@@ -281,6 +310,7 @@ export async function elect<T>(
   options: ElectOptions,
 ): Promise<T> {
   const { signal, timeout } = options;
+  check("elect()", "the candidate", candidate, a_text);
   const campaign = { ...parts, name, holder: candidate, ttl: ttlOf(options.ttl), signal, timeout };
   while (true) {
     const { result, lost, may_have_resigned } = await hold(campaign, await acquire(campaign, Infinity), work);

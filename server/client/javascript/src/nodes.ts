@@ -35,6 +35,11 @@ export interface CallOptions {
   timeout?: string;
 }
 
+interface AskOptions extends CallOptions {
+  /** Ends the retries, except those that find out whether a write was applied. */
+  unwanted?: AbortSignal;
+}
+
 /** Whether a request may be sent more than once. keyed: it writes, with an Idempotency-Key. unsafe: without one. */
 export type Repeat = "harmless" | "keyed" | "unsafe";
 
@@ -213,7 +218,7 @@ export class Nodes {
   }
 
   /** The JSON of a successful response; otherwise throws a CairnError, or the reason of the signal. */
-  async ask(request: Request, repeat: Repeat, { signal, timeout }: CallOptions = {}, read: Reader = readJson): Promise<unknown> {
+  async ask(request: Request, repeat: Repeat, { signal, timeout, unwanted }: AskOptions = {}, read: Reader = readJson): Promise<unknown> {
     const timeout_ms = this.callTime(timeout);
     const give_up_at = performance.now() + timeout_ms;
     const recordAttempt = this.barrier.recorder();
@@ -229,7 +234,10 @@ export class Nodes {
     let age = stopwatch();
     const isTooLate = () => unknown && age() > Math.min(timeout_ms, retry_ms_max);
     for (let tried = 1; ; tried += 1) {
-      if (!unknown) age = stopwatch();
+      if (!unknown) {
+        unwanted?.throwIfAborted();
+        age = stopwatch();
+      }
       signal?.throwIfAborted();
       const base = this.current;
       const began = performance.now();

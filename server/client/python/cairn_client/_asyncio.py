@@ -44,8 +44,11 @@ def current_task() -> object:
 
 def is_async_statement(caller: FrameType | None) -> bool:
     """Whether the result of the caller's current call goes straight into `async for` or `async with`."""
-    opcodes = caller.f_code.co_code[caller.f_lasti + 2::2].lstrip(b"\0") if caller else b""  # zeros are inline caches
-    return bool(opcodes) and dis.opname[opcodes[0]] in ("GET_AITER", "BEFORE_ASYNC_WITH")
+    code = caller.f_code.co_code[caller.f_lasti + 2:] if caller else b""
+    steps = ((dis.opname[opcode], argument) for opcode, argument in zip(code[::2], code[1::2]) if opcode)  # 0 is a cache
+    first, second = next(steps, ("", 0)), next(steps, ("", 0))
+    # Since Python 3.14, `async with` begins by loading __aexit__.
+    return first[0] in ("GET_AITER", "BEFORE_ASYNC_WITH") or (first, second) == (("COPY", 1), ("LOAD_SPECIAL", 3))
 
 
 class Awaiter:
@@ -56,20 +59,24 @@ class Awaiter:
 
     def __init__(self, caller: FrameType | None) -> None:
         self._future: Any = None
-        self._is_result_dropped, job = False, None
+        self._is_result_dropped, self._job = False, None
         self.task: Any = None
-        while caller and job is None and caller.f_globals.get("__name__") == "concurrent.futures.thread":
-            job, caller = getattr(caller.f_locals.get("self"), "future", None), caller.f_back
+        while caller and self._job is None and caller.f_globals.get("__name__") == "concurrent.futures.thread":
+            self._job, caller = getattr(caller.f_locals.get("self"), "future", None), caller.f_back
         # The thread can begin before the task has started to wait. Other executors may have no task at all.
-        for _ in range(50 if threading.current_thread().name.startswith("asyncio") else 2):
-            if job is None or self._find_task(job):
+        for tries in range(1000 if threading.current_thread().name.startswith("asyncio") else 2):
+            if self._job is None or self._find_task() or (self._future is not None and tries >= 50):
                 break
             time.sleep(0.001)
 
-    def _find_task(self, job: object) -> bool:
-        for callback in filter(inspect.isfunction, getattr(job, "_done_callbacks", ())):
-            if callback.__module__ == "asyncio.futures":
+    def _find_future(self) -> Any:
+        for callback in filter(inspect.isfunction, getattr(self._job, "_done_callbacks", ())):
+            if self._future is None and callback.__module__ == "asyncio.futures":
                 self._future = inspect.getclosurevars(callback).nonlocals.get("destination")
+        return self._future
+
+    def _find_task(self) -> bool:
+        self._find_future()
         for callback, _ in self._callbacks():
             self.task = getattr(callback, "__self__", self.task)
         return self.task is not None or self.is_cancelled()
@@ -78,7 +85,7 @@ class Awaiter:
         return list(getattr(self._future, "_callbacks", None) or ())
 
     def is_cancelled(self) -> bool:
-        return self._is_result_dropped or (self._future is not None and self._future.cancelled())
+        return self._is_result_dropped or (self._find_future() is not None and self._future.cancelled())
 
     def watch_delivery(self) -> None:
         """A task that is cancelled just after the result has arrived never gets it. That shows only before it wakes."""
@@ -92,6 +99,8 @@ class Awaiter:
                 self._future.remove_done_callback(callback)
                 self._future.add_done_callback(callback, context=context)
 
+        if self.task is None:
+            self._find_task()
         if self.task is not None:
             try:
                 self._future.get_loop().call_soon_threadsafe(insert_check)

@@ -60,7 +60,7 @@ def pause(seconds: float, cancelled: Cancelled) -> None:
         time.sleep(min(left, _POLL_SECONDS))
 
 
-def start_thread(name: str, function: Callable[..., None], *arguments: object) -> threading.Thread:
+def start_thread(name: str, function: Callable[..., object], *arguments: object) -> threading.Thread:
     def run() -> None:
         function(*arguments)
         threading.current_thread()  # registers a greenlet that survived a fork, or its end would print a KeyError

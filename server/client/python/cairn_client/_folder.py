@@ -208,7 +208,8 @@ class Folder:
             if is_synced and max(waited(), subscription.socket.backlog_age()) > subscription.silence_seconds:
                 raise UnavailableError("The stream was interrupted or is behind, so its next messages may be old.")
             if message["type"] == "gap":
-                draft, is_synced, self._current_seconds = {}, False, 0
+                draft, is_synced = {}, False
+                self._mark_outdated()
             elif message["type"] == "value":
                 draft = dict(self._values.items()) if draft is None else draft
                 name = bytes_of("name", decode_name(message))[len(self._prefix):].decode(errors="surrogateescape")
@@ -234,6 +235,11 @@ class Folder:
             self._complete_index = cursor_index(message)
         self._age, self._current_seconds = subscription.socket.backlog_age, subscription.silence_seconds
         self._connection_error = None
+
+    def _mark_outdated(self) -> None:
+        """The next values may come from a recreated cluster, which counts its indexes anew."""
+        self._current_seconds, self._complete_index = 0, 0
+        self._update_indexes.clear()
 
     def _start_reader(self, subscription: Subscription | None, start: _StartThread = start_thread) -> None:
         _folders.add(self)
@@ -263,7 +269,8 @@ class Folder:
             except Exception as error:
                 if must_stop():
                     break
-                subscription, self._current_seconds, is_outage = None, 0, isinstance(error, UnavailableError)
+                subscription, is_outage = None, isinstance(error, UnavailableError)
+                self._mark_outdated()
                 (log.warning if is_outage else log.error)("Keeping the last values of %s: %s", self._path, error)
                 self._connection_error = error
                 # Nodes block an address that keeps sending a wrong token.

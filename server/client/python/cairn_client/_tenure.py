@@ -51,7 +51,7 @@ class Tenure:
             self._acquire(deadline)
             start_thread("cairn-lock", self._keep, stopwatch(), on_abandoned)
         except BaseException:
-            self._release(_CLEANUP_SECONDS)
+            self._release(_CLEANUP_SECONDS, retries_later=is_abandoned())
             raise
 
     def wait_lost(self, seconds: float) -> bool:
@@ -61,7 +61,9 @@ class Tenure:
     def end(self, is_exiting: bool) -> None:
         was_valid = self.is_valid()
         seconds = min(self._seconds, self._ttl_seconds) if was_valid and not is_exiting else _CLEANUP_SECONDS
-        if self._pid == os.getpid() and not (self._release(seconds) and was_valid) and not is_exiting:
+        if self._pid != os.getpid():
+            return
+        if not (self._release(seconds, retries_later=was_valid and is_exiting) and was_valid) and not is_exiting:
             raise LockLostError(f"The lock {self.name!r} was lost. {self._failure or ''}".strip(), code="LOCK_LOST")
 
     def _must_stop(self) -> bool:
@@ -159,7 +161,7 @@ class Tenure:
         if self._is_abandoned():
             on_abandoned()
 
-    def _release(self, seconds: float) -> bool:
+    def _release(self, seconds: float, retries_later: bool = False) -> bool:
         """Returns False if the lock was gone. It also works after the client was closed."""
         self._has_ended = True
         try:
@@ -175,5 +177,11 @@ class Tenure:
         except CairnError as error:
             if _is_lost(error):
                 return False
+            if retries_later and isinstance(error, UnavailableError):
+                # The program outlives a cancelled task, so its release can outlast a change of the leader.
+                with contextlib.suppress(RuntimeError):  # Python may refuse new threads at exit
+                    start_thread("cairn-lock", self._release, min(self._seconds, self._ttl_seconds))
+                    log.warning("Still trying to release the lock %r: %s", self.name, error)
+                    return True
             log.warning("Can't release the lock %r, so it will expire: %s", self.name, error)
         return True
