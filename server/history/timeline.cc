@@ -80,6 +80,34 @@ std::optional<LocatedTime> locate_before_all(std::span<const ClockPeriod> period
     return first.first == 0 ? std::optional(LocatedTime{first.at(utc_ns)}) : std::nullopt;
 }
 
+// For a time that no clock has shown. The step after `last` is the last one that skips it. If the
+// stamps ran backward before that, an earlier period has the nearest stamp below the time, and the
+// changes since then may have been made after it.
+LocatedTime locate_skipped(std::span<const ClockPeriod> periods, const ClockPeriod& last,
+                           const server::Moment& moment, std::int64_t earliest_ns) {
+    const std::int64_t utc_ns = moment.utc_ns.value_or(0);
+    const auto nearness = [earliest_ns](const ClockPeriod& each) {
+        return each.end_ns < earliest_ns ? each.end_ns : INT64_MIN;
+    };
+    const StampedTime nearest = std::ranges::max(periods, {}, nearness).at(utc_ns);
+    const StampedTime latest = last.at(utc_ns);
+    if (moment.ago_ns) {
+        for (const StampedTime& other : {count_without_jumps(periods, utc_ns), nearest}) {
+            if (!is_nearly_same(periods, latest, other)) {
+                return {latest, other};
+            }
+        }
+        return {latest};
+    }
+    if (nearest == latest) {
+        return {latest};
+    }
+    // A time in an outage follows all changes before that outage.
+    const auto next = std::ranges::upper_bound(periods, last.first, {}, &ClockPeriod::first);
+    return next->cause == server::v1::ClockStep::CHANGE ? LocatedTime{nearest, latest}
+                                                        : LocatedTime{latest, nearest};
+}
+
 }  // namespace
 
 std::optional<server::v1::ClockStep> clock_step_of(const Record& record) {
@@ -143,20 +171,14 @@ std::optional<LocatedTime> Timeline::find(const server::Moment& moment,
     if (passing.empty()) {
         return locate_before_all(all, moment);
     }
-    if (moment.ago_ns) {
-        std::ranges::reverse(passing);
+    const auto skips = [earliest_ns](const ClockPeriod& each) { return each.end_ns < earliest_ns; };
+    if (std::ranges::all_of(passing, skips)) {
+        return locate_skipped(all, passing.back(), moment, earliest_ns);
     }
     // A jump that only skips the time is no second occurrence of it.
-    const auto skips = [earliest_ns](const ClockPeriod& each) { return each.end_ns < earliest_ns; };
-    if (!std::ranges::all_of(passing, skips)) {
-        std::erase_if(passing, skips);
-    } else if (!moment.ago_ns) {
-        // No clock has shown the time, so it means the nearest stamp before it. A clock that was
-        // behind may have made later changes, and then skipped it.
-        const auto nearness = [&skips](const ClockPeriod& each) {
-            return skips(each) ? each.end_ns : INT64_MIN;
-        };
-        passing = {std::ranges::max(all, {}, nearness), passing.back()};
+    std::erase_if(passing, skips);
+    if (moment.ago_ns) {
+        std::ranges::reverse(passing);
     }
     const StampedTime time = passing.front().at(utc_ns);
     const StampedTime other =

@@ -354,6 +354,48 @@ def test_a_restore_after_a_paused_machine_goes_by_the_stamps(make_cluster, direc
         assert re.findall(r"index (\d+)", refused.stderr) == [str(good), str(early)], refused
 
 
+def node_with_clocks(make_cluster):
+    """Returns a node, and a function that shifts its clocks. With `reboots`, the node is down meanwhile."""
+    cluster = make_cluster(size=1, start=False)
+    node, clock = cluster.nodes[0], ProcessClock(cluster.directory)
+    node.environment.update(clock.environment)
+    cluster.start()
+
+    def shift(wall_seconds, boot_seconds, reboots=False):
+        if reboots:
+            node.terminate()
+        clock.shift(wall_seconds, boot_seconds)
+        if reboots:
+            cluster.start()
+        wait_until(lambda: abs(cluster_time(node) - time.time() - wall_seconds) < 30, 30, "the cluster follows the clock")
+    return node, shift
+
+
+def test_a_time_in_an_outage_reads_the_changes_since_the_clock_was_set_back(make_cluster):
+    node, shift = node_with_clocks(make_cluster)
+    write(node, "first")
+    shift(2 * HOUR, 0)
+    write(node, "ahead")
+    shift(0, 0)
+    _, evening = write(node, "evening")
+    shift(DAY, DAY, reboots=True)
+    write(node, "morning")
+    assert value_at(node, time_text(evening + 10 * HOUR)) == value_at(node, "14h") == "evening"
+
+
+def test_a_moment_in_an_outage_is_in_doubt_after_a_reboot_has_corrected_the_clock(make_cluster):
+    node, shift = node_with_clocks(make_cluster)
+    before, stopped = write(node, "before the outage")
+    shift(-4 * HOUR, HOUR, reboots=True)
+    behind, _ = write(node, "after the outage")
+    shift(2 * HOUR, 2 * HOUR, reboots=True)
+    for moment in (time_text(stopped + HOUR / 2), "90m"):
+        for words in (("forget", "--before", moment), ("revert", "a", "--to", moment)):
+            refused = cairn(node, *words)
+            assert refused.returncode == 1, refused
+            assert sorted(map(int, re.findall(r"index (\d+)", refused.stderr))) == [before, behind], refused
+
+
 def test_unreadable_files_are_kept_until_they_are_erased(make_cluster, directory):
     cluster = make_cluster(size=1, start=False)
     node = cluster.nodes[0]
