@@ -187,7 +187,12 @@ HttpQuestion ListValues::http() const {
     add_if_given("after_index", needs_index ? "0" : "", target);
     add_if_given("lease", lease, target);
     add_if_given("only", only, target);
-    return {.target = target};
+    HttpQuestion question{.target = target};
+    // Without it, a node takes this for the request of an old revert, and omits `other_index`.
+    if (!at.empty() && limit == 1) {
+        question.headers.emplace_back("User-Agent", "cairn");
+    }
+    return question;
 }
 
 bool Usage::read(const Json& json) {
