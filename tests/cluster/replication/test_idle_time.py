@@ -185,6 +185,30 @@ def test_a_heartbeat_that_waited_does_not_set_the_time_back(make_cluster):
     machines.check_left(holders, 20 * MINUTE)
 
 
+def test_ttls_run_while_only_a_node_that_lacks_the_last_write_runs(make_cluster):
+    """Its time may include a pause of the leader, so it counts only as far as the others were surely down."""
+    machines = Machines(make_cluster, 3)
+    holders, (survivor, *others) = machines.add_locks(), machines.cluster.nodes
+    for store in machines.stores:
+        store.move_leader(others[0])
+    machines.cluster.wait_on_all_disks("default", "idle")
+    survivor.terminate()
+    for store in machines.stores:
+        store.write("missed", "so the survivor can't lead")
+    machines.cluster.wait_on_all_disks("default", "idle")
+    before = {node: saved_uptime(node) for node in others}
+    machines.wait(10)
+    eventually(lambda: all(saved_uptime(node) > before[node] + 10 for node in others), "the time is saved")
+    for act in ("pause", "kill"):
+        for node in others:
+            getattr(node, act)()
+    survivor.start()
+    eventually(survivor.status, "the survivor runs")
+    machines.wait(40 * MINUTE)
+    machines.start(others)
+    machines.check_left(holders, 20 * MINUTE + 20)
+
+
 def test_a_survivor_whose_clock_races_shortens_no_ttl_after_a_reboot(make_cluster):
     machines = Machines(make_cluster, 3)
     machines.wait(HOUR)
