@@ -1,34 +1,21 @@
 #include "server/client/export/file_diff.h"
 
 #include <algorithm>
+#include <map>
+#include <utility>
 
 #include "server/client/terminal/secrets.h"
 
 namespace cairn::client::exporting {
 namespace {
 
-// A list is one value, and only its JSON shows which of its items are `secrets`.
-void add_scalars(const DocumentNode& node, const std::vector<std::string_view>& secrets,
-                 std::vector<SecretRange>& ranges) {
-    constexpr std::size_t compared_max = 100;
-    const auto overlaps = [&node](std::string_view secret) {
-        return secret.find(node.text) != std::string_view::npos ||
-               node.text.find(secret) != std::string::npos ||
-               secret.find('\\') != std::string_view::npos;
-    };
-    if (node.is_scalar() && !node.text.empty() &&
-        (secrets.size() > compared_max || std::ranges::any_of(secrets, overlaps))) {
-        ranges.push_back({node.span.begin, node.span.end});
-    }
-    for (const Member& member : node.members) {
-        add_scalars(*member.node, secrets, ranges);
-    }
-}
+class SecretFinder {
+ public:
+    // It also hides the scalars that have one of the texts `copies`, and passwords in comments.
+    SecretFinder(const ParsedFile& file, std::set<std::string_view> copies)
+        : text_{file.text(), find_passwords(file.text())}, copies_(std::move(copies)) {}
 
-SecretText secrets_of(const ParsedFile& file, const std::string& prefix, const SecretNames& known) {
-    // This also covers comments.
-    SecretText text{file.text(), find_passwords(file.text())};
-    for (const Entry& entry : file.entries()) {
+    void add(const Entry& entry, const std::string& prefix, const SecretNames& known) {
         std::vector<std::string_view> secrets;
         for (const auto [begin, end] : find_secrets(prefix + entry.name, entry.value)) {
             secrets.push_back(std::string_view(entry.value).substr(begin, end - begin));
@@ -37,28 +24,72 @@ SecretText secrets_of(const ParsedFile& file, const std::string& prefix, const S
             secrets.emplace_back(entry.value);
         }
         if (entry.node != nullptr) {
-            add_scalars(*entry.node, secrets, text.ranges);
+            add_parts(*entry.node, secrets, std::ranges::count(secrets, entry.value) > 0);
         } else if (!secrets.empty()) {
-            text.ranges.push_back({entry.value_span.begin, entry.value_span.end});
+            hide(entry.value_span);
         }
     }
-    return text;
-}
+
+    const SecretText& text() const { return text_; }
+
+    // YAML's aliases give these secrets other names, under which the export may write them out.
+    std::set<std::string_view> shared_texts() const {
+        std::set<std::string_view> texts;
+        for (const DocumentNode* const node : hidden_) {
+            if (uses_.at(node) > 1) {
+                texts.insert(node->text);
+            }
+        }
+        return texts;
+    }
+
+ private:
+    void hide(TextSpan span) { text_.ranges.push_back({span.begin, span.end}); }
+
+    // A list is one value, and only its JSON shows which of its items are `secrets`.
+    void add_parts(const DocumentNode& node, const std::vector<std::string_view>& secrets,
+                   bool hides_keys) {
+        constexpr std::size_t compared_max = 100;
+        const auto overlaps = [&node](std::string_view secret) {
+            return secret.find(node.text) != std::string_view::npos ||
+                   node.text.find(secret) != std::string::npos ||
+                   secret.find('\\') != std::string_view::npos;
+        };
+        if (node.is_scalar() && !node.text.empty()) {
+            ++uses_[&node];
+            if (secrets.size() > compared_max || std::ranges::any_of(secrets, overlaps) ||
+                copies_.contains(node.text)) {
+                hidden_.insert(&node);
+                hide(node.span);
+            }
+        }
+        for (const Member& member : node.members) {
+            if (hides_keys && !member.key.empty()) {
+                hide(member.key_span);
+            }
+            add_parts(*member.node, secrets, hides_keys);
+        }
+    }
+
+    SecretText text_;
+    std::set<std::string_view> copies_;
+    std::map<const DocumentNode*, std::size_t> uses_;
+    std::set<const DocumentNode*> hidden_;
+};
 
 }  // namespace
 
 std::string file_diff(const ParsedFile& before, const ParsedFile& after, const std::string& prefix,
-                      SecretNames known) {
-    // The export may write out an alias of a secret under another name.
-    std::set<const DocumentNode*> hidden;
-    for (const Entry& entry : before.entries()) {
-        if (hidden.contains(entry.node)) {
-            known.insert(entry.name);
-        } else if (entry.node != nullptr && is_secret(prefix + entry.name, entry.value)) {
-            hidden.insert(entry.node);
+                      const SecretNames& known) {
+    const auto search = [&](const ParsedFile& file, std::set<std::string_view> copies) {
+        SecretFinder finder(file, std::move(copies));
+        for (const Entry& entry : file.entries()) {
+            finder.add(entry, prefix, known);
         }
-    }
-    return masked_diff(secrets_of(before, prefix, known), secrets_of(after, prefix, known));
+        return finder;
+    };
+    const SecretFinder old = search(before, {});
+    return masked_diff(old.text(), search(after, old.shared_texts()).text());
 }
 
 }  // namespace cairn::client::exporting

@@ -13,6 +13,6 @@ using SecretNames = std::set<std::string>;
 
 // Returns a line_diff() without the secrets of either file, also in the unchanged lines.
 std::string file_diff(const ParsedFile& before, const ParsedFile& after, const std::string& prefix,
-                      SecretNames known);
+                      const SecretNames& known);
 
 }  // namespace cairn::client::exporting

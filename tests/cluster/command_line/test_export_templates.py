@@ -179,3 +179,35 @@ def test_a_dry_run_shows_masked_lines(cluster, directory, name):
         output = folder.cairn("export", name, "-o", folder.home / file, "--defaults", f"{name}-secrets", "--dry-run",
                               status=4)
         assert "stripe" in output.lower() and "hunter" not in output, output
+
+
+def test_a_dry_run_masks_aliases_and_keys_in_lists(cluster, directory, name):
+    folder = Folder(cluster, directory, name)
+    for text, change in (("z: &p hunter1\npw: *p\n", {"pw": "hunter2"}),
+                         ("z:\n- pw: &p hunter1\nm:\n- other: *p\n", {"z": '[{"pw":"hunter2"}]'}),
+                         ("pw: &p [hunter1]\nother: [*p]\n", {"pw": '["hunter2"]'}),
+                         ("z: &b\n  x: hunter1\nsecrets: *b\n", {"secrets/x": "hunter2"}),
+                         ("z: 1\napi_tokens:\n- hunter1: admin\n", {"api_tokens": '[{"hunter2":"admin"}]'})):
+        folder.sync("a.yaml", text + "host: one\n", "--prune")
+        folder.change(change | {"host": "two"})
+        output = folder.cairn("export", name, "--output", folder.home / "a.yaml", "--dry-run", status=4)
+        assert "+ host: two" in output and "hunter" not in output, output
+
+
+def test_a_dry_run_hides_a_file_that_git_ignores(cluster, directory, name):
+    folder = Folder(cluster, directory, name)
+    subprocess.run(["git", "init", "-q", directory], check=True)
+    (folder.home / ".gitignore").write_text("local.yaml\n")
+    (folder.home / "local.yaml").write_text("stripe: hunter1 # live\n")
+    (folder.home / "link.yaml").symlink_to("local.yaml")
+    folder.change({"stripe": "hunter2"})
+    for file in ("local.yaml", "link.yaml"):
+        output = folder.cairn("export", name, "--output", folder.home / file, "--dry-run", status=4)
+        assert "git ignores" in output and "hunter" not in output, output
+    folder.cairn("export", name, "--output", folder.home / "link.yaml")
+    assert (folder.home / "local.yaml").read_text() == "stripe: hunter2 # live\n"
+
+
+def test_a_sorted_env_file_with_other_names_is_a_template(cluster, directory, name):
+    folder = Folder(cluster, directory, name)
+    assert folder.edit("a.env", "b=1\nc=2\n", {"c": "3", "A": "4"})[0] == "b=1\nc=3\nA=4\n"
