@@ -11,6 +11,7 @@ tools_sources = files(
   'piped_file.cc',
   'private_directory.cc',
   'rclone.cc',
+  'rclone_config.cc',
   'recover.cc',
   'remote_backup.cc',
   'restore.cc',

@@ -4,6 +4,7 @@
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
+#include <filesystem>
 #include <fstream>
 
 #include <strings.h>
@@ -110,6 +111,32 @@ bool has_rclone_remote(const std::string& name) {
     return false;
 }
 
+void Rclone::find_config() {
+    if (is_config_known_ || top_of_remote(remote_).empty()) {
+        return;
+    }
+    const char* const chosen = std::getenv("RCLONE_CONFIG");
+    std::string path = chosen != nullptr ? chosen : "";
+    is_config_known_ = true;
+    if (chosen == nullptr) {
+        RcloneOutput lines;
+        RcloneOutput messages;  // the call that follows reports the same failure
+        is_config_known_ = ExternalCommand{{"rclone", "config", "file"},
+                                           std::min(time_limit_, std::chrono::seconds(10)),
+                                           lines.writer.get(),
+                                           messages.writer.get()}
+                               .run(stop_)
+                               .status == 0;
+        for (std::string line; is_config_known_ && std::getline(lines.lines, line);) {
+            path = line.starts_with('/') ? line : path;
+        }
+    }
+    // With the name "notfound", rclone keeps its configuration in memory.
+    if (!path.empty() && std::filesystem::path(path).filename() != "notfound") {
+        config_.emplace(std::move(path));
+    }
+}
+
 Expected<> Rclone::run(std::vector<std::string> words, std::uint64_t extra_s, int output,
                        bool is_probe) {
     constexpr int doublings_max = 6;
@@ -122,14 +149,21 @@ Expected<> Rclone::run(std::vector<std::string> words, std::uint64_t extra_s, in
     }
     words.emplace_back("--retries=1");  // the next copy is the retry
     const auto limit = time_limit_ + std::chrono::seconds(extra_s);
+    find_config();
     const auto began_at = std::chrono::steady_clock::now();
     RcloneOutput messages;
     if (!messages.lines) {
         return Error::unavailable(subject + " can't be started: " + std::strerror(errno));
     }
-    const ExternalCommand::Result result =
-        ExternalCommand{std::move(words), limit * (1 << timeouts), output, messages.writer.get()}
-            .run(stop_);
+    const ExternalCommand command{.words = std::move(words),
+                                  .time_limit = limit * (1 << timeouts),
+                                  .output = output,
+                                  .errors = messages.writer.get(),
+                                  .environment = config_ ? config_->prepare() : std::nullopt};
+    const ExternalCommand::Result result = command.run(stop_);
+    if (config_) {
+        config_->check_unsaved();
+    }
     for (std::string line; !is_probe && std::getline(messages.lines, line);) {
         // Debug messages quote the environment.
         if (line.find("DEBUG :") == std::string::npos &&

@@ -6,11 +6,13 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <utility>
 
 #include "server/backup/remote.h"
 #include "server/tools/external_command.h"
+#include "server/tools/rclone_config.h"
 
 namespace cairn::server {
 
@@ -32,6 +34,9 @@ class Rclone final : public Remote {
           work_directory_(std::move(work_directory)),
           time_limit_(time_limit) {}
 
+    // Continues in another path of the same remote, with what rclone has saved so far.
+    void set_remote(std::string remote) { remote_ = std::move(remote); }
+
     void set_stop_token(std::stop_token stop) override { stop_ = std::move(stop); }
     bool was_interrupted() const override { return last_status_ < 0 || last_status_ > 127; }
 
@@ -46,15 +51,18 @@ class Rclone final : public Remote {
     Expected<> read_listing(const std::vector<std::string>& arguments, FileSizes& files,
                             bool is_probe = false);
     Expected<> check_password(const FileSizes& listed, bool is_known_path);
+    void find_config();
     Expected<> run(std::vector<std::string> words, std::uint64_t extra_s = 0,
                    int output = STDERR_FILENO, bool is_probe = false);
     Expected<> run_on(const FileSizes& files, std::vector<std::string> words);
 
-    const std::string remote_;
+    std::string remote_;
     const std::string work_directory_;
     const std::chrono::seconds time_limit_;
     std::map<std::string, int> timeouts_;  // by subcommand; each doubles its limit
     std::stop_token stop_;
+    std::optional<RcloneConfig> config_;  // none if its file is unknown or not needed
+    bool is_config_known_ = false;
     int last_status_ = 0;
     bool exists_ = true;
     bool is_password_checked_ = false;

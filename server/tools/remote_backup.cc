@@ -98,7 +98,7 @@ Expected<> RemoteBackup::open(const std::string& path, std::chrono::seconds time
     const std::string prefix =
         is_single_file_ ? path_.substr(0, path_.size() - only.size()) : path_ + "/";
     if (is_single_file_) {
-        rclone_.emplace(path.substr(0, prefix.size()), directory_->path(), time_limit);
+        rclone_->set_remote(path.substr(0, prefix.size()));
     }
     files_.emplace(*rclone_, listing, prefix, raft::posix_file_system(), cache,
                    std::bind_front(show_download, cache));

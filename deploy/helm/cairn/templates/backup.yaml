@@ -17,8 +17,8 @@ spec:
       {{- include "cairn.podSettings" . | nindent 6 }}
       {{- include "cairn.serviceAccount" . | nindent 6 }}
       {{- include "cairn.machineAffinity" . | nindent 6 }}
+      terminationGracePeriodSeconds: 90  # to save and upload the last changes
       {{- if $uploads }}
-      terminationGracePeriodSeconds: 90  # for the last upload
       initContainers:
         {{- include "cairn.copyRclone" (list . .Values.backup.resources) | nindent 8 }}
       {{- end }}
