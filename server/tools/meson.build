@@ -15,6 +15,7 @@ tools_sources = files(
   'recover.cc',
   'remote_backup.cc',
   'restore.cc',
+  'restore_differences.cc',
   'restore_source.cc',
   'restore_target.cc',
   'tools.cc',

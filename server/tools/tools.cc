@@ -28,6 +28,7 @@
 #include "server/tools/piped_file.h"
 #include "server/tools/remote_backup.h"
 #include "server/tools/restore.h"
+#include "server/tools/restore_differences.h"
 #include "server/tools/restore_source.h"
 #include "server/tools/restore_target.h"
 #include "server/tools/tool_output.h"
@@ -351,6 +352,7 @@ Expected<int> run_restore(const RestoreOptions& options) {
     if (source.is_continuous || options.readmits_members) {
         text += other_nodes_text(options, source);
     }
+    const std::vector<std::string> differences = cluster_differences(source);
     const std::string access_text = restore_access(source, options.keep_tokens);
     text += fmt::format(
         "Restored as node {} of the new cluster {:016x} ({}). New writes get higher indexes than "
@@ -379,6 +381,9 @@ Expected<int> run_restore(const RestoreOptions& options) {
     });
     if (!filled) {
         return Error::refused(filled.error().text + "; the restore is incomplete, so run it again");
+    }
+    for (const std::string& line : differences) {
+        print_refusal(line);
     }
     print_output(text);
     return 0;

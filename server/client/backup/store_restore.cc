@@ -26,6 +26,7 @@
 #include "server/client/session/connection.h"
 #include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
+#include "server/tools/restore_differences.h"
 #include "server/tools/restore_source.h"
 
 namespace cairn::client {
@@ -37,6 +38,7 @@ struct PlainBackup {
     std::unique_ptr<raft::File> file;
     std::uint64_t bytes = 0;
     std::optional<server::BackupOrigin> origin;  // none for etcd
+    server::SavedStore saved;                    // empty for etcd
     fsm::TokenTable tokens;
     std::map<std::string, fsm::TokenTable> newest;  // as in RestoreSource; at most one
 };
@@ -75,6 +77,7 @@ std::unique_ptr<raft::File> open_backup(const StoreRestoreOptions& options,
     }
     fsm::StateMachine& state = source.backup.state;
     backup.tokens = *state.tokens();
+    backup.saved = server::SavedStore::of(source);
     backup.newest = std::move(source.newest_tokens);
     if (options.request.keep_tokens) {
         server::warn_of_revived_tokens(state);
@@ -232,6 +235,20 @@ void report_store_access(const CreateStore& request, const PlainBackup& backup, 
     }
 }
 
+void report_store_differences(const CreateStore& request, const server::SavedStore& saved,
+                              const Response<StoreInfo>& store) {
+    std::ranges::for_each(saved.differences(request.name, store->suspension.is_suspended),
+                          complain);
+    if (request.max_bytes == 0) {
+        const std::uint64_t bytes_max =
+            number_of(Json::parse(store.asked.reply.body, nullptr, false), "max_bytes");
+        std::ranges::for_each(
+            saved.limit_differences(request.name, bytes_max == 0 ? fsm::Limits::none : bytes_max,
+                                    store.asked.reply.status != 201),
+            complain);
+    }
+}
+
 }  // namespace
 
 int restore_store(const StoreRestoreOptions& options, Session& session) {
@@ -252,6 +269,7 @@ int restore_store(const StoreRestoreOptions& options, Session& session) {
     const auto store = restore_from_file(request, *backup.file, backup.bytes, session.endpoints);
     if (store) {
         report_store_access(request, backup, exists && !store->has_lost_tokens);
+        report_store_differences(request, backup.saved, store);
     }
     return report_response(session, store.asked, restored_text(store));
 }
