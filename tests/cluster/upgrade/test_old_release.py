@@ -10,6 +10,7 @@ import cluster as harness
 import etcd
 import kube_cluster
 import kube_release
+import manual
 import stores
 from backups import files_in, span
 from cluster_backups import cairn, environment_of, following, new_store, restore, try_restore, wait_saved
@@ -106,6 +107,62 @@ def test_the_steps_of_the_manual(make_cluster, directory):
         cluster.wait_ready()
     finish_upgrade(cluster, old)
     assert shop.contents() == {"kept": "yes"}
+
+
+def ways_back():
+    """Returns the manual's rows: the newest cluster version that each names, and its commands."""
+    rows = re.findall(r"(?m)^ +\| (\d+)[a-z ]* \| `cairn (restore .*?)` \| (.*) \|$", manual.read("upgrade.md"))
+    assert len(rows) == 3, rows
+    return [(int(version), first, others) for version, first, others in rows]
+
+
+def go_back(copy, old, file, first, others):
+    """Restores and starts the nodes as a row of the manual says."""
+    head = copy.nodes[0]
+    url = f"http://{head.host}:{head.http_port}"
+    for node in copy.nodes:
+        node.program, settings = old, pathlib.Path(copy.directory, f"{node.id}.toml")
+        founding = f'initial-cluster = "{copy.initial_cluster}"'
+        if "setting `join`" in others:
+            founding = "" if node is head else f'join = "{url}"'
+        settings.write_text(f'id = {node.id}\ndata-dir = "{node.data_dir}"\nraft = "{node.raft_address}"\n'
+                            f'http = "{node.host}:{node.http_port}"\nadmin-token-file = "{copy.token_path}"\n{founding}\n')
+        values = {"BACKUP": file, "SETTINGS": settings, "URL": url, "DIR": node.data_dir, "ID": node.id,
+                  "ADDRESS": node.raft_address, "MEMBERS": copy.initial_cluster}
+        for command in [first] if node is head or "same command" in others else re.findall("`cairn (.*)`", others):
+            cairn(copy, *(values.get(word, word) for word in command.split()), program=old)
+        node.run([old, "serve", "--config", str(settings)], harness.clean_environment())
+    copy.wait_ready(timeout=60)
+    eventually(lambda: [each["role"] for each in head.status()["members"]] == ["voter"] * 3, "all nodes vote", 60)
+
+
+@harness.with_old_release
+def test_going_back_after_a_finished_upgrade(make_cluster, directory):
+    old = old_program(14)
+    version, cluster = cluster_version_of(old), old_cluster(make_cluster, old)
+    shop = stores.create(cluster, "shop").with_token()
+    before, after = pathlib.Path(directory, "before-upgrade.backup"), pathlib.Path(directory, "after.backup")
+    shop.write("kept", "yes")
+    cairn(cluster, "backup", before, program=old)
+    roll(cluster, harness.binary)
+    finish_upgrade(cluster, old)
+    shop.write("later", "yes")
+    cairn(cluster, "backup", after, program=old)
+    assert "restore with that release" in try_restore(cluster, before).stderr
+    (of_store,) = re.findall(r"`cairn (store restore shop .*)`", manual.read("upgrade.md"))
+    # A release still has the options of those before it, so one program can try their rows too.
+    rows = [row for row in ways_back() if row[0] <= max(version, 21)]
+    for (_, first, others), file in [(rows[0], before), *((row, after) for row in rows)]:
+        cairn(cluster, "verify", file, program=old)
+        copy = make_cluster(3, start=False).use_token(cluster.token)
+        go_back(copy, old, file, first, others)
+        cairn(copy, *of_store.replace(before.name, str(file)).split(), program=old)
+        assert Store(copy, "shop", shop.token).contents() == {"kept": "yes", **({"later": "yes"} if file == after else {})}
+        for node in copy.nodes:
+            node.terminate()
+
+
+test_going_back_after_a_finished_upgrade.deadline_seconds = 300
 
 
 def use_newer_features(cluster, directory):
