@@ -46,6 +46,11 @@ Problem forbidden_use(const fsm::Token& token, const fsm::NameUse& use) {
     return {Cause::forbidden, std::move(detail)};
 }
 
+bool has_chosen_store_without_tokens(const Caller& caller) {
+    const auto chosen = caller.access().find(caller.chosen_store().value_or(""));
+    return chosen && !chosen->tokens;
+}
+
 }  // namespace
 
 NodeWait::NodeWait(const Executor& executor, Context& call_context, std::shared_ptr<Request> asked)
@@ -402,6 +407,13 @@ Awaitable<std::optional<Problem>> Service::confirm(Context& context) {
     // One store without a leader must not hold up a new token of another.
     if (!caller.needs_confirmation()) {
         co_return std::nullopt;
+    }
+    // An error means that a store is lost, and all others have had their turn. Only a restore ends
+    // that, so a client with a password must sign in again, unless it names such a store.
+    if (wait.is_answered && !asked->error.empty() && caller.state() == Caller::State::unknown &&
+        caller.has_sent_sign_in_token() && !has_chosen_store_without_tokens(caller)) {
+        statistics_->wrong_tokens.add();
+        co_return invalid_token();
     }
     if (caller.is_undecided() && (!wait.is_answered || asked->error.empty())) {
         co_return caller.refusal();

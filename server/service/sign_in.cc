@@ -19,6 +19,19 @@ Problem wrong_password(fsm::Refusal refusal = fsm::Refusal::wrong_password) {
             .refusal = refusal};
 }
 
+// The command line stays with a node that is only busy, and leaves one that delays it.
+Problem unchecked(PasswordVerdict::Kind verdict) {
+    if (verdict == PasswordVerdict::Kind::delayed) {
+        return passing(Cause::unavailable,
+                       "Other sign-ins or wrong passwords have delayed this one; retry with a "
+                       "longer timeout, or use another node.");
+    }
+    Problem problem = passing(
+        Cause::overloaded, "This node is busy with other sign-ins; retry with a longer timeout.");
+    problem.failure = Failure::overloaded;
+    return problem;
+}
+
 bool passes_with_a_leader(Failure failure) {
     return failure == Failure::no_leader || failure == Failure::dropped ||
            failure == Failure::interrupted || failure == Failure::unknown ||
@@ -155,7 +168,8 @@ Awaitable<std::optional<Result<std::string>>> PasswordSignIn::try_new_token() {
         co_return std::nullopt;
     }
     std::optional<Problem> problem = co_await service_.confirm(context_);
-    if (problem && !(has_users && problem->cause == Cause::too_many_attempts)) {
+    if (problem && problem->cause != Cause::unauthorized &&
+        !(has_users && problem->cause == Cause::too_many_attempts)) {
         co_return std::move(*problem);
     }
     co_return result_for_token();
@@ -189,6 +203,9 @@ PasswordAttempt PasswordSignIn::make_attempt() {
         .name = name_, .password = password_, .address_key = context_.address_key};
     const fsm::Token* const owner = find_in(store);
     is_name_known_ = owner != nullptr;
+    // An unknown name has the limits that it would have in the chosen store.
+    attempt.store_name =
+        owner != nullptr ? store->name : caller_.chosen_store().value_or(cluster->name);
     if (owner == nullptr) {
         return attempt;
     }
@@ -213,8 +230,7 @@ Awaitable<PasswordVerdict> PasswordSignIn::check(const PasswordAttempt& attempt)
     const std::shared_ptr<PasswordQueue::Ticket> ticket = queue.submit(attempt, began);
     for (bool goes_on = true; !ticket->is_done;) {
         if (!goes_on) {
-            queue.withdraw(ticket);
-            co_return PasswordVerdict{PasswordVerdict::Kind::busy};
+            co_return PasswordVerdict{queue.withdraw(ticket)};
         }
         goes_on =
             co_await pause(std::clamp<Clock::duration>((Clock::now() - began) / 4, 5ms, 250ms));
@@ -263,12 +279,9 @@ Awaitable<Problem> PasswordSignIn::problem_for(PasswordVerdict::Kind verdict) {
         // A client that retries at once would otherwise keep the gateway busy.
         co_await pause(std::chrono::milliseconds(100));
     }
-    if (verdict == PasswordVerdict::Kind::busy) {
-        co_return service_.is_draining()
-            ? problem_of(Failure::draining, {}, 0, false)
-            : passing(Cause::unavailable,
-                      "Other sign-ins or wrong passwords have delayed this one; retry with a "
-                      "longer timeout, or use another node.");
+    if (verdict == PasswordVerdict::Kind::busy || verdict == PasswordVerdict::Kind::delayed) {
+        co_return service_.is_draining() ? problem_of(Failure::draining, {}, 0, false)
+                                         : unchecked(verdict);
     }
     service_.statistics()->wrong_tokens.add();
     co_return wrong_password(takes_password_ ? fsm::Refusal::wrong_password

@@ -1,6 +1,7 @@
 #include "server/client/session/sign_in.h"
 
 #include <algorithm>
+#include <chrono>
 #include <string>
 #include <utility>
 
@@ -32,6 +33,32 @@ std::string ask_for_password(const std::string& user) {
     }
     password.resize(password.find('\0'));
     return password;
+}
+
+// Retries would only prolong the wait after too many wrong passwords.
+bool is_throttled(const Asked& asked) {
+    return asked.reply.status == 429;
+}
+
+bool is_queued(const Asked& asked) {
+    return problem_reason(asked.reply) == Reason::overloaded;
+}
+
+// Attempts are short, because a node may hang. But one that is checking other passwords gets all
+// the remaining time: the sign-in keeps its place there, and would be the last on another node.
+Response<PasswordToken> authenticate(Endpoints& endpoints, const Authenticate& request) {
+    using std::chrono::milliseconds;
+    const auto give_up_at = Endpoints::Clock::now() + endpoints.timeout();
+    const auto is_last = [](const Asked& asked) { return is_throttled(asked) || is_queued(asked); };
+    auto first = call(endpoints, request, {.is_last = is_last});
+    const auto left = std::chrono::floor<milliseconds>(give_up_at - Endpoints::Clock::now());
+    if (!is_queued(first.asked) || left.count() <= 0) {
+        return first;
+    }
+    Endpoints patient = endpoints.copy(milliseconds(1), endpoints.stop());
+    auto second = call(patient, request, {.wait = left, .is_last = is_throttled});
+    // Without a response, the first one explains more.
+    return second.asked.reply.status != 0 ? std::move(second) : std::move(first);
 }
 
 // Authentication can be enabled while a command runs. The password goes only to the user's
@@ -73,9 +100,7 @@ void sign_in(Session& session) {
                                                : "--user: the password is not UTF-8",
                       exit_usage);
     }
-    // Retries would only prolong the wait after too many wrong passwords.
-    const auto is_throttled = [](const Asked& asked) { return asked.reply.status == 429; };
-    auto found = call(session.endpoints, request, {.is_last = is_throttled});
+    auto found = authenticate(session.endpoints, request);
     session.endpoints.client().set_sign_in(late_sign_in(session, request));
     if (found) {
         pass_on_user_token(found->token);

@@ -3,11 +3,16 @@ import base64
 import contextlib
 import functools
 import http.client
+import http.server
+import itertools
 import json
 import select
+import socket
+import time
 
 import cluster as harness
 import etcd
+import program
 import stores
 import users
 from etcd_grpc import Grpc
@@ -121,3 +126,64 @@ def test_guesses_wait_and_delay_no_other_name_address_or_signed_in_client(make_c
     for guess in guesses:
         guess.close()
     assert status_of(begin(node, "root", right)) == 200
+
+
+def add_users(admin, count, cost):
+    """They are named by numbers, and have the password "right"."""
+    hashed = base64.b64encode(users.bcrypt("right", cost).encode()).decode()
+    for number in range(count):
+        admin.call("UserAdd", name=str(number), hashedPassword=hashed)
+
+
+@harness.long
+def test_130_hosts_with_an_outdated_password_do_not_keep_out_another(make_cluster):
+    cluster = make_cluster(1, etcd=True)
+    node, admin = cluster.nodes[0], users.protect(cluster)
+    add_users(admin, 131, 10)
+    hosts = [begin(node, str(number), "outdated", address=f"127.1.0.{number + 1}", is_etcd=True) for number in range(130)]
+    seconds = int(40 * harness.slowness)  # one hash a second takes longer
+    result = program.run("whoami", "--user=130:right", f"--timeout={seconds}s", *program.at(node), timeout=60)
+    assert result.returncode == 0, result
+    assert set(map(status_of, hosts)) == {400}  # etcd's status for a wrong password
+
+
+def test_many_addresses_share_the_guesses_for_one_name(make_cluster):
+    cluster = make_cluster(1, etcd=True)
+    node = cluster.nodes[0]
+    users.protect(cluster)
+    began = time.monotonic()
+    guesses = [begin(node, "root", f"wrong-{number}", "?timeout=2s", f"127.1.0.{number + 1}") for number in range(100)]
+    assert status_of(begin(node, "root", users.password_of("root"))) == 200  # root has signed in from this address before
+    answers = list(map(status_of, guesses)).count(401)
+    assert 0 < answers <= 29 + (time.monotonic() - began) / 5, answers
+
+
+def test_the_command_line_stays_with_a_node_that_is_busy_with_hashes(make_cluster):
+    """A stand-in repeats the node's response, and then decides. The next endpoint never responds."""
+    cluster = make_cluster(1, etcd=True)
+    node, numbers, targets = cluster.nodes[0], itertools.count(1), []
+    users.protect(cluster).call("UserAdd", name="slow", hashedPassword=base64.b64encode(
+        users.bcrypt("p").replace("$04$", "$14$").encode()).decode())
+
+    def busy_response():
+        number = next(numbers)
+        with contextlib.closing(begin(node, "slow", f"wrong-{number}", "?timeout=300ms", f"127.1.0.{number}")) as connection:
+            body = connection.getresponse().read()
+        return json.loads(body)["reason"] == "overloaded" and body
+
+    class StandIn(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            self.rfile.read(int(self.headers["Content-Length"]))
+            targets.append(self.path)
+            self.send_response_only(503 if len(targets) == 1 else 401)
+            self.end_headers()
+            self.wfile.write(busy if len(targets) == 1 else b'{"reason":"invalid_password"}')
+
+    busy = stores.eventually(busy_response, "the hash takes longer than the client waits")
+    with http.server.HTTPServer(("127.0.0.1", 0), StandIn) as first, socket.create_server(("127.0.0.1", 0)) as silent:
+        harness.in_background(first.serve_forever)
+        endpoints = f"127.0.0.1:{first.server_port},127.0.0.1:{silent.getsockname()[1]}"
+        result = program.run("whoami", "--user=slow:wrong", "--timeout=60s", "--endpoint", endpoints, timeout=60)
+        first.shutdown()
+        assert not select.select([silent], [], [], 0)[0], "it went to another node"
+    assert "password is wrong" in result.stderr and ["timeout=" in target for target in targets] == [True, False], result

@@ -158,4 +158,15 @@ def test_streams_end_with_a_retry_if_a_damaged_store_could_have_their_token(make
         assert "secret" not in str([list(iter(socket.hear, None)), *map(stores.rest_of, streams)])
     for closed in (socket, streams[0]):
         assert (closed.close_code, closed.close_text) == (1013, "this node doesn't know the access tokens yet; reconnect")
-    stores.expect(users.http_client(node, token).get("a", "?timeout=1s"), 503)
+
+    # Only this response makes a client sign in again. A client of the damaged store has to wait.
+    stores.expect(users.http_client(node, token).get("a"), 401, "invalid_token")
+    stores.expect(users.http_client(node, token, "damaged").get("a"), 503)
+    stores.expect(users.http_client(node, "cairn_" + "0" * 43).get("a"), 503)
+    for kind in KINDS:
+        with etcd.client(node, kind, token=token) as client:
+            assert users.outcome(client.get, "a") == users.INVALID_TOKEN
+            assert users.INVALID_TOKEN[1] in users.watch_refusal(client, key="a")
+            fresh = client.call("Authenticate", name="reader", password="new")["token"]
+        assert users.http_client(node, fresh).get("a").status == 200
+    assert users.outcome(users.sign_in, node, "reader", token) == users.WRONG_PASSWORD

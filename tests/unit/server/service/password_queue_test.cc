@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -67,8 +68,7 @@ struct Guard {
     PasswordVerdict check(const PasswordAttempt& attempt) {
         const PasswordTicket ticket = submit(attempt);
         has_hashed = serve() > 0;
-        queue.withdraw(ticket);
-        return ticket->is_done ? ticket->verdict : PasswordVerdict{Verdict::busy};
+        return ticket->is_done ? ticket->verdict : PasswordVerdict{queue.withdraw(ticket)};
     }
     // Signs in for the first time, and adds what the store then has.
     std::string sign_in(PasswordAttempt& attempt) {
@@ -187,7 +187,7 @@ TEST_CASE("passwords: a guesser that leaves early learns no more from the cache"
     for (const PasswordTicket& ticket : node.guess(alice, 100)) {
         node.queue.withdraw(ticket);
     }
-    CHECK(node.check(alice).kind == Verdict::busy);
+    CHECK(node.check(alice).kind == Verdict::delayed);
     CHECK(node.serve(5s) == 0);
     CHECK(node.check(alice).kind == Verdict::right);
 }
@@ -224,7 +224,7 @@ TEST_CASE("passwords: a guesser that fills the queue loses its own slots") {
     node.guess(alice, guesses_at_once);
     node.serve();
     const auto guesses = node.guess(alice, PasswordQueue::waiting_max + 1);
-    CHECK(guesses.back()->verdict.kind == Verdict::busy);
+    CHECK(guesses.back()->verdict.kind == Verdict::delayed);
     SUBCASE("another name") {
         alice = attempt_of("bob", 8);
     }
@@ -253,22 +253,117 @@ TEST_CASE("passwords: an address that guesses for many names waits for hashes, n
 TEST_CASE("passwords: the backlog of a few addresses doesn't delay a quiet one") {
     Guard node;
     for (std::uint64_t address = 100; address < 104; ++address) {
-        node.guess({.name = "nobody", .password = "", .address_key = address}, 15);
+        node.guess(from_address(attempt_of(std::to_string(address), address), address), 15);
     }
-    CHECK(node.serve() == 40);
-    CHECK(node.check(attempt_of("alice", 7)).kind == Verdict::right);
+    const PasswordTicket alice = node.submit(attempt_of("alice", 7));
+    for (int turn = 0; turn < 5; ++turn) {
+        node.queue.serve(node.now);
+    }
+    CHECK(alice->verdict.kind == Verdict::right);
 }
 
-TEST_CASE("passwords: guesses from many addresses get a hash a second, and let others go first" *
-          doctest::test_suite("long")) {
+TEST_CASE("passwords: 130 hosts with an outdated password take one hash each, and delay nobody") {
     Guard node;
-    for (std::uint64_t address = 100; address < 200; ++address) {
-        node.guess({.name = "nobody", .password = "", .address_key = address}, 1);
+    std::vector<PasswordAttempt> hosts;
+    for (std::uint64_t id = 100; id < 230; ++id) {
+        hosts.push_back(from_address(attempt_of(std::to_string(id), id), id));
+        node.submit(with_password(hosts.back(), "old"));
     }
-    CHECK(node.serve() == 79);
     const PasswordTicket alice = node.submit(attempt_of("alice", 7));
-    CHECK(node.serve(2s) == 3);
+    CHECK(node.serve() == 131);  // while no time passes
     CHECK(alice->verdict.kind == Verdict::right);
+    for (const PasswordAttempt& host : hosts) {
+        REQUIRE(node.submit(with_password(host, "old"))->verdict.kind == Verdict::wrong_again);
+        node.submit(with_password(host, "older"));
+    }
+    const PasswordTicket bob = node.submit(from_address(attempt_of("bob", 8), 2));
+    node.queue.serve(node.now);
+    CHECK(bob->verdict.kind == Verdict::right);
+    CHECK(node.check(hosts.back()).kind == Verdict::right);
+}
+
+// The number of answers after each second, for one guess from each of 200 addresses.
+std::vector<std::ptrdiff_t> answers_to_many_addresses(Guard& node, const PasswordAttempt& user) {
+    std::vector<PasswordTicket> tickets;
+    for (std::uint64_t address = 100; address < 300; ++address) {
+        tickets.push_back(node.guess(from_address(user, address), 1).front());
+    }
+    std::vector<std::ptrdiff_t> answers;
+    for (int second = 0; second < 15; ++second) {
+        node.serve(1s);
+        answers.push_back(
+            std::ranges::count_if(tickets, [](const auto& each) { return each->is_done.load(); }));
+    }
+    return answers;
+}
+
+TEST_CASE("passwords: many addresses get at most 48 answers for a name in 15 seconds") {
+    Guard node;
+    PasswordAttempt root = attempt_of("root", 7);
+    Guard().sign_in(root);
+    SUBCASE("the same, whether or not the user exists") {
+        const auto answers = answers_to_many_addresses(node, root);
+        CHECK(answers.back() == 31);
+        Guard other;
+        CHECK(answers_to_many_addresses(other, {.name = "root", .password = ""}) == answers);
+    }
+    SUBCASE("also if the user has signed in from all of them") {
+        for (std::uint64_t address = 100; address < 300; ++address) {
+            REQUIRE(node.check(from_address(root, address)).kind == Verdict::right);
+        }
+        CHECK(answers_to_many_addresses(node, root).back() == 46);
+    }
+}
+
+TEST_CASE("passwords: guesses for a name from many addresses don't keep out its clients") {
+    Guard node;
+    PasswordAttempt root = attempt_of("root", 7);
+    node.sign_in(root);
+    const auto guess_from_all = [&](std::size_t count) {
+        for (std::uint64_t address = 100; address < 120; ++address) {
+            node.guess(from_address(root, address), count);
+        }
+    };
+    guess_from_all(1);
+    guess_from_all(40);
+    node.serve(10s);
+    PasswordAttempt client = from_address(root, 2);
+    SUBCASE("at an address where it has signed in, also with a new password") {
+        CHECK(node.check(root).kind == Verdict::right);
+        PasswordAttempt renewed = with_password(attempt_of("root", 7), "new");
+        renewed.password_hash = hash_of("new");
+        CHECK(node.check(renewed).kind == Verdict::right);
+    }
+    SUBCASE("with its token") {
+        client.is_signed_in = true;
+        CHECK(node.check(client).kind == Verdict::right);
+    }
+    SUBCASE("in another store") {
+        client.store = 9;
+        client.store_name = "team";
+        CHECK(node.check(client).kind == Verdict::right);
+    }
+    SUBCASE("a new address gets the next turn") {
+        const PasswordTicket ticket = node.submit(client);
+        CHECK_FALSE(ticket->is_done);
+        node.serve(5s);
+        CHECK(ticket->verdict.kind == Verdict::right);
+    }
+}
+
+TEST_CASE("passwords: a retry keeps its place") {
+    for (const std::uint64_t other_address : {1U, 2U}) {
+        Guard node;
+        const PasswordAttempt alice = attempt_of("alice", 7);
+        const PasswordTicket first = node.submit(alice);
+        node.now += 1s;
+        node.submit(from_address(attempt_of("bob", 8), other_address));
+        CHECK(node.queue.withdraw(first) == Verdict::busy);
+        node.now += 1s;
+        const PasswordTicket retry = node.submit(alice);
+        node.queue.serve(node.now);
+        CHECK(retry->verdict.kind == Verdict::right);
+    }
 }
 
 }  // namespace
