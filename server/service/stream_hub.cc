@@ -223,7 +223,7 @@ void StreamHub::beat(std::chrono::steady_clock::time_point now) {
         beat_interval_ = std::min(beat_interval_, subscription.beat_interval());
     }
     const std::uint64_t tokens = view_.tokens.version();
-    if (std::exchange(reviewed_tokens_, tokens) != tokens || beat.is_cut_off) {
+    if (std::exchange(reviewed_tokens_, tokens) != tokens || beat.is_cut_off || view_.is_cut_off) {
         for (Subscription& subscription : unformatted_) {
             subscription.beat(beat);
         }

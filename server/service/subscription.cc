@@ -301,7 +301,10 @@ std::chrono::milliseconds Subscription::beat_interval() const {
 void Subscription::beat(const Beat& beat) {
     const bool is_local = request_.parameters.is_local;
     check_access();
-    if (state_ == State::open && beat.is_cut_off && !is_local) {
+    // A visitor's rights are in `default`, whose changes a node can miss while it gets this
+    // store's.
+    const bool is_cut_off = beat.is_cut_off || (hub_->view_.is_cut_off && caller_->is_visitor());
+    if (state_ == State::open && is_cut_off && !is_local) {
         end(State::failed, Failure::no_leader);
     }
     if (state_ != State::open || request_.format == nullptr) {

@@ -98,10 +98,11 @@ class Grpc(etcd.Calls):
     def close(self):
         self.channel.close()
 
-    def request(self, path, message=b""):
+    def request(self, path, message=b"", seconds=None):
         """The serialized response of any method."""
+        seconds = seconds or 15.0 * harness.slowness
         try:
-            return self.channel.unary_unary(path)(message, timeout=15.0 * harness.slowness, metadata=self.metadata)
+            return self.channel.unary_unary(path)(message, timeout=seconds, metadata=self.metadata)
         except grpc.RpcError as error:
             raise _error_for(error) from None
 

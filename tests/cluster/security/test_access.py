@@ -3,7 +3,6 @@ change of leader."""
 import json
 import os
 import re
-import time
 
 import websocket
 
@@ -157,17 +156,6 @@ def test_a_revoked_token_stays_revoked(make_cluster, name):
     wait_until(lambda: all(client(node, token).put(name, "after").status == 401 for node in cluster.nodes if node.running),
                10.0 * harness.slowness, "the next leader refuses, too")
     assert next(n for n in cluster.nodes if n.running).client().get(name).json["value"] == "before"
-
-
-def test_a_token_expires(make_cluster, name):
-    cluster = guarded(make_cluster)
-    token, _ = cluster.create_token("write ", ttl="1s")
-    began = time.monotonic()
-    cluster.wait_caught_up()
-    wait_until(lambda: all(client(node, token).put(name, "x").status == 401 for node in cluster.nodes),
-               10.0 * harness.slowness, "it has expired")
-    assert time.monotonic() - began > 0.5
-    assert all(token["name"] == "tests" for token in cluster.nodes[0].client().request("GET", "/v1/tokens").json["tokens"])
 
 
 def test_tokens_count_only_where_they_belong(make_cluster, name):

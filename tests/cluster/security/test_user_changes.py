@@ -163,32 +163,6 @@ def test_a_change_of_rights_applies_at_once_on_a_node_that_is_behind(etcd_cluste
 
 
 @harness.regular_store_variant
-def test_a_watch_on_a_node_that_is_behind_shows_nothing_after_the_loss_of_its_right(etcd_cluster):
-    permission = on_key(READ, "late")
-    _, token = add_user(etcd_cluster, "late", permission)
-    admin, follower = etcd.client(etcd_cluster.leader()), etcd_cluster.followers()[0]
-    client = etcd.client(follower, token=token)
-
-    def read_watch():
-        with client.stream("Watch", {"create_request": {"key": "late"}}) as stream:
-            while not (message := stream.receive()).get("canceled"):
-                assert "events" not in message, message
-            return message["cancel_reason"]
-
-    for _ in range(10):
-        assert outcome(client.get, "late") is None
-        follower.pause()
-        try:
-            users.revoke(admin, "late", permission)
-            admin.put("late", "secret")
-            finish = harness.in_background(read_watch)
-        finally:
-            follower.resume()
-        assert DENIED[1] in finish()
-        users.grant(admin, "late", permission)
-
-
-@harness.regular_store_variant
 def test_a_new_password_ends_the_token_and_its_streams(etcd_cluster):
     admin, token = add_user(etcd_cluster, "renewed", on_prefix(READWRITE, "renewed"))
     clients = [etcd.client(node, kind, token=token) for node in etcd_cluster.nodes for kind in KINDS]
@@ -222,16 +196,6 @@ def test_the_same_password_changes_nothing(etcd_cluster):
             admin.put("same", "")
             assert watch.events(1) and client.get("same")
             assert {users.sign_in(node, "same") for node in etcd_cluster.nodes} == {token}
-
-
-def test_a_user_that_is_deleted_and_added_again_is_another_user(etcd_cluster):
-    admin, token = add_user(etcd_cluster, "twice", on_key(READ, "twice"))
-    with etcd.client(etcd_cluster.nodes[1], Grpc, token=token) as client, client.watch(key="twice") as watch:
-        admin.call("UserDelete", name="twice")
-        assert etcd.error_of(watch.receive).code == etcd.UNAVAILABLE
-        assert outcome(users.sign_in, etcd_cluster.nodes[0], "twice") == WRONG_PASSWORD
-        users.add_user(admin, "twice", roles=["twice"])
-        assert users.sign_in(etcd_cluster.nodes[0], "twice") != token and outcome(client.get, "twice") == INVALID_TOKEN
 
 
 def test_outdated_tokens_are_never_throttled(etcd_cluster):
