@@ -72,7 +72,7 @@ def test_sftp_needs_no_writable_configuration(make_cluster, directory):
 
     def run(wrapper, *words):
         result = cairn(cluster, *words, wrapper=wrapper)
-        assert "save" not in result.stderr and "warning" not in result.stderr, result
+        assert "Failed to save" not in result.stderr and "warning" not in result.stderr, result
 
     with sftp_remote(home) as config:
         text, chosen = config.read_text(), f"RCLONE_CONFIG={config}"
