@@ -242,6 +242,9 @@ def check(row, holder, way, closing):
 
     site.relay.part(leader.id, behind.id)
     way.lose(row)
+    if row.is_visit and row.ttl:  # unlike a revocation, an expiry doesn't wait out the nodes' leases
+        eventually(lambda: lagging.attempts("before", 0.3)["read", "HTTP"] != SERVED, "the node's lease ends")
+        eventually(lambda: lagging.attempts("before", 1.5)["read", "HTTP"] != SERVED, "that was no slow response")
     if way.leaves_store:
         site.write(row.store, row.name, SECRET)
     finish = harness.in_background(lambda: wrong_outcomes(way, lagging, 0.3, is_lagging=True))
