@@ -272,9 +272,18 @@ Output StateMachine::Interpreter::run(const server::v1::StoreCommand& command) {
         machine_.tokens_->is_of_store() != command.has_own_name()) {
         return {.status = Status::invalid};
     }
-    const bool is_of_client = command.has_create() || command.has_update() || command.has_remove();
+    const server::v1::CertificateChange& change = command.certificate_change();
+    const bool binds = change.action() == server::v1::CertificateChange::BIND;
+    const bool is_of_client = command.has_create() || command.has_update() ||
+                              command.has_remove() || (!binds && !change.is_replayed());
     if (const Status rights = check_administrator(); is_of_client && rights != Status::ok) {
         return {.status = rights};
+    }
+    const auto is_of_user = [this](const std::string& name) {
+        return machine_.catalog_->certificates().is_of_user(name, *machine_.tokens_);
+    };
+    if (binds && !change.is_replayed() && std::ranges::any_of(change.names(), is_of_user)) {
+        return {.status = Status::conflict};
     }
     auto next = std::make_shared<Catalog>(*machine_.catalog_);
     if (command.has_saved_backups()) {

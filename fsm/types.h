@@ -58,8 +58,9 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //      (catalog.h); a move records whether an operator has suspended the store; the log on disk
 //      has checkpoints (server/store/snapshot/checkpointer.h); users and roles (users.h)
 //  23  the catalog records the certificate names that were bound to a token (catalog.h)
+//  24  binding a certificate name fails if a user owns it; administrators reserve and release names
 using Version = std::uint32_t;
-constexpr Version latest_version = 23;
+constexpr Version latest_version = 24;
 constexpr Version tokens_version = 4;
 constexpr Version transactions_version = 5;
 constexpr Version short_turns_version = 6;
@@ -88,6 +89,7 @@ constexpr Version suspended_move_version = 22;
 constexpr Version checkpoints_version = 22;
 constexpr Version users_version = 22;
 constexpr Version bound_certificates_version = 23;
+constexpr Version certificate_owners_version = 24;
 // The versions up to this one rise as soon as all members support them.
 constexpr Version last_undelayed_version = 20;
 // The format of backups, unless a client asks for another. It stays behind latest_version, so that

@@ -173,6 +173,7 @@ service_sources = files(
   'service/stream_hub.cc',
   'service/subscription.cc',
   'service/token_calls.cc',
+  'service/certificate_calls.cc',
   'service/topic.cc',
   'service/user_calls.cc',
   'service/value_calls.cc',

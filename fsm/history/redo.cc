@@ -52,6 +52,10 @@ bool Redo::run(std::string command) {
             parsed.mutable_freeze()->clear_expected_suspension();
             command = parsed.SerializeAsString();
         }
+        if (parsed.store().has_certificate_change()) {
+            parsed.mutable_store()->mutable_certificate_change()->set_is_replayed(true);
+            command = parsed.SerializeAsString();
+        }
     }
     return StateMachine::Interpreter(machine_, machine_.time_ns_, caused_).run(command).status ==
            Status::ok;

@@ -19,9 +19,17 @@ constexpr std::size_t client_addresses_bytes_max = catalog_bytes_max / 4;
 constexpr std::size_t ancestors_max = 1000;
 constexpr std::string_view ancestors_extension = "ancestors";
 constexpr std::string_view certificates_extension = "certificates";
+constexpr std::string_view certificate_names_extension = "certificate_names";
 
 bool is_known_extension(const server::v1::Extension& extension) {
-    return extension.name() == ancestors_extension || extension.name() == certificates_extension;
+    return extension.name() == ancestors_extension || extension.name() == certificates_extension ||
+           extension.name() == certificate_names_extension;
+}
+
+void add_extension(std::string_view name, std::string content, server::v1::Catalog& message) {
+    server::v1::Extension& extension = *message.add_extensions();
+    extension.set_name(std::string(name));
+    extension.set_content(std::move(content));
 }
 
 // Returns nullopt unless `bytes` are the message's usual encoding. The result lacks the extensions
@@ -86,8 +94,40 @@ bool BoundCertificates::has(std::string_view common_name) const {
     return std::ranges::binary_search(ids, id_of(common_name));
 }
 
+bool BoundCertificates::is_of_user(std::string_view common_name, const TokenTable& cluster) const {
+    return cluster.users().find_user(common_name) != nullptr && !has(common_name);
+}
+
+void BoundCertificates::apply(const server::v1::CertificateChange& change) {
+    std::set<std::uint64_t> changed;
+    for (const std::string& name : change.names()) {
+        changed.insert(id_of(name));
+    }
+    const auto is_changed = [&changed](std::uint64_t id) { return changed.contains(id); };
+    std::erase_if(released, is_changed);
+    if (change.action() == server::v1::CertificateChange::RELEASE) {
+        std::erase_if(ids, is_changed);
+        std::erase_if(names, [&](const std::string& name) { return is_changed(id_of(name)); });
+        released.insert(released.end(), changed.begin(), changed.end());
+        std::ranges::sort(released);
+        return;
+    }
+    constexpr std::size_t framing_bytes = 3;  // of an encoded name
+    std::size_t bytes = 0;
+    for (const std::string& name : names) {
+        bytes += name.size() + framing_bytes;
+    }
+    for (const std::string& name : change.names()) {
+        if (bytes + name.size() + framing_bytes <= names_bytes_max && names.insert(name).second) {
+            bytes += name.size() + framing_bytes;
+        }
+    }
+}
+
 void BoundCertificates::add(const BoundCertificates& more) {
     std::vector<std::uint64_t> added = more.ids;
+    std::erase_if(added,
+                  [this](std::uint64_t id) { return std::ranges::binary_search(released, id); });
     std::ranges::sort(added);
     const std::vector<std::uint64_t> old = std::exchange(ids, {});
     std::ranges::merge(old, added, std::back_inserter(ids));
@@ -111,6 +151,9 @@ void encode_client_addresses(const ClientAddresses& addresses,
 }
 
 Version version_of(const server::v1::StoreCommand& command) {
+    if (command.has_certificate_change()) {
+        return certificate_owners_version;
+    }
     if (command.has_certificates()) {
         return bound_certificates_version;
     }
@@ -233,10 +276,7 @@ Output Catalog::run(const server::v1::StoreCommand& command, Index index) {
         return reserve(index, {command.reserve().store(), command.reserve().certificate()});
     }
     if (command.has_release()) {
-        reservations_.erase(command.release());
-        certificates_.add(certificates_of(command.certificates()));
-        const bool fits = certificates_.ids.size() <= BoundCertificates::ids_max;
-        return {.status = fits ? Status::ok : Status::store_full};
+        return release(command);
     }
     if (command.has_finish_deletion()) {
         remove(command.finish_deletion());
@@ -318,6 +358,21 @@ Output Catalog::reserve(Index index, Reservation reservation) {
     return {};
 }
 
+Output Catalog::release(const server::v1::StoreCommand& command) {
+    const server::v1::CertificateChange& change = command.certificate_change();
+    // Without the reservation, a store may have bound the name since the node looked.
+    if (reservations_.erase(command.release()) == 0 && !change.is_replayed() &&
+        change.action() == server::v1::CertificateChange::RELEASE) {
+        return {.status = Status::conflict};
+    }
+    if (command.has_certificate_change()) {
+        certificates_.apply(change);
+    }
+    certificates_.add(certificates_of(command.certificates()));
+    const std::size_t count = certificates_.ids.size() + certificates_.released.size();
+    return {.status = count <= BoundCertificates::ids_max ? Status::ok : Status::store_full};
+}
+
 void Catalog::release_all_of(StoreId store) {
     std::erase_if(reservations_, [store](const auto& each) { return each.second.store == store; });
 }
@@ -343,6 +398,7 @@ void Catalog::end_changes() {
     std::erase_if(stores_, [](const auto& each) { return !each.second.is_published(); });
     leaving_member_ = 0;
     certificates_.is_complete = false;  // the stores may be from a later moment
+    certificates_.released.clear();     // and may have bound these again
     reservations_.clear();
     client_addresses_.clear();
     backup_times_ns_.clear();
@@ -376,16 +432,19 @@ std::string Catalog::encode() const {
     if (!ancestors_.empty()) {
         server::v1::Ancestors content;
         content.mutable_founding_ids()->Add(ancestors_.begin(), ancestors_.end());
-        server::v1::Extension& extension = *message.add_extensions();
-        extension.set_name(std::string(ancestors_extension));
-        extension.set_content(content.SerializeAsString());
+        add_extension(ancestors_extension, content.SerializeAsString(), message);
     }
-    if (certificates_ != BoundCertificates()) {
+    if (!certificates_.ids.empty() || certificates_.is_complete) {
         server::v1::BoundCertificates content;
         certificates_.encode(content);
-        server::v1::Extension& extension = *message.add_extensions();
-        extension.set_name(std::string(certificates_extension));
-        extension.set_content(content.SerializeAsString());
+        add_extension(certificates_extension, content.SerializeAsString(), message);
+    }
+    if (!certificates_.names.empty() || !certificates_.released.empty()) {
+        server::v1::CertificateNames content;
+        content.mutable_names()->Add(certificates_.names.begin(), certificates_.names.end());
+        content.mutable_released()->Add(certificates_.released.begin(),
+                                        certificates_.released.end());
+        add_extension(certificate_names_extension, content.SerializeAsString(), message);
     }
     message.set_own_name(own_name_);
     message.set_leaving_member(leaving_member_);
@@ -405,6 +464,12 @@ bool Catalog::decode_extension(std::string_view name, const std::string& content
     if (name == ancestors_extension && ancestors.ParseFromString(content)) {
         ancestors_.assign(ancestors.founding_ids().begin(), ancestors.founding_ids().end());
         return true;
+    }
+    if (server::v1::CertificateNames names;
+        name == certificate_names_extension && names.ParseFromString(content)) {
+        certificates_.names = {names.names().begin(), names.names().end()};
+        certificates_.released.assign(names.released().begin(), names.released().end());
+        return std::ranges::is_sorted(certificates_.released);
     }
     const bool is_valid = name == certificates_extension && certificates.ParseFromString(content);
     certificates_.add(certificates_of(certificates));

@@ -11,6 +11,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -19,6 +20,7 @@
 
 namespace cairn::server::v1 {
 class BoundCertificates;
+class CertificateChange;
 class ClientAddresses;
 class SavedBackups;
 class StoreCommand;
@@ -57,21 +59,33 @@ struct Reservation {
 
 class TokenTable;
 
-// The common names that are or were bound to a token of any store. Such a certificate never stands
-// for a user, so it gains nothing when its token ends.
+// The common names that are reserved for tokens: by a binding in any store, or by an administrator.
+// Such a certificate stands for no user, so it gains nothing when its token ends. Only an
+// administrator releases a name.
 struct BoundCertificates {
-    static constexpr std::size_t ids_max = 40'000;  // in a catalog
+    static constexpr std::size_t ids_max = 40'000;  // in a catalog, with the released ones
+    static constexpr std::size_t names_bytes_max = std::size_t{64} << 10;
 
     static std::uint64_t id_of(std::string_view common_name);
     static BoundCertificates of(const TokenTable& tokens);
     bool has(std::string_view common_name) const;
-    // The ids of `more` may have any order.
+    // Whether the certificate is that of a user in `cluster`, or will be once users are enabled.
+    bool is_of_user(std::string_view common_name, const TokenTable& cluster) const;
+    // Takes the ids of `more`, in any order, and its completeness. Released ids stay released.
     void add(const BoundCertificates& more);
+    // Unless it releases the names, add() must follow with their ids.
+    void apply(const server::v1::CertificateChange& change);
+    // Writes what add() takes.
     void encode(server::v1::BoundCertificates& message) const;
     friend bool operator==(const BoundCertificates&, const BoundCertificates&) = default;
 
     std::vector<std::uint64_t> ids = {};  // sorted
     bool is_complete = false;             // no store has a binding that is missing here
+    // The rest is since cluster version 24.
+    // Sorted, and not in `ids`. A node may still remember their bindings, and must not record them.
+    std::vector<std::uint64_t> released = {};
+    // For lists: the names of `ids`, except older ones and those beyond names_bytes_max.
+    std::set<std::string> names = {};
 };
 
 // Where clients reach a member.
@@ -145,6 +159,7 @@ class Catalog {
     Output create(StoreEntry store, std::size_t count_max);
     Output publish(StoreEntry& store, bool keeps_max_bytes);
     Output reserve(Index index, Reservation reservation);
+    Output release(const server::v1::StoreCommand& command);
     Output set_client_addresses(const server::v1::ClientAddresses& message);
     bool decode_extension(std::string_view name, const std::string& content);
     void release_all_of(StoreId store);

@@ -141,6 +141,9 @@ class TlsSession {
     std::string peer_hosts() const;
     // Of the other side's verified certificate, in UTF-8. Empty unless it has exactly one.
     std::string peer_common_name() const;
+    // Such as "serial 1F03, issuer CN=ca", as `openssl x509` prints them, in printable ASCII. Empty
+    // if the other side has no certificate.
+    std::string peer_origin() const;
 
  private:
     friend class TlsContext;

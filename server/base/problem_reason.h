@@ -27,6 +27,7 @@ struct Reason {
     static constexpr Name no_such_value = "no_such_value";
     static constexpr Name no_such_path = "no_such_path";
     static constexpr Name no_such_token = "no_such_token";
+    static constexpr Name no_such_certificate = "no_such_certificate";
     static constexpr Name no_such_member = "no_such_member";
     static constexpr Name no_such_subscription = "no_such_subscription";
     static constexpr Name no_such_store = "no_such_store";

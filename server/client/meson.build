@@ -1,6 +1,7 @@
 # These work on every value that a command reads or writes.
 client_data_sources = files(
   'api/call.cc',
+  'api/certificate_requests.cc',
   'api/cluster_requests.cc',
   'api/encoding.cc',
   'api/endpoints.cc',

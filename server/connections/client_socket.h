@@ -46,6 +46,7 @@ class ClientSocket {
     bool is_secure() const { return tls_ != nullptr; }
     // Of the client's verified certificate; empty: none.
     std::string common_name() const { return tls_ ? tls_->peer_common_name() : std::string(); }
+    std::string certificate_origin() const { return tls_ ? tls_->peer_origin() : std::string(); }
     // For a connection that may be silent for ever: the kernel ends it when the client's machine
     // hasn't answered for this long.
     void keep_alive(int timeout_ms);

@@ -18,6 +18,7 @@ HttpConnection::HttpConnection(std::shared_ptr<GatewayState> gateway, ClientSock
       common_name_(socket_.common_name()) {
     context_.address = remote().address().to_string();
     context_.address_key = address_key(remote().address());
+    context_.caller.set_certificate_origin(socket_.certificate_origin());
     context_.account = account();
     context_.room.charge = &response_charge_;
 }

@@ -1,11 +1,15 @@
 #include "server/service/caller.h"
 
 #include <algorithm>
+#include <mutex>
 #include <tuple>
+#include <unordered_set>
 #include <utility>
 
 #include <openssl/crypto.h>
+#include <spdlog/spdlog.h>
 
+#include "server/base/printable.h"
 #include "server/base/token_text.h"
 
 namespace cairn::server {
@@ -26,6 +30,26 @@ std::pair<const fsm::Token*, const VisibleStore*> find_in_stores(const AccessSta
 
 bool lacks_tokens(const AccessState& access) {
     return std::ranges::any_of(access.stores, [](const auto& store) { return !store->tokens; });
+}
+
+// Each connection calls this at most once. Like the log, its memory is for the whole process.
+void log_first_use(const std::string& common_name, const std::string& origin) {
+    constexpr std::size_t remembered_max = 50'000;
+    static std::mutex mutex;
+    static std::unordered_set<std::size_t> remembered;
+    {
+        const std::size_t hash = std::hash<std::string>()(origin + '\n' + common_name);
+        const std::lock_guard lock(mutex);
+        if (remembered.contains(hash)) {
+            return;
+        }
+        if (remembered.size() == remembered_max) {
+            remembered.clear();  // a repeated line is better than a missing one
+        }
+        remembered.insert(hash);
+    }
+    spdlog::info("accepted a certificate as the user {}: {}",
+                 in_quotes(common_name, fsm::token_certificate_bytes_max), origin);
 }
 
 }  // namespace
@@ -94,6 +118,9 @@ void Caller::authenticate_by_certificate() {
         const VisibleStore* const store = access_->find(fsm::default_store_name).get();
         token_ = store->tokens->find_user(certificate_);
         home_ = token_ != nullptr ? store : nullptr;
+        if (token_ != nullptr && unlogged_origin_ && !unlogged_origin_->empty()) {
+            log_first_use(certificate_, std::exchange(*unlogged_origin_, {}));
+        }
     }
 }
 

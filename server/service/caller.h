@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -46,6 +47,12 @@ class Caller {
             certificate_ = common_name;
             version_ = 0;
         }
+    }
+    // The issuer and serial number of that certificate, or empty. They are logged when the process
+    // first accepts the certificate as a user.
+    void set_certificate_origin(std::string origin) {
+        unlogged_origin_ =
+            origin.empty() ? nullptr : std::make_shared<std::string>(std::move(origin));
     }
     // Whether the request of the next identify() says that a proxy has forwarded it. Then the
     // certificate is the proxy's, and names no user.
@@ -153,11 +160,12 @@ class Caller {
     std::shared_ptr<const AccessState> access_;
     std::optional<std::string> chosen_;
     std::shared_ptr<const VisibleStore> store_;
-    bool has_store_ = false;                  // store_ was found since identify(), and stays
-    const VisibleStore* home_ = nullptr;      // in access_; null without a valid token
-    const fsm::Token* token_ = nullptr;       // in home_
-    std::optional<std::string> credentials_;  // as sent
-    std::string certificate_;                 // empty: none
+    bool has_store_ = false;                        // store_ was found since identify(), and stays
+    const VisibleStore* home_ = nullptr;            // in access_; null without a valid token
+    const fsm::Token* token_ = nullptr;             // in home_
+    std::optional<std::string> credentials_;        // as sent
+    std::string certificate_;                       // empty: none
+    std::shared_ptr<std::string> unlogged_origin_;  // copies share it; null or empty: logged
     bool is_forwarded_ = false;
 };
 

@@ -104,7 +104,9 @@ Result<Write> query_of(CreateToken& call, const Terms& terms) {
     }
     call.wanted = with_secret(std::move(call.wanted.token));
     Write write = creation_of({&call.wanted.token, 1});
-    write.spans_stores = terms.caller.is_cluster_administrator();
+    // A user that has just become an administrator must not bind a name without the checks.
+    write.spans_stores =
+        terms.caller.is_cluster_administrator() || !call.wanted.token.certificate.empty();
     // A cluster with an earlier version would refuse a grant, or create it without its limit.
     write.needed_version =
         std::max(write.needed_version, fsm::version_of_grants(call.wanted.token));
@@ -113,11 +115,21 @@ Result<Write> query_of(CreateToken& call, const Terms& terms) {
 
 Claim claim_of(const CreateToken& call) {
     const fsm::TokenId id = call.wanted.token.id;
-    return {.is_change = true, .name = id == 0 ? "" : hexadecimal(id)};
+    return {.who = call.wanted.token.certificate.empty() ? Claim::Who::token : Claim::Who::cluster,
+            .is_change = true,
+            .name = id == 0 ? "" : hexadecimal(id)};
 }
 
 Result<NewToken> result_of(const CreateToken& call, Write::Answer& answer,
                            const Context& /*context*/) {
+    if (answer.output.status == fsm::Status::conflict &&
+        answer.output.kind != fsm::Output::Kind::tokens) {
+        return Problem{Cause::conflict,
+                       "The certificate " + shown(call.wanted.token.certificate) +
+                           " stands for the user with that name. Use another common name, or take "
+                           "it from the user with cairn certificate reserve.",
+                       Reason::certificate_in_use};
+    }
     if (answer.output.status == fsm::Status::conflict && answer.output.index == 0) {
         return Problem{Cause::conflict,
                        "A token of another store is for the certificate " +

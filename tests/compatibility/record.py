@@ -10,7 +10,8 @@ them can be read. Since version 8 the cluster has a limit for its data, and "lim
 Since version 9 there is "backup-token", which can only download backups. Since version 10, "etcd.json" has the keys
 under "/" at several revisions, and one token has a certificate. Since version 14 there are stores: "stores.json" has
 the token and the values of each, and "store-backup" is that of "tenant". Since version 22, "users.json" has the users
-and roles of `default` and "tenant", with the passwords and tokens of those that have signed in.
+and roles of `default` and "tenant", with the passwords and tokens of those that have signed in. Since version 24,
+the certificate names "reserved in …" are reserved, and "released in …" were; they end in "snapshot" and "log".
 """
 import argparse
 import json
@@ -193,6 +194,11 @@ def change_users(cluster):
     return [sign_in(node, "default", "bob", "changed")]
 
 
+def change_certificate_names(client, place):
+    for method, name in (("PUT", "reserved"), ("PUT", "released"), ("DELETE", "released")):
+        assert client.request(method, f"/v1/certificates/{name}%20in%20{place}").status == 200
+
+
 def sign_in(node, store, name, password):
     return {"store": store, "name": name, "password": password, "token": sample_users.sign_in(node, name, password, store)}
 
@@ -234,6 +240,7 @@ def main():
         made = write_to_stores(cluster, arguments.directory)
         sign_ins = write_users(cluster)
         client = cluster.leader().client()
+        change_certificate_names(client, "snapshot")
         # A small `default` would get a snapshot instead of a tombstone.
         for number in range(64):
             assert client.put("padding", f"{number:1000}").status in (200, 201)
@@ -250,6 +257,7 @@ def main():
         stores.create(cluster, "tombstone").delete()
         revisions += write_with_etcd(cluster.leader(), b"/log/")
         sign_ins += change_users(cluster)
+        change_certificate_names(client, "log")
         # These two are in the log as well. A node that applies it must refuse them again.
         assert client.put("team/large", "x" * GRANT_BYTES_MAX, headers=bearer(limited)).status == 507
         assert client.put("large", "x" * DATA_BYTES_MAX).status == 507

@@ -133,7 +133,8 @@ void Authenticate::explain(Asked& asked) {
 
 bool UserList::read(const Json& json) {
     is_enabled = member_of(json, "enabled") == true;
-    return member_of(json, "users").is_array();
+    users = member_of(json, "users");
+    return users.is_array();
 }
 
 void add_backup_format(fsm::Version version, HttpQuestion& question) {

@@ -157,6 +157,7 @@ struct Authenticate {
 
 struct UserList {
     bool is_enabled = false;
+    Json users;
 
     bool read(const Json& json);
 };

@@ -1,6 +1,7 @@
 #include "server/client/backup/move_checks.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
 #include <utility>
 #include <vector>
@@ -10,6 +11,7 @@
 
 #include "fsm/stores/catalog.h"
 #include "server/base/printable.h"
+#include "server/client/api/certificate_requests.h"
 #include "server/client/api/reason.h"
 #include "server/client/backup/temporary_backup.h"
 #include "server/client/terminal/failure.h"
@@ -136,14 +138,48 @@ std::set<std::string> credentials_of(const MoveSide& side, const std::string& st
     return credentials;
 }
 
-bool has_enabled_users(const MoveSide& side) {
+UserList users_of(const MoveSide& side) {
     Endpoints endpoints = side.session.endpoints;
     endpoints.client().choose_store(std::string(fsm::default_store_name));
     const auto users = call(endpoints, ListUsers());
     if (users.asked.reply.status != 404) {
         require_success(side, users.asked);
     }
-    return users->is_enabled;
+    return users.result;
+}
+
+// `own` is from credentials_of(). An older target doesn't check its users itself.
+void check_move_certificates(const MoveSide& target, const std::set<std::string>& own) {
+    const auto list = call(target.session.endpoints, ListCertificates());
+    std::map<std::string, std::string> owners;
+    if (list.asked.reply.status == 404) {
+        const UserList known = users_of(target);
+        for (const Json& user : known.users) {
+            owners[string_of(user, "name")] = "user";
+        }
+    } else {
+        require_success(target, list.asked);
+        for (const Json& each : list->certificates) {
+            owners[string_of(each, "name")] = string_of(each, "owner");
+        }
+    }
+    for (const auto& [name, owner] : owners) {
+        if (!own.contains("the certificate " + name)) {
+            continue;
+        }
+        if (owner == "user") {
+            throw Failure(
+                fmt::format("the certificate {} stands for a user of the target, and a token of "
+                            "the store has it too. Give one of them another certificate, or {}",
+                            server::in_quotes(name),
+                            list ? "run cairn certificate reserve on the target"
+                                 : "upgrade the target and run cairn certificate reserve there"));
+        }
+        complain(
+            fmt::format("warning: the target has reserved the certificate name {}; its "
+                        "certificates with that name get access to the store",
+                        server::in_quotes(name)));
+    }
 }
 
 // The restore checks the same again, under a reservation.
@@ -152,8 +188,8 @@ void check_move_tokens(const MoveSide& source, const MoveSide& target, bool is_f
     const std::string cluster(fsm::default_store_name);
     const bool source_has_tokens = !credentials_of(source, cluster).empty();
     const bool target_has_tokens = !credentials_of(target, cluster).empty();
-    const bool is_source_protected = has_enabled_users(source) || source_has_tokens;
-    const bool is_target_protected = has_enabled_users(target) || target_has_tokens;
+    const bool is_source_protected = users_of(source).is_enabled || source_has_tokens;
+    const bool is_target_protected = users_of(target).is_enabled || target_has_tokens;
     if (is_source_protected && !is_target_protected) {
         throw Failure(
             "the target has no tokens, so anybody could use the store there; create a token "
@@ -179,6 +215,7 @@ void check_move_tokens(const MoveSide& source, const MoveSide& target, bool is_f
                             string_of(store, "name"), *shared)));
         }
     }
+    check_move_certificates(target, own);
 }
 
 }  // namespace

@@ -51,7 +51,7 @@ class StoreMover {
             complain(
                 "the store keeps its tokens and users. The tokens, users and certificates of the "
                 "source's default store lose access, and the target's administrators gain it. "
-                "Certificates of its tokens never again stand for a user of the target");
+                "The target reserves the certificate names of its tokens");
             return printed(summary());
         }
         complain(whereabouts());

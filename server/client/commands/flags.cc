@@ -4,6 +4,7 @@
 #include <optional>
 #include <utility>
 
+#include "fsm/access/tokens.h"
 #include "fsm/stores/catalog.h"
 #include "fsm/text.h"
 #include "server/base/duration.h"
@@ -46,6 +47,13 @@ FlagParser<std::string> index_from(std::uint64_t lowest) {
         const auto number = server::whole_number<std::uint64_t>(lowest, UINT64_MAX)(text);
         return number ? server::ParseResult<std::string>(std::to_string(*number)) : number.error();
     };
+}
+
+server::ParseResult<std::string> parse_common_name(const std::string& text) {
+    return checked_text(text,
+                        !text.empty() && text.size() <= fsm::token_certificate_bytes_max &&
+                            fsm::is_valid_utf8(text),
+                        "a common name; use 1 to 256 bytes of UTF-8");
 }
 
 server::ParseResult<std::string> parse_ttl(const std::string& text) {

@@ -42,6 +42,7 @@ FlagParser<std::chrono::milliseconds> duration_up_to(std::chrono::milliseconds l
 // An index, which requests carry as text.
 FlagParser<std::string> index_from(std::uint64_t lowest);
 server::ParseResult<std::string> parse_ttl(const std::string& text);
+server::ParseResult<std::string> parse_common_name(const std::string& text);
 server::ParseResult<std::string> parse_store_name(const std::string& text);
 server::ParseResult<std::string> parse_context_name(const std::string& text);
 server::ParseResult<std::string> any_text(const std::string& text);

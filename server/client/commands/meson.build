@@ -25,6 +25,7 @@ command_files = [
   'members',
   'upgrade',
   'token',
+  'certificate',
   'store',
   'context',
   'whoami',

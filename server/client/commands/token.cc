@@ -26,13 +26,6 @@ server::ParseResult<std::string> parse_token_name(const std::string& text) {
                         "a valid name; use 1 to 100 bytes of UTF-8 without control characters");
 }
 
-server::ParseResult<std::string> parse_common_name(const std::string& text) {
-    return checked_text(text,
-                        !text.empty() && text.size() <= fsm::token_certificate_bytes_max &&
-                            fsm::is_valid_utf8(text),
-                        "a common name; use 1 to 256 bytes of UTF-8");
-}
-
 class CreateTokenCommand final : public RequestCommand<CreateToken> {
     void add_flags(CLI::App& app) override {
         add_details(

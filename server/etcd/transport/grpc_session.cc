@@ -203,6 +203,7 @@ GrpcSession::GrpcSession(std::shared_ptr<GatewayState> gateway, ClientSocket soc
     context_.address = remote().address().to_string();
     context_.address_key = address_key(remote().address());
     context_.caller.set_certificate(socket_.common_name());
+    context_.caller.set_certificate_origin(socket_.certificate_origin());
     // There is no SETTINGS_MAX_CONCURRENT_STREAMS: at that limit, a client's calls would wait
     // behind its watches. Calls beyond the node's limits get an error instead.
     const auto settings = std::to_array<nghttp2_settings_entry>(

@@ -1,4 +1,4 @@
-// The routes for access tokens, and for the dashboard's sessions.
+// The routes for access tokens, the names of certificates, and the dashboard's sessions.
 #include <algorithm>
 #include <string>
 #include <utility>
@@ -19,6 +19,7 @@
 #include "server/gateway/formats/grant_json.h"
 #include "server/gateway/formats/json_members.h"
 #include "server/gateway/routes/route.h"
+#include "server/service/certificate_calls.h"
 #include "server/service/cluster_calls.h"
 #include "server/service/token_calls.h"
 
@@ -203,6 +204,50 @@ Awaitable<HttpResponse> get_whoami(ApiRequest& request) {
     co_return uncached_response(json);
 }
 
+// ---- certificates
+
+HttpResponse certificates_response(const AccessState& access) {
+    using Owner = CertificateName::Owner;
+    const CertificateOwners owners = certificate_owners(access);
+    Json list = Json::array();
+    for (const CertificateName& each : owners.names) {
+        Json json = {{"name", each.name},
+                     {"owner", each.owner == Owner::token  ? "token"
+                               : each.owner == Owner::user ? "user"
+                                                           : "nobody"}};
+        set_unless_default("store", each.store, json);
+        if (each.owner == Owner::token) {
+            json["token"] = {{"id", hexadecimal(each.token_id)}, {"name", each.token_name}};
+        }
+        if (each.excludes_user) {
+            json["excludes_user"] = true;
+        }
+        list.push_back(std::move(json));
+    }
+    return uncached_response({{"certificates", std::move(list)},
+                              {"unnamed", owners.unnamed_count},
+                              {"unknown_stores", owners.unknown_stores}});
+}
+
+Awaitable<HttpResponse> get_certificates(ApiRequest& request) {
+    const Result<AccessState> access = co_await request.call(ListCertificates{});
+    if (!access) {
+        co_return access.error();
+    }
+    const auto format = [&] { return certificates_response(*access); };
+    co_return co_await request.service.worker().run(true, format);
+}
+
+Result<ChangeCertificate> parse_certificate_change(const ApiRequest& request) {
+    return ChangeCertificate{request.is_name_valid ? request.name : "",
+                             request.http.method == "DELETE"};
+}
+
+HttpResponse certificate_change_response(const ApiRequest& /*request*/,
+                                         const ChangeCertificate& change) {
+    return uncached_response({{"name", change.name}});
+}
+
 // ---- sessions
 
 void set_cookie(const ApiRequest& request, const LoginCookie& cookie, std::int64_t age_s,
@@ -281,6 +326,11 @@ std::span<const Route> token_routes() {
         {"/v1/tokens", "POST", Input::timeout | Input::json_body,
          serve_call<parse_new_token, new_token_response>},
         {"/v1/tokens/{id}", "DELETE", Input::timeout, delete_token},
+        {"/v1/certificates", "GET", Input::timeout, get_certificates},
+        {"/v1/certificates/{name}", "PUT", Input::timeout,
+         serve_call<parse_certificate_change, certificate_change_response>},
+        {"/v1/certificates/{name}", "DELETE", Input::timeout,
+         serve_call<parse_certificate_change, certificate_change_response>},
         {"/v1/whoami", "GET", Input::timeout, get_whoami},
         {"/v1/session", "POST", Input::timeout, post_session, true},
         {"/v1/session", "DELETE", Input::timeout, delete_session, true},

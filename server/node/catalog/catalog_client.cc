@@ -15,6 +15,17 @@ Procedure<> respond_after(std::shared_ptr<Request> request, Procedure<bool> proc
     answer(request, request->failure);
 }
 
+bool check_recording(StoreChange& change, const Asked<Write>& done) {
+    if (!change.check(done.failure, done.error)) {
+        return change.fail_without_effect();
+    }
+    return done.answer.output.status == fsm::Status::ok ||
+           change.check(
+               Failure::conflict,
+               fmt::format("A cluster can bind {} different certificate names; use one again.",
+                           fsm::BoundCertificates::ids_max));
+}
+
 }  // namespace
 
 bool StoreChange::fail_without_effect() {
@@ -233,6 +244,43 @@ Procedure<bool> CatalogClient::reserve(StoreChange& change, fsm::Reservation res
         "Another request is binding this certificate or restoring tokens; retry in a moment.");
 }
 
+std::optional<std::string> CatalogClient::find_name_of_user(
+    const std::vector<std::string>& names) const {
+    const fsm::SharedTokens tokens = node_.metadata.tokens().visible();
+    // It also has the bindings of earlier cluster versions that the catalog still lacks.
+    const auto known = node_.view.tokens.state()->certificates;
+    const auto found = std::ranges::find_if(names, [&](const std::string& name) {
+        return tokens && known->is_of_user(name, *tokens) &&
+               !node_.metadata.catalog()->certificates().has(name);
+    });
+    return found == names.end() ? std::nullopt : std::optional(*found);
+}
+
+Procedure<bool> CatalogClient::claim(StoreChange& change, std::vector<std::string> names,
+                                     std::optional<std::string>& user, std::int64_t deadline_ns) {
+    user = find_name_of_user(names);
+    if (user || names.empty() || node_.metadata.version() < fsm::bound_certificates_version) {
+        co_return !user;
+    }
+    v1::StoreCommand command;
+    command.set_release(0);
+    for (const std::string& name : names) {
+        command.mutable_certificates()->add_ids(fsm::BoundCertificates::id_of(name));
+        if (node_.metadata.version() >= fsm::certificate_owners_version) {
+            command.mutable_certificate_change()->add_names(name);
+        }
+    }
+    const AskedPointer<Write> done = co_await write(command, 0, deadline_ns);
+    if (done->failure != Failure::none || done->answer.output.status != fsm::Status::conflict) {
+        co_return check_recording(change, *done);
+    }
+    // The user is newer than this node's state.
+    co_await procedures_.until([&] { return node_.metadata.index() >= done->served.index; },
+                               deadline_ns);
+    user = find_name_of_user(names);
+    co_return !user && change.check(Failure::dropped, "The users have changed meanwhile; retry.");
+}
+
 Procedure<bool> CatalogClient::record(StoreChange& change, fsm::BoundCertificates names,
                                       std::int64_t deadline_ns) {
     if (node_.metadata.version() < fsm::bound_certificates_version ||
@@ -243,14 +291,7 @@ Procedure<bool> CatalogClient::record(StoreChange& change, fsm::BoundCertificate
     command.set_release(0);
     names.encode(*command.mutable_certificates());
     const AskedPointer<Write> done = co_await write(command, 0, deadline_ns);
-    if (!change.check(done->failure, done->error)) {
-        co_return change.fail_without_effect();
-    }
-    co_return done->answer.output.status == fsm::Status::ok ||
-        change.check(
-            Failure::conflict,
-            fmt::format("A cluster can bind {} different certificate names; use one again.",
-                        fsm::BoundCertificates::ids_max));
+    co_return check_recording(change, *done);
 }
 
 StoreOutcome missing_store(const std::string& name) {

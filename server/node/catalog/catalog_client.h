@@ -6,8 +6,10 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "server/node/store_health.h"
 #include "server/store/procedure.h"
@@ -55,8 +57,14 @@ class CatalogClient {
     // The same for the metadata and then for all published stores. Calls share rounds of reads.
     Procedure<Confirmation> confirm_all(std::int64_t deadline_ns);
 
-    // Adds the names to the catalog, if the cluster version has them. Call this before binding
-    // them.
+    // Returns the first of these certificate names that a user owns, as far as this node knows.
+    std::optional<std::string> find_name_of_user(const std::vector<std::string>& names) const;
+    // Reserves certificate names for tokens, if the cluster version can. Call it before binding
+    // them, after confirm_tokens(). If a user owns one, it results in false without a response, and
+    // sets `user`.
+    Procedure<bool> claim(StoreChange& change, std::vector<std::string> names,
+                          std::optional<std::string>& user, std::int64_t deadline_ns);
+    // Adds the names of existing bindings to the catalog, if the cluster version has them.
     Procedure<bool> record(StoreChange& change, fsm::BoundCertificates names,
                            std::int64_t deadline_ns);
 

@@ -123,7 +123,7 @@ void CatalogFollower::configure() {
 }
 
 void CatalogFollower::show() {
-    certificates_.add(catalog_->certificates());
+    certificates_.follow(catalog_);
     std::vector<std::shared_ptr<const VisibleStore>> shown;
     for (const auto& [id, store] : node_.stores.all()) {
         const fsm::StoreEntry* const entry = node_.metadata.find(id);

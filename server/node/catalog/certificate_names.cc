@@ -45,6 +45,17 @@ void CertificateNames::add(const fsm::BoundCertificates& more) {
     }
 }
 
+void CertificateNames::follow(const fsm::SharedCatalog& catalog) {
+    if (std::exchange(catalog_, catalog) == catalog) {
+        return;
+    }
+    fsm::BoundCertificates all = catalog->certificates();
+    all.add(*known_);
+    if (all != *known_) {
+        known_ = std::make_shared<const fsm::BoundCertificates>(std::move(all));
+    }
+}
+
 void CertificateNames::add(const fsm::TokenTable& tokens) {
     if (!known_->is_complete) {
         add(fsm::BoundCertificates::of(tokens));
@@ -78,15 +89,21 @@ void CertificateNames::tick() {
 
 void CertificateNames::warn_of_users() {
     const fsm::SharedTokens& tokens = node_.metadata.tokens().visible();
-    const std::pair now(tokens ? tokens->users().revision() : 0, known_->ids.size());
-    if (!tokens || known_->ids.empty() || std::exchange(checked_, now) == now) {
+    const std::pair now(tokens ? tokens->users().revision() : 0, known_);
+    if (!tokens || std::exchange(checked_, now) == now) {
+        return;
+    }
+    std::erase_if(reported_users_, [&](const std::string& name) {
+        return !known_->has(name) || tokens->users().find_user(name) == nullptr;
+    });
+    if (known_->ids.empty()) {
         return;
     }
     tokens->users().for_each_user([this](const auto& user) {
         if (known_->has(user->name) && reported_users_.insert(user->name).second) {
             spdlog::warn(
-                "the certificate {} is or was bound to a token, so it never stands for the user "
-                "with that name; that user needs its password, or another name",
+                "the certificate {} is or was bound to a token, or reserved for one, so it doesn't "
+                "stand for the user with that name; see cairn certificate list",
                 in_quotes(user->name));
         }
     });

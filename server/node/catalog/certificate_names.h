@@ -20,7 +20,7 @@ class CertificateNames {
     explicit CertificateNames(const NodeContext& node);
 
     // Call these before the gateways see a new catalog or new tokens.
-    void add(const fsm::BoundCertificates& more);
+    void follow(const fsm::SharedCatalog& catalog);
     void add(const fsm::TokenTable& tokens);
     // Call this once per heartbeat interval.
     void tick();
@@ -32,16 +32,19 @@ class CertificateNames {
     }
 
  private:
+    void add(const fsm::BoundCertificates& more);
     void warn_of_users();
 
     const NodeContext& node_;
     const raft::DataDirectory* const directory_;  // null in tests without files
     std::shared_ptr<const fsm::BoundCertificates> known_ =
         std::make_shared<fsm::BoundCertificates>();
+    fsm::SharedCatalog catalog_;  // the last one that follow() got
     std::size_t saved_count_ = 0;
     bool is_saving_ = false;
     bool has_failed_ = false;
-    std::pair<fsm::Index, std::size_t> checked_;  // the users' revision, and the number of names
+    // The users' revision, and the names.
+    std::pair<fsm::Index, std::shared_ptr<const fsm::BoundCertificates>> checked_;
     std::set<std::string> reported_users_;
 };
 

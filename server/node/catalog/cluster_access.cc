@@ -26,6 +26,11 @@ bool may_lock_out(const v1::Command& command, const fsm::TokenTable* known) {
            revoked->rights->allows(fsm::NameUse::of_prefix(fsm::Access::backup_all_stores, {}));
 }
 
+bool has_certificate(const HostedStore& store, const std::string& name) {
+    return store.visible &&
+           store.replica()->summary().tokens()->find_by_certificate(name) != nullptr;
+}
+
 }  // namespace
 
 bool ClusterAccess::admits(fsm::TokenId administrator) {
@@ -76,6 +81,9 @@ Procedure<bool> ClusterAccess::run(Asked<Write>& asked) {
     v1::Command command;
     const bool is_valid = command.ParseFromString(asked.query.command);
     RAFT_ASSERT(is_valid);
+    if (command.store().has_certificate_change()) {
+        co_return co_await change_name(asked, std::move(command));
+    }
     const v1::TokenCommand& change = command.tokens();
     const bool locks_out = may_lock_out(command, node_.metadata.tokens().visible().get());
     const bool binds = change.create_size() == 1 && !change.create(0).certificate().empty();
@@ -107,22 +115,76 @@ Procedure<bool> ClusterAccess::bind(Asked<Write>& asked, v1::Command command) {
         release.release() != 0 ? fsm::freeze_version : asked.query.needed_version;
     bool is_bound = co_await node_.catalog.confirm_tokens(change, asked.deadline_ns);
     const auto has_it = [&](const HostedStore* store) {
-        return store->id() != asked.store && store->visible &&
-               store->replica()->summary().tokens()->find_by_certificate(certificate) != nullptr;
+        return store->id() != asked.store && has_certificate(*store, certificate);
     };
     if (is_bound && std::ranges::any_of(node_.stores.running(), has_it)) {
         asked.answer.output = {.status = fsm::Status::conflict, .kind = fsm::Output::Kind::tokens};
         is_bound = false;
     }
-    const fsm::BoundCertificates name{{fsm::BoundCertificates::id_of(certificate)}};
-    is_bound = is_bound && co_await node_.catalog.record(change, name, asked.deadline_ns) &&
+    const std::vector names{certificate};
+    std::optional<std::string> user;
+    is_bound = is_bound && co_await node_.catalog.claim(change, names, user, asked.deadline_ns) &&
                co_await pass_on(asked, command);
+    if (user) {
+        asked.answer.output = {.status = fsm::Status::conflict};
+    }
     // Otherwise, or if this fails, StoreAdmin ends the reservation.
     if (release.release() != 0 && asked.failure != Failure::unknown &&
         asked.failure != Failure::interrupted) {
         co_await node_.catalog.write(release, 0, asked.deadline_ns);
     }
     co_return is_bound;
+}
+
+Procedure<bool> ClusterAccess::change_name(Asked<Write>& asked, v1::Command command) {
+    const bool releases =
+        command.store().certificate_change().action() == v1::CertificateChange::RELEASE;
+    if (!co_await (releases ? release(asked, command) : pass_on(asked, command))) {
+        co_return false;
+    }
+    const auto is_known = [&, index = asked.served.index] {
+        return node_.metadata.index() >= index && heartbeat_.is_applied_everywhere(index, false);
+    };
+    co_await node_.procedures.until(is_known, node_.clock.steady_ns() + lease_ns / 10 * 11);
+    co_return true;
+}
+
+Procedure<bool> ClusterAccess::release(Asked<Write>& asked, v1::Command command) {
+    const std::string name = command.store().certificate_change().names(0);
+    StoreOutcome unused;
+    StoreChange change{asked, unused, {}};
+    if (!co_await node_.catalog.reserve(change, {asked.store, name}, asked.deadline_ns)) {
+        co_return false;
+    }
+    v1::StoreCommand end;
+    end.set_release(asked.served.index);
+    command.mutable_store()->set_release(asked.served.index);
+    const auto is_lost = [this](const fsm::StoreEntry* store) {
+        return node_.health.is_lost(store->id);
+    };
+    const auto has_it = [&](const HostedStore* store) { return has_certificate(*store, name); };
+    if (co_await node_.catalog.confirm_tokens(change, asked.deadline_ns)) {
+        if (std::ranges::any_of(node_.stores.running(), has_it)) {
+            asked.answer.output = {.status = fsm::Status::conflict};
+        } else if (!node_.metadata.catalog()->certificates().has(name) &&
+                   !node_.view.tokens.state()->certificates->has(name)) {
+            asked.answer.output = {.status = fsm::Status::not_found};
+        } else if (std::ranges::any_of(node_.metadata.published(), is_lost)) {
+            change.check(Failure::dropped,
+                         "A damaged store may have a token for this certificate; restore or delete "
+                         "that store first.");
+        } else if (co_await pass_on(asked, command)) {
+            co_return true;
+        } else if (asked.failure == Failure::none &&
+                   asked.answer.output.status == fsm::Status::conflict) {
+            change.check(Failure::dropped, "The release took too long; retry.");
+        }
+    }
+    // If this fails, StoreAdmin ends the reservation.
+    if (end.release() != 0) {
+        co_await node_.catalog.write(end, 0, asked.deadline_ns);
+    }
+    co_return false;
 }
 
 void ClusterAccess::tick(const CertificateNames& names) {

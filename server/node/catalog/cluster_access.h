@@ -1,7 +1,8 @@
 // The rules about tokens that span stores.
 //
 // A certificate leads to one store, so binding it takes a reservation (fsm/stores/catalog.h). The
-// catalog also records the name for good, so that it never falls back to a user.
+// catalog also records the name, so that it never falls back to a user. Only an administrator
+// releases a name, or takes it from its user.
 //
 // Stores don't know the cluster's administrators. A node lets them into a store only if it has
 // confirmed the metadata within the last lease_ns. In return, a change that locks one out succeeds
@@ -38,6 +39,8 @@ class ClusterAccess {
     void renew_lease();
     Procedure<> confirm_metadata();
     Procedure<bool> bind(Asked<Write>& asked, v1::Command command);
+    Procedure<bool> change_name(Asked<Write>& asked, v1::Command command);
+    Procedure<bool> release(Asked<Write>& asked, v1::Command command);
     Procedure<bool> pass_on(Asked<Write>& asked, const v1::Command& command);
 
     const NodeParts& node_;

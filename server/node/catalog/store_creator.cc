@@ -8,6 +8,7 @@
 #include "raft/core/quorum.h"
 #include "server/base/byte_size.h"
 #include "server/base/duration.h"
+#include "server/base/printable.h"
 #include "server/node/members/store_members.h"
 #include "server/store/write/clock_keeper.h"
 
@@ -18,6 +19,20 @@ namespace {
 using StoreRefusal = StoreOutcome::Refusal;
 
 constexpr std::size_t creations_max = 256;
+
+std::vector<std::string> certificate_names_of(const fsm::TokenTable& tokens) {
+    std::vector<std::string> names;
+    tokens.for_each_certificate([&names](const auto& each) { names.push_back(each.first); });
+    return names;
+}
+
+StoreOutcome name_of_user_refusal(const std::string& name) {
+    return {StoreRefusal::changed,
+            "The backup's tokens can't be kept, because one is for the certificate " +
+                in_quotes(name) +
+                ", which stands for a user of this cluster. Restore without the tokens, or take "
+                "the name from the user with cairn certificate reserve."};
+}
 
 }  // namespace
 
@@ -293,11 +308,16 @@ Procedure<bool> StoreCreator::reserve_tokens(Creation& creation) {
     const fsm::SharedTokens tokens = node_.stores.replica_of(creation.entry.id)->summary().tokens();
     // The reservation keeps all others waiting, so it doesn't get the time of a restore.
     const std::int64_t deadline_ns = node_.procedures.now_ns() + 15 * ns_per_s;
-    co_return !creation.query.keeps_tokens || !tokens->requires_credentials() ||
-        (co_await node_.catalog.reserve(creation, {creation.entry.id, {}}, deadline_ns) &&
-         co_await node_.catalog.confirm_tokens(creation, deadline_ns) &&
-         may_keep(creation, *tokens) &&
-         co_await node_.catalog.record(creation, fsm::BoundCertificates::of(*tokens), deadline_ns));
+    if (!creation.query.keeps_tokens || !tokens->requires_credentials()) {
+        co_return true;
+    }
+    std::optional<std::string> user;
+    const bool is_claimed =
+        co_await node_.catalog.reserve(creation, {creation.entry.id, {}}, deadline_ns) &&
+        co_await node_.catalog.confirm_tokens(creation, deadline_ns) &&
+        may_keep(creation, *tokens) &&
+        co_await node_.catalog.claim(creation, certificate_names_of(*tokens), user, deadline_ns);
+    co_return user ? creation.refuse(name_of_user_refusal(*user)) : is_claimed;
 }
 
 Procedure<bool> StoreCreator::freeze_replaced(Creation& creation) {
@@ -426,6 +446,9 @@ bool StoreCreator::may_keep(Creation& creation, const fsm::TokenTable& tokens) c
             {StoreRefusal::changed,
              "The backup's tokens and users can't be kept, because this cluster is "
              "open; create a token for an administrator first."});
+    }
+    if (const auto user = node_.catalog.find_name_of_user(certificate_names_of(tokens))) {
+        return creation.refuse(name_of_user_refusal(*user));
     }
     std::vector<const fsm::Token*> kept = tokens.tokens();
     std::erase_if(kept,

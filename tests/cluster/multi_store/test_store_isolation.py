@@ -120,6 +120,7 @@ def test_an_administrator_of_a_store_does_not_administer_the_cluster(etcd_cluste
             ("DELETE", f"/v1/stores/{other.name}?force=true", None), ("DELETE", "/v1/stores/admin", None),
             ("PUT", "/v1/uploads/0123456789abcdef?offset=0", b"x"), ("DELETE", "/v1/cluster/members/3", None),
             ("POST", "/v1/cluster/members", {"id": 9, "raft": f"127.0.0.1:{harness.free_port()}"}),
+            ("GET", "/v1/certificates", None), ("PUT", "/v1/certificates/a", None), ("DELETE", "/v1/certificates/a", None),
             ("POST", "/v1/cluster/leader", {"id": 2}), ("POST", "/v1/tokens", {**ADMIN_TOKEN, "certificate": "kube"})):
         expect(client.request(method, path, body), 403, "not_permitted")
     for store in (other, Store(etcd_cluster, "default")):

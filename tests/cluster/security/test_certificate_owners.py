@@ -1,21 +1,27 @@
 """A certificate has one owner. Taking something away never gives a credential a new right."""
 import contextlib
+import json
 import os
 import pathlib
 import random
 import shutil
+import subprocess
 import unittest
 
 import cluster as harness
 import etcd
 import stores
 import users
+from audit_log import AuditLog
 from old_release import cluster_version_of
+from program import needs
 from stores import StoreClient, eventually, expect
 
 NAMES = ["root", "alice", "bob"]
 STORES = ["default", "red", "blue"]
 TARGETS = ["/v1/tokens", "/v1/values?prefix=token", "/v1/values?prefix=user"]
+AS_ROOT = {(store, target) for store in STORES[:2] for target in TARGETS}
+IN_RED = {("red", TARGETS[1])}
 WARNING = 'the certificate "root" is or was bound to a token'
 
 
@@ -32,6 +38,38 @@ class Secured(stores.Certified):
     def bind(self, name, store, **fields):
         body = {"name": name, "certificate": name, "grants": [{"access": "read", "prefix": "token"}], **fields}
         return self.admin(store).request("POST", "/v1/tokens", body)
+
+    def reserve(self, name):
+        return self.admin().request("PUT", f"/v1/certificates/{name}")
+
+    def release(self, name):
+        return self.admin().request("DELETE", f"/v1/certificates/{name}")
+
+    def owners(self):
+        listed = expect(self.admin().request("GET", "/v1/certificates"), 200).json["certificates"]
+        return {each["name"]: (each["owner"], each.get("store")) for each in listed}
+
+    def options(self):
+        return ("--endpoint", f"https://127.0.0.1:{self.node.http_port}", "--ca", self.ca,
+                "--token-file", f"{self.certs}/admin.token")
+
+    def cairn(self, *words, status=0):
+        done = stores.run(*map(str, words), *self.options(), timeout=60 * harness.slowness)
+        assert done.returncode == status, done
+        return done.stdout + done.stderr
+
+    def restore_cluster(self, path):
+        """Returns what the command prints."""
+        def restore():
+            shutil.rmtree(self.node.data_dir)
+            done = stores.run("restore", str(path), "--keep-tokens", "--data-dir", self.node.data_dir,
+                              "--initial-cluster", self.cluster.initial_cluster, timeout=60 * harness.slowness)
+            assert done.returncode == 0, done
+            printed.append(done.stdout + done.stderr)
+
+        printed = []
+        self.restart(restore)
+        return printed[0]
 
     def rights(self, name=None, token=None):
         """The stores and targets that this certificate or token may read."""
@@ -65,6 +103,8 @@ class Operator:
     def give(self):
         secured, name, store = self.secured, self.choose.choice(NAMES), self.choose.choice(STORES)
         action = self.choose.choice(["bind", "bind", "user", "user", "store"])
+        touched = NAMES if store in self.backups else [name]
+        before = [secured.rights(each) for each in touched]
         if action == "bind" and (bound := secured.bind(name, store)).status == 201:
             self.tokens.append((store, bound.json))
         elif action == "user":
@@ -75,11 +115,13 @@ class Operator:
             stores.restore(secured.admin(), store, self.backups.pop(store), keep_tokens=True)
         else:
             stores.add_store(secured.admin(), store)
+        after = [secured.rights(each) for each in touched]
+        assert all(map(set.issubset, before, after)), (action, name, store, before, after)
 
     def take(self):
         """Returns the action, and the rights before it."""
         secured, name, store = self.secured, self.choose.choice(NAMES), self.choose.choice(STORES[1:])
-        action = self.choose.choice(["revoke", "revoke", "expire", "user", "store"])
+        action = self.choose.choice(["revoke", "revoke", "expire", "user", "store", "reserve"])
         is_bound = action == "expire" and secured.bind(name, store, ttl="500ms").status == 201
         before = self.all_rights()
         if is_bound:
@@ -87,6 +129,8 @@ class Operator:
         elif action == "revoke" and self.tokens:
             store, token = self.choose.choice(self.tokens)
             secured.admin(store).request("DELETE", f"/v1/tokens/{token['id']}")
+        elif action == "reserve":
+            expect(secured.reserve(name), 200)
         elif action == "user":
             users.outcome(secured.etcd_admin().call, "UserDelete", name=name)
         elif action == "store" and (backup := secured.admin(store).request("GET", "/v1/cluster/backup")).status == 200:
@@ -124,12 +168,13 @@ def test_a_certificate_that_moves_in_and_out_stands_for_no_user(make_cluster, di
         assert not secured.rights("root")
 
 
-def test_a_binding_takes_the_name_from_its_user_on_every_node(make_cluster, directory):
+def test_a_reserved_name_stands_for_no_user_on_every_node(make_cluster, directory):
     secured = Secured(make_cluster, directory, 3)
     users.enable(secured.etcd_admin())
     absent = secured.cluster.nodes[2]
     absent.terminate()
     eventually(lambda: secured.admin("red").get("a").status == 404, "there are leaders")
+    expect(secured.reserve("root"), 200)
     bound = expect(secured.bind("root", "red"), 201).json
     expect(secured.admin("red").request("DELETE", f"/v1/tokens/{bound['id']}"), 200)
     absent.start()
@@ -141,15 +186,9 @@ def test_a_binding_takes_the_name_from_its_user_on_every_node(make_cluster, dire
 def test_a_restored_cluster_knows_the_bound_names(make_cluster, directory):
     secured, path = Secured(make_cluster, directory), pathlib.Path(directory, "backup")
 
-    def restore():
-        shutil.rmtree(secured.node.data_dir)
-        done = stores.run("restore", str(path), "--keep-tokens", "--data-dir", secured.node.data_dir,
-                          "--initial-cluster", secured.cluster.initial_cluster)
-        assert done.returncode == 0, done
-
     def back_up_and_restore():
         path.write_bytes(expect(secured.admin().request("GET", "/v1/cluster/backup"), 200).body)
-        secured.restart(restore)
+        secured.restore_cluster(path)
 
     expect(secured.admin().request("DELETE", "/v1/stores/red"), 200)
     bound = expect(secured.bind("root", "default"), 201).json
@@ -162,12 +201,158 @@ def test_a_restored_cluster_knows_the_bound_names(make_cluster, directory):
     assert not secured.rights("root")
 
 
+def test_no_binding_or_restore_takes_a_name_from_its_user(make_cluster, directory):
+    source, target = Secured(make_cluster, directory), Secured(make_cluster, directory)
+    expect(source.bind("alice", "red"), 201)
+    backup = source.admin("red").request("GET", "/v1/cluster/backup").body
+
+    def check_refusals():
+        for store in ("default", "red"):
+            assert "stands for the user" in expect(target.bind("alice", store), 409, "certificate_in_use").json["detail"]
+        for store, fields in (("blue", {}), ("red", {"replace": True})):
+            refused = expect(stores.restore(target.admin(), store, backup, keep_tokens=True, **fields), 409)
+            assert '"alice", which stands for a user' in refused.json["detail"], refused
+
+    users.add_user(target.etcd_admin(), "alice", roles=[])
+    check_refusals()  # the name is the user's before authentication is on
+    users.enable(target.etcd_admin())
+    target.etcd_admin().call("UserGrantRole", user="alice", role="root")
+    check_refusals()
+    assert target.rights("alice") == AS_ROOT
+    expect(target.reserve("alice"), 200)
+    assert not target.rights("alice")
+    expect(stores.restore(target.admin(), "red", backup, keep_tokens=True, replace=True), 200)
+    assert target.rights("alice") == IN_RED
+
+
+def test_a_later_user_takes_no_name_from_its_token(make_cluster, directory):
+    secured = Secured(make_cluster, directory)
+    bound = expect(secured.bind("root", "red"), 201).json
+    users.enable(secured.etcd_admin())
+    backup = secured.admin("red").request("GET", "/v1/cluster/backup").body
+    expect(stores.restore(secured.admin(), "red", backup, keep_tokens=True, replace=True), 200)
+    assert secured.rights("root") == IN_RED
+    expect(secured.admin("red").request("DELETE", f"/v1/tokens/{bound['id']}"), 200)
+    expect(secured.bind("root", "red"), 201)
+    assert secured.rights("root") == IN_RED
+
+
+def test_no_move_takes_a_name_from_its_user(make_cluster, directory):
+    source, target = Secured(make_cluster, directory), Secured(make_cluster, directory)
+    expect(target.admin().request("DELETE", "/v1/stores/red"), 200)
+    expect(source.bind("root", "red"), 201)
+    users.enable(target.etcd_admin())
+    environment = harness.clean_environment(XDG_CONFIG_HOME=str(directory))
+
+    def run(*words, status=0):
+        done = subprocess.run([harness.binary, *words], env=environment, text=True, capture_output=True, check=False)
+        assert done.returncode == status, done
+        return done.stderr
+
+    run("context", "add", "a", *source.options())
+    run("context", "add", "b", *target.options())
+    move = ("store", "move", "red", "--context", "a", "--to-context", "b")
+    assert '"root" stands for a user of the target' in run(*move, status=1)
+    assert source.rights("root") == IN_RED and target.rights("root") == {("default", each) for each in TARGETS}
+    target.cairn("certificate", "reserve", "root")
+    assert 'has reserved the certificate name "root"' in run(*move)
+    assert target.rights("root") == IN_RED
+
+
+def test_an_administrator_lists_and_releases_names(make_cluster, directory):
+    secured = Secured(make_cluster, directory, 3)
+    log = AuditLog(secured.node)
+    secured.restart()
+    bound = expect(secured.bind("root", "red"), 201).json
+    users.enable(secured.etcd_admin())
+    users.add_user(secured.etcd_admin(), "alice", roles=["root"])
+    odd = "a/b c%?\u00e4"
+    secured.cairn("certificate", "reserve", odd)
+    assert secured.owners() == {"root": ("token", "red"), "alice": ("user", "default"), odd: ("nobody", None)}
+    assert f"token root ({bound['id']}), not the user" in secured.cairn("certificate", "list")
+    assert "revoke it first" in secured.cairn("certificate", "release", "root", status=1)
+    assert "is not reserved" in secured.cairn("certificate", "release", "alice", status=3)
+    for name in ("", "%ff", "%z", "x" * 257):
+        expect(secured.reserve(name), 400)
+    expect(StoreClient(secured.node, None, tls=secured.tls("alice")).request("PUT", "/v1/certificates/alice"), 409)
+
+    absent = secured.cluster.nodes[2]
+    absent.terminate()
+    eventually(lambda: secured.admin().request("DELETE", "/v1/stores/red").status in (200, 404), "the store is deleted")
+    assert json.loads(secured.cairn("certificate", "list", "--json").splitlines()[-1]) == {
+        "name": "root", "owner": "nobody", "excludes_user": True}
+    assert not secured.rights("root")
+    secured.cairn("certificate", "release", "root")
+    eventually(lambda: [line["status"] for line in log.lines('"DELETE"') if line.get("name") == "root"] == [409, 200],
+               "the release is audited")
+    absent.start()
+    for secured.node in secured.cluster.nodes:
+        eventually(lambda: ("default", TARGETS[0]) in secured.rights("root"), "the user has its name")
+    expect(secured.bind("root", "default"), 409)
+    secured.restart()
+    assert secured.owners()["root"] == ("user", "default")
+
+
+def test_a_restored_name_has_its_latest_owner(make_cluster, directory):
+    secured, path, early = Secured(make_cluster, directory), pathlib.Path(directory, "all"), pathlib.Path(directory, "early")
+    expect(stores.add_store(secured.admin(), "blue"), 201)
+    bound = [expect(secured.bind(name, "red"), 201).json for name in NAMES]
+    users.enable(secured.etcd_admin())
+    users.add_user(secured.etcd_admin(), "bob", roles=["root"])
+    secured.cairn("backup", "--all-stores", path)
+    shutil.copytree(path / "stores/red", early)
+    for token in bound:
+        expect(secured.admin("red").request("DELETE", f"/v1/tokens/{token['id']}"), 200)
+    expect(secured.release("root"), 200)
+    expect(secured.bind("alice", "blue"), 201)
+    secured.cairn("backup", "--all-stores", path)
+    owners = {"root": ("user", "default"), "alice": ("token", "blue"), "bob": ("nobody", None)}
+    printed = secured.restore_cluster(path)
+    assert 'reserved them since: "root"\n' in printed and 'lack their user\'s rights: "bob"\n' in printed, printed
+    assert secured.owners() == owners
+
+    shutil.rmtree(path / "stores/red")  # its copy has stopped earlier than the others
+    shutil.copytree(early, path / "stores/red")
+    printed = secured.restore_cluster(path)
+    assert 'certificate "root" belongs to a user' in printed, printed
+    assert '"alice" belongs to a token of the store blue' in printed, printed
+    assert secured.owners() == {**owners, "bob": ("token", "red")}
+
+
+def test_a_node_logs_each_certificate_of_a_user_once(make_cluster, directory):
+    needs("openssl")
+    secured = Secured(make_cluster, directory)
+    expect(secured.bind("bob", "red"), 201)
+    users.enable(secured.etcd_admin())
+    users.add_user(secured.etcd_admin(), "alice", roles=["root"])
+
+    def line_of(name):
+        printed = subprocess.run(["openssl", "x509", "-noout", "-serial", "-issuer", "-nameopt", "RFC2253", "-in",
+                                  secured.files(name)[0]], text=True, capture_output=True, check=True).stdout
+        serial, issuer = (line.split("=", 1)[1] for line in printed.splitlines())
+        return f'accepted a certificate as the user "{name}": serial {serial}, issuer {issuer}'
+
+    expected = [line_of("root"), line_of("alice")]
+    for _ in range(3):
+        assert secured.rights("root") == AS_ROOT and secured.rights("bob") == IN_RED
+        with etcd.client(secured.node, tls=secured.tls("alice")) as client:
+            client.put("a", "x")
+    assert stores.run("certs", secured.certs, "--renew", "--client", "root").returncode == 0
+    expected.append(line_of("root"))
+    expect(StoreClient(secured.node, None, tls=secured.tls("root")).get("a"), 200)
+    secured.node.wait_for_log(expected[-1])
+    lines = [line for line in secured.node.log_tail(4000).splitlines() if "accepted a certificate" in line]
+    assert len(lines) == 3 and all(map(str.endswith, lines, expected)), lines
+
+
 def check_damaged_store(secured, user, bound):
     expect(secured.admin("red").request("POST", "/v1/cluster/snapshot"), 200)
     secured.restart(lambda: stores.flip_bit(stores.directories(secured.node)[0]))
     tenant = StoreClient(secured.node, None, tls=secured.tls(bound))
     assert tenant.request("GET", "/v1/stores?timeout=200ms").status in (503, 504)
     client = StoreClient(secured.node, None, tls=secured.tls(user))
+    assert expect(client.request("GET", "/v1/certificates"), 200).json["unknown_stores"] == ["red"]
+    expect(client.request("DELETE", f"/v1/certificates/{bound}?timeout=500ms"), 503)
     expect(client.put("a", "x"), 201)
     eventually(lambda: client.request("DELETE", "/v1/stores/red?force=true&timeout=2s").status == 200, "it is deleted")
     assert not secured.rights(bound)
@@ -177,6 +362,7 @@ def test_a_certificate_user_can_delete_a_damaged_store(make_cluster, directory):
     secured = Secured(make_cluster, directory)
     users.enable(secured.etcd_admin())
     users.add_user(secured.etcd_admin(), "alice", roles=["root"])
+    expect(secured.reserve("alice"), 200)
     expect(secured.bind("alice", "red"), 201)
     check_damaged_store(secured, "root", "alice")
 

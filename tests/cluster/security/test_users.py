@@ -332,6 +332,7 @@ def test_a_certificate_stands_for_a_bound_token_or_else_a_user(make_cluster, dir
     users.enable(admin)
     assert statuses() == [404, 403]
     body = {"name": "bound", "certificate": "alice", "grants": [{"access": "read", "prefix": "token"}]}
+    stores.expect(secure.admin().request("PUT", "/v1/certificates/alice"), 200)
     bound = stores.expect(secure.admin().request("POST", "/v1/tokens", body), 201).json
     assert statuses() == [403, 404]
     secure.admin().request("DELETE", f"/v1/tokens/{bound['id']}")

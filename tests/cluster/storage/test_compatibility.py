@@ -121,6 +121,9 @@ def check_data_directories(make_cluster, versions):
         check_etcd_api(cluster, version)
         if int(version) >= 14:
             check_stores(cluster, version)
+        if int(version) >= 24:
+            names = stores.expect(stores.admin(cluster).request("GET", "/v1/certificates"), 200).json["certificates"]
+            assert [each["name"] for each in names if each["owner"] == "nobody"] == ["reserved in log", "reserved in snapshot"]
         if int(version) >= 22:
             for node in cluster.nodes:
                 check_users(node, version)

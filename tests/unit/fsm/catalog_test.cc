@@ -144,6 +144,41 @@ TEST_CASE("catalog: an unknown extension is skipped unless it is critical") {
     CHECK_FALSE(Catalog::needs_later_release("damaged"));
 }
 
+TEST_CASE("catalog: a released certificate name returns only by a new binding") {
+    using cairn::server::v1::CertificateChange;
+    cairn::server::v1::StoreCommand record;
+    record.set_release(0);
+    record.mutable_certificates()->add_ids(BoundCertificates::id_of("root"));
+    cairn::server::v1::StoreCommand bind = record;
+    bind.mutable_certificate_change()->add_names("root");
+    CHECK(version_of(bind) == certificate_owners_version);
+    cairn::server::v1::StoreCommand reserve;
+    reserve.mutable_reserve()->set_store(default_store_id);
+    reserve.mutable_reserve()->set_certificate("root");
+    cairn::server::v1::StoreCommand release;
+    release.set_release(7);
+    release.mutable_certificate_change()->add_names("root");
+    release.mutable_certificate_change()->set_action(CertificateChange::RELEASE);
+
+    Catalog catalog;
+    REQUIRE(catalog.run(bind, 5).status == Status::ok);
+    CHECK(catalog.run(release, 6).status == Status::conflict);  // it has no reservation
+    REQUIRE(catalog.run(reserve, 7).status == Status::ok);
+    REQUIRE(catalog.run(release, 8).status == Status::ok);
+    catalog = Catalog::decode(catalog.encode()).value_or(Catalog());
+    REQUIRE(catalog.run(record, 9).status == Status::ok);
+    CHECK((!catalog.certificates().has("root") && catalog.certificates().names.empty()));
+    REQUIRE(catalog.run(bind, 10).status == Status::ok);
+    CHECK((catalog.certificates().has("root") && catalog.certificates().released.empty()));
+
+    for (int number = 0; number < 1000; ++number) {
+        bind.mutable_certificate_change()->add_names(std::string(250, 'x') +
+                                                     std::to_string(number));
+    }
+    REQUIRE(catalog.run(bind, 11).status == Status::ok);
+    CHECK(catalog.encode().size() < BoundCertificates::names_bytes_max + 100);
+}
+
 TEST_CASE("catalog: bound certificates are limited, and complete only where nodes record them") {
     cairn::server::v1::StoreCommand command;
     command.set_release(0);
