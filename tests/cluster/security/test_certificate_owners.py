@@ -294,26 +294,31 @@ def test_an_administrator_lists_and_releases_names(make_cluster, directory):
 
 
 def test_a_restored_name_has_its_latest_owner(make_cluster, directory):
-    secured, path, early = Secured(make_cluster, directory), pathlib.Path(directory, "all"), pathlib.Path(directory, "early")
+    secured = Secured(make_cluster, directory)
+    path, uneven = pathlib.Path(directory, "all"), pathlib.Path(directory, "uneven")
     expect(stores.add_store(secured.admin(), "blue"), 201)
     bound = [expect(secured.bind(name, "red"), 201).json for name in NAMES]
     users.enable(secured.etcd_admin())
     users.add_user(secured.etcd_admin(), "bob", roles=["root"])
     secured.cairn("backup", "--all-stores", path)
-    shutil.copytree(path / "stores/red", early)
+    shutil.copytree(path, uneven)
     for token in bound:
         expect(secured.admin("red").request("DELETE", f"/v1/tokens/{token['id']}"), 200)
     expect(secured.release("root"), 200)
     expect(secured.bind("alice", "blue"), 201)
     secured.cairn("backup", "--all-stores", path)
+    expect(secured.admin("red").request("POST", "/v1/cluster/snapshot"), 200)
+    secured.restart(lambda: stores.flip_bit(stores.directories(secured.node)[0]))
+    done = stores.run("backup", "--all-stores", str(uneven), "--timeout", f"{harness.slowness:g}s", *secured.options(),
+                      timeout=60 * harness.slowness)
+    assert done.returncode != 0 and "red" in done.stderr, done  # it saves only the other stores
+
     owners = {"root": ("user", "default"), "alice": ("token", "blue"), "bob": ("nobody", None)}
     printed = secured.restore_cluster(path)
     assert 'reserved them since: "root"\n' in printed and 'lack their user\'s rights: "bob"\n' in printed, printed
     assert secured.owners() == owners
 
-    shutil.rmtree(path / "stores/red")  # its copy has stopped earlier than the others
-    shutil.copytree(early, path / "stores/red")
-    printed = secured.restore_cluster(path)
+    printed = secured.restore_cluster(uneven)
     assert 'certificate "root" belongs to a user' in printed, printed
     assert '"alice" belongs to a token of the store blue' in printed, printed
     assert secured.owners() == {**owners, "bob": ("token", "red")}
