@@ -2,11 +2,9 @@
 
 #include <algorithm>
 #include <charconv>
-#include <sstream>
 
 #include <spdlog/fmt/fmt.h>
 
-#include "raft/base/crc32c.h"
 #include "server/backup/backup_directory.h"
 
 namespace cairn::server {
@@ -33,42 +31,6 @@ std::vector<std::uint64_t> numbered_entries_of(raft::FileSystem& files, const st
 }
 
 }  // namespace
-
-// A line with the CRC32C of the rest, and a line for each store.
-std::string encode_checkpoint(const Checkpoint& checkpoint) {
-    std::string lines;
-    for (const auto& [name, mark] : checkpoint) {
-        lines += fmt::format("{} {} {} {}\n", name, mark.generation, mark.index, mark.time_ns);
-    }
-    return fmt::format("{:08x}\n{}", raft::crc32c(lines), lines);
-}
-
-std::optional<Checkpoint> read_checkpoint(raft::FileSystem& files, const std::string& path) {
-    constexpr std::streamsize word_bytes_max = 64;
-    std::string bytes;
-    if (!read_whole_file(files, path, bytes)) {
-        return std::nullopt;
-    }
-    std::istringstream file(bytes);
-    const auto read_word = [&file](std::string& word) -> std::istream& {
-        file.width(word_bytes_max);
-        return file >> word;
-    };
-    std::string crc;
-    std::string name;
-    StoreMark mark;
-    Checkpoint checkpoint;
-    read_word(crc);
-    while (checkpoint.size() <= 2 * fsm::stores_max &&
-           read_word(name) >> mark.generation >> mark.index >> mark.time_ns &&
-           fsm::is_store_name(name)) {
-        checkpoint[name] = mark;
-    }
-    const bool is_intact = file.eof() &&
-                           checkpoint.contains(std::string(fsm::default_store_name)) &&
-                           encode_checkpoint(checkpoint).starts_with(crc + "\n");
-    return is_intact ? std::optional(std::move(checkpoint)) : std::nullopt;
-}
 
 std::string checkpoint_path(const std::string& root, std::uint64_t number) {
     return fmt::format("{}/checkpoints/{}.checkpoint", root, number);

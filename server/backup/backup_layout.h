@@ -12,14 +12,13 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
-#include <optional>
 #include <string>
 #include <vector>
 
 #include "fsm/history/history.h"
 #include "fsm/stores/catalog.h"
 #include "raft/disk/file_system.h"
+#include "server/backup/checkpoint.h"
 #include "server/base/duration.h"
 
 namespace cairn::server {
@@ -28,22 +27,6 @@ inline const std::string saved_default_store(fsm::default_store_name);
 
 // A copy of the directory takes at most this long.
 inline constexpr std::int64_t copy_time_max_ns = ns_per_s * 61 * 60;
-
-struct StoreMark {
-    std::uint64_t generation = 0;  // 0: the store exists, but has no backup yet
-    fsm::Index index = 0;          // the last index in the generation's files
-    std::int64_t time_ns = 0;      // UTC; no change had followed by then
-
-    friend bool operator==(const StoreMark&, const StoreMark&) = default;
-};
-
-// All stores of the cluster, by name. It is written after the files that it refers to, and spares
-// idle stores from having files that only show the time.
-using Checkpoint = std::map<std::string, StoreMark>;
-
-std::string encode_checkpoint(const Checkpoint& checkpoint);
-// Returns nullopt if the file is damaged or can't be read.
-std::optional<Checkpoint> read_checkpoint(raft::FileSystem& files, const std::string& path);
 
 std::string checkpoint_path(const std::string& root, std::uint64_t number);
 std::string since_path(const std::string& root, std::uint64_t utc_ns);

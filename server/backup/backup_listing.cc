@@ -11,6 +11,11 @@
 
 namespace cairn::server {
 
+std::string cut_renewal_warning(const BackupDirectory& generation) {
+    const auto& [file, what] = *generation.damage().begin();
+    return fmt::format("{}: {}; an earlier file has the same data", generation.path_of(file), what);
+}
+
 Expected<> BackupListing::open(const std::string& path, std::set<std::string> skipped) {
     constexpr std::ptrdiff_t checkpoints_max = 10'000;
     static_assert(checkpoints_max > copy_time_max_ns / ns_per_s);  // a backup writes one a second
@@ -40,6 +45,10 @@ Expected<> BackupListing::open(const std::string& path, std::set<std::string> sk
     }
     leave_out_forks();
     choose_checkpoint(checkpoints);
+    if (checkpoint_.size() > 1 &&
+        checkpoint_.begin()->second.completeness == Completeness::unrecorded) {
+        compare_with_previous_checkpoint(checkpoints);
+    }
     find_end();
     return {};
 }
@@ -72,6 +81,24 @@ const BackupDirectory* BackupListing::find(const std::string& store,
 bool BackupListing::reaches(const std::string& store, const StoreMark& mark) const {
     const BackupDirectory* const generation = find(store, mark.generation);
     return generation != nullptr && generation->has_index(mark.index);
+}
+
+bool BackupListing::is_unconfirmed_renewal(const std::string& store,
+                                           std::uint64_t generation) const {
+    const Generations& generations = stores_.at(store);
+    const auto renewal = generations.find(generation);
+    const auto mark = newest_checkpoint_.find(store);
+    if (renewal == generations.begin() ||
+        (mark != newest_checkpoint_.end() && mark->second.generation >= generation)) {
+        return false;
+    }
+    std::vector<BackupFile> files = renewal->second.all_files();
+    for (const BackupFile& file : renewal->second.damage() | std::views::keys) {
+        files.push_back(file);
+    }
+    const BackupDirectory& before = std::prev(renewal)->second;
+    return files.size() == 1 && files.front().last == before.newest() &&
+           std::ranges::binary_search(before.bases(), files.front());
 }
 
 // Reads the newest `count` of those that are unread. Every checkpoint counts, so that a later one
@@ -210,22 +237,23 @@ void BackupListing::choose_checkpoint(const std::vector<std::uint64_t>& numbers)
             read_checkpoints(1 + 8 * (numbers.size() - unread_checkpoints_.size()));
         }
         const std::string path = checkpoint_path(path_, number);
-        const std::optional<Checkpoint> read = read_checkpoint(*files_, path);
+        std::optional<CheckpointFile> read = read_checkpoint_file(*files_, path);
         if (!read) {
             damaged_checkpoints_.push_back(path);
             warnings_.push_back(path +
                                 ": can't be read, so each store's own files show where it ends");
             continue;
         }
-        if (fork_generations_.contains(read->at(saved_default_store).generation)) {
+        if (fork_generations_.contains(read->marks.at(saved_default_store).generation)) {
             continue;
         }
         if (newest_checkpoint_.empty()) {
-            checkpoint_ = newest_checkpoint_ = *read;
+            checkpoint_ = newest_checkpoint_ = read->marks;
+            transitions_ = std::move(read->transitions);
         }
-        const auto missing = std::ranges::find_if(*read, lacks_files);
-        if (missing == read->end()) {
-            checkpoint_ = *read;
+        const auto missing = std::ranges::find_if(read->marks, lacks_files);
+        if (missing == read->marks.end()) {
+            checkpoint_ = read->marks;
             complete_checkpoint_ = number;
             break;
         }
@@ -245,6 +273,34 @@ void BackupListing::choose_checkpoint(const std::vector<std::uint64_t>& numbers)
             local_time_text(checkpoint_.at(saved_default_store).time_ns),
             local_time_text(newest_checkpoint_.at(saved_default_store).time_ns), lacking));
     }
+}
+
+// Each round of a backup moves the time of every store that it saves.
+void BackupListing::compare_with_previous_checkpoint(const std::vector<std::uint64_t>& numbers) {
+    const auto chosen = std::ranges::find(numbers, complete_checkpoint_);
+    Checkpoint previous;
+    if (chosen != numbers.begin() && chosen != numbers.end()) {
+        const std::uint64_t number = *std::prev(chosen);
+        read_checkpoints(has_unread_checkpoints() && unread_checkpoints_.back() == number ? 1 : 0);
+        previous = read_checkpoint(*files_, checkpoint_path(path_, number)).value_or(Checkpoint());
+    }
+    BackupPeriod saved{INT64_MAX, 0};
+    for (const auto& [name, mark] : checkpoint_) {
+        if (mark.time_ns != 0) {
+            saved = {std::min(saved.first_ns, mark.time_ns), std::max(saved.last_ns, mark.time_ns)};
+        }
+    }
+    for (const auto& [name, mark] : checkpoint_) {
+        const auto before = previous.find(name);
+        if (before != previous.end() && before->second.time_ns == mark.time_ns &&
+            mark.time_ns < saved.last_ns) {
+            unvisited_.insert(name);
+        }
+    }
+    warnings_.push_back(fmt::format(
+        "an earlier release wrote this backup, and didn't record whether every store has its last "
+        "changes; it last saved them between {} and {}",
+        local_time_text(std::min(saved.first_ns, saved.last_ns)), local_time_text(saved.last_ns)));
 }
 
 // A generation that the checkpoint doesn't name can be a fork's.

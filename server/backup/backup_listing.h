@@ -30,6 +30,9 @@ struct StoreFile {
     BackupFile file;
 };
 
+// The generation is an unconfirmed renewal whose file can't be read.
+std::string cut_renewal_warning(const BackupDirectory& generation);
+
 class BackupListing {
  public:
     using Generations = std::map<std::uint64_t, BackupDirectory>;
@@ -40,6 +43,8 @@ class BackupListing {
     // Lists the directory, and reads checkpoints until it can choose one. The `skipped` stores
     // need no files for that.
     Expected<> open(const std::string& path, std::set<std::string> skipped = {});
+    // Records that a backup is writing to the directory (server/tools/directory_lock.h).
+    void set_running(bool is_running) { is_running_ = is_running; }
     // Fetches the files together, and calls BackupDirectory::inspect() for each. Fails only if the
     // remote as a whole does.
     Expected<> inspect(const std::vector<StoreFile>& files);
@@ -50,6 +55,7 @@ class BackupListing {
 
     raft::FileSystem& files() const { return *files_; }
     bool is_remote() const { return remote_ != nullptr; }
+    bool is_running() const { return is_running_; }
     const std::string& path() const { return path_; }
     bool has_all_stores() const { return has_all_stores_; }
     const std::set<std::string>& skipped_stores() const { return skipped_; }
@@ -60,12 +66,19 @@ class BackupListing {
     const BackupDirectory* find(const std::string& store, std::uint64_t generation) const;
     // Whether the names of the files show that the mark can be restored.
     bool reaches(const std::string& store, const StoreMark& mark) const;
+    // Whether no checkpoint names the generation, and it has only a second copy of the full backup
+    // with which the generation before it ends.
+    bool is_unconfirmed_renewal(const std::string& store, std::uint64_t generation) const;
     // The last time (UTC) that the backup covers.
     std::int64_t end_ns() const { return end_ns_; }
 
     // The newest checkpoint whose files all exist, or else the newest. Empty if none is intact.
     const Checkpoint& checkpoint() const { return checkpoint_; }
     const Checkpoint& newest_checkpoint() const { return newest_checkpoint_; }
+    const std::vector<BackupPeriod>& transitions() const { return transitions_; }
+    // If checkpoint() records no completeness, this has the stores whose marks it repeats from the
+    // checkpoint before it, although others went on.
+    const std::set<std::string>& unvisited_stores() const { return unvisited_; }
     // The number of checkpoint() if all its files are there, otherwise 0.
     std::uint64_t complete_checkpoint() const { return complete_checkpoint_; }
     // The paths of the unreadable checkpoints that are newer than checkpoint().
@@ -90,6 +103,7 @@ class BackupListing {
     void read_checkpoints(std::size_t count);
     void leave_out_forks();
     void choose_checkpoint(const std::vector<std::uint64_t>& numbers);
+    void compare_with_previous_checkpoint(const std::vector<std::uint64_t>& numbers);
     void find_end();
 
     raft::FileSystem* files_;
@@ -97,6 +111,7 @@ class BackupListing {
     std::string path_;
     std::set<std::string> skipped_;
     bool has_all_stores_ = false;
+    bool is_running_ = false;
     std::map<std::string, Generations> stores_;
     std::map<std::uint64_t, SavedCluster> clusters_;
     std::uint64_t current_cluster_ = 0;
@@ -106,6 +121,8 @@ class BackupListing {
     std::set<std::uint64_t> unreadable_checkpoints_;
     Checkpoint checkpoint_;
     Checkpoint newest_checkpoint_;
+    std::vector<BackupPeriod> transitions_;
+    std::set<std::string> unvisited_;
     std::uint64_t complete_checkpoint_ = 0;
     std::int64_t end_ns_ = 0;
     std::vector<std::string> damaged_checkpoints_;

@@ -38,6 +38,10 @@ nlohmann::ordered_json verify_generations(BackupListing& listing, const std::str
             std::ranges::all_of(directory.all_files(), is_old);
         nlohmann::ordered_json one =
             verify_backup_directory(directory, since_ns, lifetimes, warnings);
+        if (directory.bases().empty() && listing.is_unconfirmed_renewal(store, number)) {
+            warnings.push_back(cut_renewal_warning(directory));
+            continue;
+        }
         if (has_expired) {
             excuse_expired_generation(one, warnings);
         }
@@ -121,7 +125,7 @@ void report_periods(const BackupListing& listing, std::int64_t since_ns,
     report.add_ranges(periods, "can be restored");
     for (const auto& [store, period, may_have_expired] : periods.missing) {
         // Gaps between single backups are expected, so they are only warnings.
-        if (period.last_ns - unnoticed_ns_max > since_ns) {
+        if (period.last_ns - unrecorded_transition_ns_max > since_ns) {
             (since_ns == 0 || may_have_expired ? report.warnings : report.problems)
                 .push_back(fmt::format("the store {} is missing from {} to {}", store,
                                        local_time_text(period.first_ns),
@@ -155,9 +159,10 @@ void report_plan(const BackupListing& listing, bool is_sound, ClusterReport& rep
             store["verdict"] = verdict_name(found->second);
         }
     }
+    auto position = report.warnings.begin();  // missing changes matter more than unneeded files
     for (const auto& [name, store] : plan.stores) {
         if (store.verdict == StorePlan::Verdict::stale && store.files) {
-            report.warnings.push_back(store.reason.text);
+            position = report.warnings.insert(position, store.reason.text) + 1;
         } else if (store.verdict == StorePlan::Verdict::unreadable && is_sound) {
             report.problems.push_back(store.reason.text);
         }
@@ -166,7 +171,8 @@ void report_plan(const BackupListing& listing, bool is_sound, ClusterReport& rep
 
 // Without reading the default store's past, a store counts as existing while it has files.
 StoreLifetimes lifetimes_by_names(const BackupListing& listing) {
-    StoreLifetimes lifetimes;
+    // During a transition, some store existed that has no files for that time.
+    StoreLifetimes lifetimes{{"", listing.transitions()}};
     for (const auto& [name, generations] : listing.stores()) {
         BackupPeriod life{INT64_MAX, listing.checkpoint().contains(name) ? listing.end_ns() : 0};
         for (const auto& [number, generation] : generations) {

@@ -65,6 +65,13 @@ BackupPeriods cluster_lifetimes(const BackupListing::Generations& generations) {
     return lifetimes;
 }
 
+bool is_transition(const BackupListing& listing, const BackupPeriod& gap) {
+    return std::ranges::all_of(
+        periods_without({gap}, listing.transitions()), [](const BackupPeriod& rest) {
+            return rest.last_ns - rest.first_ns <= unrecorded_transition_ns_max;
+        });
+}
+
 // The gap precedes all files of the store. Either its first generation began before most of the
 // gap, or a whole generation has expired. That takes --keep, which also renews the default's base.
 bool may_have_pruned(const BackupListing& listing, const std::string& store,
@@ -72,7 +79,8 @@ bool may_have_pruned(const BackupListing& listing, const std::string& store,
     const std::int64_t middle_ms = std::midpoint(gap.first_ns, gap.last_ns) / ns_per_ms;
     const auto has_later_base = [&gap](const auto& each) {
         const std::vector<BackupFile>& bases = each.second.bases();
-        return !bases.empty() && bases.back().time_ns > gap.last_ns - unnoticed_ns_max &&
+        return !bases.empty() &&
+               bases.back().time_ns > gap.last_ns - unrecorded_transition_ns_max &&
                std::cmp_less(each.first, bases.back().time_ns / ns_per_ms);
     };
     return (listing.stores().contains(store) &&
@@ -101,7 +109,7 @@ ClusterPeriods find_cluster_periods(const BackupListing& listing, const StoreLif
                 return gap.first_ns == each.first_ns ? is_saved_next : gap.last_ns == each.last_ns;
             });
             gaps.push_back(gap);
-            if (!is_ragged_end && gap.last_ns - gap.first_ns > unnoticed_ns_max) {
+            if (!is_ragged_end && !is_transition(listing, gap)) {
                 found.missing.push_back({store, gap,
                                          (saved.empty() || saved.front().first_ns > gap.last_ns) &&
                                              may_have_pruned(listing, store, gap)});

@@ -10,9 +10,6 @@
 
 namespace cairn::server {
 
-// How long a running backup may take to notice a new or deleted store.
-inline constexpr std::int64_t unnoticed_ns_max = 5'000'000'000;
-
 struct MissingPeriod {
     std::string store;
     BackupPeriod period;
@@ -22,8 +19,8 @@ struct MissingPeriod {
 
 struct ClusterPeriods {
     std::vector<BackupPeriod> restorable;
-    // This omits unavoidable gaps: those at the start and end of a cluster's backup, and those no
-    // longer than unnoticed_ns_max.
+    // This omits unavoidable gaps: those at the start and end of a cluster's backup, and
+    // transitions (checkpoint.h).
     std::vector<MissingPeriod> missing;
 };
 

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <map>
 #include <ranges>
+#include <set>
 #include <utility>
 
 #include <spdlog/fmt/fmt.h>
@@ -18,6 +19,12 @@
 
 namespace cairn::server {
 namespace {
+
+// The package's unit and the chart allow 90 seconds for a stop. The rest is for the confirmation.
+constexpr std::chrono::seconds stop_time_max{80};
+constexpr std::chrono::seconds last_upload_time_min{30};
+constexpr std::chrono::seconds last_request_timeout{5};
+constexpr std::chrono::seconds stop_stall_time_max{2 * last_request_timeout};
 
 // Works in rounds: it lists the stores, gives each a step, writes a checkpoint, and reports what
 // is safe. The backup of one store has neither list nor checkpoints.
@@ -35,7 +42,8 @@ class BackupFollower {
     Expected<> check_layout() const;
     void fetch();
     void load_stores();
-    void save_last_changes();
+    void save_last_changes(BackupTime deadline);
+    std::vector<std::string> unfinished_stores() const;
     void copy_last_changes();
     bool admits(const ListedPositions& positions);
     bool goes_on() const {
@@ -49,7 +57,9 @@ class BackupFollower {
     void save_once();
     bool run_round();
     std::optional<ListedPositions> list_stores();
-    bool step(const std::string& name, const ListedPosition& position);
+    bool visit(const std::string& name, const ListedPosition& position);
+    BackupAttempt step(const std::string& name, const ListedPosition& position);
+    void add_transition(std::int64_t last_ns);
     void write_checkpoint(bool is_last);
     void remove_expired();
     SavedTimes saved_times() const;
@@ -71,6 +81,15 @@ class BackupFollower {
     bool has_warned_ = false;   // about stores that the backup leaves out
     bool shows_progress_ = true;
     BackupTime end_at_ = BackupTime::max();
+    // A stop, or a single backup, needs only the changes from before it began. These stores have
+    // them, however much is written since. It is nullopt while the backup follows.
+    std::optional<std::set<std::string>> finished_;
+    std::optional<BackupTime> stopped_at_;
+    std::optional<BackupTime> last_changes_deadline_;
+
+    std::int64_t listed_ns_ = 0;           // UTC of this round's list; 0: there is none
+    std::int64_t previous_listed_ns_ = 0;  // the same for the round before
+    std::vector<BackupPeriod> transitions_;
 
     Checkpoint checkpoint_;
     std::uint64_t checkpoint_number_ = 0;
@@ -145,6 +164,8 @@ void BackupFollower::load_stores() {
         state_.checkpoint_number = std::max(state_.checkpoint_number, number);
     }
     checkpoint_ = listing.checkpoint();
+    transitions_ = listing.transitions();
+    listed_ns_ = 0;
     checkpoint_number_ = listing.complete_checkpoint();
     has_own_checkpoint_ = false;
     cluster_.reset();
@@ -177,26 +198,56 @@ void BackupFollower::follow() {
             source_.pause(next_at - state_.now());
         }
     }
-    save_last_changes();
+    stopped_at_ = state_.now();
+    save_last_changes(*stopped_at_ + stop_time_max -
+                      (copies_.is_enabled() ? last_upload_time_min : std::chrono::seconds(0)));
 }
 
-// A planned stop must lose no change.
-void BackupFollower::save_last_changes() {
-    constexpr std::chrono::seconds time_max{3};
-    end_at_ = state_.now() + time_max;
-    source_.allow_last_requests(time_max);
+// A planned stop must lose no change. It goes on while a store makes progress, up to the deadline.
+void BackupFollower::save_last_changes(BackupTime deadline) {
+    finished_.emplace();
+    last_changes_deadline_ = deadline;
+    end_at_ = std::min(deadline, state_.now() + stop_stall_time_max);
+    source_.allow_last_requests(last_request_timeout);
     state_.may_delete = state_.may_renew_base = false;
-    while (goes_on() && run_round()) {
+    const auto is_done = [this] { return !stores_.empty() && unfinished_stores().empty(); };
+    while (goes_on() && !is_done()) {
+        if (!run_round() && !is_done()) {
+            source_.pause(std::chrono::milliseconds(250));
+        }
     }
     if (!options_.all_stores && !stores_.empty()) {
         stores_.begin()->second.flush();
     }
+    if (!state_.result || is_done()) {
+        failures_.clear();
+        return;
+    }
+    const std::vector<std::string> names = unfinished_stores();
+    const std::string cause =
+        failures_.empty() ? "the time for the stop is over" : failures_.back();
+    state_.log.write(fmt::format("warning: the last changes of {} may be missing: {}",
+                                 !options_.all_stores ? "the store"
+                                 : names.empty()
+                                     ? "all stores"
+                                     : fmt::format("the stores {}", fmt::join(names, ", ")),
+                                 cause));
+    failures_ = {"it stopped before it had saved the last changes"};
+}
+
+std::vector<std::string> BackupFollower::unfinished_stores() const {
+    std::vector<std::string> names;
+    for (const std::string& name : stores_ | std::views::keys) {
+        if (!finished_ || !finished_->contains(name)) {
+            names.push_back(name);
+        }
+    }
+    return names;
 }
 
 void BackupFollower::copy_last_changes() {
-    // systemd waits 90 seconds for a service that it stops.
     const BackupTime deadline =
-        state_.now() + (options_.follows ? std::chrono::minutes(1) : std::chrono::days(7));
+        stopped_at_ ? *stopped_at_ + stop_time_max : state_.now() + std::chrono::days(7);
     if (!copies_.is_enabled() || (!has_files() && !state_.needs_fetch)) {
         return;
     }
@@ -216,7 +267,7 @@ void BackupFollower::copy_last_changes() {
     if (!copies_.is_current() && state_.needs_fetch && state_.now() < deadline) {
         end_at_ = state_.now();  // so that fetch() tries only once
         fetch();
-        save_last_changes();
+        save_last_changes(state_.now() + (deadline - state_.now()) / 2);
         write_checkpoint(true);
         copy_directory();
         copies_.finish(deadline);
@@ -229,6 +280,7 @@ void BackupFollower::copy_last_changes() {
 
 // The second complete round gives all stores a time in common.
 void BackupFollower::save_once() {
+    finished_.emplace();
     std::optional<BackupTime> give_up_at;
     for (int complete = 0; complete < 2 && goes_on();) {
         const BackupTime began_at = state_.now();
@@ -254,16 +306,21 @@ void BackupFollower::save_once() {
 // Returns whether there is more to do at once.
 bool BackupFollower::run_round() {
     failures_.clear();
+    previous_listed_ns_ = std::exchange(listed_ns_, 0);
     const std::optional<ListedPositions> positions =
         options_.all_stores ? list_stores() : ListedPositions{{"", {}}};
     if (!positions || !state_.result || (options_.all_stores && !admits(*positions))) {
         return false;
     }
+    listed_ns_ = options_.all_stores ? positions->at(saved_default_store).utc_ns : 0;
     for (auto store = stores_.begin(); store != stores_.end();) {
         if (positions->contains(store->first)) {
             ++store;
         } else {
             store->second.flush();  // no later checkpoint has its time
+            if (store->second.completeness() == Completeness::complete) {
+                add_transition(listed_ns_);
+            }
             store = stores_.erase(store);
         }
     }
@@ -274,8 +331,7 @@ bool BackupFollower::run_round() {
             shows_progress_ && options_.all_stores
                 ? state_.show_progress("saving store", ++number, positions->size())
                 : nullptr;
-        stores_.try_emplace(name, options_, state_, name);
-        is_behind = (goes_on() && step(name, position)) || is_behind;
+        is_behind = visit(name, position) || is_behind;
     }
     if (options_.all_stores) {
         source_.choose_store("");
@@ -325,15 +381,65 @@ std::optional<ListedPositions> BackupFollower::list_stores() {
     return std::nullopt;
 }
 
-// Returns whether the store is behind. In the backup of all stores, one that fails stops no other.
-bool BackupFollower::step(const std::string& name, const ListedPosition& position) {
+// Records the store's position, and gives it a step if there is time. Returns whether it is behind.
+bool BackupFollower::visit(const std::string& name, const ListedPosition& position) {
+    const auto [found, is_new] = stores_.try_emplace(name, options_, state_, name);
+    StoreFollower& store = found->second;
+    if (finished_ && !position.text.empty() && position.founding_id != store.listed().founding_id) {
+        finished_->erase(name);  // it has been replaced
+    }
+    const bool is_finished = finished_ && finished_->contains(name);
+    const StoreMark before = store.mark();
+    if (!is_finished) {
+        store.set_listed(position);
+    }
+    // The default store goes on, because its catalog must have the stores of the last list.
+    if (!goes_on() || (is_finished && last_changes_deadline_ && name != saved_default_store)) {
+        return false;
+    }
+    const bool is_done = step(name, position).kind == BackupAttempt::Kind::done;
+    if (store.generation() != before.generation &&
+        (is_new || before.completeness == Completeness::complete)) {
+        add_transition(store.oldest_ns());
+    }
+    if (finished_ && is_done &&
+        (!store.is_behind() || store.completeness() == Completeness::complete)) {
+        finished_->insert(name);
+    }
+    if (last_changes_deadline_ && !is_finished && (is_done || store.mark().index != before.index)) {
+        end_at_ = std::min(*last_changes_deadline_, state_.now() + stop_stall_time_max);
+    }
+    return is_done && store.is_behind();
+}
+
+// The backup couldn't have saved the time since the last list any sooner.
+void BackupFollower::add_transition(std::int64_t last_ns) {
+    if (previous_listed_ns_ == 0 || last_ns - previous_listed_ns_ <= unrecorded_transition_ns_max) {
+        return;
+    }
+    if (!transitions_.empty() && transitions_.back().first_ns == previous_listed_ns_) {
+        transitions_.back().last_ns = std::max(transitions_.back().last_ns, last_ns);
+        return;
+    }
+    const std::vector<std::uint64_t> since = list_since_times(state_.files(), options_.directory);
+    std::erase_if(transitions_, [&since](const BackupPeriod& each) {
+        return !since.empty() && std::cmp_less(each.last_ns, since.back());
+    });
+    if (transitions_.size() >= transitions_max) {
+        transitions_.erase(transitions_.begin());
+    }
+    transitions_.push_back({previous_listed_ns_, last_ns});
+}
+
+// In the backup of all stores, one that fails stops no other.
+BackupAttempt BackupFollower::step(const std::string& name, const ListedPosition& position) {
     using Kind = BackupAttempt::Kind;
     StoreFollower& store = stores_.at(name);
     if (options_.all_stores) {
         source_.choose_store(name);
     }
     state_.may_renew_base = state_.may_renew_base || !options_.follows;
-    const BackupAttempt attempt =
+    BackupAttempt attempt =
         options_.all_stores && position.text.empty()
             ? BackupAttempt{Kind::unavailable, "the store has no leader, or is damaged"}
             : store.step(position);
@@ -343,9 +449,9 @@ bool BackupFollower::step(const std::string& name, const ListedPosition& positio
         store.report(attempt);
     }
     if (attempt.kind != Kind::done) {
-        failures_.push_back("store " + name + ": " + attempt.reason);
+        failures_.push_back((name.empty() ? "" : "store " + name + ": ") + attempt.reason);
     }
-    return attempt.kind == Kind::done && store.is_behind();
+    return attempt;
 }
 
 // While no store changes, the pause between checkpoints doubles, up to a minute.
@@ -361,7 +467,7 @@ void BackupFollower::write_checkpoint(bool is_last) {
     RAFT_ASSERT(next.contains(saved_default_store));
     const bool is_idle = std::ranges::equal(next, checkpoint_, [](const auto& a, const auto& b) {
         return a.first == b.first && a.second.generation == b.second.generation &&
-               a.second.index == b.second.index;
+               a.second.index == b.second.index && a.second.completeness == b.second.completeness;
     });
     const BackupTime now = state_.now();
     const auto pause =
@@ -376,7 +482,7 @@ void BackupFollower::write_checkpoint(bool is_last) {
     checkpoint_number_ = state_.checkpoint_number = state_.next_number(state_.checkpoint_number);
     const std::string path = checkpoint_path(options_.directory, checkpoint_number_);
     state_.record(state_.disk.create_folder(folder_of_path(path)));
-    state_.record(state_.disk.publish(path, encode_checkpoint(checkpoint_)));
+    state_.record(state_.disk.publish(path, encode_checkpoint({checkpoint_, transitions_})));
     ++state_.written_files;
     if (options_.follows && list_since_times(state_.files(), options_.directory).empty()) {
         std::int64_t since_ns = 0;

@@ -10,7 +10,7 @@
 namespace cairn::server {
 
 struct FollowResult {
-    std::vector<std::string> failures;  // what the last round couldn't save
+    std::vector<std::string> failures;  // why the backup lacks changes, or may lack some
     std::size_t store_count = 0;
 };
 

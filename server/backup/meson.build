@@ -5,6 +5,7 @@ backup_sources = files(
   'backup_reader.cc',
   'backup_report.cc',
   'backup_store.cc',
+  'checkpoint.cc',
   'cluster_check.cc',
   'cluster_periods.cc',
   'copy_scheduler.cc',

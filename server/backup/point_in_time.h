@@ -11,6 +11,7 @@
 #include <nlohmann/json.hpp>
 
 #include "server/backup/backup_directory.h"
+#include "server/backup/checkpoint.h"
 #include "server/base/moment.h"
 
 namespace cairn::server {
@@ -36,11 +37,6 @@ Expected<bool> check_moment(BackupDirectory& directory, const MomentFiles& files
 // same state. Returns nullopt if it has rejected a file, which needs another plan.
 std::optional<LoadedSnapshot> replay_moment(BackupDirectory& directory, const MomentFiles& files);
 
-// Both times are UTC, and included.
-struct BackupPeriod {
-    std::int64_t first_ns = 0;
-    std::int64_t last_ns = 0;
-};
 // When each store was in the catalog, by name.
 using StoreLifetimes = std::map<std::string, std::vector<BackupPeriod>>;
 

@@ -33,7 +33,8 @@ class StorePlanner {
                     Error::damaged("the store " + name_ +
                                    " is left out, because it had no backup yet")};
         }
-        if (const Expected<> chosen = uses_mark ? choose_marked() : choose_generation(); !chosen) {
+        if (const Expected<> chosen = uses_mark ? choose_marked() : choose_generation();
+            !chosen && (uses_mark || !choose_intact_end(chosen.error()))) {
             return {StorePlan::Verdict::unreadable, chosen.error()};
         }
         plan_.time_ns = to_ && to_->utc_ns                ? *to_->utc_ns
@@ -146,9 +147,33 @@ class StorePlanner {
                    : failed;
     }
 
+    // A file that no checkpoint names may be an upload that was cut short. The store then ends
+    // before that file, as it does in a restore of the cluster.
+    bool choose_intact_end(const Error& error) {
+        const BackupDirectory* const directory = listing_.find(name_, mark_.generation);
+        const auto newest = listing_.newest_checkpoint().find(name_);
+        if (to_ || error.kind != Error::Kind::damaged || directory == nullptr ||
+            !listing_.damaged_checkpoints().empty() ||
+            newest == listing_.newest_checkpoint().end() || newest->second != mark_) {
+            return false;
+        }
+        for (const BackupRange& range : directory->ranges()) {
+            if (range.first_index <= mark_.index && mark_.index <= range.last_index()) {
+                const Moment end{range.last_index()};
+                ends_early_ =
+                    take(mark_.generation, plan_generation(mark_.generation, end)).has_value();
+            }
+        }
+        return ends_early_;
+    }
+
     bool is_passed_over(std::uint64_t number, const BackupDirectory& directory) {
         if (number == mark_.generation) {
             return false;
+        }
+        if (directory.bases().empty() && listing_.is_unconfirmed_renewal(name_, number)) {
+            plan_.warnings.push_back(cut_renewal_warning(directory));
+            return true;
         }
         if (listing_.is_ignored(name_, number, whole_.unread)) {
             return true;
@@ -177,29 +202,55 @@ class StorePlanner {
             return fmt::format("it had reached index {}, but the backup lacks files for it",
                                mark->second.index);
         }
-        const BackupListing::Generations& generations = listing_.stores().at(name_);
-        if (uses_mark &&
-            (generations.at(plan_.generation).newest() >= fsm::Cursor{index + 1} ||
-             (!listing_.has_forks() && generations.rbegin()->first > plan_.generation))) {
+        if (ends_early_) {
+            return "its later files can't be read, and no checkpoint names them";
+        }
+        // A running backup writes the checkpoint for its later files at the end of the round.
+        if (uses_mark && !listing_.is_running() && has_files_after(index)) {
             return "its later files have no complete checkpoint; cairn store restore can try them";
         }
-        // The backup visits the stores in turn, so their times differ by up to one round.
-        const std::int64_t round_ns_max =
-            2 * ns_per_s + std::ssize(listing_.checkpoint()) * 20 * ns_per_ms;
-        // Without the newest checkpoint, only the other stores' files show how far the backup came.
-        const bool lacks_checkpoint = !listing_.damaged_checkpoints().empty();
-        std::int64_t latest_ns = lacks_checkpoint ? listing_.end_ns() : 0;
-        for (const auto& [name, mark] : listing_.checkpoint()) {
-            latest_ns = std::max(latest_ns, mark.time_ns);
+        if (!listing_.damaged_checkpoints().empty()) {
+            return plan_.time_ns >= listing_.end_ns()
+                       ? ""
+                       : fmt::format(
+                             "others went on to {}, and no readable checkpoint shows "
+                             "whether this one had changed",
+                             local_time_text(listing_.end_ns()));
         }
-        if (plan_.time_ns >= latest_ns - round_ns_max ||
-            (mark_.generation != plan_.generation && !lacks_checkpoint)) {
+        const bool is_at_mark = mark_.generation == plan_.generation ||
+                                listing_.is_unconfirmed_renewal(name_, plan_.generation);
+        return is_at_mark ? why_incomplete(index) : "";
+    }
+
+    bool has_files_after(fsm::Index index) const {
+        const auto& [last_number, last] = *listing_.stores().at(name_).rbegin();
+        const bool is_renewal = last.newest() <= fsm::Cursor{index} &&
+                                last.founding_id() == plan_.files->base.founding_id &&
+                                listing_.is_unconfirmed_renewal(name_, last_number);
+        return listing_.find(name_, plan_.generation)->newest() >= fsm::Cursor{index + 1} ||
+               (!listing_.has_forks() && last_number > plan_.generation && !is_renewal);
+    }
+
+    // The files of a single store can reach beyond its mark.
+    std::string why_incomplete(fsm::Index index) const {
+        if (index > mark_.index && index >= mark_.listed_index) {
             return {};
         }
-        return fmt::format("others went on to {}, and {}", local_time_text(latest_ns),
-                           lacks_checkpoint
-                               ? "no readable checkpoint shows whether this one had changed"
-                               : "the log of the backup says why this one had stopped");
+        switch (mark_.completeness) {
+            case Completeness::complete:
+                return {};
+            case Completeness::behind:
+                return fmt::format("it had reached index {}, but the backup didn't save that",
+                                   mark_.listed_index);
+            case Completeness::unlisted:
+                return "it had no leader or was damaged when the backup last asked for it";
+            case Completeness::unrecorded:
+                break;
+        }
+        return listing_.unvisited_stores().contains(name_)
+                   ? "the last round of the backup left it out, and didn't record whether it had "
+                     "changed"
+                   : "";
     }
 
     const BackupListing& listing_;
@@ -210,6 +261,7 @@ class StorePlanner {
     const StoreMark mark_;
     RestorePlan& whole_;
     StorePlan plan_;
+    bool ends_early_ = false;  // see choose_intact_end()
 };
 
 }  // namespace

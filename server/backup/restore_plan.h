@@ -24,7 +24,7 @@ struct RestoreRequest {
 struct StorePlan {
     enum class Verdict : std::uint8_t {
         current,     // the files give the moment that was requested
-        stale,       // they end before the newest moment, or the store has no backup yet
+        stale,       // they may lack the last changes, or the store has no backup yet
         unreadable,  // the store can't be restored
     };
 

@@ -456,13 +456,25 @@ void StoreFollower::report(const BackupAttempt& attempt) {
     }
 }
 
+Completeness StoreFollower::completeness() const {
+    if (listed_.text.empty()) {
+        return Completeness::unlisted;
+    }
+    const bool is_saved = saved_ && store_->directory().founding_id() == listed_.founding_id &&
+                          (position_ == listed_.text || seen_.place >= fsm::Cursor{listed_.index});
+    return is_saved ? Completeness::complete : Completeness::behind;
+}
+
 StoreMark StoreFollower::mark() const {
-    return saved_
-               ? StoreMark{generation_, BackupRange{.end = saved_->place}.last_index(),
-                           // The time of an incomplete entry says nothing about the
-                           // index before it.
-                           saved_->place.position == fsm::Cursor::whole_entry ? seen_.time_ns : 0}
-               : StoreMark();
+    StoreMark mark{.completeness = completeness()};
+    mark.listed_index = mark.completeness == Completeness::behind ? listed_.index : 0;
+    if (saved_) {
+        mark.generation = generation_;
+        mark.index = BackupRange{.end = saved_->place}.last_index();
+        // The time of an incomplete entry says nothing about the index before it.
+        mark.time_ns = saved_->place.position == fsm::Cursor::whole_entry ? seen_.time_ns : 0;
+    }
+    return mark;
 }
 
 void StoreFollower::add_saved_time(SavedTimes& times) const {

@@ -62,6 +62,10 @@ class StoreFollower {
     // Prints one line when an outage begins, and one when it ends.
     void report(const BackupAttempt& attempt);
 
+    // Sets the position with which completeness() compares the files.
+    void set_listed(const ListedPosition& position) { listed_ = position; }
+    const ListedPosition& listed() const { return listed_; }
+    Completeness completeness() const;
     bool is_behind() const { return is_behind_; }
     std::uint64_t generation() const { return generation_; }
     StoreMark mark() const;
@@ -110,8 +114,9 @@ class StoreFollower {
     fsm::TimedCursor seen_;                  // there is no record between `saved_` and this
     std::string position_;                   // the last ListedPosition::text that is fully saved
     std::optional<std::int64_t> saved_steady_ns_;  // for SavedTimes
-    bool is_behind_ = false;                       // the last part wasn't the newest
-    bool is_failing_ = false;                      // an outage has been reported
+    ListedPosition listed_;
+    bool is_behind_ = false;   // the last part wasn't the newest
+    bool is_failing_ = false;  // an outage has been reported
     std::optional<BackupTime> gone_since_;
     BackupTime next_base_at_;
     BackupTime next_tidy_at_;

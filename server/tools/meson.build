@@ -1,6 +1,7 @@
 tools_sources = files(
   'bolt_file.cc',
   'certs.cc',
+  'directory_lock.cc',
   'dump.cc',
   'dump_reader.cc',
   'etcd_import.cc',
@@ -16,6 +17,7 @@ tools_sources = files(
   'remote_backup.cc',
   'restore.cc',
   'restore_differences.cc',
+  'restore_certificates.cc',
   'restore_source.cc',
   'restore_target.cc',
   'tools.cc',

@@ -15,6 +15,7 @@
 #include "server/base/clock.h"
 #include "server/base/printable.h"
 #include "server/base/progress_line.h"
+#include "server/tools/directory_lock.h"
 #include "server/tools/piped_file.h"
 #include "server/tools/tool_output.h"
 
@@ -105,6 +106,7 @@ Expected<RestoreSource> read_continuous_backup(const SourceOptions& options, Rem
     const auto& [path, to, store, skipped, prefix, compares_access] = options;
     BackupListing listing = remote != nullptr ? BackupListing(remote->files())
                                               : BackupListing(raft::posix_file_system());
+    listing.set_running(remote == nullptr && has_running_backup(path));
     RAFT_RETURN_IF_FAILED(listing.open(path, {skipped.begin(), skipped.end()}));
     if (!skipped.empty() && !listing.has_all_stores()) {
         return skip_refusal(path);
@@ -255,13 +257,9 @@ void report_access(const std::string& store, const fsm::TokenTable& tokens, bool
     }
     if (is_kept) {
         tokens.for_each_certificate([&lines](const auto& each) {
-            lines["these certificates never again stand for a user"] +=
+            lines["these certificates belong to its tokens, and stand for no user"] +=
                 ", " + in_quotes(each.first);
         });
-    }
-    if (is_kept && store == fsm::default_store_name && tokens.users().is_enabled()) {
-        lines["these certificates have a user's rights"] =
-            ", all with a user's name, unless the backup shows that a token had it";
     }
     for (const auto& [heading, names] : lines) {
         print_refusal(fmt::format("store {}: {}: {}", store, heading, names.substr(2)));

@@ -25,9 +25,11 @@
 #include "server/base/random_number.h"
 #include "server/base/shell_word.h"
 #include "server/settings/join_request.h"
+#include "server/tools/directory_lock.h"
 #include "server/tools/piped_file.h"
 #include "server/tools/remote_backup.h"
 #include "server/tools/restore.h"
+#include "server/tools/restore_certificates.h"
 #include "server/tools/restore_differences.h"
 #include "server/tools/restore_source.h"
 #include "server/tools/restore_target.h"
@@ -92,6 +94,7 @@ Expected<int> verify_continuous_backup(const std::string& path, const VerifyOpti
     }
     BackupListing listing = remote != nullptr ? BackupListing(remote->files())
                                               : BackupListing(raft::posix_file_system());
+    listing.set_running(remote == nullptr && has_running_backup(path));
     RAFT_RETURN_IF_FAILED(
         listing.open(path, {options.skipped_stores.begin(), options.skipped_stores.end()}));
     const BackupReport report = is_quick
@@ -140,6 +143,9 @@ std::string restore_access(RestoreSource& source, bool keeps_tokens) {
         }
         warn_of_revived_tokens(state);
     };
+    if (keeps_tokens) {
+        settle_certificate_owners(source);
+    }
     for (auto& [id, store] : source.stores) {
         restore(store.state, source.backup.state.catalog()->find(id)->name);
     }
@@ -148,6 +154,7 @@ std::string restore_access(RestoreSource& source, bool keeps_tokens) {
     for (const auto& [later_store, table] : source.newest_tokens) {
         report_access(later_store, {}, keeps_tokens, &table);
     }
+    report_certificate_users(source);
     const bool is_protected = source.backup.state.tokens()->requires_credentials();
     print_refusal(is_protected ? "newer tokens, users and passwords don't work in this cluster"
                                : "anybody can use this cluster, unless it has --admin-token-file");

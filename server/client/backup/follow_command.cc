@@ -6,10 +6,8 @@
 #include <future>
 #include <thread>
 
-#include <fcntl.h>
 #include <spdlog/fmt/fmt.h>
 #include <spdlog/fmt/ranges.h>
-#include <sys/file.h>
 
 #include "raft/base/descriptor.h"
 #include "server/backup/copy_scheduler.h"
@@ -22,6 +20,7 @@
 #include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
+#include "server/tools/directory_lock.h"
 #include "server/tools/rclone.h"
 
 namespace cairn::client {
@@ -98,8 +97,8 @@ server::FollowResult run_real_follower(const FollowOptions& options, Session& se
     const std::string& path = options.directory;
     LocalDisk disk;
     value_or_throw(disk.create_folder(path));
-    const Descriptor lock(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    if (!lock.is_open() || ::flock(lock.get(), LOCK_EX | LOCK_NB) != 0) {
+    const Descriptor lock = server::lock_backup_directory(path);
+    if (!lock.is_open()) {
         throw Failure(server::printable(
             errno == EWOULDBLOCK ? path + ": another cairn backup --follow uses this directory"
                                  : system_error(path)));
@@ -150,7 +149,7 @@ int follow_backup(const FollowOptions& options, Session& session) {
     });
     session.endpoints = session.endpoints.copy(session.connection.timeout, stop.get_token());
     const server::FollowResult result = run_real_follower(options, session);
-    if (!options.follows && !result.failures.empty()) {
+    if (!result.failures.empty()) {
         complain(fmt::format("the backup is incomplete: {}", fmt::join(result.failures, "; ")));
         return exit_unavailable;
     }

@@ -7,7 +7,9 @@
 #include <doctest/doctest.h>
 
 #include "server/backup/backup_reader.h"
+#include "server/backup/backup_report.h"
 #include "server/backup/file_remover.h"
+#include "tests/sim/backup/restore_ways.h"
 #include "tests/sim/backup/run.h"
 
 namespace cairn::sim {
@@ -202,6 +204,82 @@ TEST_CASE("backup: a .since file that somebody deleted is written again, and sta
     REQUIRE(remover.give_up_before(hour_ns).has_value());
     CHECK(disk.status(path).has_value());
     CHECK(!remover.has_retired());
+}
+
+// All of them change between any two rounds.
+void add_busy_stores(BackupRun& run, int count, std::int64_t request_ns) {
+    for (int number = 0; number < count; ++number) {
+        run.cluster.create(std::to_string(number));
+    }
+    run.step_ns = second;
+    run.request_ns = request_ns;
+    run.before_request = [&run, count, next = 0]() mutable {
+        run.cluster.write(std::to_string(next++ % count));
+    };
+}
+
+TEST_CASE("backup: a stop saves every store, however many and however far away") {
+    for (const auto& [count, request_ns] : {std::pair(200, 20 * ms), {60, 80 * ms}}) {
+        BackupRun run(1);
+        add_busy_stores(run, count, request_ns);
+        CHECK(run.follow(25 * second) == "");
+        CHECK(run.has_stopped_cleanly);
+        CHECK(run.stale_stores().empty());
+        run.before_request = [] {};
+        CHECK(run.follow(5 * second) == "");
+        CHECK(run.stale_stores().empty());
+    }
+}
+
+TEST_CASE("backup: a stop that runs out of time names the stores, and so does the restore") {
+    BackupRun run(1);
+    add_busy_stores(run, 60, 2 * ms);
+    REQUIRE(run.follow(5 * second) == "");
+    for (int number = 0; number < 60; ++number) {
+        run.cluster.write(std::to_string(number));
+    }
+    run.request_ns = 2 * second;
+    const std::int64_t began_ns = run.clock.now_ns;
+    CHECK(run.follow(0) == "");
+    CHECK(!run.has_stopped_cleanly);
+    CHECK(run.clock.now_ns - began_ns < 60 * second);
+    const std::set<std::string> stale = run.stale_stores();
+    CHECK((stale.contains("9") && !stale.contains("0") && !stale.contains("idle")));
+    CHECK(run.has_logged(", 9, "));
+    CHECK(!run.has_logged("the stores 0"));
+}
+
+TEST_CASE("backup: one store that fails doesn't use up the stop of busy ones") {
+    BackupRun run(1);
+    add_busy_stores(run, 60, 80 * ms);
+    REQUIRE(run.follow(20 * second) == "");
+    run.cluster.write("red");
+    run.unreachable_store = "red";
+    const std::int64_t began_ns = run.clock.now_ns;
+    CHECK(run.follow(second) == "");
+    CHECK(run.clock.now_ns - began_ns < 25 * second);
+    CHECK(run.has_logged("the last changes of the stores red may"));
+    CHECK(run.stale_stores() == std::set<std::string>{"red"});
+}
+
+TEST_CASE("backup: a store that comes or goes during a long round is no problem") {
+    BackupRun run(1);
+    add_busy_stores(run, 60, 200 * ms);
+    run.before_request = [&run, write = run.before_request, requests = 0]() mutable {
+        write();
+        if (++requests == 190) {
+            run.cluster.create("brief");
+        } else if (requests == 400) {
+            run.cluster.remove("brief");
+        }
+    };
+    REQUIRE(run.follow(120 * second) == "");
+    REQUIRE(!run.cluster.current().contains("brief"));
+    RemoteView view(run.content, run.clock);
+    server::BackupListing& listing = view.open();
+    CHECK(!listing.transitions().empty());
+    const server::BackupReport report = server::verify_all_files(listing);
+    CHECK_MESSAGE(report.result.has_value(), report.text);
 }
 
 TEST_CASE("backup: an emptied remote is filled again, with a warning") {

@@ -31,15 +31,19 @@ std::string BackupRun::follow(std::int64_t duration_ns, std::function<void()> ac
     act_ = std::move(act);
     end_ns_ = clock.now_ns + duration_ns;
     stop_ = {};
+    stopped_ns_.reset();
     result_.reset();
     disk.files().create_directories(options.directory).value();
     const auto no_progress = [](const char*, std::size_t, std::size_t) {
         return std::shared_ptr<void>();
     };
-    return server::run_follower(options,
-                                {disk, clock, *this, *this, *this, bucket, {}, no_progress})
-        .error()
-        .text;
+    const server::Expected<server::FollowResult> result =
+        server::run_follower(options, {disk, clock, *this, *this, *this, bucket, {}, no_progress});
+    has_stopped_cleanly = result && result->failures.empty();
+    if (has_stopped_cleanly) {
+        check_stop();
+    }
+    return result.error().text;
 }
 
 // ---- the follower's dependencies
@@ -48,8 +52,13 @@ ModelCluster::Store* BackupRun::reach_store() {
     if (has_faults_ && random_.chance(200)) {
         change_cluster();
     }
-    clock.now_ns += 5 * ms;
-    const bool fails = (is_node_down && node_ == 1) || (has_faults_ && random_.chance(200));
+    before_request();
+    clock.now_ns += request_ns;
+    if (clock.now_ns >= end_ns_ && !stopped_ns_) {  // a signal can arrive in the middle of a round
+        stop_.request_stop();
+    }
+    const bool fails = (is_node_down && node_ == 1) || store_ == unreachable_store ||
+                       (has_faults_ && random_.chance(200));
     return fails || !cluster.current().contains(store_) ? nullptr : cluster.current().at(store_);
 }
 
@@ -101,11 +110,20 @@ std::string BackupRun::confirm(const server::SavedTimes& saved) {
 }
 
 void BackupRun::pause(std::chrono::nanoseconds time) {
+    if (stopped_ns_) {
+        clock.now_ns += time.count();
+        return;
+    }
     clock.now_ns += std::max(time.count(), random_.between(step_ns / 2, step_ns / 2 * 3));
     act_();
     if (clock.now_ns >= end_ns_) {
         stop_.request_stop();
     }
+}
+
+void BackupRun::allow_last_requests(std::chrono::milliseconds /*timeout*/) {
+    stop_ = {};
+    stopped_ns_ = stopped_ns_.value_or(clock.now_ns);
 }
 
 std::optional<server::CopyResult> BackupRun::poll() {
@@ -183,6 +201,7 @@ void BackupRun::follow_with_faults(std::int64_t duration_ns) {
     bucket.failures_of_10000 = 50;
     for (const std::int64_t end_ns = clock.now_ns + duration_ns; clock.now_ns < end_ns;) {
         bucket.may_delete = random_.chance(7000);
+        request_ns = random_.pick<std::int64_t>({2 * ms, 5 * ms, 80 * ms});
         try {
             const std::string error = follow(random_.between(0, 5 * day_ns), [this] {
                 change_cluster();
@@ -227,6 +246,30 @@ server::RestoredCluster BackupRun::restore() {
     auto restored = server::BackupReader(view.open()).read_cluster({});
     require(restored.has_value(), restored.error().text);
     return *std::move(restored);
+}
+
+std::set<std::string> BackupRun::stale_stores() {
+    RemoteView view(content, clock);
+    server::BackupReader reader(view.open());
+    const auto restored = reader.read_cluster({}, false);
+    require(restored.has_value(), restored.error().text);
+    std::set<std::string> names;
+    for (const auto& [name, plan] : reader.plans()) {
+        if (plan.verdict != server::StorePlan::Verdict::current) {
+            names.insert(name);
+        }
+    }
+    return names;
+}
+
+// check_newest() then shows that the bucket has what was reported.
+void BackupRun::check_stop() const {
+    for (const auto& [name, store] : cluster.current()) {
+        const auto saved = reported_.find(store->meta.configuration.founding_id);
+        require(store->log.front().utc_ns >= stopped_ns_ ||
+                    (saved != reported_.end() && saved->second.last_ns >= stopped_ns_),
+                "the stop has succeeded without the last changes of ", name);
+    }
 }
 
 void BackupRun::check_newest() {

@@ -7,6 +7,7 @@
 
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -27,6 +28,8 @@ class BackupRun final : server::BackupSource, server::CopyRunner, server::Backup
     // Restores the newest moment and some earlier ones.
     void check();
     server::RestoredCluster restore();
+    // Returns the stores that a restore from the bucket would warn of.
+    std::set<std::string> stale_stores();
     void lose_disk() { disk.files().remove_all(options.directory); }
     // Whether all stores were reported as saved in the last rounds.
     bool is_all_reported() const;
@@ -38,7 +41,11 @@ class BackupRun final : server::BackupSource, server::CopyRunner, server::Backup
                                   .all_stores = true,
                                   .copy_to = "offsite:"};
     std::int64_t step_ns = hour_ns;
+    std::int64_t request_ns = 5 * ms;  // the round trip to the cluster
+    std::function<void()> before_request = [] {};
     bool is_node_down = false;
+    std::string unreachable_store;
+    bool has_stopped_cleanly = false;  // the last follow() has reported no missing change
     std::string log;
     std::size_t checked_moments = 0;
     BackupClock clock;
@@ -64,7 +71,7 @@ class BackupRun final : server::BackupSource, server::CopyRunner, server::Backup
     std::string confirm(const server::SavedTimes& saved) override;
     std::stop_token stop() const override { return stop_.get_token(); }
     void pause(std::chrono::nanoseconds time) override;
-    void allow_last_requests(std::chrono::milliseconds /*timeout*/) override { stop_ = {}; }
+    void allow_last_requests(std::chrono::milliseconds /*timeout*/) override;
 
     void start(Job job) override { job_ = std::move(job); }
     std::optional<server::CopyResult> poll() override;
@@ -80,10 +87,12 @@ class BackupRun final : server::BackupSource, server::CopyRunner, server::Backup
     void inject_fault();
     void harm_disk();
     void check_newest();
+    void check_stop() const;
 
     Random random_;
     std::function<void()> act_;
     std::int64_t end_ns_ = 0;
+    std::optional<std::int64_t> stopped_ns_;
     std::stop_source stop_;
     std::size_t node_ = 0;
     std::string store_;
