@@ -135,8 +135,10 @@ class BackupSource {
     // The operator's request to stop, which also ends requests and pauses.
     virtual std::stop_token stop() const = 0;
     virtual void pause(std::chrono::nanoseconds time) = 0;
-    // Withdraws the request to stop, and shortens the timeout.
-    virtual void allow_last_requests(std::chrono::milliseconds timeout) = 0;
+    // Withdraws the request to stop, and shortens the timeout. After `time_max`, it requests a stop
+    // itself, because a download can outlast any timeout.
+    virtual void allow_last_requests(std::chrono::milliseconds timeout,
+                                     std::optional<std::chrono::nanoseconds> time_max) = 0;
 };
 
 // Runs one job at a time, concurrently with the backup.
@@ -175,6 +177,8 @@ struct BackupDependencies {
     Remote& remote;                 // used only with --copy-to
     CopyRunner::Job after_command;  // used only with --after
     ShowProgress show_progress;
+    // Tells readers that a checkpoint will follow for the files that have none yet.
+    std::function<void()> announce_round = [] {};
 };
 
 }  // namespace cairn::server

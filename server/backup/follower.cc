@@ -208,14 +208,17 @@ void BackupFollower::save_last_changes(BackupTime deadline) {
     finished_.emplace();
     last_changes_deadline_ = deadline;
     end_at_ = std::min(deadline, state_.now() + stop_stall_time_max);
-    source_.allow_last_requests(last_request_timeout);
+    source_.allow_last_requests(last_request_timeout, deadline - state_.now());
     state_.may_delete = state_.may_renew_base = false;
     const auto is_done = [this] { return !stores_.empty() && unfinished_stores().empty(); };
+    std::string cause = "no store has made progress";
     while (goes_on() && !is_done()) {
         if (!run_round() && !is_done()) {
             source_.pause(std::chrono::milliseconds(250));
         }
+        cause = failures_.empty() ? cause : failures_.back();  // the last round may be cut short
     }
+    source_.allow_last_requests(last_request_timeout, std::nullopt);
     if (!options_.all_stores && !stores_.empty()) {
         stores_.begin()->second.flush();
     }
@@ -224,8 +227,7 @@ void BackupFollower::save_last_changes(BackupTime deadline) {
         return;
     }
     const std::vector<std::string> names = unfinished_stores();
-    const std::string cause =
-        failures_.empty() ? "the time for the stop is over" : failures_.back();
+    cause = state_.now() >= deadline ? "the time for the stop is over" : cause;
     state_.log.write(fmt::format("warning: the last changes of {} may be missing: {}",
                                  !options_.all_stores ? "the store"
                                  : names.empty()
@@ -312,6 +314,9 @@ bool BackupFollower::run_round() {
     if (!positions || !state_.result || (options_.all_stores && !admits(*positions))) {
         return false;
     }
+    if (!has_own_checkpoint_) {
+        state_.announce_round();
+    }
     listed_ns_ = options_.all_stores ? positions->at(saved_default_store).utc_ns : 0;
     for (auto store = stores_.begin(); store != stores_.end();) {
         if (positions->contains(store->first)) {
@@ -324,9 +329,17 @@ bool BackupFollower::run_round() {
             store = stores_.erase(store);
         }
     }
+    std::vector<std::pair<std::string, ListedPosition>> order(positions->begin(), positions->end());
+    if (last_changes_deadline_) {  // one full backup can take all the time that is left
+        std::ranges::sort(order, {}, [this](const auto& each) {
+            const auto& [name, position] = each;
+            return std::pair(!stores_.contains(name) || !stores_.at(name).has_files_of(position),
+                             name);
+        });
+    }
     bool is_behind = false;
     std::size_t number = 0;
-    for (const auto& [name, position] : *positions) {
+    for (const auto& [name, position] : order) {
         const auto progress =
             shows_progress_ && options_.all_stores
                 ? state_.show_progress("saving store", ++number, positions->size())

@@ -456,11 +456,15 @@ void StoreFollower::report(const BackupAttempt& attempt) {
     }
 }
 
+bool StoreFollower::has_files_of(const ListedPosition& position) const {
+    return saved_ && store_->directory().founding_id() == position.founding_id;
+}
+
 Completeness StoreFollower::completeness() const {
     if (listed_.text.empty()) {
         return Completeness::unlisted;
     }
-    const bool is_saved = saved_ && store_->directory().founding_id() == listed_.founding_id &&
+    const bool is_saved = has_files_of(listed_) &&
                           (position_ == listed_.text || seen_.place >= fsm::Cursor{listed_.index});
     return is_saved ? Completeness::complete : Completeness::behind;
 }

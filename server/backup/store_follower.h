@@ -66,6 +66,8 @@ class StoreFollower {
     void set_listed(const ListedPosition& position) { listed_ = position; }
     const ListedPosition& listed() const { return listed_; }
     Completeness completeness() const;
+    // Whether there are files of the listed store. Otherwise its step begins with a full backup.
+    bool has_files_of(const ListedPosition& position) const;
     bool is_behind() const { return is_behind_; }
     std::uint64_t generation() const { return generation_; }
     StoreMark mark() const;

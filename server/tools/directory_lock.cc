@@ -14,20 +14,22 @@ Descriptor open_backup_directory(const std::string& path) {
 
 }  // namespace
 
-// A reader can test a flock only by taking it, which would fail a backup that starts just then. So
-// the backup also takes a record lock, which can be queried.
 Descriptor lock_backup_directory(const std::string& path) {
     Descriptor directory = open_backup_directory(path);
     if (!directory.is_open() || ::flock(directory.get(), LOCK_EX | LOCK_NB) != 0) {
         const int cause = errno;
         directory.close();
         errno = cause;
-        return directory;
     }
+    return directory;
+}
+
+// A reader can test a flock only by taking it, which would fail a backup that starts just then. So
+// the backup also takes a record lock, which can be queried.
+void mark_backup_running(const Descriptor& lock) {
     struct flock whole = {.l_type = F_RDLCK};
     // On a file system without such locks, readers only treat the backup as stopped.
-    (void)::fcntl(directory.get(), F_OFD_SETLK, &whole);
-    return directory;
+    (void)::fcntl(lock.get(), F_OFD_SETLK, &whole);
 }
 
 bool has_running_backup(const std::string& path) {

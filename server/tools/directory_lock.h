@@ -11,7 +11,11 @@ namespace cairn::server {
 // another backup has the lock.
 Descriptor lock_backup_directory(const std::string& path);
 
-// Whether a process on this machine holds the lock. False if that is unknown.
+// Call it once the backup has reached its cluster. Until then, the files that a crash has left
+// without a checkpoint don't get one.
+void mark_backup_running(const Descriptor& lock);
+
+// Whether a process on this machine holds a marked lock. False if that is unknown.
 bool has_running_backup(const std::string& path);
 
 }  // namespace cairn::server

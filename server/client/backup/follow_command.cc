@@ -108,9 +108,10 @@ server::FollowResult run_real_follower(const FollowOptions& options, Session& se
     PrintedBackupLog log(options, session.json);
     server::Rclone remote(options.copy_to, server::copy_state_path(options.directory),
                           server::slow_copy_time(options));
-    return value_or_throw(
-        server::run_follower(options, {disk, server::system_clock(), source, runner, log, remote,
-                                       after_command_job(options), server::show_progress_line}));
+    return value_or_throw(server::run_follower(
+        options,
+        {disk, server::system_clock(), source, runner, log, remote, after_command_job(options),
+         server::show_progress_line, [&lock] { server::mark_backup_running(lock); }}));
 }
 
 }  // namespace

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cerrno>
 #include <climits>
+#include <condition_variable>
+#include <mutex>
 #include <ranges>
 #include <sstream>
 
@@ -106,6 +108,22 @@ BackupAttempt HttpSource::read_catalog(std::optional<fsm::Catalog>& catalog) {
 
 std::string HttpSource::confirm(const SavedTimes& saved) {
     return confirm_backups(saved, endpoints_);
+}
+
+void HttpSource::allow_last_requests(std::chrono::milliseconds timeout,
+                                     std::optional<std::chrono::nanoseconds> time_max) {
+    std::stop_source stop;
+    endpoints_ = endpoints_.copy(timeout, stop.get_token());
+    stop_timer_ = {};
+    if (time_max) {
+        stop_timer_ =
+            std::jthread([stop, time = *time_max](const std::stop_token& is_over) mutable {
+                std::mutex mutex;
+                std::unique_lock lock(mutex);
+                std::condition_variable_any().wait_for(lock, is_over, time, [] { return false; });
+                stop.request_stop();
+            });
+    }
 }
 
 }  // namespace cairn::client

@@ -1,6 +1,8 @@
 // The real cluster of a continuous backup. For one thread; blocks.
 #pragma once
 
+#include <thread>
+
 #include "server/backup/dependencies.h"
 #include "server/client/session/session.h"
 
@@ -24,13 +26,13 @@ class HttpSource final : public server::BackupSource {
 
     std::stop_token stop() const override { return endpoints_.stop(); }
     void pause(std::chrono::nanoseconds time) override { endpoints_.pause(time); }
-    void allow_last_requests(std::chrono::milliseconds time) override {
-        endpoints_ = endpoints_.copy(time, {});
-    }
+    void allow_last_requests(std::chrono::milliseconds timeout,
+                             std::optional<std::chrono::nanoseconds> time_max) override;
 
  private:
     Session& session_;
     Endpoints& endpoints_;
+    std::jthread stop_timer_;
 };
 
 }  // namespace cairn::client

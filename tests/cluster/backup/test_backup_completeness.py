@@ -14,6 +14,7 @@ import cluster as harness
 from buckets import Bucket, counts
 from cluster_backups import cairn, new_store, try_restore, wait_saved
 from offsite import write_checkpoint
+from program import needs
 from stand_in import StandIn
 from stores import Store, eventually
 
@@ -170,3 +171,47 @@ def test_an_upload_that_was_cut_short_hides_no_intact_file(make_cluster, directo
         assert "2 values" in result.stdout and "red is stale" in result.stderr
     (bucket.local / bucket.names("stores/red/*/*.changes")[-1]).unlink()
     assert "has the same data" in cairn(cluster, "verify", bucket.local).stdout
+
+
+@harness.long
+def test_a_download_that_never_ends_takes_no_other_store_from_the_stop(make_cluster, directory):
+    needs("rclone")
+    cluster, downloading = make_cluster(1), threading.Event()
+    path, copy = pathlib.Path(directory, "all"), pathlib.Path(directory, "copy")
+    red = new_store(cluster, "red")
+
+    def drip(request):
+        if not request.path.startswith("/v1/cluster/backup?") or "store=big" not in request.path:
+            return False
+        downloading.set()
+        request.answer(200, b"x", length=10**6)
+        with contextlib.suppress(ConnectionError):
+            for _ in range(1000):
+                time.sleep(0.5)
+                request.wfile.write(b"x")
+        return True
+
+    with relay(cluster.nodes[0], drip) as slow, service(slow.port, path, "--all-stores", "--copy-to", str(copy)) as process:
+        wait_saved(cluster)
+        new_store(cluster, "big")
+        eventually(downloading.is_set, "the full backup has begun")
+        red.write("last", "1")
+        assert "the stores big may be missing: the time for the stop is over" in stop(process, 5)
+    result = try_restore(cluster, copy)
+    assert counts(result) == {"default": 0, "red": 2} and "big is left out" in result.stderr
+
+
+def test_a_backup_that_waits_for_its_cluster_hides_no_files_of_a_crash(make_cluster, directory):
+    cluster, path = make_cluster(1), pathlib.Path(directory, "all")
+    red = new_store(cluster, "red")
+    cairn(cluster, "backup", "--all-stores", path)
+    checkpoints = set(path.glob("checkpoints/*"))
+    red.write("later", "1")
+    cairn(cluster, "backup", "--all-stores", path)
+    for later in set(path.glob("checkpoints/*")) - checkpoints:
+        later.unlink()
+    assert verdicts(cluster, path, "--quick")["red"] == "stale"
+    with StandIn(lambda request: request.answer(503, {})) as down, service(down.port, path, "--all-stores"):
+        eventually(lambda: down.asked, "the backup runs")
+        assert verdicts(cluster, path, "--quick")["red"] == "stale"
+        assert "red is stale" in try_restore(cluster, path).stderr

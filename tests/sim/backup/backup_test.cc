@@ -249,6 +249,35 @@ TEST_CASE("backup: a stop that runs out of time names the stores, and so does th
     CHECK(!run.has_logged("the stores 0"));
 }
 
+// When the stop begins, all stores have a new change, and requests become slow.
+void stop_slowly(BackupRun& run, std::int64_t request_ns) {
+    constexpr int count = 60;
+    add_busy_stores(run, count, 2 * ms);
+    run.before_request = [&run, request_ns, stop_ns = run.clock.now_ns + 20 * second] {
+        if (run.clock.now_ns >= stop_ns && run.request_ns != request_ns) {
+            run.request_ns = request_ns;
+            for (int number = 0; number < count; ++number) {
+                run.cluster.write(std::to_string(number));
+            }
+        }
+    };
+    REQUIRE(run.follow(20 * second) == "");
+}
+
+TEST_CASE("backup: a stop goes on while it makes progress") {
+    BackupRun run(1);
+    stop_slowly(run, 250 * ms);
+    CHECK(run.has_stopped_cleanly);
+    CHECK(run.stale_stores().empty());
+}
+
+TEST_CASE("backup: a store that was complete is stale if the stop has no time for it") {
+    BackupRun run(1);
+    stop_slowly(run, 2 * second);
+    CHECK(!run.has_stopped_cleanly);
+    CHECK(run.stale_stores().contains("9"));
+}
+
 TEST_CASE("backup: one store that fails doesn't use up the stop of busy ones") {
     BackupRun run(1);
     add_busy_stores(run, 60, 80 * ms);

@@ -54,7 +54,7 @@ ModelCluster::Store* BackupRun::reach_store() {
     }
     before_request();
     clock.now_ns += request_ns;
-    if (clock.now_ns >= end_ns_ && !stopped_ns_) {  // a signal can arrive in the middle of a round
+    if (clock.now_ns >= end_ns_) {  // a signal can arrive in the middle of a round
         stop_.request_stop();
     }
     const bool fails = (is_node_down && node_ == 1) || store_ == unreachable_store ||
@@ -121,8 +121,10 @@ void BackupRun::pause(std::chrono::nanoseconds time) {
     }
 }
 
-void BackupRun::allow_last_requests(std::chrono::milliseconds /*timeout*/) {
+void BackupRun::allow_last_requests(std::chrono::milliseconds /*timeout*/,
+                                    std::optional<std::chrono::nanoseconds> time_max) {
     stop_ = {};
+    end_ns_ = time_max ? clock.now_ns + time_max->count() : INT64_MAX;
     stopped_ns_ = stopped_ns_.value_or(clock.now_ns);
 }
 

@@ -71,7 +71,8 @@ class BackupRun final : server::BackupSource, server::CopyRunner, server::Backup
     std::string confirm(const server::SavedTimes& saved) override;
     std::stop_token stop() const override { return stop_.get_token(); }
     void pause(std::chrono::nanoseconds time) override;
-    void allow_last_requests(std::chrono::milliseconds /*timeout*/) override;
+    void allow_last_requests(std::chrono::milliseconds /*timeout*/,
+                             std::optional<std::chrono::nanoseconds> time_max) override;
 
     void start(Job job) override { job_ = std::move(job); }
     std::optional<server::CopyResult> poll() override;
