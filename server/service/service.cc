@@ -408,7 +408,7 @@ Awaitable<std::optional<Problem>> Service::confirm(Context& context) {
     if (!caller.needs_confirmation()) {
         co_return std::nullopt;
     }
-    // An error means that a store is lost, and all others have had their turn. Only a restore ends
+    // An error means that a store is lost, and all others are confirmed. Only a restore ends
     // that, so a client with a password must sign in again, unless it names such a store.
     if (wait.is_answered && !asked->error.empty() && caller.state() == Caller::State::unknown &&
         caller.has_sent_sign_in_token() && !has_chosen_store_without_tokens(caller)) {

@@ -29,18 +29,29 @@ void settle_certificate_owners(RestoreSource& source) {
     for (const auto& [store, state] : stores) {
         const fsm::SharedTokens saved = state->tokens();
         fsm::TokenTable kept = *saved;
+        bool has_changed = false;
         saved->for_each_certificate([&](const auto& each) {
             const auto& [name, id] = each;
             const auto [owner, is_new] = owners.try_emplace(name, "a token of the store " + store);
-            if (!is_new) {
-                print_warning(fmt::format(
-                    "store {}: the token {} is left out, because its certificate {} belongs to {} "
-                    "in a later part of the backup",
-                    store, in_quotes(saved->find(id)->name), in_quotes(name), owner->second));
-                kept.remove(id);
+            if (is_new) {
+                return;
             }
+            // Without its last administrator, the cluster would be open to anybody, or to nobody.
+            const bool stays = !kept.can_spare(id);
+            fsm::Token token = *saved->find(id);
+            print_warning(fmt::format(
+                "store {}: the token {} {}, because its certificate {} belongs to {} in a later "
+                "part of the backup",
+                store, in_quotes(token.name), stays ? "works only with its secret" : "is left out",
+                in_quotes(name), owner->second));
+            kept.remove(id);
+            if (stays) {
+                token.certificate.clear();
+                kept.add(std::move(token));
+            }
+            has_changed = true;
         });
-        if (kept.size() != saved->size()) {
+        if (has_changed) {
             fsm::StateEditor(*state).set_tokens(std::move(kept));
         }
         // A user gets a name that a token had only by a release.

@@ -7,6 +7,7 @@ namespace cairn::server {
 
 // The stores of a backup can end at different moments, and so disagree about the owner of a name.
 // This keeps the latest owner, removes the tokens of earlier ones, and prints what it removed.
+// The last administrator's token only loses its certificate.
 void settle_certificate_owners(RestoreSource& source);
 
 // Prints which users can sign in with a certificate in the restored cluster, and which can't.

@@ -145,7 +145,12 @@ Procedure<bool> ClusterAccess::change_name(Asked<Write>& asked, v1::Command comm
     const auto is_known = [&, index = asked.served.index] {
         return node_.metadata.index() >= index && heartbeat_.is_applied_everywhere(index, false);
     };
-    co_await node_.procedures.until(is_known, node_.clock.steady_ns() + lease_ns / 10 * 11);
+    // The log doesn't show that a write came with a certificate. So also wait until a node that
+    // misses this entry has given up on the leader, and passes no writes on.
+    const std::int64_t now_ns = node_.clock.steady_ns();
+    const std::int64_t given_up_ns =
+        std::min(now_ns + node_.options.membership.hear_ns + lease_ns / 2, asked.deadline_ns);
+    co_await node_.procedures.until(is_known, std::max(now_ns + lease_ns / 10 * 11, given_up_ns));
     co_return true;
 }
 

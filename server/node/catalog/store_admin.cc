@@ -24,7 +24,9 @@ constexpr std::int64_t change_patience_ns = 5 * ns_per_s;
 Procedure<bool> StoreAdmin::run(Asked<ConfirmTokens>& asked) {
     const auto [failure, unconfirmed] = co_await node_.catalog.confirm_all(asked.deadline_ns);
     asked.failure = failure == Failure::none && !unconfirmed.empty() ? Failure::no_leader : failure;
-    if (std::ranges::any_of(unconfirmed, std::bind_front(&StoreHealth::is_lost, &node_.health))) {
+    // The service refuses a user's token after this error, so no intact store may be missing.
+    if (!unconfirmed.empty() &&
+        std::ranges::all_of(unconfirmed, std::bind_front(&StoreHealth::is_lost, &node_.health))) {
         asked.error =
             "The token is either invalid, or for a store that is damaged and has to be restored.";
     }

@@ -44,7 +44,9 @@ class Site:
     def __init__(self, make_cluster, directory):
         self.certs = os.path.join(directory, "certs")
         self.make_certificate("127.0.0.1")
+        # An election on a busy machine would fail a change, or let the lagging node lead.
         self.cluster = make_cluster(start=False, etcd=True, options=[
+            "--election-timeout-ms", "1000",
             "--tls-cert", f"{self.certs}/127.0.0.1.crt", "--tls-key", f"{self.certs}/127.0.0.1.key",
             "--client-ca", f"{self.certs}/ca.crt"])
         self.relay = Relay(self.cluster)

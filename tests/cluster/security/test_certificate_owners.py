@@ -13,6 +13,7 @@ import etcd
 import stores
 import users
 from audit_log import AuditLog
+from backups import crc32c
 from old_release import cluster_version_of
 from program import needs
 from stores import StoreClient, eventually, expect
@@ -322,6 +323,40 @@ def test_a_restored_name_has_its_latest_owner(make_cluster, directory):
     assert 'certificate "root" belongs to a user' in printed, printed
     assert '"alice" belongs to a token of the store blue' in printed, printed
     assert secured.owners() == {**owners, "bob": ("token", "red")}
+
+
+def test_a_restore_never_leaves_out_the_last_administrator(make_cluster, directory):
+    secured = Secured(make_cluster, directory)
+    early, late = pathlib.Path(directory, "early"), pathlib.Path(directory, "late")
+    first = secured.admin().request("GET", "/v1/tokens").json["tokens"][0]
+    token_file = pathlib.Path(secured.certs, "admin.token")
+    revoked = token_file.read_text(encoding="ascii")
+
+    def replace_administrator(old, **fields):
+        body = {"name": "admin", "grants": [{"access": "admin"}], **fields}
+        new = expect(secured.admin().request("POST", "/v1/tokens", body), 201).json
+        secured.token = new["token"]
+        token_file.write_text(secured.token, encoding="ascii")
+        expect(secured.admin().request("DELETE", f"/v1/tokens/{old['id']}"), 200)
+        return new
+
+    bound = replace_administrator(first, certificate="root")
+    secured.cairn("backup", "--all-stores", early)
+    shutil.copytree(early, late)
+    replace_administrator(bound)
+    expect(secured.bind("root", "red"), 201)
+    secured.cairn("backup", "--all-stores", late)
+    # The backup of `default` lags behind that of red.
+    shutil.copytree(late / "stores/red", early / "stores/red", dirs_exist_ok=True)
+    first_path, last_path = (max(each.glob("checkpoints/*.checkpoint")) for each in (early, late))
+    lines = first_path.read_bytes().splitlines(True)[1] + last_path.read_bytes().splitlines(True)[2]
+    first_path.write_bytes(b"%08x\n" % crc32c(lines) + lines)
+
+    token_file.write_text(revoked, encoding="ascii")  # so the node adds no token of its own
+    secured.token = bound["token"]
+    printed = secured.restore_cluster(early)
+    expect(StoreClient(secured.node, None, tls=secured.tls()).get("a"), 401)
+    assert secured.rights("root") == IN_RED and "works only with its secret" in printed, printed
 
 
 def test_a_node_logs_each_certificate_of_a_user_once(make_cluster, directory):

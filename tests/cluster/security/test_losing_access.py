@@ -222,7 +222,7 @@ def prepare(row, holder, nodes, closing):
 
 def prepare_expiring(row, holder, nodes, closing):
     """On a busy machine, a token can expire before its streams are open. Then the next one lasts longer."""
-    for seconds in (1, 4, 16):
+    for seconds in (1, 4, int(16 * harness.slowness)):
         row.ttl = f"{seconds}s"
         try:
             return prepare(row, holder, nodes, closing)
@@ -259,7 +259,16 @@ def check(row, holder, way, closing):
                 list(leaks)  # the node still got the store's changes; the last test limits how long
             assert not (message := next(leaks, None)), f"{kind} ({where}): {message}"
     assert not (wrong := wrong_outcomes(way, lagging, seconds, is_lagging=True)), f"while it catches up: {wrong}"
-    eventually(lambda: not wrong_outcomes(way, lagging, seconds), "the lagging node refuses like the current one")
+
+    def has_caught_up():
+        wrong.clear()
+        wrong.update(wrong_outcomes(way, lagging, seconds))
+        return not wrong
+
+    try:
+        eventually(has_caught_up, "the lagging node refuses like the current one", 60)
+    except AssertionError as error:
+        raise AssertionError(f"on the node that lagged: {wrong}") from error
     if way.leaves_store:
         assert SECRET.encode() not in site.admin(row.store).get(f"{row.name}/own").body, "a write was applied"
 
@@ -301,3 +310,33 @@ def test_streams_of_a_visitor_end_on_a_node_that_misses_only_default(make_cluste
             site.relay.part(leader.id, behind.id)
             WAYS["token revoked"].lose(row)
             assert harness.in_background(lambda: [list(leaks) for leaks in streams])(20) == [[], []]
+
+
+def test_a_lost_store_does_not_make_a_lagging_node_refuse_a_new_sign_in(make_cluster, directory):
+    with Site(make_cluster, directory) as site:
+        site.protect()
+        expect(stores.add_store(site.admin(), "damaged"), 201)
+        index = site.write("damaged", "a", "x")
+        for node in site.cluster.nodes:
+            admin = site.admin("damaged", node)
+            eventually(lambda a=admin: a.request("GET", "/v1/cluster").json.get("applied_index", 0) >= index,
+                       "it has the write")
+            expect(admin.request("POST", "/v1/cluster/snapshot"), 200)
+        for node in site.cluster.nodes:
+            node.terminate()
+        for node in site.cluster.nodes:
+            stores.flip_bit(stores.directories(node)[0])
+            node.start()
+        site.write("default", "a", "x")
+        row = Row(site, is_tenant=True, is_visitor=False)
+        leader, behind, site.node = site.choose_nodes(row.store, row.store)
+
+        def read(token):
+            return StoreClient(behind, token, tls=site.tls()).get(row.name)
+
+        eventually(lambda: "damaged" in str(read("cairn_" + "0" * 43).json), "the store counts as lost")
+        site.relay.part(leader.id, behind.id)
+        token = row.password().token
+        assert (answer := read(token)).status in (404, 503, 504), answer
+        site.relay.heal()
+        eventually(lambda: read(token).status == 404, "the node knows the token")

@@ -219,4 +219,20 @@ TEST_CASE("user rights: only a permission for all keys reaches the leases, or co
     CHECK(alice.passes(compact_command(2)));
 }
 
+TEST_CASE("user rights: only an administrator takes a certificate name from its user") {
+    UserStore store;
+    store.enable();
+    cairn::server::v1::Command command;
+    command.mutable_store()->set_release(0);
+    command.mutable_store()->mutable_certificates()->add_ids(BoundCertificates::id_of("alice"));
+    auto& change = *command.mutable_store()->mutable_certificate_change();
+    change.add_names("alice");
+    CHECK(store.apply(command.SerializeAsString(), 0).status == Status::conflict);
+    change.set_action(cairn::server::v1::CertificateChange::RESERVE);
+    CHECK(store.apply(command.SerializeAsString(), alice_token).status != Status::ok);
+    CHECK_FALSE(store.machine.catalog()->certificates().has("alice"));
+    CHECK(store.apply(command.SerializeAsString(), root_id).status == Status::ok);
+    CHECK(store.machine.catalog()->certificates().has("alice"));
+}
+
 }  // namespace
