@@ -13,7 +13,8 @@ SavedStore SavedStore::of(const RestoreSource& source) {
         .suspension = state.freeze().suspension,
         .data_bytes_max = is_default ? fsm::Limits::none : state.limits().data_bytes_max,
         .ttls = state.deadlines().size(),
-        .has_writes = state.size() > 0};
+        .has_writes = state.size() > 0,
+        .includes_other_stores = !source.stores.empty()};
     for (const auto& [id, store] : source.stores) {
         saved.ttls += store.state.deadlines().size();
         saved.has_writes = saved.has_writes || store.state.size() > 0;
@@ -46,13 +47,15 @@ std::vector<std::string> SavedStore::differences(const std::string& name, bool i
             fmt::format("store {}: it serves, but the saved store was suspended{}", name,
                         is_moved ? " for a move; another cluster may serve it too" : ""));
     }
+    const std::string subject = includes_other_stores ? "" : "store " + name + ": ";
     if (ttls > 0) {
         lines.push_back(fmt::format(
-            "{} restored TTL{} the time that was left in the backup; etcd leases start again", ttls,
-            ttls == 1 ? " gets back" : "s get back"));
+            "{}{} restored TTL{} the time that was left in the backup; etcd leases start again",
+            subject, ttls, ttls == 1 ? " gets back" : "s get back"));
     }
     if (has_writes) {
-        lines.emplace_back("the history of changes starts again, and streams resume with a gap");
+        lines.push_back(subject +
+                        "the history of changes starts again, and streams resume with a gap");
     }
     return lines;
 }

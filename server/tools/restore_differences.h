@@ -29,6 +29,7 @@ struct SavedStore {
     std::uint64_t data_bytes_max = fsm::Limits::none;
     std::size_t ttls = 0;
     bool has_writes = false;
+    bool includes_other_stores = false;  // in `ttls` and `has_writes`
 };
 
 }  // namespace cairn::server
