@@ -114,7 +114,8 @@ TEST_CASE("access: what each route requires") {
         CAPTURE(route.methods);
         const std::string method(route.methods.substr(0, route.methods.find(',')));
         const std::string body =
-            method == "PUT"                                          ? put_x
+            route.path == "/v1/certificates/{name}"                  ? ""
+            : method == "PUT"                                        ? put_x
             : route.path == "/v1/stores/{name}" && method == "PATCH" ? R"({"max_bytes":1})"
             : method == "PATCH"                                      ? R"({"ttl":"1s"})"
             : route.path == "/v1/txn"              ? R"({"operations":[{"delete":{"name":"a"}}]})"
