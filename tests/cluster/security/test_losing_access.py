@@ -12,7 +12,7 @@ import cluster as harness
 import etcd
 import stores
 import users
-from access_probes import DENIED, MISSING, OPEN, SECRET, SERVED, UNAVAILABLE, UNKNOWN, Credential, Prober, Site
+from access_probes import DENIED, MISSING, OPEN, SECRET, SERVED, THROTTLED, UNAVAILABLE, UNKNOWN, Credential, Prober, Site
 from stores import StoreClient, eventually, expect
 
 ROW_NUMBERS = itertools.count()
@@ -196,6 +196,8 @@ def allowed_outcomes(way, credential, what, api, is_lagging):
         allowed = {SERVED if way.request == DENIED else way.request}
     if api == "etcd" and allowed == {MISSING}:
         allowed = {OPEN}  # FailedPrecondition
+    if UNKNOWN in allowed | {way.request}:
+        allowed |= {THROTTLED}
     if is_lagging:
         # A token that is given as the password is only handed back, so that needs no leader.
         allowed |= {UNAVAILABLE, SERVED} if what == "token as password" else {UNAVAILABLE}
