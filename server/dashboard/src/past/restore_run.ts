@@ -19,7 +19,7 @@ const single_searches_max = 16;
 const search_pages_max = 200;
 
 /** Returns the names that other values are tied to. */
-async function readLeases(names: readonly string[], signal: AbortSignal): Promise<Set<string>> {
+export async function readLeases(names: readonly string[], signal: AbortSignal): Promise<Set<string>> {
   const leases = new Set<string>();
   for (let left = sortedNames(names); left.length > 0; ) {
     const { values, covered } = await readFirstNames(left, { only: "leases" }, signal);
@@ -31,7 +31,7 @@ async function readLeases(names: readonly string[], signal: AbortSignal): Promis
 }
 
 /** Returns the current values of the names that exist, or null if they exceed the page's memory limit. */
-async function readCurrents(names: readonly string[], signal: AbortSignal): Promise<Map<string, StoredValue> | null> {
+export async function readCurrents(names: readonly string[], signal: AbortSignal): Promise<Map<string, StoredValue> | null> {
   const currents = new Map<string, StoredValue>();
   let bytes = 0;
   for (let done = 0; done < names.length; done += names_at_once) {
