@@ -98,6 +98,19 @@ export async function takeScreenshots(directory) {
     await page.getByRole("button", { name: "Undo 3 changes" }).waitFor();
   });
 
+  const staging = { "checkout/new-flow": "true", "db/password": "not-a-real-one", "db/pool": "40", "mail/batch": "50", "search/synonyms": "true", "search/timeout_ms": "250" };
+  const production = { "checkout/legacy-cart": "true", "checkout/new-flow": "25%", "db/password": "nor-is-this", "db/pool": "20", "mail/batch": "50" };
+  for (const [folder, values] of Object.entries({ staging, production })) {
+    for (const [name, value] of Object.entries(values)) await write("web-team", `web/${folder}/${name}`, value);
+  }
+  await shoot("copy", "#/values?prefix=web/staging/", async (page) => {
+    await page.getByRole("button", { name: "Actions for this list" }).click();
+    await page.getByRole("menuitem", { name: "Copy to…" }).click();
+    await page.getByLabel("Target folder").fill("web/production/");
+    await page.keyboard.press("Enter");
+    await page.getByLabel("Copy db/password").uncheck();
+  });
+
   const { leader } = await send(cluster.base, tokens.ops, "GET", "/v1/cluster");
   const load = setInterval(() => void write("web-team", "flags/dark-launch", `${Math.ceil(Math.random() * 20)}%`).catch(() => {}), 20);
   await shoot("cluster", "", async (page) => {

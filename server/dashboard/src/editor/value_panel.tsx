@@ -1,4 +1,5 @@
 // The value that is open beside a list: to edit, with everything that its history has. One click restores an earlier version.
+import type { ComponentChildren } from "preact";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { Version } from "cairn-client/client";
 import { getRequest } from "cairn-client/requests";
@@ -15,13 +16,14 @@ import { moment } from "../base/format";
 import { useKey } from "../base/keys";
 import { kubernetesKind } from "../base/kubernetes";
 import { LeaseFacts } from "../leases/lease_facts";
-import { Menu } from "../parts/menu";
+import { Menu, type MenuItem } from "../parts/menu";
 import { closeValue, openValue, useQuestionOnLeaving, type Place } from "../base/place";
 import { mayWrite } from "../connection/rights";
 import { credentialWord, useGrants } from "../connection/session";
 import { SidePanel } from "../parts/side_panel";
 import { useStore } from "../base/store";
 import { tell } from "../parts/toast";
+import { useRollOut } from "./roll_out";
 import { ValueEdit } from "./value_edit";
 import { useValueFeed } from "./value_feed";
 import { downloadValue } from "./value_file";
@@ -216,9 +218,11 @@ interface OpenProps {
   version: number | null;
   /** It was opened with the keyboard, which is for its text then. */
   takes_focus: boolean;
+  /** A hook for the menu items that a higher layer provides, and their dialog. */
+  useActions: (name: string, exists: boolean, may_change: boolean) => { items: MenuItem[]; dialog: ComponentChildren };
 }
 
-function OpenValue({ name, version: wanted, takes_focus, live, failure }: OpenProps & { live: Value | null; failure: string }) {
+function OpenValue({ name, version: wanted, takes_focus, useActions, live, failure }: OpenProps & { live: Value | null; failure: string }) {
   const edit = useMemo(() => new ValueEdit(name, live), []);
   useValueFocus(name, takes_focus);
   const { basis, busy, clash } = useStore(edit.state);
@@ -242,7 +246,10 @@ function OpenValue({ name, version: wanted, takes_focus, live, failure }: OpenPr
     else tell("Nothing was copied: the text is not valid hex.");
   };
   const content = version ? contentOf(history, version) : (live?.value ?? null);
+  const more = useActions(name, live !== null, fixed === null);
+  const roll_out = useRollOut(live, fixed !== null);
   const actions = [
+    ...roll_out.items,
     { label: "Copy name", onSelect: () => void copyAndTell(name) },
     { label: "Copy GET as curl", onSelect: () => void copyAndTell(curlLine(base, getRequest(name))) },
     { label: "Copy PUT as curl", onSelect: copyPut },
@@ -251,6 +258,7 @@ function OpenValue({ name, version: wanted, takes_focus, live, failure }: OpenPr
       disabled: content === null,
       onSelect: () => content !== null && downloadValue(name, content),
     },
+    ...more.items,
     { label: "Delete…", danger: true, disabled: !may_write || !live, onSelect: () => setDeleting(basis) },
   ];
   return (
@@ -287,6 +295,8 @@ function OpenValue({ name, version: wanted, takes_focus, live, failure }: OpenPr
       </div>
       <Questions edit={edit} onClose={close} />
       {question}
+      {more.dialog}
+      {roll_out.dialog}
       {deleting && (
         <DeleteValue
           value={deleting}
@@ -320,9 +330,9 @@ function NoValue({ name, problem }: { name: string; problem: string }) {
 }
 
 /** Nothing where nothing is open. */
-export function ValuePanel({ place, takes_focus }: { place: Place; takes_focus: boolean }) {
+export function ValuePanel({ place, ...rest }: { place: Place } & Pick<OpenProps, "takes_focus" | "useActions">) {
   const { prefix, name, version } = place;
   if (name === null) return null;
   if (name === "") return <NewValue prefix={prefix} />;
-  return <LoadValue key={name} name={name} version={version} takes_focus={takes_focus} />;
+  return <LoadValue key={name} name={name} version={version} {...rest} />;
 }

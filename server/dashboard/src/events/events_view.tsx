@@ -20,6 +20,7 @@ import { formatPlace, openValue, type Place } from "../base/place";
 import { useStore } from "../base/store";
 import { eventCount, linesOf, type Entry, type Line } from "../past/timeline";
 import { ValuePanel } from "../editor/value_panel";
+import { useValueActions } from "../folders/folder_parts";
 import { VirtualList, type Column } from "../parts/virtual_list";
 
 const columns: Column[] = [
@@ -200,7 +201,7 @@ export function EventsView({ place }: { place: Place }) {
         ) : (
           <EventList key={JSON.stringify([prefix, search, since, until, by])} model={model} lines={lines} hold={hold} onToggle={toggle} />
         )}
-        {name !== null && version !== null ? <ChangePanel index={version} name={name} /> : <ValuePanel place={place} takes_focus={false} />}
+        {name !== null && version !== null ? <ChangePanel index={version} name={name} /> : <ValuePanel place={place} takes_focus={false} useActions={useValueActions} />}
       </div>
       <p class="list-foot history-note">{(lines.length > 0 && (state.problem || model.failure)) || beginningText(model)}</p>
     </section>

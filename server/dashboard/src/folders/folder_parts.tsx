@@ -73,9 +73,8 @@ export function FolderFacts({ prefix }: { prefix: string }) {
 
 type Dialogs = typeof import("./dialogs");
 
-/** Items for the menu of a list, and the dialog that one of them has opened. */
-export function useFolderActions(prefix: string): { items: MenuItem[]; dialog: ComponentChildren } {
-  const grants = useStore(session).session?.grants ?? null;
+/** Makes menu items that open a dialog for this folder or name, and returns the dialog that one of them has opened. */
+function useDialogItems(prefix: string) {
   // The dialog keeps its folder, even if Back leads to another one.
   const [opened, setOpened] = useState<{ Shown: ComponentType<FolderDialogProps>; prefix: string } | null>(null);
   const item = (label: string, name: keyof Dialogs, danger = false): MenuItem => ({
@@ -87,11 +86,31 @@ export function useFolderActions(prefix: string): { items: MenuItem[]; dialog: C
         () => tell("This part of the page could not be loaded. Reload the page, or open that of another node."),
       ),
   });
+  return { item, dialog: opened && <opened.Shown prefix={opened.prefix} onClose={() => setOpened(null)} /> };
+}
+
+/** Items for the menu of a value, and their dialog. */
+export function useValueActions(name: string, exists: boolean, may_change: boolean): { items: MenuItem[]; dialog: ComponentChildren } {
+  const { item, dialog } = useDialogItems(name);
   const items = [
+    { ...item("Copy to…", "CopyValueDialog"), disabled: !exists },
+    { ...item("Rename…", "RenameValueDialog"), disabled: !exists || !may_change },
+  ];
+  return { items, dialog };
+}
+
+/** Items for the menu of a list, and their dialog. */
+export function useFolderActions(prefix: string): { items: MenuItem[]; dialog: ComponentChildren } {
+  const grants = useStore(session).session?.grants ?? null;
+  const { item, dialog } = useDialogItems(prefix);
+  // Without the slash, "app" would include "app2/".
+  const is_folder = prefix.endsWith("/");
+  const items = [
+    ...(is_folder && mayRead(grants, prefix) ? [item("Copy to…", "CopyFolderDialog")] : []),
+    ...(is_folder && mayRead(grants, prefix) && mayWriteBelow(grants, prefix) ? [item("Rename…", "RenameFolderDialog")] : []),
     ...(mayRead(grants, prefix) ? [item(prefix ? "Export folder…" : "Export all values…", "ExportDialog")] : []),
     ...(mayWriteBelow(grants, prefix) ? [item("Import…", "ImportDialog")] : []),
-    // Without the slash, "app" would include "app2/".
-    ...(prefix.endsWith("/") && mayWriteAll(grants, prefix) ? [item("Delete folder…", "DeleteDialog", true)] : []),
+    ...(is_folder && mayWriteAll(grants, prefix) ? [item("Delete folder…", "DeleteDialog", true)] : []),
   ];
-  return { items, dialog: opened && <opened.Shown prefix={opened.prefix} onClose={() => setOpened(null)} /> };
+  return { items, dialog };
 }

@@ -7,7 +7,7 @@ import { faults_max, ttlMs, type Entry } from "./import_reader";
 import type { Fault } from "./import_text";
 import { orderedBatches, type Footprint } from "./transactions";
 
-const name_bytes_max = 4096;
+export const name_bytes_max = 4096;
 const value_overhead_bytes = 200;
 const sources_max = 8;
 // An import sets a deadline only as exactly as the page knows the cluster's clock.
@@ -54,7 +54,7 @@ export function valueBytes(value: Bytes): number {
   return typeof value === "string" && isAscii(value) ? value.length : toBytes(value).length;
 }
 
-function nameBytes(name: string): number {
+export function nameBytes(name: string): number {
   return isAscii(name) ? name.length : binaryOf(name).length;
 }
 
@@ -88,7 +88,7 @@ export function isSameValue(one: Bytes | null, other: Bytes): boolean {
   return one.length === other.length && one.every((byte, i) => byte === other[i]);
 }
 
-export function hasSameEnding({ expire_ms, ttl, lease }: Entry, current: CurrentValue): boolean {
+export function hasSameEnding({ expire_ms, ttl, lease }: Pick<Entry, "expire_ms" | "ttl" | "lease">, current: Expiry): boolean {
   if (ttl !== undefined || lease !== current.lease) return false;
   if (expire_ms === undefined || current.expire === undefined) return expire_ms === undefined && current.expire === undefined;
   return Math.abs(expire_ms - Date.parse(current.expire)) <= same_expiry_ms;

@@ -14,25 +14,29 @@ export interface Footprint {
   new_bytes: number;
   lease?: string;
   expire_ms?: number;
+  /** What an item of several operations adds to a transaction, and to the bytes of its request and response. */
+  load?: { operations: number; sent: number; returned: number };
 }
 
 /**
  * One list for each transaction. What frees space comes first: if the result is within a quota, then so is every step. Values
  * with a lease come last, after their lease. Pure.
  */
-export function orderedBatches<Item>(items: readonly Item[], footprintOf: (item: Item) => Footprint): Item[][] {
+export function orderedBatches<Item>(items: readonly Item[], footprintOf: (item: Item) => Footprint, sent_max = sent_bytes_max): Item[][] {
   const rankOf = ({ lease, old_bytes, new_bytes }: Footprint) => (lease ? 2 : 0) + (new_bytes < old_bytes ? 0 : 1);
   const ordered = items.map((item) => ({ item, ...footprintOf(item) })).sort((a, b) => rankOf(a) - rankOf(b));
   const batches: Item[][] = [];
-  let [sent, returned] = [0, 0];
-  for (const { item, name, ...sizes } of ordered) {
+  let [operations, sent, returned] = [0, 0, 0];
+  for (const { item, name, load: given, ...sizes } of ordered) {
     // A deletion sends only its name, and returns nothing.
     const [old_bytes, new_bytes] = sizes.new_bytes === 0 ? [0, name.length] : [sizes.old_bytes, sizes.new_bytes];
+    const load = given ?? { operations: 1, sent: new_bytes, returned: old_bytes };
     const last = batches[batches.length - 1];
-    const fits = last && last.length < operations_max && sent + new_bytes <= sent_bytes_max && returned + old_bytes <= returned_bytes_max;
+    const fits = last && operations + load.operations <= operations_max && sent + load.sent <= sent_max && returned + load.returned <= returned_bytes_max;
     if (fits) last.push(item);
     else batches.push([item]);
-    [sent, returned] = fits ? [sent + new_bytes, returned + old_bytes] : [new_bytes, old_bytes];
+    if (!fits) [operations, sent, returned] = [0, 0, 0];
+    [operations, sent, returned] = [operations + load.operations, sent + load.sent, returned + load.returned];
   }
   return batches;
 }

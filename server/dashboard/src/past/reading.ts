@@ -5,10 +5,10 @@ import { isMissing } from "cairn-client/error";
 import { problemText } from "../connection/api";
 import { cairn, connection } from "../connection/connection";
 import type { Query } from "../connection/lease_reads";
+import { held_bytes_max } from "../folders/value_reads";
 
 /** The page holds no more than this of one write or folder. The command line has no such limit. */
 export const held_values_max = 50_000;
-export const held_bytes_max = 32 << 20;
 
 const change_overhead_bytes = 100;
 

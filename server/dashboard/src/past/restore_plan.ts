@@ -6,11 +6,7 @@ import { count, counted } from "../base/format";
 import { mayWrite, type Grants } from "../connection/rights";
 import { isEtcdLease, isSameValue, storedBytes } from "../folders/import_plan";
 import { orderedBatches, type Footprint } from "../folders/transactions";
-
-export interface StoredValue extends Expiry {
-  value: Bytes;
-  index: number;
-}
+import type { StoredValue } from "../folders/value_reads";
 
 /** The change that restores one value. */
 export interface Step {

@@ -7,44 +7,14 @@ import { session } from "../connection/session";
 import { commonFolder } from "./timeline";
 import { BatchWriter, changedText } from "../folders/batch_writer";
 import { readCapacities, shortageOf } from "../folders/write_checks";
-import { readNames } from "../folders/transactions";
-import { isUnlisted, readFirstNames, sortedNames } from "../connection/lease_reads";
-import { operations_max } from "../parts/parts_of";
-import { held_bytes_max, held_values_max, readChanges, type LogEntry } from "./reading";
-import { deletedNames, footprintOfStep, hiddenRefusal, isOverride, isTemporaryChange, omissionOfChange, planOf, revertSteps, too_large, transactionsOf, undoSteps, type Plan, type Step, type StoredValue } from "./restore_plan";
+import { held_bytes_max, readCurrents, readLeases, type StoredValue } from "../folders/value_reads";
+import { isUnlisted } from "../connection/lease_reads";
+import { held_values_max, readChanges, type LogEntry } from "./reading";
+import { deletedNames, footprintOfStep, hiddenRefusal, isOverride, isTemporaryChange, omissionOfChange, planOf, revertSteps, too_large, transactionsOf, undoSteps, type Plan, type Step } from "./restore_plan";
 
-const names_at_once = 4 * operations_max;
 // With more names than this, one search of their folder covers them all.
 const single_searches_max = 16;
 const search_pages_max = 200;
-
-/** Returns the names that other values are tied to. */
-export async function readLeases(names: readonly string[], signal: AbortSignal): Promise<Set<string>> {
-  const leases = new Set<string>();
-  for (let left = sortedNames(names); left.length > 0; ) {
-    const { values, covered } = await readFirstNames(left, { only: "leases" }, signal);
-    const asked = new Set(left.slice(0, covered));
-    for (const { name } of values) if (asked.has(name)) leases.add(name);
-    left = left.slice(covered);
-  }
-  return leases;
-}
-
-/** Returns the current values of the names that exist, or null if they exceed the page's memory limit. */
-export async function readCurrents(names: readonly string[], signal: AbortSignal): Promise<Map<string, StoredValue> | null> {
-  const currents = new Map<string, StoredValue>();
-  let bytes = 0;
-  for (let done = 0; done < names.length; done += names_at_once) {
-    const part = names.slice(done, done + names_at_once);
-    for (const [i, { value, index = 0, expire, lease }] of (await readNames(cairn, part, signal)).entries()) {
-      if (value === null || value === undefined) continue;
-      currents.set(part[i] as string, { value, index, expire, lease });
-      bytes += value.length;
-    }
-    if (bytes > 2 * held_bytes_max) return null;
-  }
-  return currents;
-}
 
 /**
  * Returns the names that a client changed after the index `since`, ignoring locks created later.

@@ -9,7 +9,7 @@ import { Countdown } from "../parts/countdown";
 import { curlLine, curlStreamLine } from "../connection/curl";
 import { useFeed } from "../connection/feed";
 import { FeedNote, PlaceBar, ReadablePrefixes, SearchScope } from "../parts/feed_view";
-import { FolderFacts, FolderSize, useFolderActions } from "../folders/folder_parts";
+import { FolderFacts, FolderSize, useFolderActions, useValueActions } from "../folders/folder_parts";
 import { count, counted } from "../base/format";
 import { HoldNote, useHold, type Hold } from "../parts/hold";
 import { MarkBar, useMarks, type Marks } from "../parts/marks";
@@ -22,13 +22,14 @@ import { Sign } from "../parts/sign";
 import { useStore } from "../base/store";
 import { ValuePanel } from "../editor/value_panel";
 import { RowList, type Row } from "../base/value_rows";
-import { findInTree, type RowName } from "../base/value_tree";
+import { findInTree, treeCountText, type RowName } from "../base/value_tree";
 import { valuesOf, type ValuesModel } from "./values_model";
 import { VirtualList, type Column } from "../parts/virtual_list";
 import { isSecret } from "../base/secrets";
 import { SecretText } from "../parts/secret_text";
-import { FlagControl, PercentageDialog } from "./flag_controls";
-import type { SeenFlag } from "./flag_write";
+import { FlagControl } from "./flag_controls";
+import type { SeenFlag } from "../editor/flag_write";
+import { PercentageDialog } from "../editor/roll_out";
 import { focusValue } from "../editor/value_focus";
 
 const columns: Column[] = [
@@ -120,26 +121,25 @@ function NoValues({ place, model }: { place: Place; model: ValuesModel }) {
 }
 
 /** Empty for a folder that isn't read completely: its facts say how large it is. */
-function countText({ is_complete, search }: ValuesModel, total: number): string {
-  if (!is_complete && !search) return "";
-  const [one, many] = search ? ["match", "matches"] : ["entry", "entries"];
-  return `${count(total)}${is_complete ? "" : "+"} ${total === 1 ? one : many}`;
+function countText({ is_complete, search }: ValuesModel, rows: RowList): string {
+  if (!search) return is_complete ? treeCountText(rows.all, true) : "";
+  return `${count(rows.count)}${is_complete ? "" : "+"} ${rows.count === 1 ? "match" : "matches"}`;
 }
 
 /** The rows to draw. While the list holds still, none comes or goes in sight. */
 function useRows(model: ValuesModel, version: number, is_held: boolean) {
   const drawn = useMemo(() => ({ rows: new RowList(), first: 0, room: 0, layout: 0 }), [model]);
-  const { rows, waiting, total, layout } = useMemo(() => {
+  const { rows, waiting, current, layout } = useMemo(() => {
     const { layout } = model;
     const still = is_held && layout === drawn.layout ? drawn.rows.slice(drawn.first, drawn.first + drawn.room + 1) : [];
     const current = model.rows();
-    return { ...current.heldAt(still, drawn.first === 0), total: current.count, layout };
+    return { ...current.heldAt(still, drawn.first === 0), current, layout };
   }, [model, version, is_held]);
   const onSight = (first: number, room: number) => {
     Object.assign(drawn, { rows, first, room, layout });
     model.look(rows.at(first - 1)?.name ?? "", rows.slice(first, first + room + 1), room);
   };
-  return { rows, waiting, total, onSight };
+  return { rows, waiting, current, onSight };
 }
 
 const follow_after_ms = 120;
@@ -242,7 +242,7 @@ export function ValuesView({ place }: { place: Place }) {
   const model = valuesOf(prefix, search);
   const state = useFeed(model.feed);
   const hold = useHold(model);
-  const { rows, waiting, total, onSight } = useRows(model, state.version, hold.is_held);
+  const { rows, waiting, current, onSight } = useRows(model, state.version, hold.is_held);
   const { base, cluster } = useStore(connection);
   const grants = useGrants();
   const marks = useMarks(rows);
@@ -270,7 +270,7 @@ export function ValuesView({ place }: { place: Place }) {
         place={place}
         note={
           <FeedNote state={state} pace={model.is_busy ? "Busy, updated at intervals" : undefined}>
-            {countText(model, total)}
+            {countText(model, current)}
           </FeedNote>
         }
       >
@@ -292,7 +292,7 @@ export function ValuesView({ place }: { place: Place }) {
         ) : (
           <ValueList key={`${prefix}?${search}`} {...{ place, rows, hold, onSight, marks, marking, opening }} onPercentage={setPercentage} />
         )}
-        <ValuePanel place={place} takes_focus={opening.takes_focus} />
+        <ValuePanel place={place} takes_focus={opening.takes_focus} useActions={useValueActions} />
       </div>
       <p class="list-foot">
         <FolderFacts prefix={prefix} />

@@ -1,0 +1,243 @@
+// Copies or renames a value or a folder: it compares first, and then writes only what is ticked.
+import { useEffect, useId, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { visibleName } from "../base/bytes";
+import { count, counted } from "../base/format";
+import { problemText } from "../connection/api";
+import { mayBeApplied } from "../connection/leader";
+import { readPage } from "../connection/lease_reads";
+import { mayRead } from "../connection/rights";
+import { useGrants } from "../connection/session";
+import { Dialog } from "../parts/dialog";
+import { folderOf, footprintsOf, lock_ttl_ms, moveOf, planRefusal, startsTicked, targetOf, type Move, type Pair, type Route } from "./copy_plan";
+import { CopyPreview } from "./copy_preview";
+import { batchesOf, compare, follow, Transfer, type Comparison } from "./copy_run";
+import { TaskStatus, useObstacle, useTask, type FolderDialogProps } from "./task";
+import { shortageOf } from "./write_checks";
+
+type Subject = Omit<Route, "target">;
+
+/** The folders beside the source, or for a value the same name in the folders beside its own. */
+function useSuggestions({ source, is_folder }: Subject): string[] {
+  const [names, setNames] = useState<string[]>([]);
+  const grants = useGrants();
+  useEffect(() => {
+    const own = folderOf(source);
+    const prefix = folderOf(own.slice(0, -1));
+    if (!mayRead(grants, prefix)) return undefined;
+    const abort = new AbortController();
+    readPage({ prefix, delimiter: "/", keys_only: "true", limit: 200 }, abort.signal).then(
+      ({ folders = [] }) => setNames(folders.filter((folder) => folder !== own).map((folder) => visibleName(is_folder ? folder : folder + source.slice(own.length)))),
+      // The target can be typed, and the comparison says what is wrong with the connection.
+      () => setNames([]),
+    );
+    return () => abort.abort();
+  }, []);
+  return names;
+}
+
+function TargetField({ subject, typed, disabled, onType }: { subject: Subject; typed: string; disabled: boolean; onType(text: string): void }) {
+  const field = useRef<HTMLInputElement>(null);
+  const list = useId();
+  const suggestions = useSuggestions(subject);
+  // The last part is the one that usually changes.
+  useLayoutEffect(() => {
+    const end = typed.length - (subject.is_folder ? 1 : 0);
+    field.current?.setSelectionRange(folderOf(typed.slice(0, end)).length, typed.length);
+  }, []);
+  return (
+    <label>
+      {subject.is_rename ? "New name" : subject.is_folder ? "Target folder" : "Target name"}
+      <input ref={field} class="mono" list={list} value={typed} readOnly={disabled} spellcheck={false} autocapitalize="off" autocomplete="off" onInput={(event) => onType(event.currentTarget.value)} />
+      <datalist id={list}>{!subject.is_rename && suggestions.map((name) => <option key={name} value={name} />)}</datalist>
+    </label>
+  );
+}
+
+function usePlan(comparison: Comparison | undefined, ticked: ReadonlySet<Pair>) {
+  const grants = useGrants();
+  const moves = useMemo(() => new Map(comparison?.pairs.map((pair) => [pair, moveOf(pair, comparison.route.is_rename)])), [comparison]);
+  return useMemo(() => {
+    const pairs = comparison?.pairs.filter((pair) => ticked.has(pair)) ?? [];
+    const batches = batchesOf(pairs.map((pair) => moves.get(pair) as Move));
+    const deleted = pairs.filter(({ kind }) => kind === "extra").length;
+    if (!comparison) return { batches, deleted, copied: 0, refusal: "" };
+    const { route, capacities } = comparison;
+    const footprints = batches.map((batch) => batch.flatMap(footprintsOf));
+    const refusal = planRefusal(route, pairs, grants) || shortageOf(route.is_rename ? "This rename" : "This copy", footprints, capacities);
+    return { batches, deleted, copied: pairs.length - deleted, refusal };
+  }, [moves, ticked, grants]);
+}
+
+type Plan = ReturnType<typeof usePlan>;
+
+function actionText({ is_rename }: Subject, { copied, deleted }: Plan): string {
+  if (copied === 0) return deleted > 0 ? `Delete ${counted(deleted, "value")}` : is_rename ? "Rename" : "Copy";
+  return `${is_rename ? "Rename" : "Copy"} ${counted(copied, "value")}${deleted > 0 ? `, delete ${count(deleted)}` : ""}`;
+}
+
+function doneText({ source, target, is_rename, is_folder }: Route, { written, unconfirmed }: Transfer): string {
+  // A move begins with the step for its target.
+  const deleted = [...written.keys()].filter(([step]) => step?.after === null).length;
+  const copied = written.size - deleted;
+  const parts = [
+    copied > 0 && `${is_rename ? "Renamed" : "Copied"} ${is_folder ? `${counted(copied, "value")} from ` : ""}${visibleName(source)} to ${visibleName(target)}.`,
+    deleted > 0 && `Deleted ${counted(deleted, "value")} in ${visibleName(target)}.`,
+    unconfirmed.length > 0 && `The change of ${counted(unconfirmed.length, "value")} is unconfirmed.`,
+  ];
+  return parts.filter(Boolean).join(" ");
+}
+
+const stayingCount = ({ pairs }: Comparison, { copied }: Plan) => pairs.filter(({ source }) => source).length - copied;
+
+function Outlook({ comparison, plan, obstacle }: { comparison: Comparison; plan: Plan; obstacle: string }) {
+  const { pairs, route } = comparison;
+  const transactions = plan.batches.length;
+  const staying = route.is_rename && transactions > 0 ? stayingCount(comparison, plan) : 0;
+  const hindrance = transactions > 0 && (obstacle || plan.refusal);
+  return (
+    <>
+      {pairs.some(({ kind }) => kind === "skipped") && (
+        <p class="note">Locks, leases and values tied to a lease are left alone. A value that expires within {lock_ttl_ms / 60_000} minutes counts as a lock.</p>
+      )}
+      {staying > 0 && <p class="note">{counted(staying, "value")} will stay in {visibleName(route.source)}.</p>}
+      {hindrance && <p class="warn">{hindrance}</p>}
+      {transactions === 0 && <p class="note">{!route.is_rename && pairs.every(({ kind }) => kind === "equal") ? "There is no difference." : "Nothing is ticked."}</p>}
+      {!hindrance && transactions === 1 && (
+        <p class="note">This is one transaction{route.is_rename && ", which also deletes the old names"}. You can undo it. If one of these values changes first, nothing is written.</p>
+      )}
+      {!hindrance && transactions > 1 && (
+        <p class="warn">
+          This takes {count(transactions)} transactions, so other clients can see a part of it. If it stops halfway, no value is lost: compare again to
+          finish, or undo it.
+        </p>
+      )}
+    </>
+  );
+}
+
+function conclude(comparison: Comparison, plan: Plan, transfer: Transfer, expired: number): void {
+  const { route, pairs } = comparison;
+  transfer.tell(`${doneText(route, transfer)}${expired > 0 ? ` Skipped ${count(expired)} that expired after the preview.` : ""}`.trim());
+  if (!route.is_rename || stayingCount(comparison, plan) > 0 || transfer.written.size === 0) return;
+  follow(route);
+  const created = new Set([...transfer.written.keys()].flat().filter(({ before }) => !before).map(({ name }) => name));
+  // A target that had values before is still there after an undo.
+  if (pairs.some(({ target, target_name }) => target && !created.has(target_name))) return;
+  transfer.onUndone = () => follow({ ...route, source: route.target, target: route.source });
+}
+
+/** What outlives a comparison, as long as the target stays. */
+interface Attempts {
+  target: string;
+  transfer: Transfer;
+  unticked: Set<string>;
+  /** The last attempt is complete when `size` moves are written. */
+  ending?: { size: number; finish(expired: number): void };
+}
+
+/** The steps from a typed target to its comparison, and to the writes. */
+function useTransfer(subject: Subject, onClose: () => void) {
+  const task = useTask();
+  const [state, setState] = useState<{ comparison?: Comparison; ticked: ReadonlySet<Pair>; is_used?: boolean }>({ ticked: new Set() });
+  const plan = usePlan(state.comparison, state.ticked);
+  const kept = useRef<Attempts>({ target: "", transfer: new Transfer(), unticked: new Set<string>() });
+  const read = (target: string) => task.start(async (stop) => {
+    setState({ ticked: new Set() });
+    if (kept.current.target !== target) kept.current = { target, transfer: new Transfer(), unticked: new Set() };
+    const { transfer, unticked, ending } = kept.current;
+    const known = transfer.written.size;
+    await transfer.settle(stop);
+    if (transfer.written.size === ending?.size) return ending.finish(0);
+    if (transfer.written.size > known) transfer.tell(doneText({ ...subject, target }, transfer));
+    const comparison = await compare({ ...subject, target }, stop);
+    stop.throwIfAborted();
+    setState({ comparison, ticked: new Set(comparison.pairs.filter((pair) => startsTicked(pair, subject.is_rename) && !unticked.has(pair.target_name))) });
+  });
+  const tick = (pairs: readonly Pair[], is_ticked: boolean) => {
+    const ticked = new Set(state.ticked);
+    for (const pair of pairs) {
+      ticked[is_ticked ? "add" : "delete"](pair);
+      kept.current.unticked[is_ticked ? "delete" : "add"](pair.target_name);
+    }
+    setState({ ...state, ticked });
+  };
+  const write = (comparison: Comparison) => task.start(async (stop, show) => {
+    setState({ ...state, is_used: true });
+    const [{ transfer }, { route }] = [kept.current, comparison];
+    const [known, total] = [transfer.written.size, plan.copied + plan.deleted];
+    const finish = (expired: number) => {
+      onClose();
+      conclude(comparison, plan, transfer, expired);
+    };
+    kept.current.ending = { size: known + total, finish };
+    if (plan.batches.length > 1) show(0, total);
+    await transfer.write(plan.batches, stop, (done) => plan.batches.length > 1 && show(done, total)).catch((error: unknown) => {
+      const [done, is_unsure] = [transfer.written.size - known, mayBeApplied(error) && transfer.unconfirmed.length > 0];
+      if (done === 0 && !is_unsure) throw new Error(`${problemText(error)} Nothing was written.`);
+      transfer.tell(doneText(route, transfer));
+      const progress = done > 0 ? `${is_unsure ? "At least " : ""}${count(done)} of ${counted(total, "value")} are done. ` : "";
+      throw new Error(`${problemText(error)} ${progress}No value is lost. Compare again to finish, or close this and undo it.`);
+    });
+    transfer.unconfirmed = [];
+    finish(total - (transfer.written.size - known));
+  });
+  return { ...state, task, plan, read, tick, write };
+}
+
+function TransferDialog({ onClose, ...subject }: Subject & { onClose(): void }) {
+  const { source, is_folder, is_rename } = subject;
+  const [typed, setTyped] = useState(visibleName(source));
+  const target = targetOf(typed, source, is_folder);
+  const obstacle = useObstacle();
+  const { task, plan, ticked, is_used, read, tick, write, comparison: last } = useTransfer(subject, onClose);
+  const comparison = last?.route.target === target ? last : undefined;
+  const is_writing = Boolean(is_used && task.is_busy);
+  const has_failed = Boolean(comparison && is_used && !task.is_busy);
+  const close = is_writing ? task.stop : onClose;
+  const submit = (event: Event) => {
+    event.preventDefault();
+    if (target && !is_writing) void read(target);
+  };
+  const summary = comparison && `Compared with ${visibleName(target)}: ${counted(comparison.pairs.filter(({ kind }) => kind !== "equal").length, "difference")}.`;
+  return (
+    <Dialog title={`${is_rename ? "Rename" : "Copy"} ${visibleName(source)}`} wide onClose={close}>
+      <div class="dialog-body copy">
+        <form class="fields" onSubmit={submit}>
+          <TargetField subject={subject} typed={typed} disabled={is_writing} onType={setTyped} />
+          <button type="submit" class={comparison ? "" : "primary"} disabled={!target || is_writing}>
+            Compare
+          </button>
+        </form>
+        <p class={comparison ? "sr" : "note"} role="status">
+          {summary ?? (task.is_busy ? "Comparing…" : "You see the differences first. Nothing is written until you apply them.")}
+        </p>
+        {comparison && <CopyPreview comparison={comparison} ticked={ticked} disabled={Boolean(is_used)} onTick={tick} />}
+        <div aria-live="polite">{comparison && !is_used && <Outlook comparison={comparison} plan={plan} obstacle={obstacle} />}</div>
+      </div>
+      <TaskStatus task={task} verb={is_rename ? "Renamed" : "Copied"} />
+      <footer class="dialog-foot">
+        {has_failed && (
+          <button key="again" type="button" class="primary" onClick={submit}>
+            Compare again
+          </button>
+        )}
+        {comparison && !has_failed && (
+          <button key="write" type="button" class={plan.deleted > 0 ? "danger" : "primary"} disabled={task.is_busy || plan.batches.length === 0 || Boolean(obstacle || plan.refusal)} onClick={() => void write(comparison)}>
+            {is_writing ? "Working…" : actionText(subject, plan)}
+          </button>
+        )}
+        <button key="close" type="button" onClick={close}>
+          {is_writing ? "Stop" : is_used ? "Close" : "Cancel"}
+        </button>
+      </footer>
+    </Dialog>
+  );
+}
+
+const dialogFor = (is_folder: boolean, is_rename: boolean) => ({ prefix, onClose }: FolderDialogProps) => <TransferDialog source={prefix} {...{ is_folder, is_rename, onClose }} />;
+
+export const CopyFolderDialog = dialogFor(true, false);
+export const RenameFolderDialog = dialogFor(true, true);
+/** For these two, `prefix` is the whole name. */
+export const CopyValueDialog = dialogFor(false, false);
+export const RenameValueDialog = dialogFor(false, true);

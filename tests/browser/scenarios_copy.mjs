@@ -1,0 +1,223 @@
+// Copying, comparing and renaming values and folders.
+import { connect } from "cairn-client";
+import { checkAccess, choose, equal, good, open, panel, quickScenario, row, scenario, startCluster, toast, until } from "./harness.mjs";
+import { load, same } from "./units.mjs";
+
+async function fill(client, values) {
+  const puts = Object.entries(values).map(([name, value]) => ({ put: { name, value } }));
+  for (let i = 0; i < puts.length; i += 128) await client.txn(puts.slice(i, i + 128));
+}
+
+async function contents(client, prefix = "") {
+  const values = {};
+  for await (const { name, value } of client.list(prefix)) values[name] = typeof value === "string" ? value : [...value];
+  return values;
+}
+
+const dialog = (page) => page.getByRole("dialog");
+const press = (page, name) => dialog(page).getByRole("button", { name, exact: true }).click();
+const says = (page, text) => dialog(page).getByText(text).waitFor();
+const numbered = (prefix, length) => Object.fromEntries(Array.from({ length }, (_, i) => [`${prefix}${1000 + i}`, `${i}`]));
+
+async function compareWith(page, target) {
+  await dialog(page).locator("input[list]").fill(target);
+  await page.keyboard.press("Enter");
+}
+
+async function begin(page, action, target, menu = "Actions for this list") {
+  await choose(page, menu, action);
+  await compareWith(page, target);
+}
+
+async function undo(page) {
+  await toast(page).getByRole("button", { name: "Undo" }).click();
+  await toast(page).getByText(/^Undid/).waitFor();
+}
+
+async function prepare(browser, values, hash, options) {
+  const cluster = await startCluster(1);
+  const client = connect(cluster.base);
+  await fill(client, values);
+  return { client, ...(await open(browser, cluster, hash, options)) };
+}
+
+quickScenario("copy: a folder is compared, what is ticked is applied, and one undo takes it back", async (browser) => {
+  const stage = { "stage/same": "1", "stage/host": "db-2", "stage/empty": "", "stage/password": "hunter2", "stage/url": "redis://u:hunter3@b", "stage/kept": "new", "stage2/x": "" };
+  const prod = { "prod/same": "1", "prod/host": "db-1", "prod/password": "hunter1", "prod/url": "redis://u:hunter4@a", "prod/kept": "old", "prod/old": "x", "prod/older": "y" };
+  const { client, page, close } = await prepare(browser, { ...stage, ...prod, "stage/\udcff": new Uint8Array([0, 255]) }, "#/values?prefix=stage/", { bypassCSP: true });
+  await client.set("stage/offer", "sale", { ttl: "1h" });
+  await client.set("stage/lock", "me", { ttl: "4m" });
+  await client.set("stage/lease", "");
+  await client.set("stage/tied", "", { lease: "stage/lease" });
+  const before = await contents(client);
+  await begin(page, "Copy to…", "prod");
+  await says(page, "This is one transaction");
+  same(await page.locator(".preview-counts button").allTextContents(), ["4 changed", "3 new", "2 only there", "3 left alone", "1 equal"], "counts");
+  for (const name of ["password", "url"]) await page.locator(".copy-row .preview-name").getByText(name).click();
+  await says(page, "Passwords are hidden.");
+  good(!(await dialog(page).innerHTML()).includes("hunter"), "no password is shown");
+  await checkAccess(page, "the comparison");
+  await page.getByLabel("Copy kept").uncheck();
+  await page.getByLabel("Delete old", { exact: true }).check();
+  const began_ms = Date.now();
+  await press(page, "Copy 6 values, delete 1");
+  await toast(page).getByText("Copied 6 values from stage/ to prod/. Deleted 1 value in prod/.").waitFor();
+  const wanted = { empty: "", host: "db-2", kept: "old", offer: "sale", older: "y", password: "hunter2", same: "1", url: "redis://u:hunter3@b", "\udcff": [0, 255] };
+  same(Object.entries(await contents(client, "prod/")), Object.entries(wanted).map(([name, value]) => [`prod/${name}`, value]), "the target");
+  const [original, copy] = await Promise.all(["stage/offer", "prod/offer"].map(async (name) => Date.parse((await client.get(name)).expire)));
+  // The page knows the cluster's clock to 1.5 s.
+  good(Math.abs(copy - original) <= Date.now() - began_ms + 1500, `the copy expires ${copy - original} ms later`);
+  await undo(page);
+  same(await contents(client), before, "after the undo");
+  await close();
+});
+
+scenario("copy: nothing is written if either side changed after the preview", async (browser) => {
+  const { client, page, close } = await prepare(browser, { "a/x": "1", "a/y": "2", "a/z": "3", "b/x": "0" }, "#/values?prefix=a/");
+  await begin(page, "Rename…", "a/inner");
+  await says(page, "a/inner/ is inside a/.");
+  await compareWith(page, "b/");
+  await page.getByLabel("Move z").uncheck();
+  const changes = [
+    ["a/x", () => client.set("a/x", "4")],
+    ["b/x", () => client.set("b/x", "5")],
+    ["b/y", () => client.set("b/y", "2")],
+    ["a/y", () => client.set("tied", "", { lease: "a/y" })],
+  ];
+  for (const [name, change] of changes) {
+    await says(page, "This is one transaction");
+    await change();
+    const before = await contents(client);
+    await press(page, "Rename 2 values");
+    await says(page, `${name} has changed since the preview. Nothing was written.`);
+    same(await contents(client), before, name);
+    await press(page, "Compare again");
+  }
+  await press(page, "Rename 1 value");
+  await toast(page).getByText("Renamed 1 value").waitFor();
+  same(await contents(client), { "a/y": "2", "a/z": "3", "b/x": "4", "b/y": "2", tied: "" }, "what was left alone or unticked stays");
+  await client.set("b/x", "6");
+  await toast(page).getByRole("button", { name: "Undo" }).click();
+  await toast(page).getByText("b/x has changed since. Undo never overwrites a newer change. Nothing was undone.").waitFor();
+  await close();
+});
+
+scenario("copy: the page follows a renamed value, whose expiry survives the undo", async (browser) => {
+  const { client, page, close } = await prepare(browser, {}, "#/values?prefix=app/&name=app/tiemout");
+  await client.set("app/tiemout", "5", { ttl: "1h" });
+  await row(page, "app/tiemout").waitFor();
+  await panel(page).getByText(/^index \d+$/).waitFor();
+  await begin(page, "Rename…", "web/timeout", "Actions for this value");
+  await press(page, "Rename 1 value");
+  await panel(page, "web/timeout").waitFor();
+  await row(page, "web/timeout").waitFor();
+  same(await contents(client), { "web/timeout": "5" }, "renamed");
+  await page.keyboard.press("Control+k");
+  await page.keyboard.type("undo");
+  await page.getByRole("option", { name: /Undo/ }).click();
+  await panel(page, "app/tiemout").waitFor();
+  same(await contents(client), { "app/tiemout": "5" }, "undone");
+  good((await client.get("app/tiemout")).expire, "it still expires");
+  await close(/404/);
+});
+
+scenario("copy: a rename in several transactions survives a lost response and a refusal", async (browser) => {
+  const values = numbered("old/", 150);
+  const { client, page, close } = await prepare(browser, values, "#/values?prefix=old/");
+  let writes = 0;
+  await page.route("**/v1/txn*", async (route) => {
+    if (!route.request().postData().includes('"put"')) return route.continue();
+    writes += 1;
+    if (writes === 1) return route.fetch().then(() => route.abort());
+    if (writes !== 3) return route.continue();
+    return route.fulfill({ status: 507, json: { status: 507, detail: "The store is full.", code: "QUOTA_EXCEEDED", outcome: "not_applied" } });
+  });
+  await begin(page, "Rename…", "new/");
+  await says(page, "This takes 3 transactions");
+  await press(page, "Rename 150 values");
+  await says(page, "64 of 150 values are done.");
+  same(Object.values(await contents(client)), Object.values(values), "each value exists once");
+  await press(page, "Compare again");
+  await press(page, "Rename 86 values");
+  await toast(page).getByText("Renamed 150 values from old/ to new/.").waitFor();
+  await row(page, "new/1000").waitFor();
+  await undo(page);
+  same(await contents(client), values, "after one undo");
+  await row(page, "old/1000").waitFor();
+  await close(/507|ERR_FAILED/);
+});
+
+scenario("copy: a rename without any response says so, and finds out later", async (browser) => {
+  const { client, page, close } = await prepare(browser, { "old/x": "1" }, "#/values?prefix=old/");
+  await page.route("**/v1/txn*", (route) => (route.request().postData().includes('"put"') ? route.fetch().then(() => route.abort()) : route.continue()));
+  await begin(page, "Rename…", "new/");
+  await press(page, "Rename 1 value");
+  await says(page, /check whether .* applied\. No value is lost\./i);
+  await page.unrouteAll({ behavior: "wait" });
+  await press(page, "Compare again");
+  await toast(page).getByText("Renamed 1 value from old/ to new/.").waitFor();
+  await row(page, "new/x").waitFor();
+  await undo(page);
+  same(await contents(client), { "old/x": "1" }, "after the undo");
+  await close(/ERR_FAILED/);
+});
+
+scenario("copy: rights and quotas are explained first, in another store", async (browser) => {
+  const cluster = await startCluster(1, true);
+  await connect(cluster.base, { token: cluster.token }).createStore("shop");
+  const client = connect(cluster.base, { token: cluster.token, store: "shop" });
+  await fill(client, { "team/a/big": "x".repeat(3000) });
+  const grants = [{ access: "read", prefix: "prod/" }, { access: "write", prefix: "team/", max_bytes: 4000 }];
+  const { token } = await client.request({ method: "POST", path: "/v1/tokens", headers: { "Content-Type": "application/json" }, body: JSON.stringify({ name: "team", grants }) });
+  const { page, close } = await open(browser, cluster, "#/values?prefix=team/a/&store=shop");
+  await page.getByLabel("Access token").fill(token);
+  await page.keyboard.press("Enter");
+  await row(page, "team/a/big").waitFor();
+  await begin(page, "Copy to…", "other/");
+  await says(page, "You have no right to read other/");
+  await says(page, "store shop");
+  for (const [target, text] of [["prod/", "You have no right to change prod/big."], ["team/b/", "your token's limit for team/ has room for"]]) {
+    await compareWith(page, target);
+    await says(page, text);
+    good(await dialog(page).getByRole("button", { name: "Copy 1 value" }).isDisabled(), target);
+  }
+  await press(page, "Cancel");
+  await begin(page, "Rename…", "team/b/");
+  await press(page, "Rename 1 value");
+  await until("the rename, which frees what it takes", async () => Object.keys(await contents(client)).join() === "team/b/big");
+  await close(/401/);
+});
+
+scenario("unit: the plan of a copy or a rename", async () => {
+  const plan = await load("folders/copy_plan.ts");
+  const hour_ms = 3_600_000;
+  const held = (value, hours) => ({ value, index: 7, expire: hours && new Date(hours * hour_ms).toISOString() });
+  const pairsOf = (route, sources, targets) => plan.pairsOf(route, new Map(Object.entries(sources)), new Map(Object.entries(targets)), new Set(), 0);
+  same([plan.targetOf("app2", "app/", true), plan.targetOf("b/", "a/x", false), plan.targetOf("b/x␊\\xff", "a/x\n\udcff", false)], ["app2/", "b/x", "b/x\n\udcff"], "targets");
+  const route = { source: "a/", target: "b/", is_folder: true, is_rename: true };
+  const pairs = pairsOf(route, { "a/1": held("v", 1), "a/2": held("v"), "a/3": held("v") }, { "b/1": held("v", 2), "b/2": held("v"), "b/3": { ...held(""), lease: "l" }, "b/4": held("") });
+  same(pairs.map(({ kind }) => kind), ["changed", "equal", "skipped", "extra"], "kinds");
+  const [expiring, of_equal, , extra] = pairs.map((pair) => plan.moveOf(pair, true));
+  same(plan.operationsOf(expiring, hour_ms - 1500), [{ put: { name: "b/1", value: "v", ttl: "1500ms", index: 7 } }, { delete: { name: "a/1", index: 7 } }], "the time that is left");
+  same([plan.isOutlived(expiring, hour_ms - 1), plan.isOutlived(expiring, hour_ms)], [false, true], "expired after the preview");
+  same(plan.operationsOf(plan.inverseOf(expiring, 9, hour_ms), hour_ms), [{ put: { name: "b/1", value: "v", ttl: `${hour_ms}ms`, create: true } }], "an undo revives nothing that expired");
+  same(plan.operationsOf(of_equal, 0), [{ check: { name: "b/2", index: 7 } }, { delete: { name: "a/2", index: 7 } }], "an equal target is checked");
+  same(plan.operationsOf(extra, 0), [{ delete: { name: "b/4", index: 7 } }, { check: { name: "a/4", index: 0 } }], "a deletion checks the source");
+
+  const up = { ...route, source: "a/b/", target: "a/" };
+  const nested = { "a/b/x": held("1"), "a/b/b/x": held("2") };
+  const moved = pairsOf(up, nested, nested);
+  same(moved.map(({ target_name }) => target_name), ["a/b/x", "a/x"], "the source isn't only there");
+  good(plan.planRefusal(up, moved, null).startsWith("a/b/b/x would land inside a/b/"), "a name on both sides");
+  equal(plan.planRefusal(up, moved.slice(1), null), "", "without it");
+
+  const sizesOf = (length, value, old, max_value_bytes) => {
+    const side = (prefix, content) => Object.fromEntries(Object.keys(numbered(prefix, length)).map((name) => [name, held(content)]));
+    const moves = pairsOf(route, side("a/", value), old ? side("b/", old) : {}).map((pair) => plan.moveOf(pair, true));
+    return plan.transactionsOf(moves, max_value_bytes).map((batch) => batch.length);
+  };
+  same(sizesOf(65, "v"), [64, 1], "by operations");
+  same(sizesOf(7, "v".repeat(1e6)), [6, 1], "by the request");
+  same(sizesOf(4, "v", "w".repeat(1e6)), [3, 1], "by the response");
+  same(sizesOf(12, "\x01".repeat(1000), "", 1000), [11, 1], "by a small --max-value-bytes");
+});
