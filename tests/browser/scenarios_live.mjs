@@ -421,6 +421,6 @@ longScenario("live: the list shows the sizes of folders, and its countdowns foll
   await row(page, "lock").getByText(/^2 h 59 min$/).waitFor();
   await row(page, "large/").getByText("1,000 values").click();
   await page.locator(".list-foot", { hasText: "1,000 values" }).waitFor();
-  equal(await page.getByText("entries").count(), 0, "a count of the rows that were read");
+  equal(await page.getByText(/Live · \d/).count(), 0, "a count of the rows that were read");
   await close();
 });

@@ -60,6 +60,7 @@ scenario("rules: a switch begins a rollout, and the editor asks only about a bro
   await checkAccess(page, "a switch");
   await button(page, "Roll out verbose").click();
   await page.getByText("This value is not in flags/.").waitFor();
+  equal(await page.getByRole("spinbutton").inputValue(), "100", "the share of a switch that is on");
   await button(page, "Cancel").click();
 
   await row(page, "flags/pay").locator(".cell-name").click();
@@ -162,7 +163,7 @@ scenario("rules: Import names cairn sync for a file of settings", async (browser
     await named(`cairn sync ${name} shop/`);
   }
   await offer(".env.local", "A=1");
-  await named("cairn import .env.local --format env --prefix shop/");
+  await named("cairn sync .env.local shop/");
   await page.goto(`${cluster.base}/#/values`);
   await page.reload();
   await choose(page, "Actions for this list", "Import");

@@ -154,6 +154,6 @@ scenario("tree: on a phone, with a limited token of another store, now and earli
     await page.keyboard.press("End");
     return (await row(page, "team/many/00699").count()) === 1;
   });
-  equal(await page.getByText("702 entries").count(), 1, "the count");
+  equal(await page.getByText("700 values and 1 closed folder").count(), 1, "the count");
   await close();
 });

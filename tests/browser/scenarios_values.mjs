@@ -68,7 +68,7 @@ scenario("values: without a quorum the list and the search are complete", async 
     await list.press("End");
     return (await row(page, "many/11999").count()) === 1;
   });
-  await page.getByText("No quorum · as node 1 has it, maybe out of date · 12,000 entries").waitFor();
+  await page.getByText("No quorum · as node 1 has it, maybe out of date · 12,000 values").waitFor();
   await page.getByLabel("Search").fill("VALUE 11998");
   await row(page, "many/11998").click();
   await field(panel(page, "many/11998")).waitFor();

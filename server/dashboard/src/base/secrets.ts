@@ -1,5 +1,5 @@
 // Guesses which values, and which parts of values, should stay off a shared screen. This is no access control. Pure.
-// The command line has the same rules in terminal/secrets.h; tests/browser/secrets.json has the examples for both.
+// The command line has the same rules, except for XML, in terminal/secrets.h; tests/browser/secrets.json has the examples for both.
 import type { Bytes } from "cairn-client/values";
 import { flagOf } from "./flag_text";
 
@@ -81,8 +81,21 @@ function valueRange(text: string, { 0: key, index }: RegExpExecArray): [number, 
   return [begin, begin + (pattern.exec(text)?.[0].length ?? 0)];
 }
 
+// The groups are what stays, and the content. What stays has the names: of the element, and in its "key" or "name".
+const xml_settings = [
+  /(\b(?:key|name)=["'][^"'<>]{1,100}["']\s+value=["'])((?<=")[^"<]*|[^'<]*)/gi,
+  /(<(?:key|name)>[^<]{1,100}<\/(?:key|name)>\s*<(?:value|string)>)([^<]*)/gi,
+  /(<[\w.:-]{1,100}(?:\s[^<>]{0,500})?(?<!\/)>(?:\s*<value>)?)(\s*<!\[CDATA\[[^]*?(?:\]\]>|$)|[^<]+(?=<\/))/gi,
+];
+
+function maskXmlSetting(whole: string, start: string, content: string): string {
+  const names = [/^<([\w.:-]+)/.exec(start)?.[1], /\b(?:key|name)(?:=["']|>)([^"'<>]+)/i.exec(start)?.[1]];
+  return names.some((name) => name && isSecretName(name)) && !/^(|true|false)$/i.test(content.trim()) ? start + mask : whole;
+}
+
 function withoutPasswords(whole: string): string {
-  const text = address_passwords.reduce((rest, pattern) => rest.replace(pattern, `$1${mask}`), whole);
+  const without_xml = whole.includes("<") ? xml_settings.reduce((rest, pattern) => rest.replace(pattern, maskXmlSetting), whole) : whole;
+  const text = address_passwords.reduce((rest, pattern) => rest.replace(pattern, `$1${mask}`), without_xml);
   let [shown, end] = ["", 0];
   key_pattern.lastIndex = 0;
   for (let key = key_pattern.exec(text); key; key = key_pattern.exec(text)) {
@@ -96,9 +109,9 @@ function withoutPasswords(whole: string): string {
   return shown + text.slice(end);
 }
 
-/** The first 64 KiB of a text, with a mask for each password in a URL, a connection string or JSON. Undefined: they have none. */
+/** The first 64 KiB of a text, with a mask for each password in a URL, a connection string, JSON or XML. Undefined: they have none. */
 export function maskPasswords(value: Bytes | null): string | undefined {
-  if (typeof value !== "string" || !/[:=]/.test(value)) return undefined;
+  if (typeof value !== "string" || !/[:=<]/.test(value)) return undefined;
   const text = value.slice(0, scanned_characters_max);
   const masked = withoutPasswords(text);
   return masked === text ? undefined : masked;

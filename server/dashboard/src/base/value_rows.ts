@@ -5,6 +5,7 @@ import { visibleName } from "./bytes";
 import { kubernetesKind } from "./kubernetes";
 import { maskedPreviewOf, previewOf } from "./preview";
 import { flagOf, type Flag } from "./flag_text";
+import { respelled } from "./spellings";
 
 export interface Row extends Expiry {
   /** Of a folder: with the slash at its end. A value with the same name is listed inside the folder. */
@@ -51,10 +52,10 @@ export function levelName(prefix: string, name: string): string {
   return end < 0 ? name : name.slice(0, end + 1);
 }
 
-/** Whether name or text contain every word, as a node finds them. A name also matches as it is shown. */
+/** Whether name or text contain every word, as a node finds them. A name also matches as it is shown, and in other spellings. */
 export function containsWords(search: string, name: string, value: Bytes): boolean {
   const text = `${name}\n${visibleName(name)}\n${typeof value === "string" ? value : ""}`.toLowerCase();
-  return search
+  return respelled(search, name)
     .toLowerCase()
     .split(" ")
     .every((word) => text.includes(word));
@@ -138,7 +139,7 @@ export class RowList {
 
   /**
    * A copy to draw, in which no row comes or goes among the neighbours `still`. With `is_top`, none comes before them
-   * either. `waiting` counts the rows that would have.
+   * either. `waiting` counts the rows that would have, except open folders, which only come and go with their values.
    */
   heldAt(still: readonly Row[], is_top: boolean): { rows: RowList; waiting: number } {
     const [first, last] = [still[0], still.at(-1)];
@@ -147,8 +148,9 @@ export class RowList {
     const from = is_top ? 0 : first_at < 0 ? this.after(first.name) : first_at;
     const to = last_at < 0 ? this.after(last.name) : last_at + 1;
     const held = still.map((row) => this.rows[this.findRow(row)] ?? (row.is_gone ? row : { ...row, is_gone: true }));
-    const gone = held.filter((row) => row.is_gone).length;
-    const added = to - from - (held.length - gone);
+    const leaves = held.filter((row) => !row.open);
+    const gone = leaves.filter((row) => row.is_gone).length;
+    const added = this.rows.slice(from, to).filter((row) => !row.open).length - (leaves.length - gone);
     return { rows: new RowList(this.rows.slice(0, from).concat(held, this.rows.slice(to))), waiting: added + gone };
   }
 }

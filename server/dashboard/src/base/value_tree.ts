@@ -1,5 +1,6 @@
 // Folders that open in place: the rows of several listings as one tree. Pure.
 import type { Usage } from "cairn-client/client";
+import { count, counted } from "./format";
 import { folderRow, levelName, type Row, type RowList } from "./value_rows";
 
 /** What was read of one folder. */
@@ -61,6 +62,18 @@ export function treeRows(prefix: string, listingOf: (folder: string) => Listing 
   const top = listingOf(prefix);
   if (top) add(prefix, top);
   return tree;
+}
+
+/** Open folders don't count, so that a tree that is shown whole has as many values as its folder. */
+export function treeCountText(rows: readonly Row[], is_complete: boolean): string {
+  let [values, closed] = [0, 0];
+  for (const { index, open } of rows) {
+    if (index !== 0) values += 1;
+    else if (!open) closed += 1;
+  }
+  const text = (total: number, noun: string) => (is_complete ? counted(total, noun) : `${count(total)}+ ${noun}s`);
+  if (closed === 0) return text(values, "value");
+  return values === 0 ? text(closed, "closed folder") : `${text(values, "value")} and ${text(closed, "closed folder")}`;
 }
 
 /** The folder that a row is directly in, and how many open folders are around it. */

@@ -31,9 +31,17 @@ export interface EditState extends ExpiryInput {
   note: { text: string; bad: boolean } | null;
   clash: Clash | null;
   asked: AskedExpiry | null;
-  /** The edit that the last Revert or "Use current version" has dropped; null: there is none. */
-  discarded: Pick<EditState, "name" | "basis" | "is_foreign" | "draft" | keyof ExpiryInput> | null;
+  /** The edits that Revert or "Use current version" have dropped since the last save, the latest first. */
+  discarded: readonly Discarded[];
 }
+
+type Discarded = Pick<EditState, "name" | "basis" | "is_foreign" | "draft" | keyof ExpiryInput>;
+
+const discarded_max = 5;
+const kept_names_max = 20;
+
+/** By name, the discarded edits that outlast their editor. They may hold secrets, so they are only in memory. */
+const kept = new Map<string, { discarded: readonly Discarded[]; seen: Value | null }>();
 
 /** Only if nobody has changed the value since `against`, or created it. */
 function conditionOf(against: Value | null): SetOptions {
@@ -85,6 +93,8 @@ export class ValueEdit {
     readonly prefix: string | null = null,
   ) {
     const draft = loaded ? draftOf(loaded.value) : empty_draft;
+    const earlier = prefix === null ? kept.get(name) : undefined;
+    this.seen = earlier?.seen ?? null;
     this.state = new Store<EditState>({
       name,
       basis: loaded,
@@ -97,7 +107,7 @@ export class ValueEdit {
       note: null,
       clash: null,
       asked: null,
-      discarded: null,
+      discarded: earlier?.discarded ?? [],
     });
   }
 
@@ -131,24 +141,49 @@ export class ValueEdit {
     this.state.update({ ...no_input, note: null });
   }
 
-  private keepDiscarded(): void {
+  /** Empty if nothing would be lost. */
+  private unsaved(): Discarded[] {
     const { name, basis, is_foreign, draft, ttl, drops_expiry } = this.state.get();
-    if (this.is_dirty) this.state.update({ discarded: { name, basis, is_foreign, draft, ttl, drops_expiry } });
+    return this.is_dirty ? [{ name, basis, is_foreign, draft, ttl, drops_expiry }] : [];
   }
 
-  /** The draft gets its own basis back, so that saving it overwrites no later version unasked. */
+  private setDiscarded(discarded: readonly Discarded[]): void {
+    this.state.update({ discarded });
+    const { name } = this.state.get();
+    const own = discarded.filter((edit) => edit.name === name);
+    kept.delete(name);
+    if (own.length > 0) kept.set(name, { discarded: own, seen: this.seen });
+    for (const oldest of [...kept.keys()].slice(0, -kept_names_max)) kept.delete(oldest);
+  }
+
+  private keepDiscarded(): void {
+    this.setDiscarded([...this.unsaved(), ...this.state.get().discarded].slice(0, discarded_max));
+  }
+
+  /**
+   * The draft gets its own basis back, so that saving it overwrites no later version unasked. What was typed since then
+   * becomes the last of the discarded edits.
+   */
   restoreDiscarded(): void {
-    const { discarded } = this.state.get();
-    if (discarded) this.state.update({ ...discarded, bytes: bytesOfDraft(discarded.draft), discarded: null, note: null });
+    const [latest, ...others] = this.state.get().discarded;
+    if (!latest) return;
+    const replaced = this.unsaved();
+    this.state.update({ ...latest, bytes: bytesOfDraft(latest.draft), note: null });
+    this.setDiscarded([...others, ...replaced]);
+  }
+
+  forgetDiscarded(): void {
+    this.setDiscarded([]);
   }
 
   /** The value as it is now: an edit in which nothing is typed goes along. */
   follow(value: Value): void {
-    if (this.seen && !canFollow(this.seen, value)) {
-      const { discarded } = this.state.get();
-      this.state.update({ is_foreign: true, discarded: discarded && { ...discarded, is_foreign: true } });
-    }
+    const is_replaced = this.seen !== null && !canFollow(this.seen, value);
     this.seen = value;
+    if (is_replaced) {
+      this.state.update({ is_foreign: true });
+      this.setDiscarded(this.state.get().discarded.map((edit) => ({ ...edit, is_foreign: true })));
+    }
     const { basis, is_foreign, busy, clash } = this.state.get();
     if (basis?.index === value.index && !is_foreign) return this.state.update({ basis: value });
     if (!busy && !clash && this.confirm(value)) return;
@@ -290,7 +325,8 @@ export class ValueEdit {
     const saved = { name, value, index, ...expiryOf(options.keepExpiry ? (before ?? {}) : { lease: options.lease }) };
     const is_edited_since = this.state.get().bytes !== bytes;
     const note = is_edited_since ? null : { text: `Saved. The index is now ${index}.`, bad: false };
-    this.state.update({ basis: saved, is_foreign: false, ...no_input, unconfirmed: null, clash: null, discarded: null, note });
+    this.state.update({ basis: saved, is_foreign: false, ...no_input, unconfirmed: null, clash: null, note });
+    this.forgetDiscarded();
     this.is_created = true;
     return true;
   }

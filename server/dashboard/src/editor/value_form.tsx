@@ -59,16 +59,25 @@ function Changed({ edit, live }: { edit: ValueEdit; live: Value | null }) {
 /** One click must not lose a draft. */
 function Discarded({ edit }: { edit: ValueEdit }) {
   const state = useStore(edit.state);
-  if (!state.discarded || hasNewText(state)) return null;
+  const { length } = state.discarded;
+  if (length === 0) return null;
+  const leave = (button: HTMLButtonElement) => button.form?.querySelector<HTMLElement>(`${text_selector}, .tools button`)?.focus();
   const restore = (button: HTMLButtonElement) => {
-    button.form?.querySelector<HTMLElement>(`${text_selector}, .tools button`)?.focus();
+    leave(button);
     edit.restoreDiscarded();
+  };
+  const forget = (button: HTMLButtonElement) => {
+    leave(button);
+    edit.forgetDiscarded();
   };
   return (
     <p class="warn" role="status">
-      Your draft was discarded.{" "}
+      {length > 1 ? `Your draft was discarded, and ${length - 1} more.` : "Your draft was discarded."}{" "}
       <button type="button" disabled={state.busy} onClick={(event) => restore(event.currentTarget)}>
         Bring it back
+      </button>{" "}
+      <button type="button" class="quiet" onClick={(event) => forget(event.currentTarget)}>
+        {length > 1 ? "Forget them" : "Forget it"}
       </button>
     </p>
   );

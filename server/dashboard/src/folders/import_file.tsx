@@ -31,7 +31,8 @@ const kinds = {
   large: `The dashboard imports up to ${sizeText(file_bytes_max)} and ${count(entries_max)} values.`,
 };
 
-const settings_extension = /\.(json|ya?ml|toml|properties|env)$/i;
+/** The part of a file's name by which `cairn sync` knows its format. */
+const settings_extension = /^\.env\..*|\.(json|ya?ml|toml|properties|env)$/i;
 
 /** Outside a folder, the file's name suggests one. */
 function SyncCommand({ name, path, prefix }: { name: string; path: string; prefix: string }) {
@@ -48,16 +49,16 @@ function SyncCommand({ name, path, prefix }: { name: string; path: string; prefi
 }
 
 /** For a file that the page doesn't read. */
-export function OtherFormat({ file: { name, format, faults }, prefix }: { file: ChosenFile; prefix: string }) {
+export function OtherFormat({ file: { name, format, faults, is_list }, prefix }: { file: ChosenFile; prefix: string }) {
   const path = name.startsWith("-") ? `./${name}` : name;
-  const sync = settings_extension.test(name) && <SyncCommand name={name} path={path} prefix={prefix} />;
+  const sync = !is_list && settings_extension.test(name) && <SyncCommand name={name} path={path} prefix={prefix} />;
   // Settings with the keys "name" and "value" look like an export with mistakes.
   if (format === "cairn") return faults.some(({ text }) => text.startsWith("unknown member")) ? sync || null : null;
   if (sync && (format === "env" || format === "properties" || format === "lines")) return sync;
   if (format === "document") {
     return (
       <>
-        <p>This is not an export of Cairn, Consul or etcd.</p>
+        <p>This is not an export of Cairn, Consul or etcd.{is_list && " It is a list, so its items have no names."}</p>
         {sync}
         <p>To store the whole file as one value:</p>
         <Command text={commandLine("set", prefix + name, ` --file ${nameWord(path)}`)} />

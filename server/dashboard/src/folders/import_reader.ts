@@ -1,7 +1,7 @@
 // Reads what `cairn export` prints, by the rules of server/docs/import.md. Pure.
 import { bytesOf, isText, nameOf } from "cairn-client/names";
 import type { Bytes } from "cairn-client/values";
-import { decodeFile, formatOf, type Fault, type Format } from "./import_text";
+import { decodeFile, formatOf, isList, type Fault, type Format } from "./import_text";
 
 export interface Entry {
   line: number;
@@ -20,6 +20,8 @@ export interface ImportFile {
   format: Format;
   entries: Entry[];
   faults: Fault[];
+  /** See isList(). */
+  is_list?: boolean;
 }
 
 export const faults_max = 100;
@@ -212,8 +214,9 @@ export function readImport(file_name: string, bytes: Uint8Array): ImportFile {
   const format = formatOf(file_name, text);
   // Properties may be ISO-8859-1.
   if (fault && format !== "properties" && format !== "lines") return { format: "cairn", entries: [], faults: [fault] };
-  if (format !== "cairn") return { format, entries: [], faults: [] };
+  const is_list = isList(file_name, text);
+  if (format !== "cairn") return { format, entries: [], faults: [], is_list };
   const reader = new Reader(text);
   reader.read();
-  return { format, entries: reader.faults.length > 0 ? [] : reader.entries, faults: reader.faults };
+  return { format, entries: reader.faults.length > 0 ? [] : reader.entries, faults: reader.faults, is_list };
 }

@@ -78,6 +78,13 @@ function jsonFormat(start: string): Format {
   return is_export || /^\{\s*["'“]?(name|value)(_base64)?\b.*\s*$/.test(start) ? "cairn" : "document";
 }
 
+/** Whether the file is a list, or several JSON objects. Such a file has no keys that `cairn sync` could use as names. */
+export function isList(file_name: string, text: string): boolean {
+  const start = text.slice(0, looked_at_characters);
+  if (/\.ya?ml$/i.test(file_name)) return /^(\[|-(\s|$))/.test(start.replace(/^\s*(#.*|%.*|---)/gm, "").trimStart());
+  return /\.json$/i.test(file_name) && /^(\[|\{.*\}\s*\n\s*\{)/.test(start.replace(/^\s*(\/\/.*|\/\*[^]*?\*\/)/gm, "").trimStart());
+}
+
 export function formatOf(file_name: string, text: string): Format {
   const start = text.trimStart().slice(0, looked_at_characters);
   if (start === "") return "cairn";

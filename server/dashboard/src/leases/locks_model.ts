@@ -5,6 +5,7 @@ import { hasReason, hasStatus } from "cairn-client/error";
 import { binaryOf } from "cairn-client/names";
 import { Store } from "../base/store";
 import { problemText } from "../connection/api";
+import { searchPage } from "../base/search_page";
 import { containsWords, nodeSearch } from "../base/value_rows";
 import { etcdPlaces, etcdQueueOf, lockRowOf, positionAfter, type LockRow } from "./lock_rows";
 import { Pace, readPage, repeat, retry_after_ms, type Page } from "../connection/lease_reads";
@@ -173,12 +174,11 @@ export class LocksModel {
   private async read(after: string, limit: number, signal: AbortSignal, is_again = false): Promise<Page> {
     const keys_only = is_again && this.is_heavy;
     const { prefix, search, only } = this;
-    const words = nodeSearch(search);
-    const query = { prefix, only, limit, details: "true", search: words || undefined, after: after || undefined };
-    const page = await readPage({ ...query, keys_only: keys_only ? "true" : undefined }, signal);
+    const query = { prefix, only, limit, details: "true", after: after || undefined, keys_only: keys_only ? "true" : undefined };
+    const page = await searchPage(search, (words) => readPage({ ...query, ...words }, signal));
     if (!keys_only) this.is_heavy = page.bytes > row_bytes_max * (page.values.length + 1);
     // What the node can't search for is compared here, with the names.
-    if (words !== search) page.values = page.values.filter(({ name }) => containsWords(search, name, ""));
+    if (nodeSearch(search) !== search) page.values = page.values.filter(({ name }) => containsWords(search, name, ""));
     const { rows: before, next } = this.state.get();
     const read = page.values.map(lockRowOf).map((row) => {
       const old = keys_only ? this.at(this.find(row.name)) : undefined;

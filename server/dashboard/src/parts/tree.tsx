@@ -4,6 +4,7 @@ import { Store } from "../base/store";
 import type { Row, RowList } from "../base/value_rows";
 import { nestingOf, type Choices } from "../base/value_tree";
 import { NameCell } from "./name_cell";
+import type { Parents } from "./tree_parents";
 
 /** Lasts as long as the page, so that Back and an earlier state show the same folders. */
 export const folder_choices = new Store<Choices>(new Map());
@@ -16,11 +17,21 @@ export function setFolderOpen(name: string, is_open: boolean): void {
 const indented_depth_max = 8;
 const indent_characters = 3;
 
+function parentsOf(rows: RowList, prefix: string, row: Row | undefined): Parents {
+  let name = prefix;
+  const texts = (row && nestingOf(prefix, row).parent.slice(prefix.length).match(/[^/]*\//g)) ?? [];
+  return texts.map((text) => {
+    name += text;
+    return { text, position: rows.findRow({ name, index: 0 }) };
+  });
+}
+
 /** The properties of a VirtualList that describe its rows. `prefix` null: the rows are matches of a search, and no tree. */
 export function treeShape(rows: RowList, prefix: string | null) {
   const nesting = (row: Row | undefined) => (row && prefix !== null ? nestingOf(prefix, row) : { parent: "", depth: 0 });
   return {
     count: rows.count,
+    ancestry: prefix === null ? undefined : { root: prefix, of: (position: number) => parentsOf(rows, prefix, rows.at(position)) },
     rowKey: (position: number) => `${rows.at(position)?.index === 0 ? "folder" : "value"} ${rows.at(position)?.name}`,
     nameLength(position: number) {
       const row = rows.at(position);

@@ -3,6 +3,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { Hold } from "./hold";
+import { parents_px, TreeParents, type Parents } from "./tree_parents";
 
 export interface Column {
   /** The class of its heading and of its cells. */
@@ -37,6 +38,8 @@ interface Props {
   onKey?(key: string, select: (position: number) => void): boolean;
   /** Makes the list a tree. `level` counts from 1; `is_open` is undefined for a row that can't open. */
   branch?(position: number): { level: number; indent: number; is_open?: boolean };
+  /** Of a tree: its folder, and the open folders around a row. */
+  ancestry?: { root: string; of(position: number): Parents };
   /** Its cells, with role="gridcell". */
   row(position: number): ComponentChildren;
   rowKey(position: number): string;
@@ -160,15 +163,26 @@ function usePointer({ count, marks, rowKey, onSelect, onOpen }: Props) {
   };
 }
 
-function useKeys(props: Props, box: { current: Element | null }, { height, row_px }: Sight, last_selected: number) {
+function selectInSight(props: Props, element: Element | null, row_px: number, position: number): void {
+  props.onSelect(position);
+  if (!element) return;
+  const above = position * row_px - (props.ancestry ? parents_px : 0);
+  const below = (position + 1) * row_px - element.clientHeight + head_px;
+  element.scrollTop = Math.min(above, Math.max(below, element.scrollTop));
+}
+
+/** The first row that the line of parents leaves readable. 0: there is no such line, because no row at the top has parents. */
+function firstUncovered({ ancestry, count }: Props, { top, row_px }: Sight): number {
+  if (!ancestry || top <= 0) return 0;
+  const uncovered = Math.min(count - 1, Math.ceil((top + parents_px - row_px / 4) / row_px));
+  for (let position = Math.floor(top / row_px); position <= uncovered; position += 1) {
+    if (ancestry.of(position).length > 0) return uncovered;
+  }
+  return 0;
+}
+
+function useKeys(props: Props, select: (position: number) => void, { height, row_px }: Sight, last_selected: number) {
   const { count, selected, marks } = props;
-  const select = (position: number) => {
-    props.onSelect(position);
-    const element = box.current;
-    if (!element) return;
-    const [above, below] = [position * row_px, (position + 1) * row_px - element.clientHeight + head_px];
-    element.scrollTop = Math.min(above, Math.max(below, element.scrollTop));
-  };
   return (event: KeyboardEvent) => {
     if (event.ctrlKey || event.metaKey || event.altKey) return;
     const page = Math.max(1, Math.floor((height - head_px) / row_px) - 1);
@@ -196,8 +210,20 @@ function rowPlace({ branch }: Props, position: number, row_px: number) {
   return { "aria-level": level, "aria-expanded": is_open, style: { top: `${position * row_px}px`, height: `${row_px}px`, "--indent": indent } };
 }
 
+function Headings({ columns }: Pick<Props, "columns">) {
+  return (
+    <div class="virtual-head" role="row" aria-rowindex={1} style={{ height: `${head_px}px` }}>
+      {columns.map(({ cell, heading }) => (
+        <span key={cell} class={cell} role="columnheader">
+          {heading}
+        </span>
+      ))}
+    </div>
+  );
+}
+
 export function VirtualList(props: Props) {
-  const { count, selected, marks, hold } = props;
+  const { count, selected, marks, hold, ancestry } = props;
   const box = useRef<HTMLDivElement>(null);
   const [sight, updateSight] = useSight(box);
   const { top, height, row_px } = sight;
@@ -218,7 +244,9 @@ export function VirtualList(props: Props) {
   longest.current = Math.max(longest.current, ...drawn.map((position) => props.nameLength?.(position) ?? 0));
 
   const pointer = usePointer(props);
-  const onKeyDown = useKeys(props, box, sight, last_selected.current);
+  const select = (position: number) => selectInSight(props, box.current, row_px, position);
+  const onKeyDown = useKeys(props, select, sight, last_selected.current);
+  const uncovered = firstUncovered(props, sight);
   const is_in_sight = selected >= first && selected < last;
   const row_id = (position: number) => `${props.kind}-${position}`;
   return (
@@ -238,19 +266,14 @@ export function VirtualList(props: Props) {
       onPointerUp={pointer.onUp}
       {...hold?.list}
     >
-      <div class="virtual-head" role="row" aria-rowindex={1} style={{ height: `${head_px}px` }}>
-        {props.columns.map(({ cell, heading }) => (
-          <span key={cell} class={cell} role="columnheader">
-            {heading}
-          </span>
-        ))}
-      </div>
+      {ancestry && uncovered > 0 && <TreeParents root={ancestry.root} parents={ancestry.of(uncovered)} onSelect={select} />}
+      <Headings columns={props.columns} />
       <div class="virtual-all" role="rowgroup" style={{ height: `${count * row_px}px` }} {...hold?.rows}>
         {drawn.map((position) => (
           <div
             key={props.rowKey(position)}
             id={row_id(position)}
-            class={`virtual-row ${position === selected ? "at" : ""}`}
+            class={`virtual-row ${position === selected ? "at" : ""} ${position < uncovered ? "covered" : ""}`}
             role="row"
             aria-selected={marks ? marks.has(position) : position === selected}
             aria-rowindex={position + 2}

@@ -1,7 +1,6 @@
 // A folder as it was at an earlier moment. Nothing in it can be edited, but the folder can be reverted to it.
 import { useEffect, useRef, useState } from "preact/hooks";
 import { withQuery } from "cairn-client/requests";
-import { count } from "../base/format";
 import { serverNow } from "../connection/clock";
 import { connection } from "../connection/connection";
 import { curlLine } from "../connection/curl";
@@ -17,7 +16,7 @@ import { Sign } from "../parts/sign";
 import { VirtualList, type Column } from "../parts/virtual_list";
 import { formatPlace, goTo, openValue, type Place } from "../base/place";
 import type { Row } from "../base/value_rows";
-import { findInTree, type RowName } from "../base/value_tree";
+import { findInTree, treeCountText, type RowName } from "../base/value_tree";
 import { MomentField } from "./filter_field";
 import { fixedMoment, isDuration, isIndex, momentLabel, timeText } from "./moments";
 import { PastPanel } from "./past_panel";
@@ -145,7 +144,7 @@ function PastFolder({ place, trail }: { place: Place; trail: Trail }) {
   const [is_reverting, setReverting] = useState(false);
   const may_write = mayWriteBelow(useGrants(), prefix);
   const label = `${momentLabel(at)}${listing && !isIndex(at) ? ` (index ${listing.index})` : ""}`;
-  const size = listing && `${count(rows.count)}${tree.is_complete ? "" : "+"} ${rows.count === 1 ? "entry" : "entries"}`;
+  const size = listing && treeCountText(rows.all, tree.is_complete);
   return (
     <>
       <div class="bar past-banner">

@@ -11,6 +11,7 @@ import { mayAdminister, mayWriteBelow, readablePrefixes } from "../connection/ri
 import { useGrants, useManagesCluster } from "../connection/session";
 import { Sign, type SignName } from "../parts/sign";
 import { useStore } from "../base/store";
+import { searchPage } from "../base/search_page";
 import { containsWords, nodeSearch, search_limit_text } from "../base/value_rows";
 import { all_stores, loadStores } from "../stores/all_stores";
 import { last_change, undoLastChange } from "../parts/toast";
@@ -25,17 +26,16 @@ const typing_pause_ms = 100;
 async function* findNames(prefixes: readonly string[], search: string, signal: AbortSignal): AsyncGenerator<string[]> {
   const consistency = connection.get().cluster?.ready ? undefined : "local";
   // What the node can't search for is compared here, with the names.
-  const words = nodeSearch(search);
-  const is_exact = words === search;
+  const is_exact = nodeSearch(search) === search;
   const limit = is_exact ? page_names : page_names_max;
   for (const prefix of prefixes) {
     let after: string | undefined;
     do {
-      const query = { prefix, search: words || undefined, keys_only: "true", limit, after, consistency };
-      const page = (await cairn.request({ method: "GET", path: withQuery("/v1/values", query) }, { signal })) as {
-        values: { name: string }[];
-        next?: string;
-      };
+      const query = { prefix, keys_only: "true", limit, after, consistency };
+      const page = await searchPage(search, async (words) => {
+        const path = withQuery("/v1/values", { ...query, ...words });
+        return (await cairn.request({ method: "GET", path }, { signal })) as { values: { name: string }[]; next?: string };
+      });
       yield page.values.map(({ name }) => name).filter((name) => is_exact || containsWords(search, name, ""));
       after = page.next;
     } while (after !== undefined);

@@ -4,6 +4,7 @@ import { withQuery } from "cairn-client/requests";
 import { decodeValue, type Expiry, type JsonBytes } from "cairn-client/values";
 import { cairn, connection } from "../connection/connection";
 import { response_bytes } from "../connection/feed";
+import { searchPage, type SearchQuery } from "../base/search_page";
 import { containsWords, folderRow, nodeSearch, rowOf, type Row } from "../base/value_rows";
 
 interface ListResponse {
@@ -35,12 +36,17 @@ export interface Page {
 const patience = "3s";
 
 async function list({ prefix, search, is_whole, after, limit }: PageQuery, signal: AbortSignal, consistency?: "local") {
-  const kind = is_whole ? { search: nodeSearch(search) || undefined } : { delimiter: "/" };
-  const path = withQuery("/v1/values", { prefix, ...kind, after: after || undefined, limit, consistency });
-  const ask = async (details?: "true") =>
-    (await cairn.request({ method: "GET", path: withQuery(path, { details }) }, { signal, timeout: patience })) as ListResponse;
+  let bytes = 0;
+  const ask = async (words: SearchQuery, details?: "true") => {
+    const query = { prefix, delimiter: is_whole ? undefined : "/", after: after || undefined, limit, ...words, consistency, details };
+    const page = (await cairn.request({ method: "GET", path: withQuery("/v1/values", query) }, { signal, timeout: patience })) as ListResponse;
+    bytes += response_bytes + JSON.stringify(page).length;
+    return page;
+  };
   // Older nodes reject `details`.
-  return ask("true").catch((error: unknown) => (hasStatus(error, 400) ? ask() : Promise.reject(error)));
+  const askInDetail = (words: SearchQuery) => ask(words, "true").catch((error: unknown) => (hasStatus(error, 400) ? ask(words) : Promise.reject(error)));
+  const listed = await searchPage(search, (words) => (words.keys_only ? ask(words) : askInDetail(words)));
+  return { ...listed, bytes };
 }
 
 export async function readPage(query: PageQuery, signal: AbortSignal): Promise<Page> {
@@ -54,5 +60,5 @@ export async function readPage(query: PageQuery, signal: AbortSignal): Promise<P
     if (!is_exact && !containsWords(search, item.name, value)) continue;
     rows.push(rowOf({ ...item, value }, { at_ms: item.time ? Date.parse(item.time) : undefined, by: item.by }));
   }
-  return { rows, next: listed.next ?? null, is_local: !agreed, bytes: response_bytes + JSON.stringify(listed).length };
+  return { rows, next: listed.next ?? null, is_local: !agreed, bytes: listed.bytes };
 }
