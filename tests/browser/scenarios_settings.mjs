@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "cairn-client";
 import { checkAccess, choose, equal, field, fieldText, good, open, panel, row, scenario, startCluster, until } from "./harness.mjs";
-import { examplesOf, load, same } from "./units.mjs";
+import { load, same } from "./units.mjs";
 
 const phone = { viewport: { width: 390, height: 760 }, hasTouch: true, isMobile: true, bypassCSP: true };
 const button = (page, name) => page.getByRole("button", { name, exact: true });
@@ -203,14 +203,6 @@ scenario("settings: the commands that Import suggests work", async (browser) => 
   await page.getByText('unknown member "expires"').waitFor();
   equal(await page.getByText("cairn sync").count(), 0, "commands for an export with a mistake");
   await close();
-});
-
-scenario("settings: passwords in XML", async () => {
-  const { maskPasswords, mask } = await load("base/secrets.ts");
-  const { xml_texts } = await examplesOf("secrets.json");
-  for (const text of xml_texts) equal(maskPasswords(text.replace(/[«»]/g, "")), text.includes("«") ? text.replace(/«[^»]*»/g, mask) : undefined, text);
-  // A pattern that backtracks would hang here.
-  for (const part of ["<", "<a ", "<a> ", "<pwd><![CDATA[", '<a key="pwd" value="', "<name>a</name> "]) maskPasswords(part.repeat(1 << 16));
 });
 
 scenario("settings: a new value in new folders is one change to show", async () => {

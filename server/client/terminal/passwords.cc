@@ -23,6 +23,9 @@ class PasswordFinder {
             const std::size_t end = at + name_bytes(from(at));
             at = end == at ? at + 1 : add_keyed_value(at, end);
         }
+        for (std::size_t at = 0; (at = text_.find('<', at)) != none;) {
+            at = add_xml_setting(at + 1);
+        }
         return std::move(ranges_);
     }
 
@@ -227,6 +230,77 @@ class PasswordFinder {
             end = until("\r\n", next);
         }
         return end;
+    }
+
+    // Returns the value of an attribute, or the empty end of `tag`.
+    static std::string_view attribute_of(std::string_view tag, std::string_view name) {
+        for (std::size_t at = 0; (at = tag.find_first_of(spaces, at)) != none;) {
+            const std::string_view rest = tag.substr(++at);
+            const std::size_t quote = name.size() + 1;
+            if (rest.size() > quote && boost::istarts_with(rest, name) && rest[quote - 1] == '=' &&
+                (rest[quote] == '"' || rest[quote] == '\'')) {
+                return rest.substr(quote + 1, rest.find(rest[quote], quote + 1) - quote - 1);
+            }
+        }
+        return tag.substr(tag.size());
+    }
+
+    // Returns the position after `tag` if that follows, or else `at`.
+    std::size_t after_tag(std::string_view tag, std::size_t at) const {
+        const std::size_t begin = after(spaces, at);
+        return boost::istarts_with(from(begin), tag) ? begin + tag.size() : at;
+    }
+
+    // The name of a setting is that of its element, of an attribute, or the text of the element
+    // before it. `begin` is after a "<". Returns where the search goes on.
+    std::size_t add_xml_setting(std::size_t begin) {
+        const std::size_t end = until("<>", begin);
+        const std::string_view tag = text_.substr(begin, end - begin);
+        if (!is_any(">", end) || name_bytes(tag) == 0) {
+            return end;
+        }
+        if (boost::iequals(tag, "key") || boost::iequals(tag, "name")) {
+            const std::size_t name_end = until("<", end);
+            const std::size_t closed = after_tag(tag.size() == 3 ? "</key>" : "</name>", name_end);
+            const std::size_t value =
+                std::max(after_tag("<value>", closed), after_tag("<string>", closed));
+            if (value > closed && is_secret_name(text_.substr(end + 1, name_end - end - 1))) {
+                return add_xml_content(value);
+            }
+        }
+        const bool has_secret_key =
+            is_secret_name(attribute_of(tag, "key")) || is_secret_name(attribute_of(tag, "name"));
+        if (has_secret_key) {
+            add_unless_switch(attribute_of(tag, "value"));
+        }
+        const bool is_secret_element =
+            has_secret_key || is_secret_name(tag.substr(0, tag.find_first_of(spaces)));
+        return is_secret_element && !tag.ends_with('/')
+                   ? add_xml_content(after_tag("<value>", end + 1))
+                   : end;
+    }
+
+    // Without an end tag, the text is rather a usage line such as "login <password> now".
+    std::size_t add_xml_content(std::size_t begin) {
+        const bool is_cdata = after_tag("<![CDATA[", begin) > begin;
+        const std::size_t end =
+            is_cdata ? std::min(text_.find("]]>", begin), text_.size() - 3) + 3 : until("<", begin);
+        if (is_cdata || from(end).starts_with("</")) {
+            add_unless_switch(text_.substr(begin, end - begin));
+        }
+        return end;
+    }
+
+    void add_unless_switch(std::string_view value) {
+        const std::size_t begin = value.find_first_not_of(spaces);
+        if (begin == none) {
+            return;
+        }
+        const std::string_view word =
+            value.substr(begin, value.find_last_not_of(spaces) + 1 - begin);
+        if (!boost::iequals(word, "true") && !boost::iequals(word, "false")) {
+            add(value);
+        }
     }
 
     std::string_view text_;

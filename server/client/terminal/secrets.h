@@ -26,7 +26,7 @@ bool is_secret_name(std::string_view name);
 // Whether the whole value is hidden. A flag such as flags/reset-password is no secret.
 bool is_secret(std::string_view name, std::string_view bytes);
 
-// Finds the passwords in URLs, connection strings, JSON and YAML, in linear time.
+// Finds the passwords in URLs, connection strings, JSON, YAML and XML, in linear time.
 std::vector<SecretRange> find_passwords(std::string_view text);
 
 // Returns the whole value if its name promises a secret, or else its passwords.

@@ -1,5 +1,5 @@
 // Guesses which values, and which parts of values, should stay off a shared screen. This is no access control. Pure.
-// The command line has the same rules, except for XML, in terminal/secrets.h; tests/browser/secrets.json has the examples for both.
+// The command line has the same rules in terminal/secrets.h; tests/browser/secrets.json has the examples for both.
 import type { Bytes } from "cairn-client/values";
 import { flagOf } from "./flag_text";
 
