@@ -135,8 +135,10 @@ observe_sources = files(
   'observe/log_writer.cc',
   'observe/logging.cc',
   'observe/metrics_builder.cc',
+  'observe/metrics_history.cc',
   'observe/node_metrics.cc',
   'observe/process_metrics.cc',
+  'observe/recent_metrics.cc',
   'observe/store_metrics.cc',
   'observe/store_totals.cc',
 )

@@ -163,6 +163,7 @@ test_files = {
     'unit/server/node/store_creator_test.cc',
     'unit/server/observe/access_log_test.cc',
     'unit/server/observe/logging_test.cc',
+    'unit/server/observe/metrics_history_test.cc',
     'unit/server/observe/metrics_test.cc',
     'unit/server/program/client_limits_test.cc',
     'unit/server/program/initial_cluster_test.cc',

@@ -28,7 +28,8 @@ ExcessConnections::Purpose purpose_of(const ApiRequest& request) {
     using Purpose = ExcessConnections::Purpose;
     const std::string_view path = request.context.route;
     const Caller& caller = request.context.caller;
-    if (path == "/livez" || path == "/readyz" || (path == "/metrics" && caller.is_admitted())) {
+    if (path == "/livez" || path == "/readyz" ||
+        (path.starts_with("/metrics") && caller.is_admitted())) {
         return Purpose::monitoring;
     }
     // Without tokens, everybody has the rights of an administrator.

@@ -11,6 +11,7 @@
 #include <sys/resource.h>
 
 #include "server/connections/http/request_trace.h"
+#include "server/observe/recent_metrics.h"
 #include "server/program/allocator.h"
 
 namespace cairn::server {
@@ -149,6 +150,9 @@ Expected<> RaftThread::start(const std::string& http_address, const std::string&
 }
 
 void RaftThread::make_metrics(AskedPointer<GetMetrics> asked) {
+    if (asked->query.is_recent) {
+        return make_recent_metrics(std::move(asked));
+    }
     MetricsBuilder metrics;
     if (asked->query.scope == GetMetrics::Scope::store) {
         add_store_metrics(*node_, asked->store, metrics);
@@ -171,18 +175,40 @@ void RaftThread::make_metrics(AskedPointer<GetMetrics> asked) {
     metrics.counter("cairn_access_log_dropped_total",
                     "Access log lines that were lost because the file or pipe was slow or failed.",
                     log == nullptr ? 0 : log->dropped_lines());
-    const bool taken = metrics_thread_.submit([this, asked, all = std::move(metrics)]() mutable {
+    render_metrics(std::move(asked), [this, all = std::move(metrics)]() mutable {
         add_gateway_metrics(gateways_, *options_.pool, all);
         add_process_metrics(all);
         add_certificate_metrics({options_.client_tls.get(), options_.transport.tls.get()}, all);
-        boost::asio::post(context_, [this, asked, text = all.text()]() mutable {
-            asked->answer = std::move(text);
-            answer(asked);
+        return all.text();
+    });
+}
+
+void RaftThread::make_recent_metrics(AskedPointer<GetMetrics> asked) {
+    const GetMetrics::Scope scope = asked->query.scope;
+    auto samples = metrics_history_.samples(asked->store);
+    render_metrics(std::move(asked), [scope, samples = std::move(samples)] {
+        return recent_metrics_json(samples, scope, system_clock().steady_ns());
+    });
+}
+
+// `render` runs on the metrics thread.
+void RaftThread::render_metrics(AskedPointer<GetMetrics> asked,
+                                std::function<std::string()> render) {
+    const bool taken = metrics_thread_.submit([this, asked, render = std::move(render)] {
+        boost::asio::post(context_, [this, request = asked, text = render()]() mutable {
+            request->answer = std::move(text);
+            answer(request);
             request_turn();
         });
     });
     if (!taken) {
         answer(asked, Failure::overloaded);
+    }
+}
+
+void RaftThread::sample_metrics() {
+    if (const std::int64_t now_ns = system_clock().steady_ns(); metrics_history_.is_due(now_ns)) {
+        metrics_history_.add(read_for_history(*node_, disk_->statistics(), gateways_, now_ns));
     }
 }
 
@@ -231,6 +257,7 @@ void RaftThread::schedule_tick() {
         }
         observe_delay();
         node_->tick();
+        sample_metrics();
         check_hand_over();
         schedule_tick();
         check_repair();

@@ -24,6 +24,7 @@
 #include "server/node/stored_data.h"
 #include "server/observe/access_log.h"
 #include "server/observe/metrics.h"
+#include "server/observe/metrics_history.h"
 #include "server/store/backend.h"
 
 namespace cairn::server {
@@ -68,6 +69,9 @@ class RaftThread {
     JobRunner runner_of(std::function<bool(JobRunner::Job)> submit);
     bool submit_long_job(JobRunner::Job job);
     void make_metrics(AskedPointer<GetMetrics> asked);
+    void make_recent_metrics(AskedPointer<GetMetrics> asked);
+    void render_metrics(AskedPointer<GetMetrics> asked, std::function<std::string()> render);
+    void sample_metrics();
     void request_turn();
     void request_turn_in(std::chrono::nanoseconds delay);
     void schedule_tick();
@@ -96,6 +100,7 @@ class RaftThread {
     // How late the ticks were because the thread was busy.
     raft::DurationHistogram delays_;
     StoreTotals store_totals_;
+    MetricsHistory metrics_history_;
     std::int64_t cpu_ns_ = 0;  // that the thread had used at the last tick
     bool turn_requested_ = false;
     bool stopped_ = false;

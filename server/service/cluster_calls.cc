@@ -23,11 +23,12 @@ Claim claim_of(const GetStatus& /*call*/) {
     return {};
 }
 
-Result<GetMetrics> query_of(GetMetrics& /*call*/, const Terms& terms) {
+Result<GetMetrics> query_of(GetMetrics& call, const Terms& terms) {
     using Scope = GetMetrics::Scope;
     return GetMetrics{terms.caller.is_cluster_administrator() ? Scope::all
                       : terms.caller.is_tenant()              ? Scope::store
-                                                              : Scope::node};
+                                                              : Scope::node,
+                      call.is_recent};
 }
 
 Claim claim_of(const GetMetrics& /*call*/) {

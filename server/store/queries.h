@@ -237,8 +237,9 @@ struct GetMetrics {
     };
 
     Scope scope = Scope::all;
+    bool is_recent = false;  // asks for the figures of the last minutes instead
 
-    using Answer = std::string;  // in the text format of Prometheus
+    using Answer = std::string;  // in the text format of Prometheus; JSON if `is_recent`
 };
 
 // Fails with Failure::not_member if `member` isn't a voter.

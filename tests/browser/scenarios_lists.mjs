@@ -18,7 +18,7 @@ scenario("unit: values and figures as a list and a chart show them", async () =>
   equal(previewOf("k8s is text"), "k8s is text", "text");
   const { milliseconds } = await load("base/format.ts");
   equal(milliseconds(7090), "7.1 s", "over a second");
-  const { alone, withPoint } = await load("cluster/figures.ts");
+  const { alone, withPoint } = await load("cluster/chart_points.ts");
   const at = (at_s) => ({ at_s, leader: 1, nodes: new Map([[1, {}]]) });
   const shown = (points) => points.map(({ at_s, nodes }) => [at_s, nodes.size]);
   same(shown(withPoint([at(0), at(2)], at(4.5))), [[0, 1], [2, 1], [4.5, 1]], "one after the other");
@@ -160,7 +160,7 @@ scenario("opened without a leader the page shows the values that its node has, u
   await until("no leader", async () => (await clusterOf(cluster.base)).leader === 0);
   const { page, close } = await open(browser, cluster, "#/values?prefix=o/");
   await row(page, "o/gone").waitFor();
-  await page.getByText("No quorum · as node 1 has it, maybe out of date · 2 entries").waitFor();
+  await page.getByText("No quorum · as node 1 has it, maybe out of date · 2 values").waitFor();
   // What goes meanwhile goes here, too, as soon as there is a watch.
   await page.context().setOffline(true);
   for (const node of [2, 3]) await ask({ do: "start", node });
@@ -168,7 +168,7 @@ scenario("opened without a leader the page shows the values that its node has, u
   await remove(cluster.base, "o/gone");
   await page.context().setOffline(false);
   await row(page, "o/gone").waitFor({ state: "detached" });
-  await page.getByText("Live · 1 entry").waitFor();
+  await page.getByText("Live · 1 value").waitFor();
   await close();
 });
 
@@ -219,9 +219,9 @@ scenario("values that were there are kept while other views are shown, and calle
   await page.getByText("No node is responding").first().waitFor();
   await page.getByRole("link", { name: "Values" }).click();
   await row(page, "l/two").waitFor();
-  await page.getByText("may be out of date · 2 entries").waitFor();
+  await page.getByText("may be out of date · 2 values").waitFor();
   await ask({ do: "start", node: 1 });
-  await page.getByText("Live · 2 entries").waitFor();
+  await page.getByText("Live · 2 values").waitFor();
   await close();
 });
 

@@ -116,6 +116,14 @@ Awaitable<HttpResponse> get_metrics(ApiRequest& request) {
     co_return compressed_if_accepted(request, std::move(response));
 }
 
+Awaitable<HttpResponse> get_recent_metrics(ApiRequest& request) {
+    Result<std::string> json = co_await request.call(GetMetrics{.is_recent = true});
+    if (!json) {
+        co_return json.error();
+    }
+    co_return compressed_if_accepted(request, HttpResponse(std::move(*json)));
+}
+
 // ---- leadership and members
 
 Result<TransferLeadership> parse_transfer(const ApiRequest& request) {
@@ -263,6 +271,7 @@ std::span<const Route> cluster_routes() {
         {"/v1/cluster/upgrade", "POST", Input::timeout,
          serve_call<default_call<FinishUpgrade>, upgrade_response>},
         {"/metrics", "GET, HEAD", Input::timeout | Input::metric_names, get_metrics},
+        {"/metrics/recent", "GET, HEAD", Input::timeout, get_recent_metrics},
         {"/livez", "GET, HEAD", 0, get_livez, true},
         {"/readyz", "GET, HEAD", Input::timeout,
          serve_call<default_call<CheckHealth>, readyz_response>, true},

@@ -99,7 +99,7 @@ def test_nobody_detects_a_store_without_a_token(etcd_cluster):
     own, other = tenants(etcd_cluster, "probing")
     for token in (None, own.token):
         client = StoreClient(etcd_cluster.nodes[0], token)
-        for path in ("/readyz", "/livez", "/v1/cluster", "/metrics", "/openapi.json", "/v1/nothing"):
+        for path in ("/readyz", "/livez", "/v1/cluster", "/metrics", "/metrics/recent", "/openapi.json", "/v1/nothing"):
             there, missing = (client.request("GET", path, headers={"Cairn-Store": name}) for name in (other.name, "none"))
             assert (there.status, sorted(there.headers)) == (missing.status, sorted(missing.headers)), (path, there, missing)
     with etcd.client(etcd_cluster.nodes[0], token=None) as nobody:

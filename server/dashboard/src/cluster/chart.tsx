@@ -2,7 +2,7 @@
 import { useEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
-import { alone } from "./figures";
+import { alone } from "./chart_points";
 import { clock } from "../base/format";
 import { Store, useStore } from "../base/store";
 
@@ -22,6 +22,8 @@ interface Props {
   format(value: number): string;
   /** The vertical axis goes at least up to that. */
   top_min?: number;
+  /** Returns what follows the title, for the position that the mouse points at, or for now (null). */
+  remark?(position: number | null): string;
 }
 
 const height_px = 128;
@@ -126,7 +128,8 @@ export function Chart(props: Props) {
   return (
     <figure class="chart">
       <figcaption>
-        {props.title} {typeof at_s === "number" && <time>{clock(at_s * 1000)}</time>}
+        {props.title}
+        {props.remark?.(at_s === undefined ? null : position)} {typeof at_s === "number" && <time>{clock(at_s * 1000)}</time>}
       </figcaption>
       <div class="legend">
         {props.lines.map((line, row) => (

@@ -3,9 +3,9 @@ import { useState } from "preact/hooks";
 import type { Cluster, Member } from "../connection/api";
 import { serverNow } from "../connection/clock";
 import { AddDialog, BackupDialog, LeadDialog, RemoveDialog, SnapshotDialog } from "./dialogs";
-import { ClusterCharts } from "./cluster_charts";
 import { connection } from "../connection/connection";
 import { lagOf } from "./figures";
+import { FirstValue } from "./first_value";
 import { clock, counted } from "../base/format";
 import { percentText, storeUsage } from "../folders/limits";
 import { changes } from "./history_log";
@@ -13,6 +13,7 @@ import { Incidents } from "./incident_view";
 import { LinksView } from "./links_view";
 import { MemberCard } from "./member_card";
 import { quorumOf, silentMembers } from "../connection/members";
+import { lazyView } from "../parts/lazy_view";
 import { Menu } from "../parts/menu";
 import { usePresent, type Present } from "./present";
 import { mayAdminister } from "../connection/rights";
@@ -20,6 +21,9 @@ import { useGrants, useManagesCluster } from "../connection/session";
 import { StoragePanel } from "./storage_panel";
 import { UpgradeNotice } from "./upgrade_notice";
 import { useStore } from "../base/store";
+
+// The members and the incidents are drawn first, without waiting for the library of the charts.
+const ClusterCharts = lazyView(async () => (await import("./cluster_charts")).ClusterCharts);
 
 type Asked = { what: "add" | "snapshot" | "backup" } | { what: "lead" | "remove"; member: Member };
 
@@ -123,6 +127,7 @@ export function ClusterView() {
           />
         ))}
       </div>
+      {!is_old && <FirstValue cluster={cluster} />}
       <ClusterCharts cluster={cluster} present={present} />
       <StoragePanel cluster={cluster} is_old={is_old} />
       <div class="columns">

@@ -1,7 +1,9 @@
-// The charts' figures: some of every member's metrics, asked every five seconds, as a row of points over time.
+// Collects some of every member's metrics every five seconds, and at the start what the members have kept of them.
+import { inStore } from "cairn-client/requests";
 import { memberBase, type Cluster } from "../connection/api";
 import { ageMs } from "../connection/clock";
 import { connection } from "../connection/connection";
+import { interval_s, pause_max_s, recordedPoints, withPoint, withRecorded, type ChartFigures, type ChartPoint, type Recent } from "./chart_points";
 import { buckets, growth, parseMetrics, quantile, sum, type Samples } from "./metrics";
 import { fetchNode } from "../connection/session";
 import { Store } from "../base/store";
@@ -33,24 +35,19 @@ export interface Point {
   nodes: ReadonlyMap<number, NodeFigures>;
 }
 
-const interval_ms = 5000;
+const interval_ms = interval_s * 1000;
 const first_interval_ms = 1000;
 const timeout_ms = 1500;
-const points_max = 120; // ten minutes
-/** After a longer pause, a figure says nothing about now, and two looks give no current rate. */
-export const figure_age_max_ms = 3 * interval_ms;
+// The charts can do without these meanwhile, and a slow link needs longer for them.
+const recent_timeout_ms = 4000;
+export const figure_age_max_ms = pause_max_s * 1000;
 
-export const figures = new Store<Point[]>([]);
+export const newest_figures = new Store<Point | undefined>(undefined);
+export const chart_points = new Store<ChartPoint[]>([]);
 
 interface Look {
   at_ms: number;
   samples: Samples;
-}
-
-/** Positions of figures between two that aren't known: no line leads to them. Pure. */
-export function alone(row: (number | null | undefined)[]): number[] {
-  const known = (position: number) => typeof row[position] === "number";
-  return [...row.keys()].filter((position) => known(position) && !known(position - 1) && !known(position + 1));
 }
 
 const names = {
@@ -65,6 +62,7 @@ const names = {
   disk_full: "cairn_disk_full",
   disk_stalled: "cairn_disk_stalled",
   certificate: "cairn_certificate_expiry_timestamp_seconds",
+  started: "cairn_started_timestamp_seconds",
 };
 
 /** In a store other than the default one, these replace the series above. It has none for latency and failures. */
@@ -124,27 +122,35 @@ export function lagOf({ nodes, leader }: Omit<Point, "at_s">, id: number): numbe
   return node && nodes.has(leader) ? Math.max(...[...nodes.values()].map((other) => other.applied_index)) - node.applied_index : null;
 }
 
-const no_nodes: ReadonlyMap<number, NodeFigures> = new Map();
-
-/** With one more; where nobody was asked for a while a point without figures stands, so that no line leads over it. Pure. */
-export function withPoint(points: Point[], point: Point): Point[] {
-  const last = points[points.length - 1];
-  const pause = last && point.at_s - last.at_s > figure_age_max_ms / 1000;
-  const between = pause ? [{ ...last, at_s: last.at_s + interval_ms / 1000, nodes: no_nodes }] : [];
-  // Points are in the future after the browser's clock was set back.
-  return [...points.filter(({ at_s }) => at_s <= point.at_s), ...between, point].slice(-points_max);
+/** Returns the figures that the charts draw. Pure. */
+export function chartPointOf(point: Point): ChartPoint {
+  const figuresOf = (id: number, node: NodeFigures): ChartFigures => ({
+    writes_per_s: node.writes_per_s,
+    reads_per_s: node.reads_per_s,
+    failures_per_s: failuresPerSecond(node),
+    commit_p50_ms: id === point.leader ? node.commit_p50_ms : NaN,
+    commit_p99_ms: id === point.leader ? node.commit_p99_ms : NaN,
+    lag: lagOf(point, id) ?? NaN,
+    disk_p99_ms: node.disk_p99_ms,
+    streams: node.streams,
+    memory_bytes: node.memory_bytes,
+  });
+  return { at_s: point.at_s, nodes: new Map([...point.nodes].map(([id, node]) => [id, figuresOf(id, node)])) };
 }
 
-async function look(base: string, store: string | undefined): Promise<Look | null> {
-  const wanted = Object.values(names).flatMap((name) => (store && name in store_names ? (store_names[name] ?? []) : name));
+/** A token of one store doesn't get the time of the start, so for it only falling counters show a restart. Pure. */
+export function hasRestarted(before: Samples, after: Samples): boolean {
+  const hasFallen = (name: string) => sum(after, name) < sum(before, name);
+  return sum(before, names.started) !== sum(after, names.started) || hasFallen(names.writes) || hasFallen(names.reads);
+}
+
+/** Returns null if the node doesn't respond in time, or refuses. The charts then have a gap. */
+async function readFromNode<Result>(url: string, limit_ms: number, read: (response: Response) => Promise<Result>): Promise<Result | null> {
   const abort = new AbortController();
-  const timer = setTimeout(() => abort.abort(), timeout_ms);
+  const timer = setTimeout(() => abort.abort(), limit_ms);
   try {
-    const response = await fetchNode(`${base}/metrics?names=${wanted.join()}`, { signal: abort.signal });
-    if (!response.ok) return null;
-    const at_ms = performance.now();
-    const samples = parseMetrics(await response.text());
-    return { at_ms, samples: store ? ofStore(samples, store) : samples };
+    const response = await fetchNode(url, { signal: abort.signal });
+    return response.ok ? await read(response) : null;
   } catch {
     return null;
   } finally {
@@ -152,10 +158,38 @@ async function look(base: string, store: string | undefined): Promise<Look | nul
   }
 }
 
+function look(base: string, store: string | undefined): Promise<Look | null> {
+  const wanted = Object.values(names).flatMap((name) => (store && name in store_names ? (store_names[name] ?? []) : name));
+  return readFromNode(`${base}/metrics?names=${wanted.join()}`, timeout_ms, async (response) => {
+    const at_ms = performance.now();
+    const samples = parseMetrics(await response.text());
+    return { at_ms, samples: store ? ofStore(samples, store) : samples };
+  });
+}
+
 function baseOf(cluster: Cluster, id: number): string | null {
   if (id === cluster.node) return connection.get().base;
   const address = cluster.members.find((member) => member.id === id)?.http;
   return address ? memberBase(address) : null;
+}
+
+/** An older node doesn't have the route. Its lines begin with what this page collects. */
+async function addRecorded(cluster: Cluster): Promise<void> {
+  const now_s = Date.now() / 1000;
+  const recents = new Map<number, Recent>();
+  const earlier = chart_points.get();
+  const read = async (response: Response): Promise<Recent> => ({ received_s: Date.now() / 1000, ...((await response.json()) as Pick<Recent, "samples">) });
+  await Promise.all(
+    cluster.members.map(async ({ id }) => {
+      const base = baseOf(cluster, id);
+      const recent = base === null ? null : await readFromNode(base + inStore("/metrics/recent", cluster.store), recent_timeout_ms, read);
+      if (!recent) return;
+      recents.set(id, recent);
+      // Each response is drawn at once, so that a node that hangs doesn't delay the others' figures.
+      const collected = chart_points.get().filter(({ at_s }) => at_s >= now_s);
+      chart_points.set(withRecorded([...earlier, ...collected], recordedPoints(recents, !cluster.store, now_s)));
+    }),
+  );
 }
 
 export function startFigures(): () => void {
@@ -167,7 +201,10 @@ export function startFigures(): () => void {
     const nodes = new Map<number, NodeFigures>();
     const is_first = ageMs(collected_ms) > figure_age_max_ms;
     collected_ms = Date.now();
-    if (is_first) last.clear();
+    if (is_first) {
+      last.clear();
+      void addRecorded(cluster);
+    }
     await Promise.all(
       cluster.members.map(async ({ id }) => {
         const base = baseOf(cluster, id);
@@ -176,13 +213,15 @@ export function startFigures(): () => void {
         if (!now) last.delete(id);
         else {
           last.set(id, now);
-          if (before) nodes.set(id, compare(before, now));
+          if (before && !hasRestarted(before.samples, now.samples)) nodes.set(id, compare(before, now));
         }
       }),
     );
-    figures.set(withPoint(figures.get(), { at_s: Date.now() / 1000, leader: cluster.leader, nodes }));
+    const point = { at_s: Date.now() / 1000, leader: cluster.leader, nodes };
+    newest_figures.set(point);
     // Figures are between two looks: the first ones shouldn't need the whole interval.
     if (is_first) setTimeout(() => void collect(), first_interval_ms);
+    else chart_points.set(withPoint(chart_points.get(), chartPointOf(point)));
   };
   let timer: ReturnType<typeof setInterval> | undefined;
   // Also after a pause: the page was hidden, or no node responded.

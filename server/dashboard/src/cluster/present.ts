@@ -3,7 +3,7 @@ import { useNow, useStore } from "../base/store";
 import type { Cluster } from "../connection/api";
 import { connection, type ConnectionState } from "../connection/connection";
 import { silentMembers } from "../connection/members";
-import { figure_age_max_ms, figures, type Point } from "./figures";
+import { figure_age_max_ms, newest_figures, type Point } from "./figures";
 
 // The node in use is asked every second, and the others every 10. Each may take 1.5 s.
 const answer_age_max_ms = 6000;
@@ -46,8 +46,8 @@ connection.subscribe(() => {
 });
 
 export function usePresent(): Present {
-  const points = useStore(figures);
+  const newest = useStore(newest_figures);
   // Figures age without any news.
   useNow(1000);
-  return presentOf(useStore(connection), points[points.length - 1], (view) => arrivals_ms.get(view) ?? 0, Date.now());
+  return presentOf(useStore(connection), newest, (view) => arrivals_ms.get(view) ?? 0, Date.now());
 }

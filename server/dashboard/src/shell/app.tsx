@@ -33,6 +33,7 @@ const UndoOwnChange = lazyView(async () => (await import("./lazy_views")).UndoOw
 /** Loads the rest of the page while the node that served it is still up. A part that fails says so when it is used. */
 async function preloadParts(): Promise<void> {
   const loaders = [
+    () => import("../cluster/cluster_charts"),
     () => import("../editor/dialogs"),
     () => import("./lazy_views"),
     () => import("../parts/delete_marked"),

@@ -98,7 +98,7 @@ TEST_CASE("access: what each route requires") {
         if (route.is_public) {
             return Needs::nothing;
         }
-        if (path == "/v1/cluster" || path == "/metrics" || path == "/v1/stream" ||
+        if (path == "/v1/cluster" || path.starts_with("/metrics") || path == "/v1/stream" ||
             path == "/v1/whoami" || path == "/v1/changes") {  // it shows what the token may read
             return Needs::token;
         }
