@@ -147,6 +147,39 @@ scenario("copy: a rename in several transactions survives a lost response and a 
   await close(/507|ERR_FAILED/);
 });
 
+scenario("copy: a TTL that comes halfway stops it, and one undo takes back what was written twice", async (browser) => {
+  const { client, page, close } = await prepare(browser, { ...numbered("a/", 70), "b/1000": "old", "b/only": "stays" }, "#/values?prefix=a/");
+  let writes = 0;
+  await page.route("**/v1/txn*", async (route) => {
+    if (route.request().postData().includes('"put"') && (writes += 1) === 1) await client.renew("a/1069", "1h", (await client.get("a/1069")).index);
+    await route.continue();
+  });
+  await begin(page, "Copy to…", "b/");
+  for (const action of ["uncheck", "check"]) await page.getByLabel("All new and changed values")[action]();
+  equal(await page.getByLabel("Delete only").isChecked(), false, "a deletion is ticked");
+  await press(page, "Copy 70 values");
+  await says(page, "a/1069 has changed since the preview. 64 of 70 values are done.");
+  await fill(client, { "a/1000": "newer", "a/1001": "newer" });
+  await press(page, "Compare again");
+  await press(page, "Copy 8 values");
+  await dialog(page).waitFor({ state: "detached" });
+  await undo(page);
+  same(await contents(client, "b/"), { "b/1000": "old", "b/only": "stays" }, "after one undo");
+  await close();
+});
+
+scenario("copy: a password at the end of a long value stays hidden", async (browser) => {
+  const file = (password) => `${"# comment\n".repeat(7000)}password=${password}\n`;
+  const { page, close } = await prepare(browser, { "a/file": file("hunter2"), "b/file": file("hunter1") }, "#/values?prefix=a/");
+  await begin(page, "Copy to…", "b/");
+  await page.locator(".copy-row .preview-name").click();
+  await page.locator(".copy-row details > :not(summary)").first().waitFor();
+  good(!(await dialog(page).textContent()).includes("hunter"), "no password is shown");
+  await press(page, "Show b/file");
+  await says(page, "hunter2");
+  await close();
+});
+
 scenario("copy: a rename without any response says so, and finds out later", async (browser) => {
   const { client, page, close } = await prepare(browser, { "old/x": "1" }, "#/values?prefix=old/");
   await page.route("**/v1/txn*", (route) => (route.request().postData().includes('"put"') ? route.fetch().then(() => route.abort()) : route.continue()));

@@ -174,6 +174,34 @@ scenario("settings: a discarded draft outlasts typing and closing, and overwrite
   await close();
 });
 
+scenario("settings: a discarded draft isn't offered to the next person", async (browser) => {
+  const cluster = await startCluster(1, true);
+  const client = connect(cluster.base, { token: cluster.token });
+  await putAll(client, { a: "first", b: "second" });
+  const body = JSON.stringify({ name: "next", grants: [{ access: "write", prefix: "" }] });
+  const { token } = await client.request({ method: "POST", path: "/v1/tokens", headers: { "Content-Type": "application/json" }, body });
+  const { page, close } = await open(browser, cluster, "#/values?name=a");
+  const signIn = async (text) => {
+    await page.getByLabel("Access token").fill(text);
+    await page.keyboard.press("Enter");
+    await page.getByLabel("Access token").waitFor({ state: "detached" });
+  };
+  await signIn(cluster.token);
+  await replaceText(page, "private");
+  await button(page, "Revert").click();
+  await row(page, "second").locator(".cell-name").click();
+  await hasText(page, "second");
+  await replaceText(page, "unsaved");
+  // Another tab signs out. This one doesn't reload, because of its unsaved text.
+  await page.evaluate(() => new BroadcastChannel("cairn-session").postMessage(null));
+  await signIn(token);
+  await button(page, "Revert").click();
+  await row(page, "first").locator(".cell-name").click();
+  await hasText(page, "first");
+  equal(await button(page, "Bring it back").count(), 0, "offers of the draft");
+  await close(/401/);
+});
+
 scenario("settings: the commands that Import suggests work", async (browser) => {
   const cluster = await startCluster(1);
   const { page, close } = await open(browser, cluster, "#/values");

@@ -109,6 +109,9 @@ function withoutPasswords(whole: string): string {
   return shown + text.slice(end);
 }
 
+/** Whether a password could be beyond the part that maskPasswords() reads. */
+export const hasUnscannedText = (value: Bytes | null) => typeof value === "string" && value.length > scanned_characters_max;
+
 /** The first 64 KiB of a text, with a mask for each password in a URL, a connection string, JSON or XML. Undefined: they have none. */
 export function maskPasswords(value: Bytes | null): string | undefined {
   if (typeof value !== "string" || !/[:=<]/.test(value)) return undefined;

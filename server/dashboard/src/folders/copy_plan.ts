@@ -145,6 +145,25 @@ export function inverseOf(move: Move, index: number, now_ms: number): Move {
   return steps.filter(({ before, after }) => before || after);
 }
 
+/** Joins the copies to one name, if a later attempt wrote it again and nobody else did in between. Each move has its index. */
+export function joinedMoves(written: ReadonlyMap<Move, number>): [Move, number][] {
+  const joined: [Move, number][] = [];
+  const latest = new Map<string, { position: number; step: Step; index: number }>();
+  for (const [move, index] of written) {
+    const [step, ...others] = move.filter(isWrite);
+    if (!step || others.length > 0) {
+      joined.push([move, index]);
+      continue;
+    }
+    const earlier = latest.get(step.name);
+    const follows = earlier && step.before?.index === (earlier.step.after ? earlier.index : undefined);
+    const whole = follows ? { position: earlier.position, step: { ...step, before: earlier.step.before }, index } : { position: joined.length, step, index };
+    latest.set(step.name, whole);
+    joined[whole.position] = [[whole.step], index];
+  }
+  return joined;
+}
+
 const bytesOf = (name: string, held: StoredValue | null | undefined) => (held ? storedBytes(name, held.value) : 0);
 
 export function footprintsOf(move: Move): Footprint[] {

@@ -4,7 +4,7 @@ import type { Bytes } from "cairn-client/values";
 import { visibleName } from "../base/bytes";
 import { count, span } from "../base/format";
 import { maskedPreviewOf, previewOf } from "../base/preview";
-import { isSecret, maskPasswords } from "../base/secrets";
+import { hasUnscannedText, isSecret, maskPasswords } from "../base/secrets";
 import { Difference } from "../editor/difference";
 import { Mask } from "../parts/secret_text";
 import { canTick, hasSameExpiry, type Pair } from "./copy_plan";
@@ -40,10 +40,11 @@ function Content({ pair }: { pair: Pair }) {
   const [old, now] = [pair.target?.value ?? null, pair.source?.value ?? null];
   const [masked_old, masked_now] = useMemo(() => [maskPasswords(old), maskPasswords(now)], [pair]);
   const is_secret = hidesAll(pair);
-  if (!is_secret && masked_old === undefined && masked_now === undefined) return <Difference old={old} now={now} />;
-  const is_hidden = is_secret || (masked_old ?? old) === (masked_now ?? now);
+  const is_long = [old, now].some(hasUnscannedText);
+  if (!is_secret && !is_long && masked_old === undefined && masked_now === undefined) return <Difference old={old} now={now} />;
+  const is_hidden = is_secret || is_long || (masked_old ?? old) === (masked_now ?? now);
   const warning = pair.kind !== "changed" || old === now ? "" : is_hidden ? " The difference is in a hidden part." : " They may differ, too.";
-  const note = is_secret ? "This value may be a secret." : `Passwords are hidden.${warning}`;
+  const note = is_secret ? "This value may be a secret." : is_long ? "This value is too long to check for passwords." : `Passwords are hidden.${warning}`;
   return (
     <div>
       {is_shown ? <Difference old={old} now={now} /> : !is_hidden && <Difference old={masked_old ?? old} now={masked_now ?? now} />}

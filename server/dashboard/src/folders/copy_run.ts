@@ -10,7 +10,7 @@ import { isUnlisted, readDetails } from "../connection/lease_reads";
 import { session } from "../connection/session";
 import { tell, tellFailure } from "../parts/toast";
 import { BatchWriter, changedText } from "./batch_writer";
-import { folderOf, hasSameExpiry, inverseOf, isOutlived, isWrite, operationsOf, pairsOf, routeRefusal, transactionsOf } from "./copy_plan";
+import { folderOf, hasSameExpiry, inverseOf, isOutlived, isWrite, joinedMoves, operationsOf, pairsOf, routeRefusal, transactionsOf } from "./copy_plan";
 import type { Move, Pair, Route, Step } from "./copy_plan";
 import { isSameValue, storedBytes } from "./import_plan";
 import { recount } from "./usage";
@@ -163,7 +163,7 @@ export class Transfer {
       tell("Undoing…");
       await withLeader(() => Promise.all([this.settle(signal), back.settle(signal)]));
       const undone = new Set([...back.written.keys()].flat().map(({ name }) => name));
-      const all = [...this.written].map(([move, index]) => inverseOf(move, index, serverNow()));
+      const all = joinedMoves(this.written).map(([move, index]) => inverseOf(move, index, serverNow()));
       const moves = all.filter((move) => move.some(({ name }) => !undone.has(name)));
       await back.write(batchesOf(moves), signal, (done) => tell(`Undoing… ${count(done)} of ${count(moves.length)}`));
       tell(back.written.size > 0 ? `Undid the changes of ${counted(back.written.size, "value")}.` : "There was nothing to undo.", []);
