@@ -78,11 +78,12 @@ scenario("rules: a switch begins a rollout, and the editor asks only about a bro
 });
 
 scenario("rules: which parts of a value are passwords", async () => {
-  const { maskedPreviewOf, maskPasswords, mask } = await load("base/secrets.ts", "base/preview.ts");
+  const { maskedPreviewOf, maskPasswords, mayHavePassword, mask } = await load("base/secrets.ts", "base/preview.ts");
   const { texts, slow_patterns } = await examplesOf("secrets.json");
   // The password is between « and ».
   for (const text of texts) equal(maskPasswords(text.replace(/[«»]/g, "")), text.includes("«") ? text.replace(/«[^»]*»/g, mask) : undefined, text);
   equal(maskedPreviewOf(`redis://:${"x".repeat(500)}@cache`), `redis://:${mask}@cache`, "a password that is longer than the preview");
+  equal(["a", "pwd=a", `${"a\n".repeat(40_000)}pwd=a`].map(mayHavePassword).join(), "false,true,true", "a password beyond the part that is read");
   // A pattern that backtracks would hang here.
   for (const part of slow_patterns) maskPasswords(`=${part.repeat(1 << 18)}`);
 });

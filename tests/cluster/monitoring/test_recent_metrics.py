@@ -57,7 +57,7 @@ def test_a_token_gets_the_parts_that_it_gets_of_the_metrics(make_cluster):
         for _ in range(writes):
             store.write("a", "x")
     administrator = StoreClient(node, cluster.token, {"Cairn-Store": "other"})
-    samples = wait_for_samples(administrator, lambda found: count_of(found, "store", "writes_per_second") >= 20, "the writes")
+    samples = wait_for_samples(administrator, lambda found: count_of(found, "store", "writes_per_second") >= 20, "writes")
     assert all("node" in sample for sample in samples), samples
 
     samples = samples_of(own.client())

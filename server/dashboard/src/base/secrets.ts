@@ -119,3 +119,6 @@ export function maskPasswords(value: Bytes | null): string | undefined {
   const masked = withoutPasswords(text);
   return masked === text ? undefined : masked;
 }
+
+/** Whether a preview must not show the value unasked. */
+export const mayHavePassword = (value: Bytes | null) => hasUnscannedText(value) || maskPasswords(value) !== undefined;

@@ -5,7 +5,7 @@ import { count, span } from "../base/format";
 import { maskedPreviewOf, previewOf } from "../base/preview";
 import { Difference } from "../editor/difference";
 import { hasSameEnding, isSameValue, type Item } from "./import_plan";
-import { isSecret, maskPasswords } from "../base/secrets";
+import { isSecret, mayHavePassword } from "../base/secrets";
 import { Mask } from "../parts/secret_text";
 
 const page_rows = 100;
@@ -44,7 +44,7 @@ function Row({ item, is_first, now_ms }: { item: Item; is_first: boolean; now_ms
   const { entry, current, action } = item;
   const differs = (action === "change" || action === "keep") && !isSameValue(current?.value ?? null, entry.value);
   const is_secret = isSecret(entry.name, entry.value, current?.value ?? null);
-  const [is_open, setOpen] = useState(() => is_first && differs && !is_secret && !maskPasswords(entry.value) && !maskPasswords(current?.value ?? null));
+  const [is_open, setOpen] = useState(() => is_first && differs && !is_secret && !mayHavePassword(entry.value) && !mayHavePassword(current?.value ?? null));
   const remark = remarkOf(item, now_ms);
   return (
     <details open={is_open} onToggle={(event) => setOpen(event.currentTarget.open)}>

@@ -6,7 +6,7 @@ import { visibleName } from "../base/bytes";
 import { count } from "../base/format";
 import { maskedPreviewOf, previewOf } from "../base/preview";
 import { Difference } from "../editor/difference";
-import { isSecret, maskPasswords } from "../base/secrets";
+import { isSecret, mayHavePassword } from "../base/secrets";
 import { Mask } from "../parts/secret_text";
 
 export interface NamedDifference {
@@ -31,7 +31,7 @@ interface RowProps {
 
 function Row({ item: { name, label, badge, remark, old, now }, starts_open, below }: RowProps) {
   const is_secret = isSecret(name, old, now);
-  const [is_open, setOpen] = useState(() => starts_open && !is_secret && !maskPasswords(old) && !maskPasswords(now));
+  const [is_open, setOpen] = useState(() => starts_open && !is_secret && !mayHavePassword(old) && !mayHavePassword(now));
   const value = now ?? old ?? "";
   return (
     <details open={is_open} onToggle={(event) => setOpen(event.currentTarget.open)}>
