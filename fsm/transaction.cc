@@ -10,7 +10,7 @@ namespace {
 
 using OperationMessage = server::v1::TransactionOperation;
 
-static_assert(static_cast<int>(Write::Failure::Reason::too_many) ==
+static_assert(static_cast<int>(Write::Rejection::Reason::too_many) ==
               server::v1::TransactionFailure::Reason_MAX);
 
 Write::Operation decode_put(const OperationMessage::Put& put) {
@@ -240,7 +240,7 @@ Output transaction_output(const Write& write, const Write::Outcome& outcome,
     const Index index = machine.applied_index();
     server::v1::TransactionOutput message;
     message.set_index(index);
-    for (const Write::Failure& failure : outcome.failures) {
+    for (const Write::Rejection& failure : outcome.failures) {
         server::v1::TransactionFailure& added = *message.add_failed();
         added.set_operation(static_cast<std::uint32_t>(failure.operation));
         set_any_name(failure.name, added);

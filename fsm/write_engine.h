@@ -80,7 +80,7 @@ struct Write {
         }
     };
 
-    struct Failure {
+    struct Rejection {
         // The numbers are those of TransactionFailure::Reason.
         enum class Reason : std::uint8_t { condition, no_lease, lease_full, lease_tied, too_many };
         std::size_t operation = 0;
@@ -97,7 +97,7 @@ struct Write {
     // Either a refusal, or failures, or a result for each operation.
     struct Outcome {
         Status refusal = Status::ok;  // invalid: the write or its results are too large; see Quota
-        std::vector<Failure> failures;
+        std::vector<Rejection> failures;
         std::vector<Result> results;
     };
 
@@ -139,7 +139,7 @@ class StateMachine::WriteEngine {
  private:
     using Operation = Write::Operation;
     using Action = Write::Action;
-    using Reason = Write::Failure::Reason;
+    using Reason = Write::Rejection::Reason;
 
     static bool returns_too_much(const StateMachine& machine, const Write& write);
     // `operation` is always an element of write_.operations.

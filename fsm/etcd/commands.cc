@@ -13,8 +13,8 @@ namespace cairn::fsm {
 
 namespace {
 
-Refusal refusal_for(Write::Failure::Reason reason) {
-    using Reason = Write::Failure::Reason;
+Refusal refusal_for(Write::Rejection::Reason reason) {
+    using Reason = Write::Rejection::Reason;
     switch (reason) {
         case Reason::lease_full:
             return Refusal::lease_full;

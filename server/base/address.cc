@@ -54,7 +54,7 @@ std::optional<std::string> canonical_name(std::string_view text) {
     }
 }
 
-ParseResult<std::uint16_t> parse_port(std::string_view text, PortZero port_zero) {
+Expected<std::uint16_t> parse_port(std::string_view text, PortZero port_zero) {
     const char* end = text.data() + text.size();
     std::uint16_t port = 0;
     const std::from_chars_result read = std::from_chars(text.data(), end, port);
@@ -86,7 +86,7 @@ bool Address::is_loopback() const {
            (host.starts_with("127.") && canonical_ip(AF_INET, host));
 }
 
-ParseResult<std::string> parse_host(std::string_view text) {
+Expected<std::string> parse_host(std::string_view text) {
     if (text.empty()) {
         return parse_error("the host is missing");
     }
@@ -103,7 +103,7 @@ ParseResult<std::string> parse_host(std::string_view text) {
     return parse_error(in_quotes(text) + " is neither a host name nor an IP address");
 }
 
-ParseResult<Address> parse_address(std::string_view text, PortZero port_zero) {
+Expected<Address> parse_address(std::string_view text, PortZero port_zero) {
     std::string_view host;
     std::string_view rest;  // from the colon before the port on
     const bool bracketed = text.starts_with('[');
@@ -133,13 +133,13 @@ ParseResult<Address> parse_address(std::string_view text, PortZero port_zero) {
     if (!rest.starts_with(':')) {
         return parse_error(in_quotes(text) + " is not HOST:PORT");
     }
-    ParseResult<std::string> parsed_host = parse_host(host);
+    Expected<std::string> parsed_host = parse_host(host);
     if (!parsed_host) {
         const bool listen_hint = host.empty() && !bracketed;
         return parse_error(listen_hint ? in_quotes(text) + " has no host; write HOST:PORT"
                                        : parsed_host.error().text);
     }
-    const ParseResult<std::uint16_t> port = parse_port(rest.substr(1), port_zero);
+    const Expected<std::uint16_t> port = parse_port(rest.substr(1), port_zero);
     if (!port) {
         return port.error();
     }

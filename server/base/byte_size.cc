@@ -31,7 +31,7 @@ double bytes_of_unit(std::string_view text) {
 
 }  // namespace
 
-ParseResult<std::uint64_t> parse_byte_size(std::string_view text) {
+Expected<std::uint64_t> parse_byte_size(std::string_view text) {
     double number = 0;
     const char* const end = text.data() + text.size();
     const auto read = std::from_chars(text.data(), end, number, std::chars_format::fixed);

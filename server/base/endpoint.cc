@@ -12,7 +12,7 @@ std::string Endpoint::url() const {
     return (tls ? "https://" : "http://") + address.text();
 }
 
-ParseResult<Endpoint> parse_endpoint(std::string_view text) {
+Expected<Endpoint> parse_endpoint(std::string_view text) {
     const bool tls = boost::istarts_with(text, "https://");
     std::string host_and_port(text);
     if (tls || boost::istarts_with(text, "http://")) {
@@ -24,7 +24,7 @@ ParseResult<Endpoint> parse_endpoint(std::string_view text) {
             host_and_port += tls ? ":443" : ":80";
         }
     }
-    const ParseResult<Address> address = parse_address(host_and_port, PortZero::refused);
+    const Expected<Address> address = parse_address(host_and_port, PortZero::refused);
     if (!address) {
         return address.error();
     }

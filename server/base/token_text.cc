@@ -72,7 +72,7 @@ bool is_token_text(std::string_view text) {
            std::ranges::all_of(text, is_token_character);
 }
 
-ParseResult<std::string> parse_token(std::string_view text) {
+Expected<std::string> parse_token(std::string_view text) {
     std::string token(text);
     if (text.starts_with("\xEF\xBB\xBF")) {
         token.erase(0, 3);
@@ -84,7 +84,7 @@ ParseResult<std::string> parse_token(std::string_view text) {
     token.erase(token.find_last_not_of(white_space) + 1);
     token.erase(0, token.find_first_not_of(white_space));
     if (is_token_text(token)) {
-        return ParseResult<std::string>(std::move(token));
+        return Expected<std::string>(std::move(token));
     }
     // The text may be a secret, so it isn't shown.
     const auto other = std::ranges::find_if_not(token, is_token_character);
@@ -99,7 +99,7 @@ ParseResult<std::string> parse_token(std::string_view text) {
     return parse_error("must be one token, 32 to 255 letters, digits or ._~-, but " + fault);
 }
 
-ParseResult<std::string> read_token_file(const std::string& path) {
+Expected<std::string> read_token_file(const std::string& path) {
     constexpr std::size_t file_bytes_max = 4096;
     // The other errors would repeat it, maybe in a public log.
     if (path.starts_with("cairn_") && is_token_text(path) && ::access(path.c_str(), F_OK) != 0) {
@@ -118,7 +118,7 @@ ParseResult<std::string> read_token_file(const std::string& path) {
     if (text.size() > file_bytes_max) {
         return parse_error(path + ": must be one token, but is a large file");
     }
-    ParseResult<std::string> token = parse_token(text);
+    Expected<std::string> token = parse_token(text);
     return token ? std::move(token) : parse_error(path + ": " + token.error().text);
 }
 

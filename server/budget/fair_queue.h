@@ -58,9 +58,9 @@ class FairQueue {
         Key key;
         std::deque<Item> items;  // never empty
     };
-    using Place = typename std::list<Line>::iterator;
+    using LineIterator = typename std::list<Line>::iterator;
 
-    void drop_if_empty(Place line) {
+    void drop_if_empty(LineIterator line) {
         if (line->items.empty()) {
             by_key_.erase(line->key);
             lines_.erase(line);
@@ -68,7 +68,7 @@ class FairQueue {
     }
 
     std::list<Line> lines_;
-    std::map<Key, Place> by_key_;
+    std::map<Key, LineIterator> by_key_;
     std::size_t size_ = 0;
 };
 

@@ -26,18 +26,27 @@ constexpr std::size_t copied_body_bytes_max = 1024;
 
 ExcessConnections::Purpose purpose_of(const ApiRequest& request) {
     using Purpose = ExcessConnections::Purpose;
-    const std::string_view path = request.context.route;
     const Caller& caller = request.context.caller;
-    if (path == "/livez" || path == "/readyz" ||
-        (path.starts_with("/metrics") && caller.is_admitted())) {
-        return Purpose::monitoring;
+    // Without tokens, everybody has the rights of an administrator, so the route must tell.
+    bool is_administration =
+        caller.state() != Caller::State::anyone && caller.is_cluster_administrator();
+    switch (request.kind()) {
+        case RouteKind::liveness:
+        case RouteKind::readiness:
+            return Purpose::monitoring;
+        case RouteKind::metrics:
+            if (caller.is_admitted()) {
+                return Purpose::monitoring;
+            }
+            break;
+        case RouteKind::administration:
+        case RouteKind::cluster:
+            is_administration = is_administration || caller.state() == Caller::State::anyone;
+            break;
+        case RouteKind::plain:
+        case RouteKind::sign_in:
+            break;
     }
-    // Without tokens, everybody has the rights of an administrator.
-    const bool is_administration = caller.state() == Caller::State::anyone
-                                       ? path.starts_with("/v1/cluster") ||
-                                             path.starts_with("/v1/tokens") ||
-                                             path == "/v1/usage" || path == "/v1/clients"
-                                       : caller.is_cluster_administrator();
     // A stream would stay.
     const bool is_single =
         request.route != nullptr && (request.route->inputs & Input::websocket) == 0;
@@ -45,12 +54,11 @@ ExcessConnections::Purpose purpose_of(const ApiRequest& request) {
 }
 
 // Whether the caller's token may be newer than this node's state. A health check or a page must not
-// fail because its client happens to have a certificate, and /livez depends on no other node.
-// A sign-in replaces the token.
+// fail because its client happens to have a certificate.
 bool needs_confirmation(const ApiRequest& request) {
     return request.context.caller.needs_confirmation() &&
            (request.route == nullptr ||
-            (request.route->path != "/livez" && request.route->path != sign_in_path)) &&
+            (request.kind() != RouteKind::liveness && request.kind() != RouteKind::sign_in)) &&
            (request.route == nullptr || request.context.caller.has_wrong_store() ||
             !request.route->is_public || request.is_write || credentials_of(request.http));
 }
@@ -72,7 +80,7 @@ void HttpSession::turn_away() {
         HttpResponse response(too_many_connections(too_many_connections_detail));
         add_node_headers(gateway_->service->view(), 0, response);
         const std::string bytes = last_response_bytes(std::move(response));
-        boost::system::error_code ignored;  // what the socket doesn't take at once is not said
+        boost::system::error_code ignored;  // the connection closes, even if the write is short
         socket_.write_some(std::array{net::buffer(bytes)}, ignored);
         socket_.shutdown_send();
     }
@@ -166,8 +174,8 @@ Awaitable<std::optional<HttpResponse>> HttpSession::respond() {
         }
     }
     if (!context_.receipt.is_settled) {
-        std::optional<Problem> unaudited =
-            co_await service.settle(context_, request.name, response->status, request.is_write);
+        std::optional<Problem> unaudited = co_await service.settle(
+            context_, request.name, end_of_response(response->status), request.is_write);
         if (unaudited) {
             response.emplace(std::move(*unaudited));
         }
@@ -217,7 +225,7 @@ bool HttpSession::may_send_body(const ApiRequest& request) const {
     const RequestHead& head = reader_.head();
     const bool may_be_new = context_.caller.needs_confirmation() && !head.chunked &&
                             head.content_length.value_or(0) <= Worker::small_request_bytes_max;
-    const bool is_sign_in = request.context.route == sign_in_path && !head.chunked &&
+    const bool is_sign_in = request.kind() == RouteKind::sign_in && !head.chunked &&
                             head.content_length.value_or(0) <= sign_in_bytes_max;
     return !head.has_body() || context_.caller.is_admitted() || may_be_new || is_sign_in;
 }
@@ -243,7 +251,7 @@ void HttpSession::complete(const ApiRequest& request, std::int64_t received_ns,
     // The result of a write must be sent, and what a client leaves unread must not hide the
     // metrics.
     if (!charge_response(response.body.capacity()) && !request.is_write &&
-        context_.route != "/metrics") {
+        request.kind() != RouteKind::metrics) {
         std::ignore = std::exchange(response, passing(Cause::overloaded, too_much_buffered));
         response_charge_.set(0);
     }
@@ -251,10 +259,10 @@ void HttpSession::complete(const ApiRequest& request, std::int64_t received_ns,
         explain_problem(request, response.problem->status, response.problem->problem);
         response.render_problem();
         if (is_ofrep(request.http)) {
-            add_flag_error(request.route == nullptr || !request.route->has_variable() ||
-                                   request.name.starts_with("/ofrep/")
-                               ? std::nullopt
-                               : std::optional<std::string_view>(request.name),
+            // refuse_stranger() puts the whole path into the name.
+            const bool has_key = request.route != nullptr && request.route->has_variable() &&
+                                 request.name != request.path;
+            add_flag_error(has_key ? std::optional<std::string_view>(request.name) : std::nullopt,
                            {"GENERAL", response.problem->problem.detail}, response.body);
         }
     }
@@ -263,7 +271,9 @@ void HttpSession::complete(const ApiRequest& request, std::int64_t received_ns,
     if (context_.receipt.timing) {
         add_server_timing(*context_.receipt.timing, received_ns, now_ns, response);
     }
-    log(request.http, context_, request.is_write, now_ns - received_ns, response);
+    const bool is_cluster_change =
+        request.is_write && request.kind() == RouteKind::cluster && context_.caller.is_admitted();
+    log(request.http, context_, is_cluster_change, now_ns - received_ns, response);
     if ((response.status == 503 || response.status == 504) && is_event_source(request.http)) {
         make_retry_later(response, reader_.head().minor_version > 0);
     }
@@ -284,18 +294,14 @@ HttpResponse HttpSession::refuse(HttpProblem problem) {
     return response;
 }
 
-void HttpSession::log(const HttpRequest& http, const Context& context, bool is_write,
+void HttpSession::log(const HttpRequest& http, const Context& context, bool is_cluster_change,
                       std::int64_t duration_ns, HttpResponse& response) {
-    // Changes of the cluster are always logged. A backup is confirmed every few seconds.
-    const bool is_administration = is_write && context.route.starts_with("/v1/cluster/") &&
-                                   context.route != "/v1/cluster/backup/confirm" &&
-                                   context.caller.is_admitted();
     std::string id;
-    if (!context.request_id.empty() || gateway_->options.access_log || is_administration) {
+    if (!context.request_id.empty() || gateway_->options.access_log || is_cluster_change) {
         id = gateway_->request_id_of(context);
         response.add_header("X-Request-Id", id);
     }
-    if (is_administration) {
+    if (is_cluster_change) {
         spdlog::info("{} {} from {}: {} request_id={}{}{}", http.method, in_quotes(http.target),
                      remote_text(), response.status, id,
                      context.trace_id.empty() ? "" : " trace_id=", context.trace_id);

@@ -40,7 +40,7 @@ class HttpSession : public HttpConnection, public std::enable_shared_from_this<H
     // The last response, to a request whose head couldn't be read.
     HttpResponse refuse(HttpProblem problem);
     // Also adds the id of the request to the response, if it has or needs one.
-    void log(const HttpRequest& http, const Context& context, bool is_write,
+    void log(const HttpRequest& http, const Context& context, bool is_cluster_change,
              std::int64_t duration_ns, HttpResponse& response);
     void become_stream(HttpResponse response);
     // False if the connection is lost.

@@ -62,7 +62,7 @@ std::set<raft::NodeId> ids_ever_known(const raft::Identity& identity,
 InitialCluster members_of(const std::vector<std::pair<raft::NodeId, std::string>>& stored) {
     InitialCluster members;
     for (const auto& [id, text] : stored) {
-        if (const ParseResult<Address> address = parse_address(text, PortZero::refused)) {
+        if (const Expected<Address> address = parse_address(text, PortZero::refused)) {
             members.push_back({id, *address});
         }
     }

@@ -10,6 +10,7 @@
 #include <memory>
 #include <vector>
 
+#include "cairn/server/v1/peer.pb.h"
 #include "server/node/node_options.h"
 
 namespace cairn::server {

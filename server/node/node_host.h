@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "cairn/server/v1/peer.pb.h"
 #include "server/node/catalog/catalog_follower.h"
 #include "server/node/catalog/node_catalog.h"
 #include "server/node/members/node_members.h"

@@ -193,9 +193,8 @@ MetricsHistory::StoreSample MetricsHistory::sample_of(const Period& period, fsm:
             .lags = {lags.begin(), lags.end()}};
 }
 
-std::vector<MetricsHistory::Sample> MetricsHistory::samples(
-    std::optional<fsm::StoreId> store) const {
-    const auto known = store ? std::ranges::find(known_, *store, &KnownStore::id) : known_.end();
+std::vector<MetricsHistory::Sample> MetricsHistory::samples(fsm::StoreId store) const {
+    const auto known = std::ranges::find(known_, store, &KnownStore::id);
     std::vector<Sample> all;
     all.reserve(samples_.size());
     for (const NodeSample& node : samples_) {

@@ -92,8 +92,8 @@ class MetricsHistory {
     }
     // Call it if is_due(). The first reading is only the baseline of the next.
     void add(const Reading& reading);
-    // Returns the samples, oldest first, with the part of `store` if there is one.
-    std::vector<Sample> samples(std::optional<fsm::StoreId> store) const;
+    // Returns the samples, oldest first, each with the part of `store`.
+    std::vector<Sample> samples(fsm::StoreId store) const;
     // The memory that this object uses, with an allowance for the allocator's rounding.
     std::size_t bytes() const;
 

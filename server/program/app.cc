@@ -312,7 +312,7 @@ Expected<> App::wait_for_cluster(const Address& raft) {
     if (step.action == LifeStep::Action::run) {
         return {};
     }
-    const ParseResult<Address> own =
+    const Expected<Address> own =
         parse_address(node_data_.lifecycle().settings().raft_address, PortZero::refused);
     security_.start(options_.advertised_http(own ? *own : raft, options_.http.port).address.host,
                     own ? own->host : raft.host);

@@ -44,9 +44,9 @@ class ClusterSearch {
     // Reloads the credentials and publishes the node's state. If the token can't be read, this
     // keeps the previous token, adds the error to the status, and returns the error.
     std::string refresh() {
-        const ParseResult<std::string> token = options_.admin_token_file.empty()
-                                                   ? std::string()
-                                                   : read_token_file(options_.admin_token_file);
+        const Expected<std::string> token = options_.admin_token_file.empty()
+                                                ? std::string()
+                                                : read_token_file(options_.admin_token_file);
         std::error_code missing;  // the next request reports an unreadable CA file
         const auto ca_time = std::filesystem::last_write_time(options_.peer_ca, missing);
         if (std::exchange(ca_time_, ca_time) != ca_time || (token && *token != token_)) {
@@ -84,7 +84,7 @@ class ClusterSearch {
         // The leader listens for a running node with this id for two election timeouts.
         const std::chrono::milliseconds timeout(
             options_.rejoin ? std::min(2000 + 4 * options_.election_timeout_ms, 60'000) : 5000);
-        const ParseResult<Endpoint> member = parse_endpoint(address);
+        const Expected<Endpoint> member = parse_endpoint(address);
         AdmissionReply reply = member ? request_admission(client_, *member, life_, timeout)
                                       : AdmissionReply{.reason = member.error().text + "."};
         // A restored node registers its --admin-token-file only shortly after it starts to serve.

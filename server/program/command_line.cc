@@ -50,7 +50,7 @@ std::string unknown_setting(const CLI::App& serve, const std::string& name) {
 
 void read_file(CLI::App& serve, const std::string& path) {
     const std::string file = "config file " + in_quotes(path, 1000);
-    const ParseResult<std::vector<FileSetting>> settings = read_settings_file(path);
+    const Expected<std::vector<FileSetting>> settings = read_settings_file(path);
     if (!settings) {
         throw CLI::ValidationError(file, settings.error().text);
     }

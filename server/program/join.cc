@@ -100,7 +100,7 @@ std::string parse_join_answer(std::string_view body, raft::Identity& identity) {
         }
         for (const nlohmann::json& member : cluster.at("members")) {
             const std::uint64_t id = member.at("id").get_ref<const std::uint64_t&>();
-            const ParseResult<Address> address =
+            const Expected<Address> address =
                 parse_peer_address(member.at("raft").get_ref<const std::string&>());
             const bool twice =
                 std::ranges::any_of(members, [id](const auto& known) { return known.first == id; });

@@ -52,7 +52,7 @@ Expected<> NodeSecurity::load(const ServeOptions& options) {
 
 Expected<> NodeSecurity::load_token(const ServeOptions& options) {
     if (!options.admin_token_file.empty()) {
-        const ParseResult<std::string> text = read_token_file(options.admin_token_file);
+        const Expected<std::string> text = read_token_file(options.admin_token_file);
         if (!text) {
             return Error::invalid("--admin-token-file: " + text.error().text);
         }

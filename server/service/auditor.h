@@ -21,9 +21,9 @@ class Auditor {
 
     // Why a call must not begin: it would need a line, and the log can't take one.
     std::optional<Problem> refusal(const Claim& claim) const;
-    // Whether a request that ends with this status needs a line.
-    bool is_due(const Claim& claim, int status) const {
-        return log_ && (is_audited(claim) || status == 401 || status == 403 || status == 429);
+    // Whether a request that ends like this needs a line.
+    bool is_due(const Claim& claim, RequestEnd end) const {
+        return log_ && (is_audited(claim) || end.kind == RequestEnd::Kind::denied);
     }
     // Returns a problem to answer with instead if the line can't be written now.
     Awaitable<std::optional<Problem>> write(const Context& context, const Claim& claim, int status);

@@ -34,11 +34,11 @@ class NodeWait;
 
 // What the service says about a call, beside its result or problem.
 struct Receipt {
-    // Call this if a read that prepares a request has failed with this HTTP status. The request was
-    // never sent, and the front end still has to audit it. Only a denial has its line already.
-    void discard_preparation(int status) {
+    // Call this if a read that prepares a request has failed. The request was never sent, and the
+    // front end still has to audit it. Only a denial has its line already.
+    void discard_preparation(Cause cause) {
         served.reset();
-        is_settled = status == 401 || status == 403 || status == 429;
+        is_settled = end_of(cause).kind == RequestEnd::Kind::denied;
     }
 
     std::optional<Served> served;       // none: the node wasn't asked

@@ -8,12 +8,6 @@
 namespace cairn::server {
 namespace {
 
-// A missing value or a failed condition is an answer, and a timeout may have been carried out.
-bool counts_as_refused(int status) {
-    return status >= 400 && status != 404 && status != 409 && status != 410 && status != 412 &&
-           status != 504;
-}
-
 void count_names(const Claim& claim, BusyNames& names, Period now, fsm::StoreId store) {
     for (const AuditedOperation& operation : claim.operations) {
         if (operation.type != "range_end") {
@@ -34,14 +28,14 @@ void count_names(const Claim& claim, BusyNames& names, Period now, fsm::StoreId 
 
 }  // namespace
 
-void count_request(Context& context, const Claim& claim, int status, BusyNames& names) {
+void count_request(Context& context, const Claim& claim, RequestEnd end, BusyNames& names) {
     if (std::exchange(context.receipt.is_counted, true) || claim.is_continuation) {
         return;
     }
     const Period now = current_period();
     Activity& activity = context.account->activity;
     activity.note_use(context.address, context.caller.token() != nullptr, now);
-    if (counts_as_refused(status)) {
+    if (end.kind != RequestEnd::Kind::answered) {
         activity.refused.add(1, now);
         return;
     }

@@ -15,7 +15,7 @@ namespace cairn::server {
 
 // Counts a request for context.account, unless its receipt says that it has been. For the gateway
 // thread of `names`.
-void count_request(Context& context, const Claim& claim, int status, BusyNames& names);
+void count_request(Context& context, const Claim& claim, RequestEnd end, BusyNames& names);
 
 struct ClientReport {
     struct Client {

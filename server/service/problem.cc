@@ -1,7 +1,6 @@
 #include "server/service/problem.h"
 
 #include <cstddef>
-#include <iterator>
 
 namespace cairn::server {
 namespace {
@@ -9,32 +8,52 @@ namespace {
 struct CauseNames {
     Code code;
     int status;
-    Reason::Name usual_reason;
+    Reason usual_reason;
 };
 
-// In the order of Cause.
-constexpr CauseNames cause_names[] = {
-    {Code::invalid, 400, Reason::invalid_request},
-    {Code::unauthorized, 401, Reason::invalid_token},
-    {Code::unauthorized, 429, Reason::too_many_attempts},
-    {Code::forbidden, 403, Reason::not_permitted},
-    {Code::not_found, 404, Reason::no_such_value},
-    {Code::not_found, 410, Reason::index_too_old},
-    {Code::conflict, 412, Reason::condition_failed},
-    {Code::not_found, 412, Reason::no_such_value},
-    {Code::already_exists, 412, Reason::value_exists},
-    {Code::conflict, 409, Reason::wrong_state},
-    {Code::too_large, 413, Reason::body_too_large},
-    {Code::unsupported_media_type, 415, Reason::unsupported_media_type},
-    {Code::idempotency_mismatch, 422, Reason::idempotency_key_reused},
-    {Code::overloaded, 503, Reason::overloaded},
-    {Code::unavailable, 503, Reason::not_ready},
-    {Code::timeout, 504, Reason::timeout},
-    {Code::disk_full, 507, Reason::disk_full},
-    {Code::quota_exceeded, 507, Reason::store_full},
-    {Code::internal, 500, Reason::internal_error},
-};
-static_assert(std::size(cause_names) == static_cast<std::size_t>(Cause::internal) + 1);
+constexpr CauseNames names_of_cause(Cause cause) {
+    switch (cause) {
+        case Cause::invalid:
+            return {Code::invalid, 400, Reason::invalid_request};
+        case Cause::unauthorized:
+            return {Code::unauthorized, 401, Reason::invalid_token};
+        case Cause::too_many_attempts:
+            return {Code::unauthorized, 429, Reason::too_many_attempts};
+        case Cause::forbidden:
+            return {Code::forbidden, 403, Reason::not_permitted};
+        case Cause::not_found:
+            return {Code::not_found, 404, Reason::no_such_value};
+        case Cause::too_old:
+            return {Code::not_found, 410, Reason::index_too_old};
+        case Cause::wrong_index:
+            return {Code::conflict, 412, Reason::condition_failed};
+        case Cause::missing_for_guard:
+            return {Code::not_found, 412, Reason::no_such_value};
+        case Cause::already_exists:
+            return {Code::already_exists, 412, Reason::value_exists};
+        case Cause::conflict:
+            return {Code::conflict, 409, Reason::wrong_state};
+        case Cause::too_large:
+            return {Code::too_large, 413, Reason::body_too_large};
+        case Cause::unsupported_media_type:
+            return {Code::unsupported_media_type, 415, Reason::unsupported_media_type};
+        case Cause::idempotency_mismatch:
+            return {Code::idempotency_mismatch, 422, Reason::idempotency_key_reused};
+        case Cause::overloaded:
+            return {Code::overloaded, 503, Reason::overloaded};
+        case Cause::unavailable:
+            return {Code::unavailable, 503, Reason::not_ready};
+        case Cause::timeout:
+            return {Code::timeout, 504, Reason::timeout};
+        case Cause::disk_full:
+            return {Code::disk_full, 507, Reason::disk_full};
+        case Cause::quota_exceeded:
+            return {Code::quota_exceeded, 507, Reason::store_full};
+        case Cause::internal:
+            break;
+    }
+    return {Code::internal, 500, Reason::internal_error};
+}
 
 // Until somebody frees space, or the next snapshot does.
 constexpr int disk_full_retry_after_s = 10;
@@ -102,17 +121,44 @@ Problem failure_problem(Failure failure, std::string_view error) {
 }  // namespace
 
 Code code_of(Cause cause) {
-    return cause_names[static_cast<std::size_t>(cause)].code;
+    return names_of_cause(cause).code;
 }
 
 int status_of(Cause cause) {
-    return cause_names[static_cast<std::size_t>(cause)].status;
+    return names_of_cause(cause).status;
 }
 
-Reason::Name reason_of(const Problem& problem) {
-    return problem.reason == Reason::none
-               ? cause_names[static_cast<std::size_t>(problem.cause)].usual_reason
-               : problem.reason;
+Reason reason_of(const Problem& problem) {
+    return problem.reason == Reason::none ? names_of_cause(problem.cause).usual_reason
+                                          : problem.reason;
+}
+
+RequestEnd end_of(Cause cause) {
+    switch (cause) {
+        case Cause::unauthorized:
+        case Cause::too_many_attempts:
+        case Cause::forbidden:
+            return {RequestEnd::Kind::denied, status_of(cause)};
+        case Cause::not_found:
+        case Cause::too_old:
+        case Cause::wrong_index:
+        case Cause::missing_for_guard:
+        case Cause::already_exists:
+        case Cause::conflict:
+        case Cause::timeout:  // the request may have been carried out
+            return {RequestEnd::Kind::answered, status_of(cause)};
+        case Cause::invalid:
+        case Cause::too_large:
+        case Cause::unsupported_media_type:
+        case Cause::idempotency_mismatch:
+        case Cause::overloaded:
+        case Cause::unavailable:
+        case Cause::disk_full:
+        case Cause::quota_exceeded:
+        case Cause::internal:
+            break;
+    }
+    return {RequestEnd::Kind::refused, status_of(cause)};
 }
 
 std::string shown(std::string_view text) {
@@ -123,11 +169,11 @@ std::string shown(std::string_view text) {
     return result;
 }
 
-Problem invalid(std::string_view detail, Reason::Name reason) {
+Problem invalid(std::string_view detail, Reason reason) {
     return {Cause::invalid, std::string(detail), reason};
 }
 
-Problem passing(Cause cause, std::string_view detail, Reason::Name reason) {
+Problem passing(Cause cause, std::string_view detail, Reason reason) {
     return {.cause = cause, .detail = std::string(detail), .reason = reason, .retry_after_s = 1};
 }
 
@@ -186,12 +232,19 @@ Problem problem_of(const fsm::Output& output, std::string_view idempotency_key) 
             return {Cause::quota_exceeded,
                     "The write would exceed the max_bytes of your token's grant.",
                     Reason::grant_full};
-        default:  // another node broke the protocol
-            return {Cause::internal,
-                    "The leader's response doesn't match the request; check that all nodes run the "
-                    "same version.",
-                    Reason::internal_error, Outcome::unknown};
+        case fsm::Status::ok:
+        case fsm::Status::not_found:
+        case fsm::Status::conflict:
+        case fsm::Status::already_exists:
+        case fsm::Status::frozen:
+        case fsm::Status::suspended:
+            break;
     }
+    // Another node broke the protocol.
+    return {Cause::internal,
+            "The leader's response doesn't match the request; check that all nodes run the "
+            "same version.",
+            Reason::internal_error, Outcome::unknown};
 }
 
 }  // namespace cairn::server

@@ -53,8 +53,8 @@ struct FailedOperation {
 
 struct Problem {
     Cause cause = Cause::internal;
-    std::string detail;                  // for people
-    Reason::Name reason = Reason::none;  // none: the usual one of `cause`; see reason_of()
+    std::string detail;            // for people
+    Reason reason = Reason::none;  // none: the usual one of `cause`; see reason_of()
     Outcome outcome = Outcome::none;
     int retry_after_s = 0;         // 0: a retry doesn't help, or needn't wait
     fsm::Index current_index = 0;  // of the value whose condition failed; 0: none
@@ -80,14 +80,28 @@ using Result = boost::system::result<T, Problem>;
 Code code_of(Cause cause);
 int status_of(Cause cause);
 // Never Reason::none.
-Reason::Name reason_of(const Problem& problem);
+Reason reason_of(const Problem& problem);
+
+// How a request ended, for the audit log and the report of clients.
+struct RequestEnd {
+    enum class Kind : std::uint8_t {
+        answered,  // also with a missing value or a failed condition, or with a timeout
+        refused,
+        denied,  // for its credentials or rights; it is audited even if it is a read
+    };
+
+    Kind kind = Kind::answered;
+    int status = 200;  // the service only records it
+};
+
+RequestEnd end_of(Cause cause);
 
 // At most 64 bytes of what a client sent, in quotes, for a detail.
 std::string shown(std::string_view text);
 
-Problem invalid(std::string_view detail, Reason::Name reason = Reason::none);
+Problem invalid(std::string_view detail, Reason reason = Reason::none);
 // Something that passes: the client should retry after a second.
-Problem passing(Cause cause, std::string_view detail, Reason::Name reason = Reason::none);
+Problem passing(Cause cause, std::string_view detail, Reason reason = Reason::none);
 Problem invalid_token();
 // For a token that may be valid.
 Problem unknown_store_tokens();

@@ -31,25 +31,25 @@ class RateLimit {
     }
 
  private:
-    struct Place {
+    struct Slot {
         double count = 0;
         TimePoint counted_at{};
     };
 
     double& count_of(std::uint64_t address, TimePoint now) {
         // Few addresses share a slot, and the secret keeps clients from choosing theirs.
-        Place& place = places_[((address ^ secret_) * 0x9e3779b97f4a7c15U) >> 52U];
-        const std::chrono::duration<double> passed = now - place.counted_at;
-        place.count = std::max(0.0, place.count - passed.count() * per_second_);
-        place.counted_at = now;
-        return place.count;
+        Slot& slot = slots_[((address ^ secret_) * 0x9e3779b97f4a7c15U) >> 52U];
+        const std::chrono::duration<double> passed = now - slot.counted_at;
+        slot.count = std::max(0.0, slot.count - passed.count() * per_second_);
+        slot.counted_at = now;
+        return slot.count;
     }
 
     const double burst_;
     const double per_second_;
     std::mutex mutex_;
     const std::uint64_t secret_ = random_number();
-    std::array<Place, 4096> places_{};
+    std::array<Slot, 4096> slots_{};
 };
 
 }  // namespace cairn::server

@@ -139,9 +139,9 @@ Task Service::serve_charges(std::shared_ptr<Service> self) {
     }
 }
 
-void Service::count(Context& context, const Claim& claim, int status) const {
+void Service::count(Context& context, const Claim& claim, RequestEnd end) const {
     open_account(context);
-    count_request(context, claim, status, busy_names_);
+    count_request(context, claim, end, busy_names_);
 }
 
 std::optional<Problem> Service::authorize(Context& context, const Claim& claim) const {
@@ -352,7 +352,7 @@ Awaitable<Result<std::unique_ptr<Subscription>>> Service::subscribe(Context& con
     }
     if (refusal) {
         std::optional<Problem> unaudited =
-            co_await settle(context, claim.name, status_of(refusal->cause), false);
+            co_await settle(context, claim.name, end_of(refusal->cause), false);
         co_return std::move(unaudited ? *unaudited : *refusal);
     }
     std::shared_ptr<Caller>& subscriber = context.subscriber;
@@ -361,7 +361,8 @@ Awaitable<Result<std::unique_ptr<Subscription>>> Service::subscribe(Context& con
     }
     std::unique_ptr<Subscription> subscription =
         hub_of(context.caller).subscribe(std::move(request), subscriber, open_account(context));
-    count(context, {.uses = {{fsm::Access::read, claim.name}}}, subscription ? 200 : 503);
+    count(context, {.uses = {{fsm::Access::read, claim.name}}},
+          subscription ? RequestEnd() : end_of(Cause::overloaded));
     if (!subscription) {
         Problem problem =
             passing(Cause::overloaded,
@@ -382,10 +383,10 @@ Awaitable<Result<ClientReport>> Service::report_clients(Context& context) {
     }
     if (refusal) {
         std::optional<Problem> unaudited =
-            co_await settle(context, {}, status_of(refusal->cause), false);
+            co_await settle(context, {}, end_of(refusal->cause), false);
         co_return std::move(unaudited ? *unaudited : *refusal);
     }
-    count(context, {}, 200);
+    count(context, {}, {});
     constexpr std::size_t few_accounts_max = 2'000;  // about a millisecond
     const auto make = [this, caller = context.caller] {
         return make_client_report(*options_.pool, *options_.busy_names, caller);
@@ -461,13 +462,13 @@ std::optional<Problem> Service::count_wrong_token(const Context& context) const 
 }
 
 Awaitable<std::optional<Problem>> Service::settle(Context& context, std::string_view name,
-                                                  int status, bool is_change) {
+                                                  RequestEnd end, bool is_change) {
     const Claim claim{.is_change = is_change, .name = std::string(name)};
-    count(context, claim, status);
-    if (std::exchange(context.receipt.is_settled, true) || !auditor_.is_due(claim, status)) {
+    count(context, claim, end);
+    if (std::exchange(context.receipt.is_settled, true) || !auditor_.is_due(claim, end)) {
         co_return std::nullopt;
     }
-    co_return co_await auditor_.write(context, claim, status);
+    co_return co_await auditor_.write(context, claim, end.status);
 }
 
 Awaitable<Result<std::string>> Service::hash_password(std::string password, std::string old_hash) {

@@ -123,8 +123,8 @@ class Service : public std::enable_shared_from_this<Service> {
 
     // For a request that the front end answers without a call, unless context.receipt is settled.
     // Returns a problem to answer with instead if its line is due and can't be written.
-    Awaitable<std::optional<Problem>> settle(Context& context, std::string_view name, int status,
-                                             bool is_change);
+    Awaitable<std::optional<Problem>> settle(Context& context, std::string_view name,
+                                             RequestEnd end, bool is_change);
 
     // Returns the hash to store for a new password. That is `old_hash`, which may be empty, if the
     // password is the same.
@@ -163,7 +163,7 @@ class Service : public std::enable_shared_from_this<Service> {
     static Task sweep(std::shared_ptr<Service> self);
     static Task serve_charges(std::shared_ptr<Service> self);
 
-    void count(Context& context, const Claim& claim, int status) const;
+    void count(Context& context, const Claim& claim, RequestEnd end) const;
     // Returns a problem if there were too many.
     std::optional<Problem> count_wrong_token(const Context& context) const;
     std::optional<Problem> authorize(Context& context, const Claim& claim) const;
@@ -269,18 +269,19 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
 
     ResultOf<Call> result =
         problem ? ResultOf<Call>(std::move(*problem)) : result_of(call, asked->answer, context);
-    const int status = result ? success_status(*result) : status_of(result.error().cause);
+    const RequestEnd end =
+        result ? RequestEnd{.status = success_status(*result)} : end_of(result.error().cause);
     if constexpr (std::is_same_v<Query, Write>) {
-        if (status == 507) {
+        if (!result && result.error().cause == Cause::quota_exceeded) {
             result = with_reached_limit(result.error(), context);
         }
     }
-    count(context, claim, status);
-    if (auditor_.is_due(claim, status)) {
+    count(context, claim, end);
+    if (auditor_.is_due(claim, end)) {
         if (result) {
             amend_claim(call, *result, claim);
         }
-        problem = co_await auditor_.write(context, claim, status);
+        problem = co_await auditor_.write(context, claim, end.status);
         if (problem) {
             result = std::move(*problem);
         }

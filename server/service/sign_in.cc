@@ -299,9 +299,9 @@ Awaitable<Result<std::string>> sign_in(Service& service, Context& context, std::
         // The response's header and the logs need the new identity.
         context.caller.identify(*token, service.view().tokens);
     }
-    const int status = token ? 200 : status_of(token.error().cause);
+    const RequestEnd end = token ? RequestEnd() : end_of(token.error().cause);
     if (std::optional<Problem> unaudited =
-            co_await service.settle(context, steps.audited_name(), status, false)) {
+            co_await service.settle(context, steps.audited_name(), end, false)) {
         co_return std::move(*unaudited);
     }
     co_return token;

@@ -31,19 +31,20 @@ Write revocation_of(fsm::TokenId id) {
     return write;
 }
 
-// Why no cluster would accept this token, or an empty string.
-std::string token_fault(const fsm::Token& token) {
+// Returns the problem of a token that no cluster would accept.
+std::optional<Problem> token_fault(const fsm::Token& token) {
     if (token.name.size() > fsm::token_name_bytes_max || !fsm::valid_name(token.name)) {
-        return "\"name\" must be 1 to 100 bytes of UTF-8 without control characters.";
+        return invalid("\"name\" must be 1 to 100 bytes of UTF-8 without control characters.");
     }
     if (token.grants.empty() || token.grants.size() > fsm::token_grants_max) {
-        return "A token must have 1 to " + std::to_string(fsm::token_grants_max) + " grants.";
+        return invalid("A token must have 1 to " + std::to_string(fsm::token_grants_max) +
+                       " grants.");
     }
     if (fsm::prefix_bytes(token.grants) > fsm::token_prefix_bytes_max) {
-        return "The prefixes of a token can have at most " +
-               std::to_string(fsm::token_prefix_bytes_max) + " bytes together.";
+        return invalid("The prefixes of a token can have at most " +
+                       std::to_string(fsm::token_prefix_bytes_max) + " bytes together.");
     }
-    return {};
+    return std::nullopt;
 }
 
 // What no single store can check. All of them share one CA.
@@ -99,8 +100,8 @@ Result<Write> query_of(CreateToken& call, const Terms& terms) {
     if (std::optional<Problem> refusal = refusal_by_stores(call.wanted.token, terms.caller)) {
         return std::move(*refusal);
     }
-    if (const std::string fault = token_fault(call.wanted.token); !fault.empty()) {
-        return invalid(fault);
+    if (std::optional<Problem> fault = token_fault(call.wanted.token)) {
+        return std::move(*fault);
     }
     call.wanted = with_secret(std::move(call.wanted.token));
     Write write = creation_of({&call.wanted.token, 1});

@@ -166,7 +166,7 @@ Awaitable<Result<EtcdWritten>> change_users(Service& service, Context& context,
         const Result<fsm::SharedTokens> tokens =
             co_await service.call(context, ReadUsers{.is_continuation = true});
         if (!tokens) {
-            context.receipt.discard_preparation(status_of(tokens.error().cause));
+            context.receipt.discard_preparation(tokens.error().cause);
             co_return tokens.error();
         }
         const std::optional<Problem> problem = co_await prepare_change(
@@ -175,7 +175,7 @@ Awaitable<Result<EtcdWritten>> change_users(Service& service, Context& context,
             context.receipt = {};
             const std::optional<Problem> unaudited =
                 co_await service.settle(context, command.user().substr(0, fsm::user_name_bytes_max),
-                                        status_of(problem->cause), true);
+                                        end_of(problem->cause), true);
             co_return unaudited.value_or(*problem);
         }
     }

@@ -1,7 +1,6 @@
 #include "server/service/value_calls.h"
 
 #include <algorithm>
-#include <array>
 #include <utility>
 #include <vector>
 
@@ -51,10 +50,24 @@ Result<Written> written_by_transaction(const fsm::Output& output, const WriteSub
 }
 
 AuditedOperation audited(const v1::TransactionOperation& operation) {
-    // By the numbers of the fields in transaction.proto.
-    constexpr auto types = std::to_array<std::string_view>(
-        {"none", "put", "delete", "check", "get", "touch", "delete_prefix"});
-    return {types.at(operation.operation_case()), fsm::operation_name(operation)};
+    const std::string_view name = fsm::operation_name(operation);
+    switch (operation.operation_case()) {
+        case v1::TransactionOperation::kPut:
+            return {"put", name};
+        case v1::TransactionOperation::kDelete:
+            return {"delete", name};
+        case v1::TransactionOperation::kCheck:
+            return {"check", name};
+        case v1::TransactionOperation::kGet:
+            return {"get", name};
+        case v1::TransactionOperation::kTouch:
+            return {"touch", name};
+        case v1::TransactionOperation::kDeletePrefix:
+            return {"delete_prefix", name};
+        case v1::TransactionOperation::OPERATION_NOT_SET:
+            break;
+    }
+    return {"none", {}};
 }
 
 std::vector<std::string_view> put_names(const v1::Transaction& transaction) {

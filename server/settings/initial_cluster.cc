@@ -11,17 +11,17 @@
 namespace cairn::server {
 namespace {
 
-ParseResult<InitialMember> parse_member(std::string_view text) {
+Expected<InitialMember> parse_member(std::string_view text) {
     const std::size_t equals = text.find('=');
     if (equals == std::string_view::npos) {
         return parse_error(text.empty() ? "the list has an empty entry"
                                         : in_quotes(text) + " is not ID=HOST:PORT");
     }
-    const ParseResult<std::uint64_t> id = parse_node_id(text.substr(0, equals));
+    const Expected<std::uint64_t> id = parse_node_id(text.substr(0, equals));
     if (!id) {
         return id.error();
     }
-    ParseResult<Address> raft = parse_address(text.substr(equals + 1), PortZero::refused);
+    Expected<Address> raft = parse_address(text.substr(equals + 1), PortZero::refused);
     if (!raft) {
         return raft.error();
     }
@@ -55,7 +55,7 @@ std::string objection_to(const InitialCluster& members) {
 
 }  // namespace
 
-ParseResult<std::uint64_t> parse_node_id(std::string_view text) {
+Expected<std::uint64_t> parse_node_id(std::string_view text) {
     std::uint64_t id = 0;
     const char* end = text.data() + text.size();
     const std::from_chars_result read = std::from_chars(text.data(), end, id);
@@ -66,12 +66,12 @@ ParseResult<std::uint64_t> parse_node_id(std::string_view text) {
     return id;
 }
 
-ParseResult<InitialCluster> parse_initial_cluster(std::string_view text) {
+Expected<InitialCluster> parse_initial_cluster(std::string_view text) {
     InitialCluster members;
     std::string_view rest = text;
     while (true) {
         const std::size_t comma = rest.find(',');
-        ParseResult<InitialMember> member = parse_member(trim(rest.substr(0, comma)));
+        Expected<InitialMember> member = parse_member(trim(rest.substr(0, comma)));
         if (!member) {
             return member.error();
         }

@@ -20,10 +20,10 @@ constexpr int limit_max = 1'000'000;  // for the numbers of connections
 constexpr std::uint64_t etcd_value_bytes = std::uint64_t{1536} << 10U;
 
 // A host as it stands in a Host header, without the port and a name's last dot.
-ParseResult<std::string> parse_allowed_host(std::string_view text) {
+Expected<std::string> parse_allowed_host(std::string_view text) {
     const bool bracketed = text.size() > 2 && text.starts_with('[') && text.ends_with(']');
     const std::string_view inner = bracketed ? text.substr(1, text.size() - 2) : text;
-    ParseResult<std::string> host = parse_host(inner);
+    Expected<std::string> host = parse_host(inner);
     if (!host || (bracketed && host->find(':') == std::string::npos)) {
         return parse_error(in_quotes(text) + " is not a host name or IP address without a port");
     }
@@ -31,12 +31,12 @@ ParseResult<std::string> parse_allowed_host(std::string_view text) {
         host->pop_back();
     }
     const bool ipv6 = host->find(':') != std::string::npos;
-    return ParseResult<std::string>(ipv6 ? "[" + *host + "]" : *host);
+    return Expected<std::string>(ipv6 ? "[" + *host + "]" : *host);
 }
 
 // SCHEME://HOST[:PORT] as RFC 6454 serializes it: lower case, without the scheme's own port.
-ParseResult<std::string> parse_allowed_origin(std::string_view text) {
-    const ParseResult<Endpoint> endpoint = parse_endpoint(text);
+Expected<std::string> parse_allowed_origin(std::string_view text) {
+    const Expected<Endpoint> endpoint = parse_endpoint(text);
     if (!endpoint || text.find("://") == std::string_view::npos || text.ends_with('/')) {
         return parse_error(in_quotes(text) + " is not an origin such as https://example.com:8443");
     }
@@ -45,10 +45,10 @@ ParseResult<std::string> parse_allowed_origin(std::string_view text) {
     if (origin.ends_with(own_port)) {
         origin.resize(origin.size() - own_port.size());
     }
-    return ParseResult<std::string>(std::move(origin));
+    return Expected<std::string>(std::move(origin));
 }
 
-ParseResult<std::string> parse_cluster_name(std::string_view text) {
+Expected<std::string> parse_cluster_name(std::string_view text) {
     constexpr std::size_t cluster_name_bytes_max = 64;
     if (text.empty() || text.size() > cluster_name_bytes_max || printable(text) != text ||
         text.starts_with('-') || text.starts_with(' ') || text.ends_with(' ')) {
@@ -56,25 +56,25 @@ ParseResult<std::string> parse_cluster_name(std::string_view text) {
                            " is not a name of 1 to 64 bytes of printable UTF-8, without a leading "
                            "hyphen or surrounding spaces");
     }
-    return ParseResult<std::string>(std::string(text));
+    return Expected<std::string>(std::string(text));
 }
 
-ParseResult<std::int64_t> parse_history(std::string_view text) {
+Expected<std::int64_t> parse_history(std::string_view text) {
     const std::optional<std::int64_t> duration_ns =
         text == "0" || text == "0s" ? 0 : parse_duration(text);
     if (!duration_ns) {
         return parse_error(in_quotes(text) + " is not a duration such as 30m, 24h or 7d, or 0");
     }
-    return ParseResult<std::int64_t>(*duration_ns);
+    return Expected<std::int64_t>(*duration_ns);
 }
 
-ParseResult<std::optional<std::int64_t>> parse_upgrade_delay(std::string_view text) {
-    const ParseResult<std::int64_t> delay_ns = parse_history(text);
+Expected<std::optional<std::int64_t>> parse_upgrade_delay(std::string_view text) {
+    const Expected<std::int64_t> delay_ns = parse_history(text);
     if (!delay_ns && text != "never") {
         return parse_error(delay_ns.error().text + ", or never");
     }
-    return ParseResult<std::optional<std::int64_t>>(delay_ns ? std::optional(*delay_ns)
-                                                             : std::nullopt);
+    return Expected<std::optional<std::int64_t>>(delay_ns ? std::optional(*delay_ns)
+                                                          : std::nullopt);
 }
 
 template <class Value>
@@ -501,7 +501,7 @@ int default_gateway_threads(unsigned cores) {
     return static_cast<int>(std::clamp(cores - 3, 1U, 16U));
 }
 
-ParseResult<std::string> parse_path(const std::string& text) {
+Expected<std::string> parse_path(const std::string& text) {
     if (text.empty()) {
         return parse_error("the path is empty");
     }
@@ -513,10 +513,10 @@ ParseResult<std::string> parse_path(const std::string& text) {
     if (std::ranges::any_of(text, [](unsigned char c) { return c < 0x20 || c == 0x7f; })) {
         return parse_error(in_quotes(text) + " contains a control character");
     }
-    return ParseResult<std::string>(text);
+    return Expected<std::string>(text);
 }
 
-ParseResult<Address> parse_peer_address(std::string_view text) {
+Expected<Address> parse_peer_address(std::string_view text) {
     return parse_address(text, PortZero::refused);
 }
 

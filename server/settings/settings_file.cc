@@ -29,7 +29,7 @@ std::string text_of(const toml::node& node) {
 
 }  // namespace
 
-ParseResult<std::vector<FileSetting>> read_settings_file(const std::string& path) {
+Expected<std::vector<FileSetting>> read_settings_file(const std::string& path) {
     std::ifstream file(path);
     if (!file || std::filesystem::is_directory(path)) {
         return parse_error(file ? "is a directory" : std::strerror(errno));

@@ -1,12 +1,11 @@
 #include "server/store/leadership.h"
 
 #include <algorithm>
-#include <array>
 #include <tuple>
 
 #include <spdlog/spdlog.h>
 
-#include "cairn/server/v1/command.pb.h"
+#include "cairn/server/v1/peer.pb.h"
 
 namespace cairn::server {
 
@@ -178,9 +177,17 @@ raft::NodeId hand_over_target(const raft::Core& core, raft::NodeId avoided,
 }
 
 std::string_view role_text(raft::RoleName role) {
-    // In the order of raft::RoleName.
-    constexpr std::array names{"follower", "pre_candidate", "candidate", "leader"};
-    return names.at(static_cast<std::size_t>(role));
+    switch (role) {
+        case raft::RoleName::follower:
+            return "follower";
+        case raft::RoleName::pre_candidate:
+            return "pre_candidate";
+        case raft::RoleName::candidate:
+            return "candidate";
+        case raft::RoleName::leader:
+            break;
+    }
+    return "leader";
 }
 
 }  // namespace cairn::server

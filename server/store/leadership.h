@@ -7,7 +7,7 @@
 #include <functional>
 #include <string>
 
-#include "cairn/server/v1/command.pb.h"
+#include "cairn/server/v1/peer.pb.h"
 #include "raft/core/node.h"
 #include "server/base/clock.h"
 #include "server/store/backend.h"

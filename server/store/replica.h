@@ -16,7 +16,7 @@
 #include <string>
 #include <vector>
 
-#include "cairn/server/v1/command.pb.h"
+#include "cairn/server/v1/peer.pb.h"
 #include "raft/core/node.h"
 #include "server/base/clock.h"
 #include "server/store/applier.h"
@@ -212,10 +212,10 @@ class Replica final : public raft::NodeHandler {
     // All parts that can wait for a time (next_turn.h). They stop and close in this order.
     template <class Use>
     void for_each_part(const Use& use) {
-        [&use](auto&... part) { (use(part), ...); }(lender_, clock_keeper_, writes_, versions_,
-                                                    history_keeper_, history_copier_,
-                                                    history_reads_, reads_, snapshots_, log_sender_,
-                                                    lineage_, leadership_, tokens_, procedures_);
+        [&use](auto&... part) { (use(part), ...); }(
+            lender_, clock_keeper_, writes_, versions_, history_keeper_, history_copier_,
+            history_reads_, reads_, snapshots_, log_sender_, lineage_, leadership_, tokens_,
+            procedures_, backups_);
     }
     std::int64_t next_turn_ns();
 

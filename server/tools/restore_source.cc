@@ -209,7 +209,7 @@ Expected<RestoreSource> read_single_file(const std::string& file, const std::str
     return source;
 }
 
-ParseResult<std::string> parse_key_prefix(const std::string& text) {
+Expected<std::string> parse_key_prefix(const std::string& text) {
     if (text.empty()) {
         return parse_error("the prefix is empty; leave out the option to restore all keys");
     }

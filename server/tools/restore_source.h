@@ -16,7 +16,7 @@
 namespace cairn::server {
 
 // Parses --prefix. An empty one, as from an unset variable, would select the keys of all tenants.
-ParseResult<std::string> parse_key_prefix(const std::string& text);
+Expected<std::string> parse_key_prefix(const std::string& text);
 
 // What a restore begins with.
 struct RestoreSource : RestoredCluster {

@@ -4,7 +4,7 @@
 #include <array>
 #include <utility>
 
-#include "cairn/server/v1/command.pb.h"
+#include "cairn/server/v1/peer.pb.h"
 
 namespace cairn::sim {
 

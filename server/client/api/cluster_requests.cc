@@ -125,7 +125,7 @@ HttpQuestion Authenticate::http() const {
 
 // An older node doesn't know the path, or doesn't read the body of a client without a token.
 void Authenticate::explain(Asked& asked) {
-    const std::string reason = problem_reason(asked.reply);
+    const Reason reason = problem_reason(asked.reply);
     if (reason == Reason::no_such_path || reason == Reason::token_required) {
         mark_too_old(asked, "sign in with a password");
     }

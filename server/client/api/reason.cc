@@ -14,7 +14,7 @@ namespace {
 struct OldError {
     unsigned status;
     std::string_view words;  // a part of its `detail`
-    Reason::Name reason;
+    Reason reason;
     std::string_view feature;  // that the node doesn't know
     bool lists_known = false;  // the text names the feature if the node does know it
 
@@ -44,15 +44,17 @@ Json problem_in(const server::HttpReply& reply) {
 
 }  // namespace
 
-std::string problem_reason(const server::HttpReply& reply) {
+Reason problem_reason(const server::HttpReply& reply) {
     const Json problem = problem_in(reply);
-    if (std::string name = string_of(problem, "reason"); !name.empty()) {
-        return name;
+    if (const std::string name = string_of(problem, "reason"); !name.empty()) {
+        const auto* const known =
+            std::ranges::find(server::reason_names, name, &server::ReasonName::name);
+        return known == server::reason_names.end() ? Reason::none : known->reason;
     }
     const std::string detail = string_of(problem, "detail");
     const auto* const old = std::ranges::find_if(
         old_errors, [&](const OldError& each) { return each.matches(reply.status, detail); });
-    return std::string(old == old_errors.end() ? Reason::none : old->reason);
+    return old == old_errors.end() ? Reason::none : old->reason;
 }
 
 bool is_too_old_for(const server::HttpReply& reply, std::string_view feature) {

@@ -5,7 +5,6 @@
 
 #include <cstddef>
 #include <optional>
-#include <string>
 #include <string_view>
 
 #include "server/base/problem_reason.h"
@@ -15,9 +14,9 @@ namespace cairn::client {
 
 using server::Reason;
 
-// Reason::none for a success or a proxy's error. Older nodes send no reason; of their errors, only
-// those in the table in reason.cc are recognized.
-std::string problem_reason(const server::HttpReply& reply);
+// Reason::none for a success, a proxy's error, or a reason of a newer version. Older nodes send no
+// reason; of their errors, only those in the table in reason.cc are recognized.
+Reason problem_reason(const server::HttpReply& reply);
 
 // Whether the node refused the request because it doesn't know `feature`, which is "name",
 // "keep_expiry", "certificate", "max_bytes" or "backup". A node that sends reasons knows them all.

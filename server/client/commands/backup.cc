@@ -18,23 +18,23 @@
 namespace cairn::client {
 namespace {
 
-server::ParseResult<std::int64_t> parse_backup_duration(const std::string& text) {
+server::Expected<std::int64_t> parse_backup_duration(const std::string& text) {
     const std::optional<std::int64_t> keep_ns = server::parse_duration(text);
     if (!keep_ns) {
         return server::parse_error(server::in_quotes(text) + " is not a duration such as 7d");
     }
-    return server::ParseResult<std::int64_t>(*keep_ns);
+    return server::Expected<std::int64_t>(*keep_ns);
 }
 
 // An empty command would succeed, and so confirm a copy that nobody has made.
-server::ParseResult<std::string> parse_after_command(const std::string& text) {
+server::Expected<std::string> parse_after_command(const std::string& text) {
     if (text.find_first_not_of(" \t\n") == std::string::npos) {
         return server::parse_error("the command is empty");
     }
-    return server::ParseResult<std::string>(text);
+    return server::Expected<std::string>(text);
 }
 
-server::ParseResult<std::string> parse_remote(const std::string& text) {
+server::Expected<std::string> parse_remote(const std::string& text) {
     return checked_text(text, !text.empty() && !text.starts_with('-'),
                         "a path of rclone, such as offsite:cairn");
 }

@@ -106,7 +106,7 @@ class ChangesCommand final : public RequestCommand<ListChanges> {
         add_prefix(app, request_.prefix, "Show only names that start with this");
         add_moment(app, "--since", request_.since, "Show only changes after this moment");
         add_moment(app, "--until", request_.until, "Show only changes up to this moment");
-        const auto parse_author = [](const std::string& text) -> server::ParseResult<std::string> {
+        const auto parse_author = [](const std::string& text) -> server::Expected<std::string> {
             return text.empty() ? server::parse_error("the name is empty") : any_text(text);
         };
         add_option(app, "--by", "TOKEN_NAME", request_.by, parse_author,

@@ -66,7 +66,7 @@ int ClusterCommand::execute() {
     if (const std::optional<int> status = run_locally()) {
         return *status;
     }
-    server::ParseResult<server::HttpAccess> access = connection_.access();
+    server::Expected<server::HttpAccess> access = connection_.access();
     if (!access) {
         complain(access.error().text);
         return exit_usage;
@@ -142,8 +142,8 @@ CLI::Option& ClusterCommand::add_moment(CLI::App& app, const std::string& option
     return add_option(app, option, "MOMENT", moment, parse, help);
 }
 
-server::ParseResult<std::string> ClusterCommand::moment_text(const std::string& option,
-                                                             const std::string& text) {
+server::Expected<std::string> ClusterCommand::moment_text(const std::string& option,
+                                                          const std::string& text) {
     std::string cause;
     const std::optional<server::Moment> parsed = server::parse_local_moment(text, now_ns_, &cause);
     if (!cause.empty()) {
@@ -176,7 +176,7 @@ void ClusterCommand::read_cluster_time(Session& session) {
     // The cluster's time can be half a second behind, which must not turn "now" into yesterday.
     now_ns_ = NodeClock(asked.reply).utc_ns() + (dateless_times_.empty() ? 0 : server::ns_per_s);
     for (const auto& [option, moment] : dateless_times_) {
-        const server::ParseResult<std::string> text = moment_text(option, *moment);
+        const server::Expected<std::string> text = moment_text(option, *moment);
         if (!text) {
             throw Failure(option + ": " + text.error().text, exit_usage);
         }

@@ -73,8 +73,7 @@ class ClusterCommand : public Command {
 
  private:
     void decode_name(const CLI::App& app);
-    server::ParseResult<std::string> moment_text(const std::string& option,
-                                                 const std::string& text);
+    server::Expected<std::string> moment_text(const std::string& option, const std::string& text);
     int connect_and_run(Session& session);
     void read_cluster_time(Session& session);
 

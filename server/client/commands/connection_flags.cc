@@ -22,7 +22,8 @@
 namespace cairn::client {
 namespace {
 
-bool has_all_endpoints(const Context& context, const std::vector<server::Endpoint>& endpoints) {
+bool has_all_endpoints(const SavedContext& context,
+                       const std::vector<server::Endpoint>& endpoints) {
     return std::ranges::all_of(endpoints, [&](const server::Endpoint& endpoint) {
         return std::ranges::any_of(context.endpoints, [&](const std::string& text) {
             return *server::parse_endpoint(text) == endpoint;
@@ -31,16 +32,16 @@ bool has_all_endpoints(const Context& context, const std::vector<server::Endpoin
 }
 
 // Sets or clears connection.context, which has the name from the flag or variable so far.
-std::optional<Context> choose_context(const CLI::App& command,
-                                      const server::Environment& environment,
-                                      Connection& connection) {
+std::optional<SavedContext> choose_context(const CLI::App& command,
+                                           const server::Environment& environment,
+                                           Connection& connection) {
     std::string& name = connection.context;
     const bool has_endpoint_flag = command.count("--endpoint") > 0;
     if (name.empty() &&
         (has_endpoint_flag || !server::variable_text(environment, "CAIRN_ENDPOINT").empty())) {
         return std::nullopt;
     }
-    const server::ParseResult<Contexts> contexts = read_contexts(contexts_path(environment));
+    const server::Expected<Contexts> contexts = read_contexts(contexts_path(environment));
     if (!contexts) {
         throw CLI::ValidationError(contexts.error().text);
     }
@@ -93,7 +94,7 @@ void apply_variables(CLI::App& command, const server::Environment& environment,
 
 // Sets the options that are still missing. A node prefers a token to a certificate, so a token from
 // `settings` would overrule the flags for other credentials.
-void fill_options(const Context& settings, CLI::App& command, const Connection& connection) {
+void fill_options(const SavedContext& settings, CLI::App& command, const Connection& connection) {
     const auto fill = [&command](const char* option, const std::string& text) {
         if (CLI::Option* const found = command.get_option_no_throw(option);
             found != nullptr && !text.empty()) {
@@ -112,7 +113,7 @@ void fill_options(const Context& settings, CLI::App& command, const Connection& 
 }
 
 // A printed command has these settings as options.
-void borrow_settings(const std::string& name, const Context& settings, CLI::App& command,
+void borrow_settings(const std::string& name, const SavedContext& settings, CLI::App& command,
                      Connection& connection) {
     fill_options(settings, command, connection);
     connection.words = connection_words(command, "");
@@ -123,11 +124,12 @@ void borrow_settings(const std::string& name, const Context& settings, CLI::App&
 void borrow_current_credentials(CLI::App& command, const server::Environment& environment,
                                 Connection& connection) {
     // The command has named no context, so a faulty file must not stop it.
-    const server::ParseResult<Contexts> contexts = read_contexts(contexts_path(environment));
+    const server::Expected<Contexts> contexts = read_contexts(contexts_path(environment));
     if (!contexts || !contexts->by_name.contains(contexts->current)) {
         return;
     }
-    Context current = with_absolute_paths(contexts->by_name.at(contexts->current), environment);
+    SavedContext current =
+        with_absolute_paths(contexts->by_name.at(contexts->current), environment);
     current.store.clear();
     if (has_all_endpoints(current, connection.endpoints) &&
         !(current.ca + current.token_file + current.certificate).empty()) {
@@ -148,8 +150,8 @@ bool names_other_cluster(const CLI::App& command, const ParentConnection& parent
 std::string ignored_credentials(const server::Environment& environment,
                                 const Connection& connection) {
     if (const std::string text = server::variable_text(environment, "CAIRN_TOKEN"); !text.empty()) {
-        const server::ParseResult<std::string> token = server::parse_token(text);
-        const server::ParseResult<std::string> own = server::read_token_file(connection.token_file);
+        const server::Expected<std::string> token = server::parse_token(text);
+        const server::Expected<std::string> own = server::read_token_file(connection.token_file);
         return token && own && *token == *own ? "" : "CAIRN_TOKEN";
     }
     const std::string path = server::variable_text(environment, "CAIRN_CLIENT_CERT");
@@ -201,13 +203,13 @@ void add_connection_flags(CLI::App& command, Connection& connection, bool choose
                "File with the access token. The environment variable CAIRN_TOKEN\n"
                "can contain the token itself");
     const auto parse_user =
-        [&connection](const std::string& text) -> server::ParseResult<std::string> {
+        [&connection](const std::string& text) -> server::Expected<std::string> {
         const std::size_t colon = text.find(':');
         if (colon == 0 || text.empty() || !fsm::is_valid_utf8(text)) {
             return server::parse_error("must be NAME or NAME:PASSWORD, in UTF-8");
         }
         connection.password = colon == std::string::npos ? "" : text.substr(colon + 1);
-        return server::ParseResult<std::string>(text.substr(0, colon));
+        return server::Expected<std::string>(text.substr(0, colon));
     };
     add_option(command, "--user", "NAME", connection.user, parse_user,
                "Sign in as this user instead. The password comes from the variable\n"
@@ -235,7 +237,7 @@ std::string resolve_connection(CLI::App& command, const server::Environment& env
         connection.context = server::variable_text(environment, "CAIRN_CONTEXT");
     }
     const bool has_endpoint_flag = command.count("--endpoint") > 0;
-    const std::optional<Context> context = choose_context(command, environment, connection);
+    const std::optional<SavedContext> context = choose_context(command, environment, connection);
     if (!context) {
         apply_variables(command, environment, connection);
         connection.words = connection_words(command, "");

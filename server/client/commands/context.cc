@@ -20,7 +20,7 @@ namespace cairn::client {
 namespace {
 
 // Symbolic links stay in the path, because rotating a secret often changes their target.
-server::ParseResult<std::string> parse_saved_path(const std::string& text) {
+server::Expected<std::string> parse_saved_path(const std::string& text) {
     std::error_code error;
     const std::string path = std::filesystem::absolute(text, error);
     const bool is_descriptor =
@@ -113,7 +113,7 @@ class AddContextCommand final : public ContextCommand {
         });
     }
 
-    Context context_;
+    SavedContext context_;
     bool replaces_ = false;
 };
 
@@ -173,7 +173,7 @@ class ListContextsCommand final : public Command {
     }
 
     int execute() override {
-        const server::ParseResult<Contexts> contexts = read_contexts(path_);
+        const server::Expected<Contexts> contexts = read_contexts(path_);
         if (!contexts) {
             complain(contexts.error().text);
             return exit_refused;

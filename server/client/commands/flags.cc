@@ -19,19 +19,19 @@ namespace {
 
 using std::chrono::milliseconds;
 
-server::ParseResult<std::string> parse_key(const std::string& key) {
+server::Expected<std::string> parse_key(const std::string& key) {
     const bool visible =
         std::ranges::all_of(key, [](char letter) { return letter > ' ' && letter < 0x7f; });
     if (key.empty() || key.size() > 255 || !visible) {
         return server::parse_error("must be 1 to 255 ASCII characters without spaces");
     }
-    return server::ParseResult<std::string>(key);
+    return server::Expected<std::string>(key);
 }
 
 }  // namespace
 
 FlagParser<milliseconds> duration_up_to(milliseconds longest) {
-    return [longest](const std::string& text) -> server::ParseResult<milliseconds> {
+    return [longest](const std::string& text) -> server::Expected<milliseconds> {
         const std::int64_t longest_ns = longest.count() * server::ns_per_ms;
         const std::optional<std::int64_t> ns = server::parse_duration(text);
         if (!ns || *ns < server::ns_per_ms || *ns > longest_ns) {
@@ -43,53 +43,53 @@ FlagParser<milliseconds> duration_up_to(milliseconds longest) {
 }
 
 FlagParser<std::string> index_from(std::uint64_t lowest) {
-    return [lowest](const std::string& text) -> server::ParseResult<std::string> {
+    return [lowest](const std::string& text) -> server::Expected<std::string> {
         const auto number = server::whole_number<std::uint64_t>(lowest, UINT64_MAX)(text);
-        return number ? server::ParseResult<std::string>(std::to_string(*number)) : number.error();
+        return number ? server::Expected<std::string>(std::to_string(*number)) : number.error();
     };
 }
 
-server::ParseResult<std::string> parse_common_name(const std::string& text) {
+server::Expected<std::string> parse_common_name(const std::string& text) {
     return checked_text(text,
                         !text.empty() && text.size() <= fsm::token_certificate_bytes_max &&
                             fsm::is_valid_utf8(text),
                         "a common name; use 1 to 256 bytes of UTF-8");
 }
 
-server::ParseResult<std::string> parse_ttl(const std::string& text) {
+server::Expected<std::string> parse_ttl(const std::string& text) {
     return checked_text(text, server::parse_duration(text).has_value(), "a duration such as 30s");
 }
 
-server::ParseResult<std::string> parse_store_name(const std::string& text) {
+server::Expected<std::string> parse_store_name(const std::string& text) {
     return checked_text(text, fsm::is_store_name(text),
                         "the name of a store; use 1 to 63 lower-case letters, digits and "
                         "hyphens, with no hyphen at either end");
 }
 
-server::ParseResult<std::string> parse_context_name(const std::string& text) {
+server::Expected<std::string> parse_context_name(const std::string& text) {
     return checked_text(text, !text.empty() && text.size() <= 100 && is_plain_text(text, ""),
                         "a valid name; use 1 to 100 bytes of UTF-8 without control characters");
 }
 
-server::ParseResult<std::string> any_text(const std::string& text) {
-    return server::ParseResult<std::string>(text);
+server::Expected<std::string> any_text(const std::string& text) {
+    return server::Expected<std::string>(text);
 }
 
-server::ParseResult<std::string> checked_text(const std::string& text, bool is_valid,
-                                              const char* expected) {
+server::Expected<std::string> checked_text(const std::string& text, bool is_valid,
+                                           const char* expected) {
     return is_valid ? any_text(text)
                     : server::parse_error(server::in_quotes(text) + " is not " + expected);
 }
 
 // Standard input belongs to values and commands.
-server::ParseResult<std::string> parse_credentials_path(const std::string& text) {
+server::Expected<std::string> parse_credentials_path(const std::string& text) {
     if (text == "-") {
         return server::parse_error("must be a file; for standard input, write /dev/stdin");
     }
     return server::parse_path(text);
 }
 
-server::ParseResult<std::uint64_t> parse_count(const std::string& text) {
+server::Expected<std::uint64_t> parse_count(const std::string& text) {
     return server::whole_number<std::uint64_t>(0, UINT64_MAX)(text);
 }
 

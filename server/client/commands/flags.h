@@ -36,22 +36,22 @@ inline constexpr const char* reversal_help =
     "values are left out.\n\n";
 
 template <class Value>
-using FlagParser = std::function<server::ParseResult<Value>(const std::string&)>;
+using FlagParser = std::function<server::Expected<Value>(const std::string&)>;
 
 FlagParser<std::chrono::milliseconds> duration_up_to(std::chrono::milliseconds longest);
 // An index, which requests carry as text.
 FlagParser<std::string> index_from(std::uint64_t lowest);
-server::ParseResult<std::string> parse_ttl(const std::string& text);
-server::ParseResult<std::string> parse_common_name(const std::string& text);
-server::ParseResult<std::string> parse_store_name(const std::string& text);
-server::ParseResult<std::string> parse_context_name(const std::string& text);
-server::ParseResult<std::string> any_text(const std::string& text);
+server::Expected<std::string> parse_ttl(const std::string& text);
+server::Expected<std::string> parse_common_name(const std::string& text);
+server::Expected<std::string> parse_store_name(const std::string& text);
+server::Expected<std::string> parse_context_name(const std::string& text);
+server::Expected<std::string> any_text(const std::string& text);
 // Returns `text` if it is valid, or else the error that it is not `expected`.
-server::ParseResult<std::string> checked_text(const std::string& text, bool is_valid,
-                                              const char* expected);
+server::Expected<std::string> checked_text(const std::string& text, bool is_valid,
+                                           const char* expected);
 
-server::ParseResult<std::uint64_t> parse_count(const std::string& text);
-server::ParseResult<std::string> parse_credentials_path(const std::string& text);
+server::Expected<std::uint64_t> parse_count(const std::string& text);
+server::Expected<std::string> parse_credentials_path(const std::string& text);
 
 // Puts `details`, which end with an empty line, before the exit statuses in the help.
 void add_details(CLI::App& command, const std::string& details);

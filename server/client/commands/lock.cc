@@ -10,7 +10,7 @@ namespace cairn::client {
 namespace {
 
 // Shorter locks would be lost with each change of the leader.
-server::ParseResult<std::string> parse_lock_ttl(const std::string& text) {
+server::Expected<std::string> parse_lock_ttl(const std::string& text) {
     return checked_text(text, server::parse_duration(text) >= server::ns_per_s,
                         "a duration of at least 1s");
 }

@@ -18,9 +18,9 @@
 namespace cairn::client {
 namespace {
 
-server::ParseResult<std::string> parse_member_address(const std::string& text) {
+server::Expected<std::string> parse_member_address(const std::string& text) {
     const auto address = server::parse_address(text, server::PortZero::refused);
-    return address ? server::ParseResult<std::string>(address->text()) : address.error();
+    return address ? server::Expected<std::string>(address->text()) : address.error();
 }
 
 void add_member_id(CLI::App& app, std::uint64_t& id) {

@@ -25,7 +25,7 @@
 namespace cairn::client {
 namespace {
 
-server::ParseResult<server::Moment> parse_restored_moment(const std::string& text) {
+server::Expected<server::Moment> parse_restored_moment(const std::string& text) {
     std::string cause;
     const std::optional<server::Moment> moment =
         server::parse_local_moment(text, server::system_clock().utc_ns(), &cause);
@@ -37,15 +37,15 @@ server::ParseResult<server::Moment> parse_restored_moment(const std::string& tex
             server::in_quotes(text) +
             " is not an index, a time such as 14:05, or a duration such as 10m");
     }
-    return server::ParseResult<server::Moment>(*moment);
+    return server::Expected<server::Moment>(*moment);
 }
 
-server::ParseResult<std::string> parse_skipped_store(const std::string& text) {
+server::Expected<std::string> parse_skipped_store(const std::string& text) {
     return checked_text(text, fsm::is_store_name(text) && text != fsm::default_store_name,
                         "the name of a store other than default");
 }
 
-server::ParseResult<std::string> parse_converted_store(const std::string& text) {
+server::Expected<std::string> parse_converted_store(const std::string& text) {
     return checked_text(text, fsm::is_store_name(text), "the name of a store");
 }
 

@@ -20,8 +20,8 @@
 namespace cairn::client {
 namespace {
 
-server::ParseResult<std::uint64_t> parse_store_quota(const std::string& text) {
-    return text == "none" ? server::ParseResult<std::uint64_t>(0) : server::parse_byte_size(text);
+server::Expected<std::uint64_t> parse_store_quota(const std::string& text) {
+    return text == "none" ? server::Expected<std::uint64_t>(0) : server::parse_byte_size(text);
 }
 
 void add_store_quota(CLI::App& app, CreateStore& request) {
@@ -150,7 +150,7 @@ class MoveStoreCommand final : public StoreCommand {
     void add_flags(CLI::App& app) override {
         add_store_name(app, name_);
         add_option(app, "--to-context", "CONTEXT", context_, parse_context_name,
-                   "Context of the cluster that gets the store, with the token of "
+                   "SavedContext of the cluster that gets the store, with the token of "
                    "an\nadministrator; see cairn context")
             .required();
         app.add_flag("--force", is_forced_,
@@ -162,7 +162,7 @@ class MoveStoreCommand final : public StoreCommand {
     }
 
     int run(Session& session) override {
-        server::ParseResult<server::HttpAccess> access = target_.access();
+        server::Expected<server::HttpAccess> access = target_.access();
         if (!access) {
             throw Failure("--to-context: " + access.error().text, exit_usage);
         }

@@ -21,7 +21,7 @@
 namespace cairn::client {
 namespace {
 
-server::ParseResult<std::string> parse_token_name(const std::string& text) {
+server::Expected<std::string> parse_token_name(const std::string& text) {
     return checked_text(text, text.size() <= fsm::token_name_bytes_max && fsm::valid_name(text),
                         "a valid name; use 1 to 100 bytes of UTF-8 without control characters");
 }

@@ -22,7 +22,7 @@ namespace cairn::client {
 namespace {
 
 // Reads "11" or "11-14".
-server::ParseResult<IndexRange> parse_index_range(const std::string& text) {
+server::Expected<IndexRange> parse_index_range(const std::string& text) {
     // Each index takes a request.
     constexpr std::uint64_t indexes_max = 1'000'000;
     const auto parse = server::whole_number<std::uint64_t>(1, UINT64_MAX);

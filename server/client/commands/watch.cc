@@ -13,11 +13,11 @@
 namespace cairn::client {
 namespace {
 
-server::ParseResult<std::string> parse_shell_command(const std::string& text) {
+server::Expected<std::string> parse_shell_command(const std::string& text) {
     if (text.empty()) {
         return server::parse_error("the command is empty");
     }
-    return server::ParseResult<std::string>(text);
+    return server::Expected<std::string>(text);
 }
 
 class WatchCommand final : public ClusterCommand {

@@ -140,7 +140,7 @@ std::map<std::string, FolderExport::Found> FolderExport::compare() {
                    "it is also the folder of " + server::in_quotes(options_.prefix + below->first));
             continue;
         }
-        server::ParseResult<Found> found = folder_.look(rest, value.bytes);
+        server::Expected<Found> found = folder_.look(rest, value.bytes);
         if (!found) {
             check(found.error().text);
             continue;
@@ -169,7 +169,7 @@ void FolderExport::find_pruned() {
                     server::in_quotes(options_.directory) + " is the right one, change to another");
         return;
     }
-    const server::ParseResult<FolderWriter::Listing> listing = folder_.list(rules_);
+    const server::Expected<FolderWriter::Listing> listing = folder_.list(rules_);
     if (!listing) {
         faults_.add(listing.error().text);
         return;

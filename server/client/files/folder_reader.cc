@@ -147,7 +147,7 @@ void FolderReader::add_file(const fs::path& shown, const fs::path& real, const s
 FolderFiles FolderReader::read_files() {
     FolderFiles files;
     for (auto path = real_paths_.begin(); path != real_paths_.end() && !is_full(); ++path) {
-        server::ParseResult<std::string> bytes = read_file(path->second, sendable_bytes_max());
+        server::Expected<std::string> bytes = read_file(path->second, sendable_bytes_max());
         if (bytes) {
             files.emplace(path->first, *std::move(bytes));
         } else {

@@ -57,7 +57,7 @@ std::string FolderWriter::path_of(const std::string& rest) const {
     return directory_ + (directory_.ends_with('/') ? "" : "/") + rest;
 }
 
-server::ParseResult<FolderWriter::Listing> FolderWriter::list(IgnoreRules& rules) const {
+server::Expected<FolderWriter::Listing> FolderWriter::list(IgnoreRules& rules) const {
     constexpr std::size_t entries_max = 1'000'000;
     const std::string root = path_of("");
     Listing listing;
@@ -89,8 +89,8 @@ server::ParseResult<FolderWriter::Listing> FolderWriter::list(IgnoreRules& rules
     return listing;
 }
 
-server::ParseResult<FolderWriter::Found> FolderWriter::look(const std::string& rest,
-                                                            std::string_view bytes) const {
+server::Expected<FolderWriter::Found> FolderWriter::look(const std::string& rest,
+                                                         std::string_view bytes) const {
     Found found;
     for (std::size_t end = 0; end != std::string::npos;) {
         end = rest.find('/', end + 1);
@@ -112,7 +112,7 @@ server::ParseResult<FolderWriter::Found> FolderWriter::look(const std::string& r
     if (struct stat status{}; ::stat(path_of(rest).c_str(), &status) == 0 &&
                               S_ISREG(status.st_mode) &&
                               std::cmp_equal(status.st_size, bytes.size())) {
-        const server::ParseResult<std::string> old = read_file(path_of(rest), bytes.size());
+        const server::Expected<std::string> old = read_file(path_of(rest), bytes.size());
         if (!old) {
             return old.error();
         }

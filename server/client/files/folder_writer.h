@@ -32,7 +32,7 @@ class FolderWriter {
         std::vector<std::string> folders;
         std::vector<std::string> skipped;  // git's entries and excluded ones, not what is in them
     };
-    server::ParseResult<Listing> list(IgnoreRules& rules) const;
+    server::Expected<Listing> list(IgnoreRules& rules) const;
 
     struct Found {
         enum class Kind : char { nothing, file, folder, link, special };
@@ -41,7 +41,7 @@ class FolderWriter {
         struct stat status{};   // of that
         bool is_equal = false;  // the path leads to a file with these bytes, maybe through links
     };
-    server::ParseResult<Found> look(const std::string& rest, std::string_view bytes) const;
+    server::Expected<Found> look(const std::string& rest, std::string_view bytes) const;
 
     struct Route {
         std::vector<std::string> steps;     // the links and folders on the way that are inside

@@ -165,7 +165,7 @@ const IgnoreRules::Patterns& IgnoreRules::patterns_in(const std::string& folder)
         return patterns;
     }
     constexpr std::size_t file_bytes_max = std::size_t{1} << 20U;
-    const server::ParseResult<std::string> text = read_file(path, file_bytes_max);
+    const server::Expected<std::string> text = read_file(path, file_bytes_max);
     if (!text) {
         faults_.add(text.error().text);
         return patterns;

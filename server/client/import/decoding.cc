@@ -101,7 +101,7 @@ Spool decode_file(int descriptor, const InputReport& report) {
     Spool text;
     Utf16Decoder decoder;
     Progress progress("read", 0, "lines");
-    Place place;
+    InputPosition place;
     bool is_after_return = false;
     while (true) {
         const bool is_last = chunk.size() < chunk_bytes;

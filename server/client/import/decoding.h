@@ -14,7 +14,7 @@ namespace cairn::client::importing {
 // memory.
 class PieceLimit {
  public:
-    explicit PieceLimit(Place start) : start_(start) {}
+    explicit PieceLimit(InputPosition start) : start_(start) {}
 
     // `piece` must have only grown since the last call. Throws Failure if it is too long for any
     // cluster, or for the memory of this process.
@@ -29,7 +29,7 @@ class PieceLimit {
 
     void check_now(std::string_view piece);
 
-    Place start_;
+    InputPosition start_;
     std::size_t checked_bytes_ = 0;
     std::size_t backslash_count_ = 0;  // in those
 };
@@ -50,7 +50,7 @@ class TextCursor {
     explicit TextCursor(const Spool& text) : reader_(text) { skip_byte_order_mark(); }
 
     // These say where the next byte is. Columns count characters.
-    Place place() const { return place_; }
+    InputPosition place() const { return place_; }
     std::uint64_t offset() const { return reader_.offset(); }
 
     // The next byte, or `end`.
@@ -78,7 +78,7 @@ class TextCursor {
     void skip_byte_order_mark();
 
     SpoolReader reader_;
-    Place place_{1, 1};
+    InputPosition place_{1, 1};
 };
 
 // Without spaces, tabs and form feeds at the front.

@@ -116,7 +116,7 @@ void refuse_text_before_json(const Spool& text, const InputReport& report) {
     constexpr std::uint64_t lines_max = 10;
     TextCursor cursor(text);
     std::string line;
-    for (Place place; place.line <= lines_max && cursor.take_line(line); ++place.line) {
+    for (InputPosition place; place.line <= lines_max && cursor.take_line(line); ++place.line) {
         if (line.starts_with("{\"") || line.starts_with("[{") || line == "{" || line == "[") {
             throw Failure(report.place_text(place) +
                           ": JSON starts here, and can't have comments or other text before it");
@@ -249,12 +249,12 @@ Signs signs_of(const Spool& text) {
 }
 
 // The first line where the two formats disagree; none if both give the same values.
-std::optional<Place> first_difference(const Spool& text) {
+std::optional<InputPosition> first_difference(const Spool& text) {
     InputReport errors;
     Spool as_env;
     read_env(text, [&as_env](const Entry& entry) { append_entry(entry, as_env); }, errors);
     SpoolReader reader(as_env);
-    std::optional<Place> difference;
+    std::optional<InputPosition> difference;
     const auto compare = [&](const Entry& entry) {
         const std::optional<Entry> other = take_entry(reader);
         if (!difference && (!other || other->name != entry.name || other->value != entry.value)) {
@@ -265,7 +265,7 @@ std::optional<Place> first_difference(const Spool& text) {
     if (const std::optional<Entry> other = take_entry(reader); other && !difference) {
         return other->place;
     }
-    return difference || errors.error_count() == 0 ? difference : Place{};
+    return difference || errors.error_count() == 0 ? difference : InputPosition{};
 }
 
 Detected line_format(const Spool& text, const InputReport& report) {
@@ -287,7 +287,7 @@ Detected line_format(const Spool& text, const InputReport& report) {
             "{} could be YAML or Java properties; for properties, add --format properties; {}",
             report.source(), whole_file_advice));
     }
-    const std::optional<Place> difference = first_difference(text);
+    const std::optional<InputPosition> difference = first_difference(text);
     if (signs.suggests_properties()) {
         return {Format::properties,
                 difference ? "reading Java properties; for a .env file, add --format env" : ""};

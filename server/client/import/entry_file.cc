@@ -7,7 +7,7 @@ namespace {
 
 // Followed by name, lease and value. Only this process reads it.
 struct EntryHead {
-    Place place;
+    InputPosition place;
     std::int64_t expire_ns;  // -1: none
     std::int64_t ttl_ns;
     std::uint16_t name_bytes;

@@ -124,7 +124,7 @@ class EnvReader {
 };
 
 void EnvReader::read(const EntrySink& sink) {
-    for (Place place = cursor_.place(); take_line(); place = cursor_.place()) {
+    for (InputPosition place = cursor_.place(); take_line(); place = cursor_.place()) {
         rest_ = without_indent(line_);
         if (rest_.empty() || rest_.front() == '#') {
             continue;

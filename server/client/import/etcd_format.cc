@@ -75,7 +75,7 @@ class EtcdResponse {
     JsonReader& json_;
     const EntrySink& sink_;
     InputReport& report_;
-    Place start_;
+    InputPosition start_;
     std::int64_t key_count_ = 0;
     std::int64_t stated_count_ = 0;
     bool has_values_ = false;
@@ -99,7 +99,7 @@ bool EtcdResponse::read() {
 }
 
 bool EtcdResponse::read_member() {
-    const Place place = json_.place();
+    const InputPosition place = json_.place();
     const std::string key = json_.take_text();
     if (!json_.expect(':', "a member of the output of etcdctl get -w json")) {
         return false;

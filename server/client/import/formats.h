@@ -29,7 +29,7 @@ struct Entry {
     // Whether it is the first of its document. Spring ignores a separator beside a comment.
     enum class Start : std::uint8_t { none, document, separator_in_comment };
 
-    Place place;
+    InputPosition place;
     std::string name;
     std::string value;
     std::string lease;                      // empty: none

@@ -75,7 +75,7 @@ class MemberCollector {
     std::int64_t depth_ = 0;
 };
 
-Place place_after(Place place, std::string_view text) {
+InputPosition place_after(InputPosition place, std::string_view text) {
     for (const char byte : text) {
         if (byte == '\n') {
             place = {place.line + 1, 1};
@@ -118,7 +118,7 @@ int JsonReader::peek() {
     return byte;
 }
 
-Place JsonReader::place() {
+InputPosition JsonReader::place() {
     peek();
     return cursor_.place();
 }

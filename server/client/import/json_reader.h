@@ -22,7 +22,7 @@ struct JsonMember {
 };
 
 struct JsonObject {
-    Place place;
+    InputPosition place;
     std::vector<JsonMember> members;
 
     // Null if it is missing, or null in JSON.
@@ -38,7 +38,7 @@ class JsonReader {
 
     // The next byte, or TextCursor::end.
     int peek();
-    Place place();
+    InputPosition place();
     // Passes the next byte if it is `byte`.
     bool take(char byte);
     // The same, but anything else is an error that names `expected`.

@@ -20,11 +20,11 @@ bool is_document_separator(std::string_view line) {
 bool take_logical_line(TextCursor& cursor, Entry& entry, std::string& joined) {
     joined.clear();
     std::string line;
-    Place& place = entry.place;
+    InputPosition& place = entry.place;
     PieceLimit limit(place);
     char comment = 0;  // the first character of the last comment
     std::uint64_t offset = cursor.offset();
-    for (Place next = cursor.place(); cursor.take_line(line); next = cursor.place()) {
+    for (InputPosition next = cursor.place(); cursor.take_line(line); next = cursor.place()) {
         const std::string_view part = without_indent(line);
         const std::uint64_t end = std::exchange(offset, cursor.offset()) + line.size();
         const TextSpan span = TextSpan::of(end - part.size(), end);
@@ -182,7 +182,7 @@ void read_properties(const Spool& text, const EntrySink& sink, InputReport& repo
     TextCursor cursor(text);
     std::string line;
     for (Entry entry; take_logical_line(cursor, entry, line); entry = {}) {
-        const Place place = entry.place;
+        const InputPosition place = entry.place;
         const bool is_utf8 = fsm::is_valid_utf8(line);
         if (!is_utf8 && !(needs_conversion && convert_latin1(line))) {
             report.error(place, "the file is neither UTF-8 nor ISO-8859-1; save it as UTF-8");

@@ -14,7 +14,7 @@ std::string InputReport::source() const {
     return path_.empty() ? "standard input" : server::printable(path_);
 }
 
-std::string InputReport::place_text(Place place) const {
+std::string InputReport::place_text(InputPosition place) const {
     const std::string line =
         (path_.empty() ? "line " : source() + ":") + std::to_string(place.line);
     return place.column == 0
@@ -22,24 +22,24 @@ std::string InputReport::place_text(Place place) const {
                : line + (path_.empty() ? ", column " : ":") + std::to_string(place.column);
 }
 
-void InputReport::error(Place place, const std::string& text) {
+void InputReport::error(InputPosition place, const std::string& text) {
     if (++error_count_ <= errors_shown_max) {
         errors_.push_back(place_text(place) + ": " + text);
     }
 }
 
-void InputReport::error(Place place, std::string_view name, const std::string& text) {
+void InputReport::error(InputPosition place, std::string_view name, const std::string& text) {
     error(place, name.empty() ? text : server::in_quotes(name) + ": " + text);
 }
 
-void InputReport::warn(Place place, std::string_view name, const std::string& text) {
+void InputReport::warn(InputPosition place, std::string_view name, const std::string& text) {
     Warning& warning = warnings_[text];
     if (warning.count++ == 0) {
         warning.first = place_text(place) + ": " + server::in_quotes(name);
     }
 }
 
-void InputReport::note(Place place, const std::string& text) {
+void InputReport::note(InputPosition place, const std::string& text) {
     if (notes_.size() < errors_shown_max) {
         notes_.push_back(place.line == 0 ? text : place_text(place) + ": " + text);
     }

@@ -11,7 +11,7 @@
 namespace cairn::client::importing {
 
 // Both count from 1. Column 0: the line says enough.
-struct Place {
+struct InputPosition {
     std::uint64_t line = 1;
     std::uint64_t column = 0;
 };
@@ -28,16 +28,16 @@ class InputReport {
     // "app.env" or "standard input".
     std::string source() const;
     // "app.env:3" or "line 3", with the column if it has one.
-    std::string place_text(Place place) const;
+    std::string place_text(InputPosition place) const;
 
-    void error(Place place, const std::string& text);
+    void error(InputPosition place, const std::string& text);
     // About the value `name`.
-    void error(Place place, std::string_view name, const std::string& text);
+    void error(InputPosition place, std::string_view name, const std::string& text);
     // Names only the first value for each `text`, which must be one of a few, and counts the
     // others.
-    void warn(Place place, std::string_view name, const std::string& text);
+    void warn(InputPosition place, std::string_view name, const std::string& text);
     // Keeps only the first errors_shown_max. Line 0 stands for the whole file.
-    void note(Place place, const std::string& text);
+    void note(InputPosition place, const std::string& text);
 
     std::uint64_t error_count() const { return error_count_; }
     // The first errors; without any, the notes and warnings. Forgets what it returns.

@@ -46,7 +46,7 @@ std::int64_t ttl_ns_of(const LockOptions& options) {
     return server::parse_duration(options.ttl).value_or(0);  // checked with the command line
 }
 
-struct Held {
+struct HeldLock {
     std::uint64_t index = 0;
     Stopwatch age;  // since the request began
 };
@@ -62,7 +62,7 @@ std::string holder_text(const LockOptions& options) {
 }
 
 // Extends the value's time. Updates `held` if the verdict is exit_done.
-Verdict renew(const LockOptions& options, Held& held, Endpoints& endpoints) {
+Verdict renew(const LockOptions& options, HeldLock& held, Endpoints& endpoints) {
     const Stopwatch age;
     const Asked asked = call(endpoints, RenewValue{options.name, options.ttl, held.index}).asked;
     if (asked.verdict.exit_status == exit_done) {
@@ -131,8 +131,8 @@ void wait_for_turn(const LockOptions& options, LockBackoff& backoff, std::int64_
 }
 
 // None, after complain(), if somebody else has the value for too long.
-std::optional<Held> acquire(const LockOptions& options, std::int64_t give_up_at_ns,
-                            Session& session) {
+std::optional<HeldLock> acquire(const LockOptions& options, std::int64_t give_up_at_ns,
+                                Session& session) {
     Endpoints& endpoints = session.endpoints;
     const LockTimes times = lock_times(ttl_ns_of(options));
     const std::string holder = holder_text(options);
@@ -141,7 +141,7 @@ std::optional<Held> acquire(const LockOptions& options, std::int64_t give_up_at_
     bool was_full = false;
     LockBackoff backoff;
     while (true) {
-        Held held;
+        HeldLock held;
         const double sent_s = steady_seconds();
         const auto [asked, created] = call(endpoints, create);
         const Verdict& verdict = asked.verdict;
@@ -183,13 +183,13 @@ std::optional<Held> acquire(const LockOptions& options, std::int64_t give_up_at_
     }
 }
 
-void set_deadline(const LockTimes& times, const Held& held, ChildProcess& child) {
+void set_deadline(const LockTimes& times, const HeldLock& held, ChildProcess& child) {
     const std::int64_t since_ns = now_ns() - held.age.at_most_ns();
     child.set_deadline(since_ns + times.terminate_ns, since_ns + times.kill_ns);
 }
 
 // Runs until the stop token of `endpoints` ends it. If renewals fail, the deadline passes.
-void keep_renewing(const LockOptions& options, Held held, Endpoints endpoints,
+void keep_renewing(const LockOptions& options, HeldLock held, Endpoints endpoints,
                    ChildProcess& child) {
     const LockTimes times = lock_times(ttl_ns_of(options));
     // Short pauses, because they don't count sleep. After a jump of the wall clock, one renewal
@@ -211,7 +211,7 @@ void keep_renewing(const LockOptions& options, Held held, Endpoints endpoints,
 }
 
 // A deleted lock is free at once, so the next renewal would notice it too late.
-void watch_for_loss(const LockOptions& options, const Held& held, Endpoints endpoints,
+void watch_for_loss(const LockOptions& options, const HeldLock& held, Endpoints endpoints,
                     ChildProcess& child) {
     while (!endpoints.stop().stop_requested()) {
         if (wait_for_change(options, held.index, wait_per_stream, endpoints,
@@ -228,7 +228,8 @@ struct LockedRun {
     bool is_told_to_stop = false;
 };
 
-LockedRun run_command(const LockOptions& options, const Held& held, const Endpoints& endpoints) {
+LockedRun run_command(const LockOptions& options, const HeldLock& held,
+                      const Endpoints& endpoints) {
     const LockTimes times = lock_times(ttl_ns_of(options));
     ChildProcess child(options.command, ChildProcess::Role::job);
     set_deadline(times, held, child);
@@ -254,7 +255,7 @@ LockedRun run_command(const LockOptions& options, const Held& held, const Endpoi
 }
 
 // Others needn't wait for the ttl.
-void release(const LockOptions& options, const Held& held, Endpoints& endpoints) {
+void release(const LockOptions& options, const HeldLock& held, Endpoints& endpoints) {
     const DeleteValue request{options.name, std::to_string(held.index)};
     const Asked asked = call(endpoints, request, {.is_harmless = true}).asked;
     if (asked.verdict.exit_status != exit_done && !is_lost(asked.verdict)) {
@@ -270,7 +271,7 @@ int run_with_lock(const LockOptions& options, Session& session) {
     const std::int64_t give_up_at_ns =
         campaigns ? for_ever : now_ns() + options.wait.count() * ns_per_ms;
     while (true) {
-        const std::optional<Held> held = acquire(options, give_up_at_ns, session);
+        const std::optional<HeldLock> held = acquire(options, give_up_at_ns, session);
         if (!held) {
             return exit_lock_lost;
         }

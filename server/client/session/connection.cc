@@ -6,15 +6,15 @@
 
 namespace cairn::client {
 
-server::ParseResult<server::Endpoint> Connection::parse_endpoint(const std::string& text) {
-    const server::ParseResult<server::Endpoint> endpoint = server::parse_endpoint(text);
+server::Expected<server::Endpoint> Connection::parse_endpoint(const std::string& text) {
+    const server::Expected<server::Endpoint> endpoint = server::parse_endpoint(text);
     if (endpoint && !endpoint->address.is_loopback() && text.find("://") == std::string::npos) {
         ambiguous_endpoint = text;
     }
     return endpoint;
 }
 
-server::ParseResult<server::HttpAccess> Connection::access() const {
+server::Expected<server::HttpAccess> Connection::access() const {
     if (certificate.empty() && !key.empty()) {
         return server::parse_error(
             "--client-key: needs --client-cert, the certificate that it belongs to");
@@ -28,7 +28,7 @@ server::ParseResult<server::HttpAccess> Connection::access() const {
                              .key = key,
                              .store = store};
     if (!token_file.empty()) {
-        server::ParseResult<std::string> read = server::read_token_file(token_file);
+        server::Expected<std::string> read = server::read_token_file(token_file);
         if (!read) {
             return server::parse_error("--token-file: " + read.error().text);
         }

@@ -34,10 +34,10 @@ struct Connection {
     std::string words;
 
     // Like server::parse_endpoint(), and sets `ambiguous_endpoint`.
-    server::ParseResult<server::Endpoint> parse_endpoint(const std::string& text);
+    server::Expected<server::Endpoint> parse_endpoint(const std::string& text);
 
     // Reads the token's file. The error names the option that is wrong.
-    server::ParseResult<server::HttpAccess> access() const;
+    server::Expected<server::HttpAccess> access() const;
 
     // The credentials of a context go only to its endpoints, and not to other members.
     bool is_confined() const { return !context.empty() && has_credentials(); }

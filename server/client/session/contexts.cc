@@ -23,15 +23,16 @@
 namespace cairn::client {
 namespace {
 
-constexpr std::pair<std::string_view, std::string Context::*> context_settings[] = {
-    {"ca", &Context::ca},
-    {"client-cert", &Context::certificate},
-    {"client-key", &Context::key},
-    {"token-file", &Context::token_file},
-    {"store", &Context::store}};
+constexpr std::pair<std::string_view, std::string SavedContext::*> context_settings[] = {
+    {"ca", &SavedContext::ca},
+    {"client-cert", &SavedContext::certificate},
+    {"client-key", &SavedContext::key},
+    {"token-file", &SavedContext::token_file},
+    {"store", &SavedContext::store}};
 
 // Returns an empty string, or what is wrong.
-std::string read_context_setting(std::string_view key, const toml::node& node, Context& context) {
+std::string read_context_setting(std::string_view key, const toml::node& node,
+                                 SavedContext& context) {
     if (key == "endpoints") {
         if (!node.is_array()) {
             return "must be a list of addresses";
@@ -58,7 +59,7 @@ std::string read_context_setting(std::string_view key, const toml::node& node, C
 }
 
 // An unknown key is an error, because a misspelled `store` would send writes to another one.
-server::ParseResult<Contexts> contexts_of(const toml::table& file) {
+server::Expected<Contexts> contexts_of(const toml::table& file) {
     const auto error = [](const toml::key& key, const std::string& text) {
         return server::parse_error(fmt::format("line {}: {}: {}", key.source().begin.line,
                                                server::in_quotes(key.str()), text));
@@ -76,7 +77,7 @@ server::ParseResult<Contexts> contexts_of(const toml::table& file) {
             if (!settings.is_table()) {
                 return error(name, "must be a table");
             }
-            Context& context = contexts.by_name[std::string(name.str())];
+            SavedContext& context = contexts.by_name[std::string(name.str())];
             for (const auto& [setting, value] : *settings.as_table()) {
                 if (const std::string fault = read_context_setting(setting.str(), value, context);
                     !fault.empty()) {
@@ -130,7 +131,7 @@ std::string contexts_path(const server::Environment& environment) {
     return home.empty() ? "" : home + "/.config/cairn/contexts.toml";
 }
 
-Context with_absolute_paths(Context context, const server::Environment& environment) {
+SavedContext with_absolute_paths(SavedContext context, const server::Environment& environment) {
     const std::string home = server::variable_text(environment, "HOME");
     for (std::string* const path :
          {&context.ca, &context.certificate, &context.key, &context.token_file}) {
@@ -143,13 +144,13 @@ Context with_absolute_paths(Context context, const server::Environment& environm
     return context;
 }
 
-server::ParseResult<Contexts> read_contexts(const std::string& path) {
+server::Expected<Contexts> read_contexts(const std::string& path) {
     // A service may run with the HOME of another user, which it can't enter.
     if (::access(path.c_str(), F_OK) != 0 &&
         (errno == ENOENT || errno == ENOTDIR || errno == EACCES)) {
         return Contexts();
     }
-    const server::ParseResult<std::string> text = read_file(path, std::size_t{16} << 20U);
+    const server::Expected<std::string> text = read_file(path, std::size_t{16} << 20U);
     if (!text) {
         return text.error();
     }
@@ -159,7 +160,7 @@ server::ParseResult<Contexts> read_contexts(const std::string& path) {
                                                                  parsed.error().source().begin.line,
                                                                  parsed.error().description())));
     }
-    server::ParseResult<Contexts> contexts = contexts_of(parsed.table());
+    server::Expected<Contexts> contexts = contexts_of(parsed.table());
     if (!contexts) {
         return server::parse_error(server::printable(path) + ": " + contexts.error().text);
     }

@@ -12,7 +12,7 @@
 namespace cairn::client {
 
 // Paths are as the file has them. An empty member isn't set.
-struct Context {
+struct SavedContext {
     std::vector<std::string> endpoints;
     std::string ca;
     std::string certificate;
@@ -23,7 +23,7 @@ struct Context {
 };
 
 struct Contexts {
-    std::map<std::string, Context> by_name;
+    std::map<std::string, SavedContext> by_name;
     std::string current;  // chosen with `cairn context use`; empty: none
 
     std::string unknown_text(const std::string& name) const;
@@ -33,10 +33,10 @@ struct Contexts {
 std::string contexts_path(const server::Environment& environment);
 
 // Paths that begin with ~/ are in the home, and relative ones in the folder of the contexts' file.
-Context with_absolute_paths(Context context, const server::Environment& environment);
+SavedContext with_absolute_paths(SavedContext context, const server::Environment& environment);
 
 // A file that doesn't exist has no contexts.
-server::ParseResult<Contexts> read_contexts(const std::string& path);
+server::Expected<Contexts> read_contexts(const std::string& path);
 
 // Replaces the file atomically, unless `change` throws. Other writers wait meanwhile. Throws
 // Failure.

@@ -20,7 +20,7 @@ inline constexpr const char* parent_token_variable = "CAIRN_PARENT_TOKEN";
 struct ParentConnection {
     std::string context_name;      // empty: none
     std::string ignored_variable;  // see Connection
-    Context settings;
+    SavedContext settings;
     // This omits the variables that the parent has already applied or overruled.
     server::Environment variables;
 };

@@ -22,7 +22,7 @@ constexpr std::chrono::milliseconds survey_timeout{2'000};
 // address. The token isn't sent without TLS unless the user does so.
 std::optional<server::Endpoint> member_address(const Connection& connection, const Json& member,
                                                const server::Endpoint& asked) {
-    const server::ParseResult<server::Endpoint> address =
+    const server::Expected<server::Endpoint> address =
         server::parse_endpoint(string_of(member, "http"));
     if (!address || address->address.is_wildcard() || (asked.tls && !address->tls)) {
         return std::nullopt;

@@ -152,7 +152,7 @@ std::size_t sendable_bytes_max() {
     return std::min(fsm::value_bytes_max, request_memory_bytes());
 }
 
-server::ParseResult<std::string> read_file(const std::string& path, std::size_t bytes_max) {
+server::Expected<std::string> read_file(const std::string& path, std::size_t bytes_max) {
     const Descriptor file(::open(path.c_str(), O_RDONLY | O_NOCTTY | O_CLOEXEC));
     return file.is_open() ? read_whole(file.get(), path, bytes_max) : system_failure(path);
 }

@@ -10,7 +10,7 @@
 namespace cairn::server {
 namespace {
 
-std::pair<Code, Reason::Name> names_of_refusal(int status) {
+std::pair<Code, Reason> names_of_refusal(int status) {
     switch (status) {
         case 408:
             return {Code::timeout, Reason::timeout};
@@ -41,8 +41,7 @@ HttpProblem::HttpProblem(Problem of_service)
       code(code_of(of_service.cause)),
       problem(std::move(of_service)) {}
 
-HttpProblem::HttpProblem(int http_status, Code problem_code, Reason::Name reason,
-                         std::string_view detail)
+HttpProblem::HttpProblem(int http_status, Code problem_code, Reason reason, std::string_view detail)
     : status(http_status), code(problem_code), problem(invalid(detail, reason)) {}
 
 HttpProblem refusal(int status, std::string_view detail) {
@@ -52,6 +51,15 @@ HttpProblem refusal(int status, std::string_view detail) {
     return refused;
 }
 
+RequestEnd end_of_response(int status) {
+    if (status == 401 || status == 403 || status == 429) {
+        return {RequestEnd::Kind::denied, status};
+    }
+    const bool is_answer = status < 400 || status == 404 || status == 409 || status == 410 ||
+                           status == 412 || status == 504;
+    return {is_answer ? RequestEnd::Kind::answered : RequestEnd::Kind::refused, status};
+}
+
 void append_problem_json(const HttpProblem& problem, std::string& out) {
     const Problem& facts = problem.problem;
     out += "{\"type\":\"about:blank\"";
@@ -59,7 +67,7 @@ void append_problem_json(const HttpProblem& problem, std::string& out) {
     append_member("status", static_cast<std::uint64_t>(problem.status), out);
     append_member("detail", facts.detail, out);
     append_member("code", name_of(problem.code), out);
-    append_member("reason", reason_of(facts), out);
+    append_member("reason", name_of(reason_of(facts)), out);
     if (facts.outcome != Outcome::none) {
         append_member("outcome", name_of(facts.outcome), out);
     }

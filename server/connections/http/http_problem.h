@@ -15,7 +15,7 @@ struct HttpProblem {
     // Implicit, so that a route can return what the service returned.
     HttpProblem(Problem of_service);
     // One that only HTTP has.
-    HttpProblem(int http_status, Code problem_code, Reason::Name reason, std::string_view detail);
+    HttpProblem(int http_status, Code problem_code, Reason reason, std::string_view detail);
 
     int status;
     Code code;
@@ -24,6 +24,9 @@ struct HttpProblem {
 
 // For a request that can't be read. It was not applied.
 HttpProblem refusal(int status, std::string_view detail);
+
+// For a response that a front end has made without the service. It agrees with end_of(Cause).
+RequestEnd end_of_response(int status);
 
 void append_problem_json(const HttpProblem& problem, std::string& out);
 

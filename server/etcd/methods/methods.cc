@@ -115,8 +115,8 @@ Awaitable<std::optional<Problem>> confirm_caller(Service& service, Context& cont
     std::optional<Problem> problem = co_await service.confirm(context);
     if (problem) {
         std::optional<Problem> unaudited =
-            co_await service.settle(context, {}, status_of(problem->cause), false);
-        context.receipt.discard_preparation(status_of(problem->cause));
+            co_await service.settle(context, {}, end_of(problem->cause), false);
+        context.receipt.discard_preparation(problem->cause);
         problem = unaudited ? std::move(unaudited) : std::move(problem);
     }
     co_return problem;

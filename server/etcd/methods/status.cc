@@ -7,6 +7,7 @@
 
 #include <boost/algorithm/string/case_conv.hpp>
 
+#include "server/base/enum_table.h"
 #include "server/etcd/methods/method_support.h"
 
 namespace cairn::server::etcd {
@@ -17,71 +18,102 @@ struct Error {
     std::string_view text;
 };
 
-// In the order of fsm::Refusal.
-constexpr Error refusal_errors[] = {
-    {GrpcCode::ok, ""},
-    {GrpcCode::invalid_argument, "etcdserver: key is not provided"},
-    {GrpcCode::invalid_argument, "cairn: a key can have at most 4096 bytes"},
-    {GrpcCode::invalid_argument, "cairn: keys that start with .etcd-leases/ are reserved"},
-    {GrpcCode::invalid_argument, "etcdserver: key not found"},
-    {GrpcCode::invalid_argument, "etcdserver: value is provided"},
-    {GrpcCode::invalid_argument, "etcdserver: lease is provided"},
-    {GrpcCode::invalid_argument, "etcdserver: invalid sort option"},
-    {GrpcCode::invalid_argument, "etcdserver: too many operations in txn request"},
-    {GrpcCode::invalid_argument, "etcdserver: duplicate key given in txn request"},
-    {GrpcCode::out_of_range, "etcdserver: too large lease TTL"},
-    {GrpcCode::invalid_argument,
+struct RefusalError {
+    fsm::Refusal refusal;
+    GrpcCode code;
+    std::string_view text;
+};
+
+constexpr RefusalError refusal_errors[] = {
+    {fsm::Refusal::none, GrpcCode::ok, ""},
+    {fsm::Refusal::no_key, GrpcCode::invalid_argument, "etcdserver: key is not provided"},
+    {fsm::Refusal::key_too_long, GrpcCode::invalid_argument,
+     "cairn: a key can have at most 4096 bytes"},
+    {fsm::Refusal::reserved_key, GrpcCode::invalid_argument,
+     "cairn: keys that start with .etcd-leases/ are reserved"},
+    {fsm::Refusal::no_operation, GrpcCode::invalid_argument, "etcdserver: key not found"},
+    {fsm::Refusal::value_provided, GrpcCode::invalid_argument, "etcdserver: value is provided"},
+    {fsm::Refusal::lease_provided, GrpcCode::invalid_argument, "etcdserver: lease is provided"},
+    {fsm::Refusal::invalid_sort, GrpcCode::invalid_argument, "etcdserver: invalid sort option"},
+    {fsm::Refusal::too_many_operations, GrpcCode::invalid_argument,
+     "etcdserver: too many operations in txn request"},
+    {fsm::Refusal::duplicate_key, GrpcCode::invalid_argument,
+     "etcdserver: duplicate key given in txn request"},
+    {fsm::Refusal::ttl_too_large, GrpcCode::out_of_range, "etcdserver: too large lease TTL"},
+    {fsm::Refusal::writes_and_reads_past, GrpcCode::invalid_argument,
      "cairn: a txn that can write can't read a past revision; read it with a separate request"},
-    {GrpcCode::invalid_argument, "etcdserver: key not found"},
-    {GrpcCode::not_found, "etcdserver: requested lease not found"},
-    {GrpcCode::failed_precondition, "etcdserver: lease already exists"},
-    {GrpcCode::failed_precondition,
+    {fsm::Refusal::key_not_found, GrpcCode::invalid_argument, "etcdserver: key not found"},
+    {fsm::Refusal::lease_not_found, GrpcCode::not_found, "etcdserver: requested lease not found"},
+    {fsm::Refusal::lease_exists, GrpcCode::failed_precondition, "etcdserver: lease already exists"},
+    {fsm::Refusal::lease_full, GrpcCode::failed_precondition,
      "cairn: a lease can have at most 1000000 keys (10000 before cluster version 11); use another"},
-    {GrpcCode::failed_precondition,
+    {fsm::Refusal::lease_tied, GrpcCode::failed_precondition,
      "cairn: a key that is the lease of other values can't have a lease itself"},
-    {GrpcCode::out_of_range, "etcdserver: mvcc: required revision has been compacted"},
-    {GrpcCode::out_of_range, "etcdserver: mvcc: required revision is a future revision"},
-    {GrpcCode::failed_precondition,
+    {fsm::Refusal::compacted, GrpcCode::out_of_range,
+     "etcdserver: mvcc: required revision has been compacted"},
+    {fsm::Refusal::future_revision, GrpcCode::out_of_range,
+     "etcdserver: mvcc: required revision is a future revision"},
+    {fsm::Refusal::too_many_keys, GrpcCode::failed_precondition,
      "cairn: one request can delete at most 1000000 keys, and compare or read 2000000 if it can "
      "write (10000 before cluster version 11); use smaller ranges"},
-    {GrpcCode::failed_precondition,
+    {fsm::Refusal::result_too_large, GrpcCode::failed_precondition,
      "cairn: the response would be too large (4 MiB of values for a request that can write, "
      "a part of the memory for other txns and sorted ranges, 2 GB for a range); use a limit, "
      "smaller ranges or "
      "no prev_kv"},
-    {GrpcCode::invalid_argument, "etcdserver: user name is empty"},
-    {GrpcCode::invalid_argument, "etcdserver: role name is empty"},
-    {GrpcCode::invalid_argument, "cairn: the name of a user or role can have at most 256 bytes"},
-    {GrpcCode::invalid_argument, "etcdserver: permission not given"},
-    {GrpcCode::invalid_argument, "etcdserver: invalid auth management"},
-    {GrpcCode::failed_precondition, "etcdserver: user name already exists"},
-    {GrpcCode::failed_precondition, "etcdserver: user name not found"},
-    {GrpcCode::failed_precondition, "etcdserver: role name already exists"},
-    {GrpcCode::failed_precondition, "etcdserver: role name not found"},
-    {GrpcCode::failed_precondition, "etcdserver: role is not granted to the user"},
-    {GrpcCode::failed_precondition, "etcdserver: permission is not granted to the role"},
-    {GrpcCode::failed_precondition, "etcdserver: root user does not exist"},
-    {GrpcCode::failed_precondition, "etcdserver: root user does not have root role"},
-    {GrpcCode::failed_precondition,
+    {fsm::Refusal::no_user_name, GrpcCode::invalid_argument, "etcdserver: user name is empty"},
+    {fsm::Refusal::no_role_name, GrpcCode::invalid_argument, "etcdserver: role name is empty"},
+    {fsm::Refusal::auth_name_too_long, GrpcCode::invalid_argument,
+     "cairn: the name of a user or role can have at most 256 bytes"},
+    {fsm::Refusal::no_permission, GrpcCode::invalid_argument, "etcdserver: permission not given"},
+    {fsm::Refusal::invalid_management, GrpcCode::invalid_argument,
+     "etcdserver: invalid auth management"},
+    {fsm::Refusal::user_exists, GrpcCode::failed_precondition,
+     "etcdserver: user name already exists"},
+    {fsm::Refusal::user_not_found, GrpcCode::failed_precondition,
+     "etcdserver: user name not found"},
+    {fsm::Refusal::role_exists, GrpcCode::failed_precondition,
+     "etcdserver: role name already exists"},
+    {fsm::Refusal::role_not_found, GrpcCode::failed_precondition,
+     "etcdserver: role name not found"},
+    {fsm::Refusal::role_not_granted, GrpcCode::failed_precondition,
+     "etcdserver: role is not granted to the user"},
+    {fsm::Refusal::permission_not_granted, GrpcCode::failed_precondition,
+     "etcdserver: permission is not granted to the role"},
+    {fsm::Refusal::no_root_user, GrpcCode::failed_precondition,
+     "etcdserver: root user does not exist"},
+    {fsm::Refusal::no_root_role, GrpcCode::failed_precondition,
+     "etcdserver: root user does not have root role"},
+    {fsm::Refusal::too_many_grants, GrpcCode::failed_precondition,
      "cairn: a role, or all roles of a user together, can have at most 1000 permissions; use wider "
      "ranges"},
-    {GrpcCode::failed_precondition,
+    {fsm::Refusal::too_many_users, GrpcCode::failed_precondition,
      "cairn: a store can have at most 10000 users, and 32 MiB of users and roles; delete some"},
-    {GrpcCode::failed_precondition,
+    {fsm::Refusal::tokens_remain, GrpcCode::failed_precondition,
      "cairn: authentication can be disabled only in the default store, and only while no store has "
      "an access token and no other store has authentication enabled; see cairn token list"},
-    {GrpcCode::invalid_argument, "etcdserver: authentication failed, invalid user ID or password"},
-    {GrpcCode::unknown, "auth: authentication failed, password was given for no password user"},
-    {GrpcCode::unknown, "bcrypt: password length exceeds 72 bytes"},
-    {GrpcCode::failed_precondition, "etcdserver: authentication is not enabled"},
-    {GrpcCode::failed_precondition,
+    {fsm::Refusal::wrong_password, GrpcCode::invalid_argument,
+     "etcdserver: authentication failed, invalid user ID or password"},
+    {fsm::Refusal::user_without_password, GrpcCode::unknown,
+     "auth: authentication failed, password was given for no password user"},
+    {fsm::Refusal::password_too_long, GrpcCode::unknown,
+     "bcrypt: password length exceeds 72 bytes"},
+    {fsm::Refusal::auth_not_enabled, GrpcCode::failed_precondition,
+     "etcdserver: authentication is not enabled"},
+    {fsm::Refusal::cluster_is_open, GrpcCode::failed_precondition,
      "cairn: everybody can use every store of this cluster; enable authentication in the default "
      "store first"},
-    {GrpcCode::failed_precondition,
+    {fsm::Refusal::node_needs_credentials, GrpcCode::failed_precondition,
      "cairn: this node serves nobody without authentication; first restart the nodes without "
      "--admin-token-file, and with --insecure if other machines can reach them"},
 };
-static_assert(std::size(refusal_errors) == static_cast<std::size_t>(fsm::last_refusal) + 1);
+static_assert(is_indexed_by(refusal_errors, &RefusalError::refusal,
+                            static_cast<std::size_t>(fsm::last_refusal) + 1));
+
+Error error_for(fsm::Refusal refusal) {
+    const RefusalError& row = refusal_errors[static_cast<std::size_t>(refusal)];
+    return {row.code, row.text};
+}
 
 // Without a text if etcd has no such error.
 Error error_for(const Problem& problem) {
@@ -114,11 +146,20 @@ Error error_for(const Problem& problem) {
                                                               : ""};
         case Cause::invalid:
             return {GrpcCode::invalid_argument, ""};
-        default:
-            return {problem.reason == Reason::no_such_store ? GrpcCode::failed_precondition
-                                                            : GrpcCode::internal,
-                    ""};
+        case Cause::not_found:
+        case Cause::too_old:
+        case Cause::wrong_index:
+        case Cause::missing_for_guard:
+        case Cause::already_exists:
+        case Cause::conflict:
+        case Cause::unsupported_media_type:
+        case Cause::idempotency_mismatch:
+        case Cause::internal:
+            break;
     }
+    return {problem.reason == Reason::no_such_store ? GrpcCode::failed_precondition
+                                                    : GrpcCode::internal,
+            ""};
 }
 
 struct Hint {
@@ -138,9 +179,8 @@ constexpr auto hints = std::to_array<Hint>({
 }  // namespace
 
 Status status_for(const Problem& problem) {
-    const Error error = problem.refusal == fsm::Refusal::none
-                            ? error_for(problem)
-                            : refusal_errors[static_cast<std::size_t>(problem.refusal)];
+    const Error error =
+        problem.refusal == fsm::Refusal::none ? error_for(problem) : error_for(problem.refusal);
     return {error.code, error.text.empty() ? "cairn: " + problem.detail : std::string(error.text)};
 }
 

@@ -4,6 +4,7 @@
 #include <optional>
 #include <utility>
 
+#include "server/connections/http/http_problem.h"
 #include "server/etcd/transport/json_routes.h"
 #include "server/etcd/transport/json_stream.h"
 #include "server/etcd/transport/transport.h"
@@ -108,7 +109,9 @@ struct CallSteps : IncomingCall {
     Task fail() {
         const GrpcCode code = reply.status.code;
         // In the audit log, 429 means too many wrong tokens.
-        const int audited = code == GrpcCode::resource_exhausted ? 503 : http_status_of(code);
+        const RequestEnd audited = code == GrpcCode::resource_exhausted
+                                       ? end_of(Cause::overloaded)
+                                       : end_of_response(http_status_of(code));
         const std::optional<Problem> unaudited =
             co_await call.service.settle(call.context, {}, audited, method->traits.is_change);
         Status status = unaudited ? status_for(*unaudited) : std::move(reply.status);

@@ -162,10 +162,11 @@ void append_flag_error(std::optional<std::string_view> key, const FlagError& err
 
 void add_flag_error(std::optional<std::string_view> key, const FlagError& error,
                     std::string& problem) {
-    const std::size_t end = problem.rfind('}');
-    problem.resize(end);
-    append_flag_error(key, error, problem);
-    problem[end] = ',';
+    std::string own;
+    append_flag_error(key, error, own);
+    nlohmann::ordered_json members = nlohmann::ordered_json::parse(problem);
+    members.update(nlohmann::ordered_json::parse(own));
+    problem = members.dump();
 }
 
 }  // namespace cairn::server

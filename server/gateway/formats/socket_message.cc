@@ -181,7 +181,7 @@ std::string error_message(MessageId id, const Problem& problem, StreamEncoding e
     error.set_title(std::string(reason_phrase(error.status())));
     error.set_detail(valid_utf8(problem.detail));
     error.set_code(std::string(name_of(code_of(problem.cause))));
-    error.set_reason(std::string(reason_of(problem)));
+    error.set_reason(std::string(name_of(reason_of(problem))));
     error.set_max_value_bytes(problem.max_value_bytes);
     error.set_outcome(std::string(name_of(problem.outcome)));
     error.set_current_index(problem.current_index);

@@ -16,6 +16,20 @@
 namespace cairn::server {
 namespace {
 
+std::string_view type_of_mark(StreamMark mark) {
+    switch (mark) {
+        case StreamMark::subscribed:
+            return "subscribed";
+        case StreamMark::synced:
+            return "synced";
+        case StreamMark::progress:
+            return "progress";
+        case StreamMark::gap:
+            break;
+    }
+    return "gap";
+}
+
 // `write_json` leaves the object open.
 template <typename WriteJson, typename WriteProtobuf>
 SharedMessage make_message(const fsm::Cursor& cursor, bool more, StreamEncoding encoding,
@@ -180,14 +194,11 @@ class GatewayFormat final : public StreamFormat {
 
     SharedMessage mark(StreamMark mark, const fsm::Cursor& cursor,
                        std::uint64_t cluster) const override {
-        // In the order of StreamMark.
-        constexpr auto types =
-            std::to_array<std::string_view>({"subscribed", "synced", "progress", "gap"});
         const std::string id = cluster == 0 ? "" : hexadecimal(cluster);
         return make_message(
             cursor, false, encoding_,
             [&](std::string& out) {
-                append_all(out, "{\"type\":\"", types[static_cast<std::size_t>(mark)], "\"");
+                append_all(out, "{\"type\":\"", type_of_mark(mark), "\"");
                 if (!id.empty()) {
                     append_all(out, ",\"cluster\":\"", id, "\"");
                 }

@@ -107,6 +107,16 @@ void append_written_json(std::string_view name, fsm::Index index, const fsm::Val
     out += '}';
 }
 
+void append_deleted_json(std::string_view name, const fsm::Value& value, fsm::Index deleted_index,
+                         std::string& out) {
+    begin_object(name, out);
+    out += ',';
+    append_value_member(*value.bytes, out);
+    append_index(value.index, out);
+    append_lease_member(value.lease, out);
+    append_all(out, ",\"deleted_index\":", deleted_index, "}");
+}
+
 void append_bare_value_json(const fsm::Value& value, std::string& out) {
     out += '{';
     append_value_member(*value.bytes, out);

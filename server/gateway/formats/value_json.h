@@ -31,6 +31,10 @@ void append_value_json(std::string_view name, const fsm::Value& value, std::int6
 void append_written_json(std::string_view name, fsm::Index index, const fsm::Value* prev_value,
                          std::string& out);
 
+// {"name","value","index","lease"?,"deleted_index"}
+void append_deleted_json(std::string_view name, const fsm::Value& value, fsm::Index deleted_index,
+                         std::string& out);
+
 // {"value","index","lease"?}
 void append_bare_value_json(const fsm::Value& value, std::string& out);
 

@@ -77,7 +77,8 @@ Awaitable<HttpResponse> get_clients(ApiRequest& request) {
 }  // namespace
 
 std::span<const Route> client_routes() {
-    static constexpr Route routes[] = {{"/v1/clients", "GET", Input::timeout, get_clients}};
+    static constexpr Route routes[] = {
+        {"/v1/clients", "GET", Input::timeout, get_clients, RouteKind::administration}};
     return routes;
 }
 

@@ -172,7 +172,7 @@ Result<ChangeMember> parse_new_member(const ApiRequest& request) {
     if (raft == json.end() || !raft->is_string()) {
         return invalid("\"raft\" must be the new member's Raft address, as \"HOST:PORT\".");
     }
-    const ParseResult<Address> address =
+    const Expected<Address> address =
         parse_address(raft->get_ref<const std::string&>(), PortZero::refused);
     if (!address) {
         return invalid("\"raft\": " + address.error().text + ".");
@@ -213,7 +213,7 @@ Awaitable<HttpResponse> post_member(ApiRequest& request) {
 }
 
 Awaitable<HttpResponse> delete_member(ApiRequest& request) {
-    const ParseResult<std::uint64_t> id = parse_node_id(request.name);
+    const Expected<std::uint64_t> id = parse_node_id(request.name);
     if (!id) {
         co_return invalid("The path must end with a member's id: " + id.error().text + ".");
     }
@@ -261,21 +261,24 @@ Awaitable<HttpResponse> get_backup(ApiRequest& request) {
 
 std::span<const Route> cluster_routes() {
     static constexpr Route routes[] = {
-        {"/v1/cluster", "GET, HEAD", Input::timeout, get_cluster},
+        {"/v1/cluster", "GET, HEAD", Input::timeout, get_cluster, RouteKind::administration},
         {"/v1/cluster/snapshot", "POST", Input::timeout,
-         serve_call<default_call<TakeSnapshot>, snapshot_response>},
-        {"/v1/cluster/backup", "GET", Input::read, get_backup},
-        {"/v1/cluster/leader", "POST", Input::timeout | Input::json_body, post_leader},
-        {"/v1/cluster/members", "POST", Input::timeout | Input::json_body, post_member},
-        {"/v1/cluster/members/{id}", "DELETE", Input::timeout, delete_member},
+         serve_call<default_call<TakeSnapshot>, snapshot_response>, RouteKind::cluster},
+        {"/v1/cluster/backup", "GET", Input::read, get_backup, RouteKind::cluster},
+        {"/v1/cluster/leader", "POST", Input::timeout | Input::json_body, post_leader,
+         RouteKind::cluster},
+        {"/v1/cluster/members", "POST", Input::timeout | Input::json_body, post_member,
+         RouteKind::cluster},
+        {"/v1/cluster/members/{id}", "DELETE", Input::timeout, delete_member, RouteKind::cluster},
         {"/v1/cluster/upgrade", "POST", Input::timeout,
-         serve_call<default_call<FinishUpgrade>, upgrade_response>},
-        {"/metrics", "GET, HEAD", Input::timeout | Input::metric_names, get_metrics},
-        {"/metrics/recent", "GET, HEAD", Input::timeout, get_recent_metrics},
-        {"/livez", "GET, HEAD", 0, get_livez, true},
+         serve_call<default_call<FinishUpgrade>, upgrade_response>, RouteKind::cluster},
+        {"/metrics", "GET, HEAD", Input::timeout | Input::metric_names, get_metrics,
+         RouteKind::metrics},
+        {"/metrics/recent", "GET, HEAD", Input::timeout, get_recent_metrics, RouteKind::metrics},
+        {"/livez", "GET, HEAD", 0, get_livez, RouteKind::liveness, true},
         {"/readyz", "GET, HEAD", Input::timeout,
-         serve_call<default_call<CheckHealth>, readyz_response>, true},
-        {"/openapi.json", "GET, HEAD", 0, get_openapi, true},
+         serve_call<default_call<CheckHealth>, readyz_response>, RouteKind::readiness, true},
+        {"/openapi.json", "GET, HEAD", 0, get_openapi, RouteKind::plain, true},
     };
     return routes;
 }

@@ -150,9 +150,9 @@ Awaitable<HttpResponse> get_javascript_client(ApiRequest& request) {
 
 std::span<const Route> dashboard_routes() {
     static constexpr Route routes[] = {
-        {"/", "GET, HEAD", 0, get_page, true},
-        {"/dashboard/{file}", "GET, HEAD", 0, get_dashboard_file, true},
-        {"/cairn.js", "GET, HEAD", 0, get_javascript_client, true},
+        {"/", "GET, HEAD", 0, get_page, RouteKind::plain, true},
+        {"/dashboard/{file}", "GET, HEAD", 0, get_dashboard_file, RouteKind::plain, true},
+        {"/cairn.js", "GET, HEAD", 0, get_javascript_client, RouteKind::plain, true},
     };
     return routes;
 }

@@ -82,7 +82,7 @@ Awaitable<HttpResponse> post_forget(ApiRequest& request) {
         if (!found) {
             Problem problem = found.error();
             problem.outcome = Outcome::not_applied;
-            request.context.receipt.discard_preparation(status_of(problem.cause));
+            request.context.receipt.discard_preparation(problem.cause);
             co_return problem;
         }
         forget.index = request.context.receipt.served.value_or(Served()).index;
@@ -124,8 +124,10 @@ std::span<const Route> history_routes() {
          Input::read | Input::prefix_text | Input::changes | Input::limit | Input::after_cursor |
              Input::keys_only,
          serve_call<parse_changes, changes_response>},
-        {"/v1/cluster/forget", "POST", Input::timeout | Input::json_body, post_forget},
-        {"/v1/cluster/history", "GET", Input::read | Input::after_cursor, get_history_part},
+        {"/v1/cluster/forget", "POST", Input::timeout | Input::json_body, post_forget,
+         RouteKind::cluster},
+        {"/v1/cluster/history", "GET", Input::read | Input::after_cursor, get_history_part,
+         RouteKind::cluster},
     };
     return routes;
 }

@@ -25,10 +25,22 @@ namespace cairn::server {
 
 inline constexpr std::string_view json_type = "application/json";
 inline constexpr std::string_view protobuf_type = "application/x-protobuf";
-// The only route whose body a client without a token can send.
-inline constexpr std::string_view sign_in_path = "/v1/authenticate";
 
 struct ApiRequest;
+
+// How a connection treats the requests for a path. All routes of one path have the same kind.
+enum class RouteKind : std::uint8_t {
+    plain,
+    // A node at its limit of connections still serves the next five. The last two need an
+    // administrator for that, or a cluster without tokens.
+    liveness,  // it never waits for another node to confirm a token
+    readiness,
+    metrics,  // what a client leaves unread never hides the response
+    administration,
+    cluster,  // its writes are in the node's log, too
+    // It replaces the token, so that isn't confirmed, and a client without one can send its body.
+    sign_in,
+};
 
 // One method of one path; openapi.json describes the same.
 struct Route {
@@ -36,6 +48,7 @@ struct Route {
     std::string_view methods;  // "PUT", "GET" or "GET, HEAD"
     std::uint64_t inputs;      // Input bits
     Awaitable<HttpResponse> (*handle)(ApiRequest& request);
+    RouteKind kind = RouteKind::plain;
     bool is_public = false;       // needs no token
     bool watches_client = false;  // its call may wait for long, and ends if the client leaves
     bool only_reads = false;      // the route changes nothing, although its method is POST
@@ -78,6 +91,7 @@ struct ApiRequest {
         return service.call(context, std::move(made));
     }
 
+    RouteKind kind() const { return routes.empty() ? RouteKind::plain : routes.front().kind; }
     bool has_large_body() const { return http.body.size() > Worker::small_request_bytes_max; }
     // Whether the result of the last call is for the worker to render.
     bool has_large_answer() const {

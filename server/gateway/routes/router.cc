@@ -81,22 +81,22 @@ std::optional<HttpResponse> check_destination(const ApiRequest& request) {
     return std::nullopt;
 }
 
-// Reads the headers that the route supports. Returns an error message, or none.
-std::optional<std::string> read_conditions(ApiRequest& request) {
+// Reads the headers that the route supports.
+std::optional<Problem> read_conditions(ApiRequest& request) {
     const HttpRequest& http = request.http;
     const std::uint64_t inputs = request.route->inputs;
     if ((inputs & Input::if_match) != 0) {
         request.if_match = parse_precondition(http.header("If-Match"));
         if (request.if_match.kind == Precondition::Kind::malformed ||
             request.if_match.tags.size() > 1 || http.count("If-Match") > 1) {
-            return "If-Match must be one index, such as 42 or \"42\", or *.";
+            return invalid("If-Match must be one index, such as 42 or \"42\", or *.");
         }
     }
     if ((inputs & Input::if_none_match) != 0) {
         request.if_none_match = parse_precondition(http.header("If-None-Match"));
         if (request.if_none_match.kind == Precondition::Kind::malformed ||
             http.count("If-None-Match") > 1) {
-            return "If-None-Match must be * or indexes, such as 42 or \"42\".";
+            return invalid("If-None-Match must be * or indexes, such as 42 or \"42\".");
         }
     }
     if (const auto key = http.header("Idempotency-Key");
@@ -153,40 +153,42 @@ std::string folder_error(const ApiRequest& request) {
 }
 
 // Checks a route's {name}. Proxies and URL libraries rewrite paths with some names, so those are
-// only accepted in the query. Returns an error message, or none.
-std::optional<std::string> check_path_name(const ApiRequest& request) {
+// only accepted in the query.
+std::optional<Problem> check_path_name(const ApiRequest& request) {
     const std::string_view route = request.route->fixed_path;
     if (!request.is_name_valid) {
-        return "The path contains a '%' without two hexadecimal digits; write % as %25.";
+        return invalid("The path contains a '%' without two hexadecimal digits; write % as %25.");
     }
     if (request.parameters.name) {
         if (request.path == route) {
             return std::nullopt;
         }
-        return "The request has a name in the path and in the query; use only one of them.";
+        return invalid(
+            "The request has a name in the path and in the query; use only one of them.");
     }
     if (is_path_name(request.name, request.parameters.is_prefix)) {
         return std::nullopt;
     }
     if (!request.name.empty() && names_folder(request)) {
-        return folder_error(request);
+        return invalid(folder_error(request));
     }
-    return "Names in the path must be 1 to 512 bytes of UTF-8 without control characters, and "
-           "without empty, \".\" or \"..\" segments. Send any other name percent-encoded in the "
-           "query: " +
-           std::string(route) + "?name=NAME.";
+    return invalid(
+        "Names in the path must be 1 to 512 bytes of UTF-8 without control characters, and "
+        "without empty, \".\" or \"..\" segments. Send any other name percent-encoded in the "
+        "query: " +
+        std::string(route) + "?name=NAME.");
 }
 
-// Reads what the route supports into the request. Returns an error message, or none.
-std::optional<std::string> read_inputs(ApiRequest& request) {
+// Reads what the route supports into the request.
+std::optional<Problem> read_inputs(ApiRequest& request) {
     if (names_folder(request)) {
         resolve_folder(request);
     }
     const Route& route = *request.route;
     if (!request.http.body.empty() && (route.inputs & Input::body) == 0) {
-        return request.http.method == "DELETE"
-                   ? "DELETE takes no body; send the expected index as If-Match."
-                   : "This request takes no body.";
+        return invalid(request.http.method == "DELETE"
+                           ? "DELETE takes no body; send the expected index as If-Match."
+                           : "This request takes no body.");
     }
     // Beside a folder in the path, `prefix` is a flag, as it is for streams.
     const bool lists_path = !request.parameters.prefix.empty();
@@ -203,11 +205,14 @@ std::optional<std::string> read_inputs(ApiRequest& request) {
     } else if (request.parameters.name) {
         request.name = *request.parameters.name;
     }
-    if (!error && (route.inputs & Input::name) != 0) {
-        error = check_path_name(request);
-    }
     if (error) {
-        return error;
+        return invalid(*error,
+                       request.parameters.has_unknown ? Reason::unknown_parameter : Reason::none);
+    }
+    if ((route.inputs & Input::name) != 0) {
+        if (std::optional<Problem> problem = check_path_name(request)) {
+            return problem;
+        }
     }
     request.context.timeout_ms = request.parameters.timeout_ms;
     request.is_read = (route.inputs & Input::consistency) != 0;
@@ -226,7 +231,7 @@ std::span<const Route> all_routes() {
             routes.insert(routes.end(), some.begin(), some.end());
         }
         // The gate accepts only OPTIONS *, which no function handles.
-        routes.push_back({"*", "GET, HEAD, PUT, DELETE, POST", 0, nullptr, true});
+        routes.push_back({"*", "GET, HEAD, PUT, DELETE, POST", 0, nullptr, RouteKind::plain, true});
         return routes;
     }();
     return all;
@@ -305,9 +310,8 @@ std::optional<HttpResponse> check_request(ApiRequest& request) {
     if (!request.route->is_public && !caller.is_admitted()) {
         return refuse_stranger(request);
     }
-    if (const auto error = read_inputs(request)) {
-        return invalid(*error,
-                       request.parameters.has_unknown ? Reason::unknown_parameter : Reason::none);
+    if (std::optional<Problem> problem = read_inputs(request)) {
+        return std::move(*problem);
     }
     const auto coding = request.http.header("Content-Encoding");
     if ((request.route->inputs & Input::body) != 0 && !coding.empty() &&

@@ -272,9 +272,10 @@ std::span<const Route> store_routes() {
         {"/v1/stores/{name}", "PATCH", Input::timeout | Input::json_body | Input::force, change},
         {"/v1/stores/{name}", "DELETE", Input::timeout | Input::force, change},
         {"/v1/cluster/backup/stores", "GET, HEAD", Input::timeout,
-         serve_call<default_call<ListPositions>, render_positions>},
+         serve_call<default_call<ListPositions>, render_positions>, RouteKind::cluster},
+        // A backup confirms every few seconds, which would fill the log.
         {"/v1/cluster/backup/confirm", "POST", Input::timeout | Input::json_body,
-         serve_call<parse_confirmation, render_confirmation>},
+         serve_call<parse_confirmation, render_confirmation>, RouteKind::administration},
         {"/v1/uploads/{id}", "PUT", Input::timeout | Input::body | Input::offset,
          serve_call<parse_upload, render_upload>},
     };

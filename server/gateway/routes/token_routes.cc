@@ -322,18 +322,18 @@ Awaitable<HttpResponse> delete_session(ApiRequest& request) {
 
 std::span<const Route> token_routes() {
     static constexpr Route routes[] = {
-        {"/v1/tokens", "GET", Input::timeout, get_tokens},
+        {"/v1/tokens", "GET", Input::timeout, get_tokens, RouteKind::administration},
         {"/v1/tokens", "POST", Input::timeout | Input::json_body,
-         serve_call<parse_new_token, new_token_response>},
-        {"/v1/tokens/{id}", "DELETE", Input::timeout, delete_token},
+         serve_call<parse_new_token, new_token_response>, RouteKind::administration},
+        {"/v1/tokens/{id}", "DELETE", Input::timeout, delete_token, RouteKind::administration},
         {"/v1/certificates", "GET", Input::timeout, get_certificates},
         {"/v1/certificates/{name}", "PUT", Input::timeout,
          serve_call<parse_certificate_change, certificate_change_response>},
         {"/v1/certificates/{name}", "DELETE", Input::timeout,
          serve_call<parse_certificate_change, certificate_change_response>},
         {"/v1/whoami", "GET", Input::timeout, get_whoami},
-        {"/v1/session", "POST", Input::timeout, post_session, true},
-        {"/v1/session", "DELETE", Input::timeout, delete_session, true},
+        {"/v1/session", "POST", Input::timeout, post_session, RouteKind::plain, true},
+        {"/v1/session", "DELETE", Input::timeout, delete_session, RouteKind::plain, true},
     };
     return routes;
 }

@@ -70,10 +70,11 @@ Awaitable<HttpResponse> get_users(ApiRequest& request) {
 
 std::span<const Route> user_routes() {
     static constexpr Route routes[] = {
-        {.path = sign_in_path,
+        {.path = "/v1/authenticate",
          .methods = "POST",
          .inputs = Input::timeout | Input::json_body,
          .handle = post_authenticate,
+         .kind = RouteKind::sign_in,
          .is_public = true,
          .watches_client = true,
          .only_reads = true},

@@ -206,15 +206,16 @@ Result<Touch> parse_touch(const ApiRequest& request) {
 // ---- DELETE
 
 HttpResponse deleted_response(const ApiRequest& request, const RemovedValue& removed) {
-    const fsm::Value& value = removed.value;
-    HttpResponse response =
-        value_response(request, {value.bytes, value.index, 0, value.lease}, nullptr);
+    const fsm::Value value{removed.value.bytes, removed.value.index, 0, removed.value.lease};
     if (request.path.starts_with("/v1/raw/")) {
+        HttpResponse response = value_response(request, value, nullptr);
         response.add_header("Cairn-Deleted-Index", removed.deleted_index);
-    } else {
-        response.body.pop_back();
-        append_all(response.body, ",\"deleted_index\":", removed.deleted_index, "}");
+        return response;
     }
+    HttpResponse response;
+    response.set_entity_tag(value.index);
+    response.body.reserve(request.name.size() + value.bytes.size() + (2 * usual_members_bytes));
+    append_deleted_json(request.name, value, removed.deleted_index, response.body);
     return response;
 }
 
@@ -425,7 +426,7 @@ std::span<const Route> value_routes() {
          Input::name | Input::read | Input::after_index | Input::limit,
          serve_call<parse_versions, versions_response>},
         {"/v1/usage", "GET, HEAD", Input::read | Input::lease | Input::prefix_text,
-         serve_call<parse_usage, usage_response>},
+         serve_call<parse_usage, usage_response>, RouteKind::administration},
     };
     return routes;
 }

@@ -115,7 +115,7 @@ Task StreamMultiplexer::handle(std::shared_ptr<void> owner, std::uint64_t id,
         const std::string_view name =
             message.has_txn() ? std::string_view() : fsm::any_name(message);
         const std::optional<Problem> unaudited = co_await service_.settle(
-            context_, name, status_of(problem.cause), !message.input().has_get());
+            context_, name, end_of(problem.cause), !message.input().has_get());
         answer(error_message(id, unaudited.value_or(problem), encoding_));
     }
 }

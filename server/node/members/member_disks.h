@@ -9,7 +9,7 @@
 #include <map>
 #include <vector>
 
-#include "cairn/server/v1/command.pb.h"
+#include "cairn/server/v1/peer.pb.h"
 #include "raft/core/node.h"
 #include "raft/core/transport.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "cairn/server/v1/command.pb.h"
+#include "cairn/server/v1/peer.pb.h"
 
 namespace cairn::server {
 

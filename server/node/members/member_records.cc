@@ -20,7 +20,7 @@ bool is_accepted_by_leader(const raft::Core& core, const raft::Transport& transp
 }  // namespace
 
 bool is_reachable_address(const std::string& address) {
-    const ParseResult<Address> parsed = parse_address(address, PortZero::refused);
+    const Expected<Address> parsed = parse_address(address, PortZero::refused);
     return parsed && parsed->text() == address && !parsed->is_wildcard();
 }
 

@@ -14,7 +14,7 @@
 #include <string>
 #include <utility>
 
-#include "cairn/server/v1/command.pb.h"
+#include "cairn/server/v1/peer.pb.h"
 #include "raft/core/node.h"
 #include "raft/core/transport.h"
 #include "server/store/backend.h"

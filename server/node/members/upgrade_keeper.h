@@ -13,6 +13,7 @@
 #include <map>
 #include <optional>
 
+#include "cairn/server/v1/peer.pb.h"
 #include "server/node/catalog/catalog_client.h"
 
 namespace cairn::server {

@@ -10,7 +10,7 @@
 #include <optional>
 #include <vector>
 
-#include "cairn/server/v1/command.pb.h"
+#include "cairn/server/v1/peer.pb.h"
 #include "raft/core/configuration.h"
 #include "raft/core/transport.h"
 

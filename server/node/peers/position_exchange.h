@@ -12,7 +12,7 @@
 #include <optional>
 #include <vector>
 
-#include "cairn/server/v1/command.pb.h"
+#include "cairn/server/v1/peer.pb.h"
 #include "fsm/stores/catalog.h"
 #include "raft/core/types.h"
 

@@ -14,6 +14,7 @@
 
 #include <map>
 
+#include "cairn/server/v1/peer.pb.h"
 #include "server/node/node_context.h"
 #include "server/node/peers/position_exchange.h"
 

@@ -10,6 +10,7 @@
 
 #include <map>
 
+#include "cairn/server/v1/peer.pb.h"
 #include "server/node/node_context.h"
 #include "server/node/peers/quiescence.h"
 

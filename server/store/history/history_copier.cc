@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "cairn/server/v1/command.pb.h"
+#include "cairn/server/v1/peer.pb.h"
 #include "server/base/duration.h"
 
 namespace cairn::server {

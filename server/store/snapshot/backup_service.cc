@@ -207,6 +207,16 @@ void BackupService::turn() {
     }
 }
 
+std::int64_t BackupService::next_turn_ns() const {
+    std::int64_t next_ns = next_turn::never;
+    for (const Backup& backup : backups_) {
+        if (backup.creating || backup.reading) {
+            next_ns = std::min(next_ns, backup.deadline_ns);
+        }
+    }
+    return next_ns;
+}
+
 void BackupService::watch_deadline(Backup& backup) {
     if ((!backup.creating && !backup.reading) ||
         context_.procedures.now_ns() < backup.deadline_ns) {

@@ -33,6 +33,7 @@ class BackupService {
     void take_snapshot(const AskedPointer<TakeSnapshot>& asked);
     // Ends the requests that have timed out. Call it after the procedures have had their turn.
     void turn();
+    std::int64_t next_turn_ns() const;
 
     std::size_t size() const { return backups_.size(); }
 

@@ -23,7 +23,7 @@
 #include <string_view>
 #include <utility>
 
-#include "cairn/server/v1/command.pb.h"
+#include "cairn/server/v1/peer.pb.h"
 #include "fsm/command_cost.h"
 #include "raft/core/core.h"
 #include "raft/core/transport.h"

@@ -25,9 +25,19 @@ v1::ForwardReply::Outcome outcome_of(Failure failure) {
             return v1::ForwardReply::NOT_LEADER;
         case Failure::disk_full:
             return v1::ForwardReply::DISK_FULL;
-        default:  // this claims nothing about the write
-            return v1::ForwardReply::UNKNOWN;
+        case Failure::unknown:
+        case Failure::interrupted:
+        case Failure::timeout:
+        case Failure::unsupported:
+        case Failure::conflict:
+        case Failure::not_member:
+        case Failure::disk_error:
+        case Failure::invalid:
+        case Failure::too_old:
+        case Failure::suspended:
+            break;
     }
+    return v1::ForwardReply::UNKNOWN;
 }
 
 Failure failure_of(v1::ForwardReply::Outcome outcome) {

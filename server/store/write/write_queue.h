@@ -19,7 +19,7 @@
 #include <utility>
 #include <vector>
 
-#include "cairn/server/v1/command.pb.h"
+#include "cairn/server/v1/peer.pb.h"
 #include "raft/base/statistics.h"
 #include "raft/core/node.h"
 #include "raft/core/transport.h"

@@ -11,8 +11,8 @@ SERVER = Path(__file__).resolve().parents[3] / "server"
 
 def test_the_lists_of_reasons_are_equal():
     header = (SERVER / "base/problem_reason.h").read_text()
-    names = re.findall(r'Name (\w+) = "\1";', header)
-    assert names == re.findall(r'"(\w+)";', header) and "value_too_large" in names
+    names = re.findall(r'{Reason::(\w+), "\1"}', header)
+    assert names == re.findall(r'"(\w+)"}', header) and "value_too_large" in names
     document = json.loads((SERVER / "gateway/routes/openapi.json").read_text())
     members = document["components"]["schemas"]["Problem"]["properties"]
     assert members["reason"]["enum"] == names

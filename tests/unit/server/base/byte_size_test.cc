@@ -8,7 +8,7 @@ namespace cairn::server {
 
 TEST_CASE("byte size: numbers with and without a unit") {
     const auto bytes = [](const char* text) {
-        const ParseResult<std::uint64_t> parsed = parse_byte_size(text);
+        const Expected<std::uint64_t> parsed = parse_byte_size(text);
         return parsed ? *parsed : 0;
     };
     CHECK(bytes("1") == 1);
@@ -30,7 +30,7 @@ TEST_CASE("byte size: what is none is refused with its text") {
           "1.5",  "0.0001KB", "MB",    "1e3", "0x10", "1PB",     "1iB",
           "1MBB", "1 M B",    "1,000", "inf", "nan",  "8193TiB", "99999999999999999999999"}) {
         CAPTURE(text);
-        const ParseResult<std::uint64_t> parsed = parse_byte_size(text);
+        const Expected<std::uint64_t> parsed = parse_byte_size(text);
         REQUIRE(parsed.has_error());
         CHECK(parsed.error().text.starts_with("\"" + text + "\" is not a positive size"));
     }

@@ -24,6 +24,15 @@ Json json_of(const HttpProblem& problem) {
     return Json::parse(text);
 }
 
+TEST_CASE("problem: the service and the front ends audit and count an error alike") {
+    for (int number = 0; number <= static_cast<int>(Cause::internal); ++number) {
+        const auto cause = static_cast<Cause>(number);
+        CAPTURE(number);
+        CHECK(end_of(cause).status == status_of(cause));
+        CHECK(end_of(cause).kind == end_of_response(status_of(cause)).kind);
+    }
+}
+
 TEST_CASE("problem: members and headers") {
     const std::string bytes = last_response_bytes(Problem{.cause = Cause::wrong_index,
                                                           .detail = "Say \"why\"\n",

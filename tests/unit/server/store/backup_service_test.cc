@@ -266,6 +266,16 @@ TEST_CASE("backup: a full queue delays, and nothing getting on is late in the en
     CHECK(rig.service.size() == 0);
 }
 
+TEST_CASE("backup: it needs a turn at the deadline of a request that waits") {
+    Rig rig;
+    rig.write("name");
+    CHECK(rig.service.next_turn_ns() == next_turn::never);
+    const auto asked = rig.open();
+    CHECK(rig.service.next_turn_ns() == asked->deadline_ns);
+    rig.settle();
+    CHECK(rig.service.next_turn_ns() == next_turn::never);
+}
+
 TEST_CASE("backup: the deadline counts from the last progress") {
     Rig rig;
     for (int i = 0; i < 200; ++i) {

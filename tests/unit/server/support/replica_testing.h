@@ -13,7 +13,7 @@
 
 #include <doctest/doctest.h>
 
-#include "cairn/server/v1/command.pb.h"
+#include "cairn/server/v1/peer.pb.h"
 #include "fsm/command.h"
 #include "raft/core/node.h"
 #include "server/base/clock.h"

@@ -7,6 +7,7 @@
 
 #include <doctest/doctest.h>
 
+#include "cairn/server/v1/peer.pb.h"
 #include "server/store/write/write_queue.h"
 #include "tests/unit/server/support/replica_testing.h"
 
