@@ -9,6 +9,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -36,8 +37,8 @@ class SnapshotDowngrade {
     static constexpr std::size_t piece_bytes = catalog_bytes_max + (std::size_t{256} << 10);
     std::uint64_t offset() const { return offset_; }
 
-    // Call these after the last feed(). A non-empty error means that the original is invalid.
-    const std::string& error() const { return error_; }
+    // Call these after the last feed(). An error means that the original is invalid.
+    const std::optional<std::string>& error() const { return error_; }
     const Result& result() const { return result_; }
 
  private:
@@ -50,7 +51,7 @@ class SnapshotDowngrade {
     snapshot::Header header_;
     SnapshotLoader scanner_;  // reads the result, to check it and to compute its digest
     Result result_;
-    std::string error_;
+    std::optional<std::string> error_;
 };
 
 }  // namespace cairn::fsm

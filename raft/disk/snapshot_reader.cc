@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "raft/base/crc32c.h"
+#include "raft/core/invariant.h"
 #include "raft/core/little_endian.h"
 
 namespace cairn::raft {
@@ -100,8 +101,9 @@ bool SnapshotReader::load(SnapshotFailure& failure) {
     return true;
 }
 
-// Leaves it in buffer_, verified.
+// Reads the chunk into buffer_ and verifies it.
 IoResult<void> SnapshotReader::load_chunk(std::uint64_t number) {
+    RAFT_ASSERT(number < footer_.chunk_count);
     if (loaded_ == number) {
         return {};
     }
@@ -142,6 +144,7 @@ IoResult<void> SnapshotReader::read(std::uint64_t offset, std::size_t size, std:
         }
         const std::string_view part =
             chunk().substr(offset % header_.chunk_bytes, static_cast<std::size_t>(end - offset));
+        RAFT_ASSERT(!part.empty());  // load_chunk() has checked the size of the chunk
         out += part;
         offset += part.size();
     }

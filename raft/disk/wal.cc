@@ -15,6 +15,7 @@
 #include <ranges>
 #include <utility>
 
+#include "raft/core/invariant.h"
 #include "raft/core/random.h"
 #include "raft/disk/wal_batch.h"
 #include "raft/disk/wal_format.h"
@@ -120,8 +121,8 @@ class WalImpl final : public Wal {
             forget_missing_reserves();
             while (log_.reserves.size() > reserves_max() && give_up_reserve(0)) {
             }
-            damage_ = scrubber_.step(log_, bytes_max);
-            if (!damage_.empty()) {
+            if (WalScrubber::Finding damage = scrubber_.step(log_, bytes_max)) {
+                damage_ = std::move(*damage);
                 static_cast<void>(delete_reserves());  // the repair may need room for snapshots
             }
         }
@@ -282,6 +283,7 @@ class WalImpl final : public Wal {
                                       .salt = salts_.next(),
                                       .segment_bytes = segment_bytes_,
                                       .append_sequence_base = log_.next_sequence};
+        RAFT_ASSERT(!log_.reserves.empty());
         const std::string reserve = path_of(log_.reserves.back());
         IoResult<std::unique_ptr<File>> file =
             files_.open(reserve, FileSystem::OpenMode::read_write);

@@ -3,24 +3,27 @@
 #include <algorithm>
 #include <vector>
 
+#include "raft/core/invariant.h"
 #include "raft/disk/wal_reader.h"
 
 namespace cairn::raft {
 namespace {
 
-// A process that is short of descriptors or memory has learned nothing about the file.
-std::string damage_of(const std::string& path, const boost::system::error_code& error) {
+using Finding = WalScrubber::Finding;
+
+// A file that can't be read counts as damaged, unless the process lacks descriptors or memory.
+Finding damage_of(const std::string& path, const boost::system::error_code& error) {
     namespace errc = boost::system::errc;
     const bool is_shortage = error == errc::too_many_files_open ||
                              error == errc::too_many_files_open_in_system ||
                              error == errc::not_enough_memory;
-    return is_shortage ? std::string() : path + ": " + error.message();
+    return is_shortage ? Finding() : Finding(path + ": " + error.message());
 }
 
 }  // namespace
 
-std::string WalScrubber::step(const WalState& log, std::uint64_t bytes_max) {
-    if (std::string damage = check_names(log); !damage.empty() || log.segments.empty()) {
+Finding WalScrubber::step(const WalState& log, std::uint64_t bytes_max) {
+    if (Finding damage = check_names(log); damage || log.segments.empty()) {
         return damage;
     }
     auto segment = std::ranges::lower_bound(log.segments, number_, {}, &WalSegmentContent::number);
@@ -30,7 +33,7 @@ std::string WalScrubber::step(const WalState& log, std::uint64_t bytes_max) {
     if (std::exchange(number_, segment->number) != segment->number || offset_ == 0) {
         offset_ = wal_segment_header_bytes;
     }
-    const IoResult<std::string> found = check_segment(*segment, bytes_max);
+    const IoResult<Finding> found = check_segment(*segment, bytes_max);
     if (offset_ >= segment->end_offset) {
         ++number_;
         offset_ = 0;
@@ -39,10 +42,11 @@ std::string WalScrubber::step(const WalState& log, std::uint64_t bytes_max) {
     if (!found) {
         return damage_of(path, found.error());
     }
-    return found->empty() ? std::string() : path + ": " + *found;
+    const Finding& damage = *found;
+    return damage ? Finding(path + ": " + *damage) : Finding();
 }
 
-std::string WalScrubber::check_names(const WalState& log) {
+Finding WalScrubber::check_names(const WalState& log) {
     const IoResult<std::vector<std::string>> names = files_.list(directory_);
     if (!names) {
         return damage_of(directory_, names.error());
@@ -60,11 +64,11 @@ std::string WalScrubber::check_names(const WalState& log) {
             return directory_ + "/" + name + ": not part of the log";
         }
     }
-    return {};
+    return std::nullopt;
 }
 
-IoResult<std::string> WalScrubber::check_segment(const WalSegmentContent& segment,
-                                                 std::uint64_t bytes_max) {
+IoResult<Finding> WalScrubber::check_segment(const WalSegmentContent& segment,
+                                             std::uint64_t bytes_max) {
     const IoResult<std::unique_ptr<File>> opened = files_.open(
         directory_ + "/" + wal_segment_name(segment.number), FileSystem::OpenMode::read);
     RAFT_RETURN_IF_FAILED(opened);
@@ -72,7 +76,7 @@ IoResult<std::string> WalScrubber::check_segment(const WalSegmentContent& segmen
     const IoResult<std::uint64_t> size = file.size();
     RAFT_RETURN_IF_FAILED(size);
     if (*size < segment.segment_bytes) {
-        return std::string("truncated");
+        return Finding("truncated");
     }
     if (reads_disk_) {
         file.drop_cache();
@@ -82,17 +86,18 @@ IoResult<std::string> WalScrubber::check_segment(const WalSegmentContent& segmen
     WalSegmentHeader header;
     if (decode_wal_segment_header(block, header) != WalHeaderVerdict::valid ||
         wal_record_seed(header) != segment.seed) {
-        return std::string("corrupt header");
+        return Finding("corrupt header");
     }
-    IoResult<std::string> found = check_records(file, segment, bytes_max);
+    IoResult<Finding> found = check_records(file, segment, bytes_max);
     if (reads_disk_) {
         file.drop_cache();  // cached pages slow down the log's direct writes
     }
     return found;
 }
 
-IoResult<std::string> WalScrubber::check_records(File& file, const WalSegmentContent& segment,
-                                                 std::uint64_t bytes_max) {
+IoResult<Finding> WalScrubber::check_records(File& file, const WalSegmentContent& segment,
+                                             std::uint64_t bytes_max) {
+    RAFT_ASSERT(segment.number == number_ && offset_ >= wal_segment_header_bytes);
     const std::uint64_t first = offset_;
     const std::uint64_t stop = std::min(segment.end_offset, first + bytes_max);
     std::string bytes;
@@ -106,12 +111,12 @@ IoResult<std::string> WalScrubber::check_records(File& file, const WalSegmentCon
             rest = bytes;
         }
         if (!read_wal_record(rest, segment.seed, offset_)) {
-            return "corrupt record at offset " + std::to_string(offset_);
+            return Finding("corrupt record at offset " + std::to_string(offset_));
         }
         offset_ += record_bytes;
         rest.remove_prefix(record_bytes);
     }
-    return std::string();
+    return Finding();
 }
 
 }  // namespace cairn::raft

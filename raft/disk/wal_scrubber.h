@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "raft/disk/file_system.h"
@@ -14,20 +15,22 @@ namespace cairn::raft {
 
 class WalScrubber {
  public:
+    // One line about the damage, if there is any.
+    using Finding = std::optional<std::string>;
+
     // `reads_disk`: bypass the page cache, which needs files that are synced.
     WalScrubber(FileSystem& files, std::string directory, bool reads_disk)
         : files_(files), directory_(std::move(directory)), reads_disk_(reads_disk) {}
 
     // Checks all names, and about `bytes_max` of one segment; the next call continues there.
-    // Returns one line about the damage, or an empty string.
-    std::string step(const WalState& log, std::uint64_t bytes_max);
+    Finding step(const WalState& log, std::uint64_t bytes_max);
 
  private:
-    std::string check_names(const WalState& log);
+    Finding check_names(const WalState& log);
     // An error means that the file can't be read.
-    IoResult<std::string> check_segment(const WalSegmentContent& segment, std::uint64_t bytes_max);
-    IoResult<std::string> check_records(File& file, const WalSegmentContent& segment,
-                                        std::uint64_t bytes_max);
+    IoResult<Finding> check_segment(const WalSegmentContent& segment, std::uint64_t bytes_max);
+    IoResult<Finding> check_records(File& file, const WalSegmentContent& segment,
+                                    std::uint64_t bytes_max);
 
     FileSystem& files_;
     const std::string directory_;

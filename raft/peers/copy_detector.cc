@@ -12,13 +12,13 @@ constexpr std::size_t copies_max = 256;
 
 }  // namespace
 
-std::string CopyDetector::check(const Hello& hello, const Hello* connected, Time heard_at,
-                                bool remembers) {
+std::optional<std::string> CopyDetector::check(const Hello& hello, const Hello* connected,
+                                               Time heard_at, bool remembers) {
     const bool is_known =
         remembers && std::ranges::any_of(copies_, [&](const DetectedCopy& copy) {
             return copy.disk_id == hello.disk_id && copy.address == hello.raft_address;
         });
-    // A directory that was once repaired must not displace the one that has replaced it, either.
+    // The count of rejoins also refuses a node's old directory while its replacement is running.
     const bool runs_twice =
         connected != nullptr &&
         (connected->disk_id == hello.disk_id || connected->rejoins > hello.rejoins) &&
@@ -26,10 +26,11 @@ std::string CopyDetector::check(const Hello& hello, const Hello* connected, Time
         Time::clock::now() - heard_at < running_silence_max;
     const std::string node = "node " + std::to_string(hello.from);
     if (!runs_twice) {
-        return is_known
-                   ? "this is a copy of the data directory of " + node +
-                         "; to replace that node, start with --rejoin and an empty data directory"
-                   : "";
+        if (!is_known) {
+            return std::nullopt;
+        }
+        return "this is a copy of the data directory of " + node +
+               "; to replace that node, start with --rejoin and an empty data directory";
     }
     if (remembers && !is_known) {
         if (copies_.size() == copies_max) {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <chrono>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -14,10 +15,11 @@ class CopyDetector {
  public:
     using Time = std::chrono::steady_clock::time_point;
 
-    // Returns why `hello` is refused, or an empty string. `connected` is the current connection
+    // Returns why `hello` is refused, if it is. `connected` is the current connection
     // with the same id, or null; it last sent at `heard_at`. With `remembers`, a copy that has run
     // beside the original stays out while the original is down.
-    std::string check(const Hello& hello, const Hello* connected, Time heard_at, bool remembers);
+    std::optional<std::string> check(const Hello& hello, const Hello* connected, Time heard_at,
+                                     bool remembers);
 
  private:
     struct DetectedCopy {

@@ -349,9 +349,9 @@ std::string PeerAcceptor::copy_fault(const Hello& hello) {
     const bool remembers =
         options_.may_rejoin && hello.raft_address != recorded_address(hello.from);
     if (const ConnectionPointer other = connection_of(hello.from)) {
-        return copies_.check(hello, &other->hello, other->heard_at, remembers);
+        return copies_.check(hello, &other->hello, other->heard_at, remembers).value_or("");
     }
-    return copies_.check(hello, nullptr, {}, remembers);
+    return copies_.check(hello, nullptr, {}, remembers).value_or("");
 }
 
 HelloReply PeerAcceptor::reply_to_probe(const Connection& connection) {

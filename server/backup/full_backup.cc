@@ -2,6 +2,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <utility>
 
 #include <spdlog/fmt/fmt.h>
@@ -14,13 +15,12 @@
 namespace cairn::server {
 namespace {
 
-// Describes a file that isn't a backup by its magic bytes. Returns an empty string if
-// they are unknown.
-std::string other_kind_of(raft::FileSystem& files, const std::string& path) {
+// Describes a file that isn't a backup by its magic bytes. Returns none if they are unknown.
+std::optional<std::string> other_kind_of(raft::FileSystem& files, const std::string& path) {
     constexpr std::uint64_t magic_bytes = 262;  // tar's magic bytes end here
     const raft::IoResult<std::string> head = raft::read_file_head(files, path, magic_bytes);
     if (!head) {
-        return {};
+        return std::nullopt;
     }
     for (const auto& [magic, tool] : {std::pair("\x1f\x8b", "gunzip"),
                                       {"\x28\xb5\x2f\xfd", "unzstd"},
@@ -40,40 +40,42 @@ std::string other_kind_of(raft::FileSystem& files, const std::string& path) {
         return "the file has JSON, such as an error or the output of cairn export, and is no "
                "backup";
     }
-    return head->empty() ? "the file is empty" : "";
+    if (head->empty()) {
+        return "the file is empty";
+    }
+    return std::nullopt;
 }
 
 // Reads a backup that has no trailer (backup_trailer.h).
 Expected<LoadedSnapshot> read_bare_backup(raft::FileSystem& files, const std::string& path) {
-    const auto objection = [](const raft::SnapshotMeta& meta) {
-        return meta.last_included_index <= raft::index_max ? "" : "not a Cairn backup";
+    const auto check_meta = [](const raft::SnapshotMeta& meta) {
+        return meta.last_included_index <= raft::index_max ? Expected<>()
+                                                           : Error::damaged("not a Cairn backup");
     };
-    raft::SnapshotFailure failure;
-    std::optional<LoadedSnapshot> backup = load_snapshot(files, path, objection, failure);
+    auto backup = load_snapshot(files, path, check_meta);
     if (!backup) {
-        const std::string kind = other_kind_of(files, path);
-        return Error::damaged(kind.empty() ? failure.detail : path + ": " + kind);
+        const std::optional<std::string> kind = other_kind_of(files, path);
+        return Error::damaged(kind ? path + ": " + *kind : backup.error().detail);
     }
     return *std::move(backup);
 }
 
 }  // namespace
 
-std::optional<LoadedSnapshot> load_snapshot(
+boost::system::result<LoadedSnapshot, raft::SnapshotFailure> load_snapshot(
     raft::FileSystem& files, const std::string& path,
-    const std::function<std::string(const raft::SnapshotMeta&)>& objection,
-    raft::SnapshotFailure& failure) {
-    const auto fail = [&](const std::string& detail, std::optional<std::uint64_t> offset) {
-        failure = {raft::SnapshotError::damaged, detail, offset};
-        return std::nullopt;
+    const std::function<Expected<>(const raft::SnapshotMeta&)>& check_meta) {
+    const auto fail = [](const std::string& detail, std::optional<std::uint64_t> offset) {
+        return raft::SnapshotFailure{raft::SnapshotError::damaged, detail, offset};
     };
+    raft::SnapshotFailure failure;
     const std::unique_ptr<raft::SnapshotReader> reader =
         raft::SnapshotReader::open(files, path, failure);
     if (!reader) {
-        return std::nullopt;
+        return failure;
     }
-    if (const std::string wrong = objection(reader->meta()); !wrong.empty()) {
-        return fail(path + ": " + wrong, 0);
+    if (const Expected<> checked = check_meta(reader->meta()); !checked) {
+        return fail(path + ": " + checked.error().text, 0);
     }
     if (const raft::IoResult<void> verified = reader->verify(); !verified) {
         return fail(reader->damage().empty()
@@ -81,10 +83,9 @@ std::optional<LoadedSnapshot> load_snapshot(
                         : reader->damage(),
                     reader->damage_offset());
     }
-    fsm::LoadFailure unloadable;
-    std::optional<fsm::StateMachine> state = load_state_machine(*reader, unloadable);
+    Expected<fsm::StateMachine> state = load_state_machine(*reader);
     if (!state) {
-        return fail(path + ": can't load the values: " + unloadable.text, std::nullopt);
+        return fail(path + ": can't load the values: " + state.error().text, std::nullopt);
     }
     return LoadedSnapshot{reader->meta(), reader->content(), reader->file_bytes(),
                           *std::move(state)};

@@ -108,8 +108,8 @@ void Lifecycle::enter(NodePhase phase) {
 }
 
 LifeStep Lifecycle::start(const std::optional<Retirement>& retirement) {
-    if (std::string objection = disk_ ? objection_to_disk() : ""; !objection.empty()) {
-        return refuse(2, "--data-dir: " + settings_.data_dir + objection);
+    if (const auto objection = disk_ ? objection_to_disk() : std::nullopt) {
+        return refuse(2, "--data-dir: " + settings_.data_dir + *objection);
     }
     if (retirement && retirement->had_leader && !retirement->is_replaced) {
         // If the node exited, its supervisor would restart it, which would undo the removal.
@@ -138,8 +138,9 @@ LifeStep Lifecycle::start(const std::optional<Retirement>& retirement) {
 }
 
 // The data directory takes precedence over the settings, unless they are for another node or
-// cluster. A node that joined may have outlived all nodes of its list, but then it hasn't moved.
-std::string Lifecycle::objection_to_disk() const {
+// cluster. A node that joined later may have no member in common with its --initial-cluster any
+// more. It counts as a copy from another cluster only if its own address has changed, too.
+std::optional<std::string> Lifecycle::objection_to_disk() const {
     RAFT_ASSERT(disk_.has_value());
     if (disk_->node_id != settings_.id) {
         return fmt::format(
@@ -157,7 +158,7 @@ std::string Lifecycle::objection_to_disk() const {
     const bool is_copy =
         is_other(members) && has_moved && settings_.cluster_id != disk_->cluster_id;
     if (!is_other(founders) || (!is_copy && (founders.empty() || !is_initial_member()))) {
-        return {};
+        return std::nullopt;
     }
     return " belongs to another cluster, " +
            initial_cluster_text(founders.empty() ? members : founders) +

@@ -91,7 +91,7 @@ class Lifecycle {
  private:
     bool is_initial_member() const { return has_member(settings_.initial_members, settings_.id); }
     void enter(NodePhase phase);
-    std::string objection_to_disk() const;
+    std::optional<std::string> objection_to_disk() const;
     void add_targets(const InitialCluster& members);
     void read_probe(const PeerProbe& probe);
     void read_survey(const Survey& survey);

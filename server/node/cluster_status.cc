@@ -152,24 +152,24 @@ void NodeHost::answer_status(const Replica& store, AskedPointer<GetStatus> asked
     ClusterStatus& status = asked->answer = cluster_status(store);
     // A confirmed read proves that the cluster works; otherwise it's what this node believes.
     const bool linearizable = asked->served.consistency != Consistency::local;
-    status.not_ready_reason = why_not_ready(store, failure);
-    status.ready = failure == Failure::none && (linearizable || status.ready) &&
-                   status.not_ready_reason.empty();
+    std::optional<std::string> reason = why_not_ready(store, failure);
+    status.ready = failure == Failure::none && (linearizable || status.ready) && !reason;
     // A probe that names no store is about the whole node.
     if (status.ready && store.id() == ClusterMetadata::group()) {
-        status.not_ready_reason = why_node_not_ready(linearizable);
-        status.ready = status.not_ready_reason.empty();
+        reason = why_node_not_ready(linearizable);
+        status.ready = !reason;
     } else if (status.ready && asked->administrator && metadata_.core().leader_id() == 0) {
         // ClusterAccess would refuse this client's reads and writes.
-        status.not_ready_reason = "The store default has no leader, so access can't be checked.";
+        reason = "The store default has no leader, so access can't be checked.";
         status.ready = false;
     }
+    status.not_ready_reason = std::move(reason).value_or("");
     // "Not ready" is a valid answer to this question.
     const bool answered = failure == Failure::timeout || failure == Failure::no_leader;
     answer(asked, answered ? Failure::none : failure);
 }
 
-std::string NodeHost::why_not_ready(const Replica& store, Failure failure) const {
+std::optional<std::string> NodeHost::why_not_ready(const Replica& store, Failure failure) const {
     if (std::string refusal = store.lineage().refusal(); !refusal.empty()) {
         return refusal;
     }
@@ -190,9 +190,10 @@ std::string NodeHost::why_not_ready(const Replica& store, Failure failure) const
         return "The store is suspended.";
     }
     if (store.tokens().visible()) {
-        return store.tokens().awaits_operator_token()
-                   ? "This node is still adding the token in --admin-token-file."
-                   : "";
+        if (store.tokens().awaits_operator_token()) {
+            return "This node is still adding the token in --admin-token-file.";
+        }
+        return std::nullopt;
     }
     return store.tokens().is_operator_token_revoked()
                ? "The token in --admin-token-file was revoked, and this node knows no other. Write "
@@ -200,7 +201,7 @@ std::string NodeHost::why_not_ready(const Replica& store, Failure failure) const
                : "This node doesn't know the cluster's access tokens yet.";
 }
 
-// Whether this is a new cluster that gets its limits in a moment.
+// Whether this is a new cluster that is about to set its limits.
 bool NodeHost::is_about_to_begin() const {
     return metadata_.is_new() && options_.supported_version >= fsm::limits_version &&
            std::ranges::all_of(
@@ -208,20 +209,24 @@ bool NodeHost::is_about_to_begin() const {
                [&](raft::NodeId member) { return members_.limits.of(member) != nullptr; });
 }
 
-std::string NodeHost::why_node_not_ready(bool is_confirmed) {
+std::optional<std::string> NodeHost::why_node_not_ready(bool is_confirmed) {
     for (const HostedStore* const store : stores_.running()) {
         if (store->visible && store->replica()->core().foreign_leader() != 0 &&
             store->replica()->core().leader_id() == 0) {
             return "Store " + store->visible->name + ": " + store->replica()->lineage().refusal();
         }
     }
-    // A rolling upgrade waits for all stores. Later, one store's trouble must not take the node
-    // from the others. Only a confirmed read shows that this node knows all of them.
+    // The node first becomes ready when all stores have caught up, so that a rolling upgrade waits
+    // for them. After that, one lagging store must not make it unready for the others. Only a
+    // confirmed read shows that this node knows all stores.
     if (!has_been_ready_ && !health_.have_all_caught_up()) {
         return "This node is still catching up.";
     }
     has_been_ready_ = has_been_ready_ || is_confirmed;
-    return is_about_to_begin() ? "The new cluster is setting its limits." : "";
+    if (is_about_to_begin()) {
+        return "The new cluster is setting its limits.";
+    }
+    return std::nullopt;
 }
 
 // The gateways accept browser requests from pages that other members serve.

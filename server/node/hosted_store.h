@@ -48,7 +48,7 @@ class HostedStore final : private raft::Transport {
     std::optional<Quiescent> quiescent;
     fsm::Index deleted_at = 0;                    // ClusterMetadata::index() then; 0: it exists
     std::shared_ptr<const VisibleStore> visible;  // null: clients can't use it
-    std::string damage;                           // StoreData::damage
+    std::optional<std::string> damage;            // StoreData::damage
     raft::NodeId disowned_by = 0;  // its leader, whose last shared heartbeat didn't list it
 
  private:

@@ -101,9 +101,9 @@ class NodeHost final : public raft::TransportReceiver {
 
     // cluster_status.cc
     void answer_status(const Replica& store, AskedPointer<GetStatus> asked, Failure failure);
-    std::string why_not_ready(const Replica& store, Failure failure) const;
+    std::optional<std::string> why_not_ready(const Replica& store, Failure failure) const;
     bool is_about_to_begin() const;
-    std::string why_node_not_ready(bool is_confirmed);
+    std::optional<std::string> why_node_not_ready(bool is_confirmed);
     MemberStatus member_status(const Replica& store, raft::NodeId id,
                                const std::vector<raft::PeerStatus>& peers,
                                raft::Index last_index) const;

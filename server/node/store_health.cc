@@ -47,13 +47,13 @@ void StoreHealth::tick(std::int64_t steady_ns) {
         const std::string& name = store->visible->name;
         Watched& watched = watched_[store->id()];
         watch_capacity(*store, watched);
-        if ((replica.is_damaged() || !store->damage.empty()) &&
+        if ((replica.is_damaged() || store->damage) &&
             !std::exchange(watched.has_logged_damage, true)) {
             spdlog::error(
                 "store {}: its data on this node is damaged: {}; check the disk. The other members "
                 "repair it when they run. If none has a good copy, see \"Restore a damaged store\" "
                 "in the manual",
-                name, store->damage.empty() ? "log entries are missing" : store->damage);
+                name, store->damage.value_or("log entries are missing"));
         }
         const bool lacks_leader = fails_to_elect(replica);
         if (!std::exchange(watched.has_logged_no_leader, lacks_leader) && lacks_leader) {

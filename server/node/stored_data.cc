@@ -46,12 +46,11 @@ OpenResult load_newest_snapshot(const raft::DataDirectory& directory, fsm::Store
     if (data.snapshots->latest() == nullptr) {
         return std::nullopt;
     }
-    fsm::LoadFailure failure;
-    std::optional<fsm::StateMachine> state = load_state_machine(*data.snapshots, failure);
+    Expected<fsm::StateMachine> state = load_state_machine(*data.snapshots);
     if (!state) {
         return open_failure("can't load the newest snapshot in " + snapshots_of(directory, store) +
-                                ": " + failure.text,
-                            !failure.is_newer);
+                                ": " + state.error().text,
+                            state.error().kind != Error::Kind::refused);
     }
     data.state = std::move(*state);
     return std::nullopt;

@@ -31,7 +31,7 @@ struct StoreData {
     std::shared_ptr<raft::SnapshotStore> snapshots;
     fsm::StateMachine state;  // as the newest snapshot has it
     raft::RecoveredLog log;
-    std::string damage = {};  // one line; empty: its files are intact
+    std::optional<std::string> damage = {};  // one line; none: its files are intact
 };
 
 struct StoredData {

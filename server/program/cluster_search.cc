@@ -20,14 +20,16 @@ class ClusterSearch {
         : options_(options), life_(life), standby_(network) {}
 
     LifeStep run(LifeStep step, const std::function<void()>& between_steps) {
-        if (std::string error = refresh(); !error.empty()) {
-            return {.action = LifeStep::Action::exit, .exit_status = 2, .reason = std::move(error)};
+        if (const Expected<> read = refresh(); !read) {
+            return {
+                .action = LifeStep::Action::exit, .exit_status = 2, .reason = read.error().text};
         }
-        if (std::string error = standby_.start(); !error.empty()) {
-            return {.action = LifeStep::Action::exit, .exit_status = 1, .reason = std::move(error)};
+        if (const Expected<> started = standby_.start(); !started) {
+            return {
+                .action = LifeStep::Action::exit, .exit_status = 1, .reason = started.error().text};
         }
         while (step.action != LifeStep::Action::run && step.action != LifeStep::Action::exit) {
-            refresh();
+            static_cast<void>(refresh());  // the status shows an error, and the search goes on
             between_steps();
             // Without --rejoin the search ends soon, so `systemctl start` waits for its result.
             notify_service_manager(options_.rejoin ? "READY=1\nWATCHDOG=1" : "WATCHDOG=1");
@@ -43,7 +45,7 @@ class ClusterSearch {
  private:
     // Reloads the credentials and publishes the node's state. If the token can't be read, this
     // keeps the previous token, adds the error to the status, and returns the error.
-    std::string refresh() {
+    Expected<> refresh() {
         const Expected<std::string> token = options_.admin_token_file.empty()
                                                 ? std::string()
                                                 : read_token_file(options_.admin_token_file);
@@ -61,16 +63,18 @@ class ClusterSearch {
                                   .certificate = needs_certificate ? options_.peer_cert : "",
                                   .key = needs_certificate ? options_.peer_key : ""});
         }
-        std::string error = token ? "" : "--admin-token-file: " + token.error().text;
+        Expected<> result;
         Presence presence = life_.presence();
         if (!token) {  // the node would exit as soon as it had created a cluster
+            const std::string error = "--admin-token-file: " + token.error().text;
+            result = Error(token.error().kind, error);
             presence.status += " " + error + ".";
             presence.obstacles = error + ".";
             presence.init = presence.init == InitState::empty ? InitState::blocked : presence.init;
             presence.offered_cluster_id = 0;
         }
         standby_.show(std::move(presence), token_.empty() ? "" : token_hash(token_));
-        return error;
+        return result;
     }
 
     LifeStep survey() {

@@ -66,15 +66,18 @@ struct StandbyLink {
         co_return status == Tls::Status::done;
     }
 
-    // Returns the body, or an empty string.
-    net::awaitable<std::string> read_handshake(raft::HandshakeKind kind) {
+    // Returns the body, unless the handshake is invalid or the connection ends first.
+    net::awaitable<std::optional<std::string>> read_handshake(raft::HandshakeKind kind) {
         raft::HandshakeBuffer buffer(kind);
         auto status = raft::HandshakeStatus::incomplete;
         while (status == raft::HandshakeStatus::incomplete && !error) {
             status =
                 buffer.commit(co_await raft::read_peer(socket, tls.get(), buffer.space(), error));
         }
-        co_return status == raft::HandshakeStatus::complete ? std::string(buffer.body()) : "";
+        if (status != raft::HandshakeStatus::complete) {
+            co_return std::nullopt;
+        }
+        co_return std::string(buffer.body());
     }
 
     net::awaitable<void> write(std::string bytes) {
@@ -138,9 +141,13 @@ struct Standby::Server {
         const bool is_plain = options.accepts_plaintext &&
                               ::recv(link->socket.native_handle(), &first, 1, MSG_PEEK) == 1 &&
                               first != raft::tls_first_byte;
+        if (!co_await link->secure(is_plain ? nullptr : options.members, "")) {
+            co_return;
+        }
+        const std::optional<std::string> body =
+            co_await link->read_handshake(raft::HandshakeKind::hello);
         raft::Hello hello;
-        if (!co_await link->secure(is_plain ? nullptr : options.members, "") ||
-            !raft::decode_hello(co_await link->read_handshake(raft::HandshakeKind::hello), hello)) {
+        if (!body || !raft::decode_hello(*body, hello)) {
             co_return;
         }
         if (const std::optional<raft::HelloReply> reply = respond(hello)) {
@@ -174,31 +181,38 @@ struct Standby::Server {
         co_return result;
     }
 
-    // Returns why there is no reply, or an empty string.
-    net::awaitable<std::string> exchange(PeerProbe* probe, std::shared_ptr<raft::TlsIdentity> tls) {
+    net::awaitable<Expected<raft::HelloReply>> exchange(const PeerProbe* probe,
+                                                        std::shared_ptr<raft::TlsIdentity> tls) {
         raft::Dialed dialed = co_await dial(probe->target.raft);
         if (dialed.error) {
-            co_return (dialed.is_lookup_error ? "name lookup: " : "") + dialed.error.message();
+            co_return Error::unavailable((dialed.is_lookup_error ? "name lookup: " : "") +
+                                         dialed.error.message());
         }
         const StandbyLink::Pointer link = StandbyLink::open(std::move(dialed.socket));
         if (!co_await link->secure(tls, probe->target.raft.host)) {
-            co_return "TLS handshake: " + link->tls->failure();
+            co_return Error::unavailable("TLS handshake: " + link->tls->failure());
         }
         co_await link->write(raft::encode_hello(probe->hello));
-        const std::string body = co_await link->read_handshake(raft::HandshakeKind::hello_reply);
-        if (raft::HelloReply reply; raft::decode_hello_reply(body, reply)) {
-            probe->reply = std::move(reply);
-            co_return "";
+        const std::optional<std::string> body =
+            co_await link->read_handshake(raft::HandshakeKind::hello_reply);
+        if (raft::HelloReply reply; body && raft::decode_hello_reply(*body, reply)) {
+            co_return reply;
         }
         // With TLS 1.3, the peer rejects a certificate only after the handshake.
-        co_return link->tls && !link->tls->failure().empty() ? "TLS: " + link->tls->failure()
-                                                             : "no response";
+        co_return Error::unavailable(link->tls && !link->tls->failure().empty()
+                                         ? "TLS: " + link->tls->failure()
+                                         : "no response");
     }
 
     net::awaitable<void> send(PeerProbe* probe) {
-        probe->failure = co_await exchange(probe, options.members);
-        if (!probe->reply && options.members && options.accepts_plaintext) {
-            probe->failure = co_await exchange(probe, nullptr);
+        Expected<raft::HelloReply> reply = co_await exchange(probe, options.members);
+        if (!reply && options.members && options.accepts_plaintext) {
+            reply = co_await exchange(probe, nullptr);
+        }
+        if (reply) {
+            probe->reply = std::move(*reply);
+        } else {
+            probe->failure = reply.error().text;
         }
     }
 
@@ -225,11 +239,11 @@ Standby::~Standby() {
     }
 }
 
-std::string Standby::start() {
+Expected<> Standby::start() {
     for (const auto& [address, acceptor] : {std::pair(server_->options.http, &server_->clients),
                                             std::pair(server_->options.raft, &server_->peers)}) {
         if (const auto error = raft::listen_on(address.host, address.port, *acceptor)) {
-            return "can't listen on " + address.text() + ": " + error.message();
+            return Error::unavailable("can't listen on " + address.text() + ": " + error.message());
         }
         net::co_spawn(server_->context, server_->accept_all(acceptor),
                       raft::TaskEnd{"accepting connections in standby", nullptr});

@@ -12,6 +12,7 @@
 
 #include "raft/peers/tls.h"
 #include "server/base/address.h"
+#include "server/base/expected.h"
 #include "server/lifecycle/evidence.h"
 
 namespace cairn::server {
@@ -34,8 +35,8 @@ class Standby {
     explicit Standby(const StandbyOptions& options);
     ~Standby();
 
-    // Returns an empty string, or why it can't listen.
-    std::string start();
+    // Fails if it can't listen.
+    Expected<> start();
     // A new status is logged. `cairn init` needs the token with this hash; empty: none.
     void show(Presence presence, std::string admin_token_hash);
     Inbox take_inbox();

@@ -266,14 +266,13 @@ void Dump::show_snapshot(fsm::StoreId id, const std::string& store_directory) {
               {"configuration", describe_configuration(meta.configuration)},
               {"bytes", reader->content_bytes()}};
     add_store_name(id, json);
-    fsm::LoadFailure load_failure;
-    const std::optional<fsm::StateMachine> state = load_state_machine(*reader, load_failure);
+    const Expected<fsm::StateMachine> state = load_state_machine(*reader);
     if (state) {
         describe_usage(*state, json);
     }
     show(json);
     if (!state) {
-        show_damage(path, reader->damage_offset(), load_failure.text);
+        show_damage(path, reader->damage_offset(), state.error().text);
         return;
     }
     show_catalog(*state->catalog());

@@ -374,8 +374,8 @@ void SimNode::start() {
         return;
     }
     for (const auto& [store, stored] : data.stores) {
-        if (!stored.damage.empty()) {
-            on_damaged(store, stored.damage);
+        if (stored.damage) {
+            on_damaged(store, *stored.damage);
         }
     }
     delete_replayable_history(data);

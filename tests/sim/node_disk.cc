@@ -247,13 +247,13 @@ SimNode::Files SimNode::examine_files() const {
                                 store <= data.metadata().state.applied_index() &&
                                 data.metadata().state.catalog()->find(store) == nullptr;
         const server::StoreData& stored = data.stores[store];
-        return is_deleted || data.tombstones.contains(store) || !stored.damage.empty() ||
+        return is_deleted || data.tombstones.contains(store) || stored.damage ||
                has_all_of(durable, stored.log.start);
     });
     if (!has_all) {
         return Files::incomplete;
     }
-    const auto is_intact = [](const auto& each) { return each.second.damage.empty(); };
+    const auto is_intact = [](const auto& each) { return !each.second.damage; };
     return std::ranges::all_of(data.stores, is_intact) ? Files::intact : Files::damaged;
 }
 

@@ -88,7 +88,7 @@ Awaitable<Reply> defragment(Call& call, const etcdserverpb::DefragmentRequest& /
                       etcdserverpb::DefragmentResponse());
 }
 
-Awaitable<std::string> check_health(Call& call, HealthCheck kind) {
+Awaitable<std::optional<std::string>> check_health(Call& call, HealthCheck kind) {
     const bool is_serializable = kind != HealthCheck::linearizable_read;
     CheckHealth check;
     check.read.consistency = is_serializable ? Consistency::local : Consistency::linearizable;
@@ -96,14 +96,20 @@ Awaitable<std::string> check_health(Call& call, HealthCheck kind) {
     if (cluster && kind == HealthCheck::non_learner && is_learner_in(*cluster)) {
         co_return "not supported for learner";
     }
-    if (!cluster || is_serializable) {
-        co_return cluster ? "" : cluster.error().detail;
+    if (!cluster) {
+        co_return cluster.error().detail;
+    }
+    if (is_serializable) {
+        co_return std::nullopt;
     }
     if (!cluster->ready) {
         co_return cluster->not_ready_reason.empty() ? "This node is not ready."
                                                     : cluster->not_ready_reason;
     }
-    co_return std::string(call.context.receipt.served->revision == 0 ? no_etcd_yet : "");
+    if (call.context.receipt.served->revision == 0) {
+        co_return std::string(no_etcd_yet);
+    }
+    co_return std::nullopt;
 }
 
 }  // namespace cairn::server::etcd

@@ -159,7 +159,7 @@ enum class HealthCheck : std::uint8_t {
     linearizable_read,  // it can serve the API
     non_learner,
 };
-// Returns why the node fails the check, or an empty string. It needs no token.
-Awaitable<std::string> check_health(Call& call, HealthCheck kind);
+// Returns why the node fails the check, if it does. It needs no token.
+Awaitable<std::optional<std::string>> check_health(Call& call, HealthCheck kind);
 
 }  // namespace cairn::server::etcd

@@ -46,11 +46,10 @@ Task report_health(Call call, std::string_view target, HttpResponse& response) {
     const HealthCheck kind = probe_query_has(target, "serializable=true&")
                                  ? HealthCheck::serializable_read
                                  : HealthCheck::linearizable_read;
-    const std::string reason = co_await check_health(call, kind);
-    response.status = reason.empty() ? 200 : 503;
-    response.body =
-        reason.empty() ? R"({"health":"true","reason":)" : R"({"health":"false","reason":)";
-    append_json_string(reason, response.body);
+    const std::optional<std::string> reason = co_await check_health(call, kind);
+    response.status = reason ? 503 : 200;
+    response.body = reason ? R"({"health":"false","reason":)" : R"({"health":"true","reason":)";
+    append_json_string(reason.value_or(""), response.body);
     response.body += "}";
 }
 
@@ -64,10 +63,9 @@ Task report_checks(Call call, std::string_view target, HttpResponse& response) {
             (path != check.path && probe_query_has(target, "exclude=" + name + "&"))) {
             continue;
         }
-        const std::string reason = co_await check_health(call, check.kind);
-        has_passed = has_passed && reason.empty();
-        lines += reason.empty() ? "[+]" + name + " ok" : "[-]" + name + " failed: ";
-        lines += reason + "\n";
+        const std::optional<std::string> reason = co_await check_health(call, check.kind);
+        has_passed = has_passed && !reason;
+        lines += reason ? "[-]" + name + " failed: " + *reason + "\n" : "[+]" + name + " ok\n";
     }
     const bool is_verbose =
         probe_query_has(target, "verbose&") || probe_query_has(target, "verbose=");

@@ -38,16 +38,14 @@ bool FirstState::load(raft::FileSystem& files, const std::string& path,
     } else if (has_more) {
         return true;
     } else {
-        fsm::LoadFailure failure;
-        std::optional<fsm::StateMachine> state = loader_->finish(failure);
+        Expected<fsm::StateMachine> state = loader_->finish();
         if (state) {
             state_ = std::move(*state);
-        } else {
-            refuse(failure.text);
-        }
-        if (failure.is_newer) {
+        } else if (state.error().kind == Error::Kind::refused) {
             refusal_ = {StoreOutcome::Refusal::invalid_backup,
-                        "This node can't read the backup: " + failure.text + "."};
+                        "This node can't read the backup: " + state.error().text + "."};
+        } else {
+            refuse(state.error().text);
         }
     }
     loader_.reset();

@@ -17,8 +17,8 @@ namespace {
 // This age allows for one lost report.
 constexpr std::int64_t upgrade_report_age_ns_max = 2500 * ns_per_ms;
 
-// Returns an empty string if the upgrade can be finished.
-std::string upgrade_obstacle(const UpgradeStatus& status) {
+// Returns why the upgrade can't be finished yet, if there is a reason.
+std::optional<std::string> upgrade_obstacle(const UpgradeStatus& status) {
     if (!status.older_members.empty()) {
         return fmt::format("An older release runs on node {}. Upgrade every member first.",
                            fmt::join(status.older_members, " and node "));
@@ -29,13 +29,14 @@ std::string upgrade_obstacle(const UpgradeStatus& status) {
             "every member that is down.",
             fmt::join(status.silent_members, " and node "));
     }
-    return {};
+    return std::nullopt;
 }
 
 }  // namespace
 
 bool UpgradeKeeper::tick(std::int64_t steady_ns) {
-    // A longer step is a pause of the process or a jump of its clock, which tested nothing.
+    // A longer step is a pause of the process or a jump of its clock. The new release wasn't in use
+    // during that time, so it doesn't count toward the delay.
     const std::int64_t elapsed_ns =
         std::min(steady_ns - std::exchange(tick_ns_, steady_ns), upgrade_report_age_ns_max);
     if (is_finished()) {
@@ -123,8 +124,8 @@ Procedure<bool> UpgradeKeeper::run(Asked<FinishUpgrade>& asked) {
     }
     asked.answer = {node_.options.supported_version, !is_finished()};
     if (!is_finished()) {
-        if (std::string obstacle = upgrade_obstacle(status_since(began_ns)); !obstacle.empty()) {
-            co_return fail(Failure::conflict, std::move(obstacle));
+        if (std::optional<std::string> obstacle = upgrade_obstacle(status_since(began_ns))) {
+            co_return fail(Failure::conflict, std::move(*obstacle));
         }
         // The earlier versions rise at once, with a command that only the leader can make.
         Write raise{.needed_version = fsm::last_undelayed_version};

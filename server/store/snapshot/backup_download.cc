@@ -10,40 +10,39 @@
 
 namespace cairn::server {
 
-std::string BackupDownload::prepare() {
+Expected<> BackupDownload::prepare() {
     return phase_ == Phase::choosing_format ? choose_format()
            : phase_ == Phase::downgrading   ? downgrade()
            : phase_ == Phase::measuring     ? measure()
                                             : check_next_piece();
 }
 
-std::string BackupDownload::read_content(std::uint64_t offset, std::size_t bytes,
-                                         std::string& out) {
+Expected<> BackupDownload::read_content(std::uint64_t offset, std::size_t bytes, std::string& out) {
     return memory_ ? memory_->read(offset, bytes, out)
-                   : error_text(reader_->read(offset, bytes, out), *reader_);
+                   : with_damage(reader_->read(offset, bytes, out), *reader_);
 }
 
-std::string BackupDownload::choose_format() {
+Expected<> BackupDownload::choose_format() {
     header_ = memory_ ? memory_->header() : reader_->header();
     std::string bytes;
-    std::string error = read_content(0, fsm::snapshot::header_bytes, bytes);
+    RAFT_RETURN_IF_FAILED(read_content(0, fsm::snapshot::header_bytes, bytes));
     fsm::snapshot::Header state;
     if (bytes.size() == fsm::snapshot::header_bytes && fsm::snapshot::decode_header(bytes, state) &&
         state.version > version_max_) {
         downgrade_ = std::make_unique<fsm::SnapshotDowngrade>(version_max_);
     }
     phase_ = downgrade_ ? Phase::downgrading : memory_ ? Phase::measuring : Phase::checking;
-    return error;
+    return {};
 }
 
-std::string BackupDownload::measure() {
+Expected<> BackupDownload::measure() {
     std::string piece;
-    std::string error = read_content(parts_.body_bytes, header_.chunk_bytes, piece);
+    RAFT_RETURN_IF_FAILED(read_content(parts_.body_bytes, header_.chunk_bytes, piece));
     parts_.body_bytes += piece.size();
     if (piece.size() < header_.chunk_bytes) {
         begin_checking();
     }
-    return error;
+    return {};
 }
 
 void BackupDownload::begin_checking() {
@@ -52,15 +51,18 @@ void BackupDownload::begin_checking() {
     phase_ = Phase::checking;
 }
 
-std::string BackupDownload::downgrade() {
+Expected<> BackupDownload::downgrade() {
     // Only the first piece must be large, for the head.
     const std::size_t bytes = memory_ && downgrade_->offset() > 0
                                   ? header_.chunk_bytes
                                   : fsm::SnapshotDowngrade::piece_bytes;
     std::string piece;
-    std::string error = read_content(downgrade_->offset(), bytes, piece);
-    if (!error.empty() || downgrade_->feed(piece)) {
-        return error;
+    RAFT_RETURN_IF_FAILED(read_content(downgrade_->offset(), bytes, piece));
+    if (downgrade_->feed(piece)) {
+        return {};
+    }
+    if (const std::optional<std::string>& error = downgrade_->error()) {
+        return Error::damaged(*error);
     }
     header_.meta.configuration.retired_disks.clear();  // a restored cluster has other members
     if (version_max_ < fsm::rejoin_version) {
@@ -73,14 +75,12 @@ std::string BackupDownload::downgrade() {
         members.front().address = fsm::legacy::address_with_store_name(parts_.store_name);
     }
     begin_checking();
-    return downgrade_->error();
+    return {};
 }
 
-std::string BackupDownload::check_next_piece() {
+Expected<> BackupDownload::check_next_piece() {
     std::string piece;
-    if (std::string error = read_piece(checked_pieces_, piece); !error.empty()) {
-        return error;
-    }
+    RAFT_RETURN_IF_FAILED(read_piece(checked_pieces_, piece));
     if (is_computed() && checked_pieces_ > 0 && checked_pieces_ <= footer_.chunk_count) {
         const auto chunk = raft::get_little_endian<raft::SnapshotChunkHeader>(piece.data());
         footer_.chunk_crcs_crc =
@@ -98,9 +98,9 @@ std::uint64_t BackupDownload::piece_count() const {
     return is_computed() ? footer_.chunk_count + 2 : reader_->piece_count();
 }
 
-std::string BackupDownload::read_piece(std::uint64_t number, std::string& out) {
+Expected<> BackupDownload::read_piece(std::uint64_t number, std::string& out) {
     if (!is_computed()) {
-        return error_text(reader_->read_piece(number, out), *reader_);
+        return with_damage(reader_->read_piece(number, out), *reader_);
     }
     if (number > 0 && number <= footer_.chunk_count) {
         return read_computed_chunk(number - 1, out);
@@ -110,7 +110,7 @@ std::string BackupDownload::read_piece(std::uint64_t number, std::string& out) {
     return {};
 }
 
-std::string BackupDownload::read_computed_chunk(std::uint64_t number, std::string& out) {
+Expected<> BackupDownload::read_computed_chunk(std::uint64_t number, std::string& out) {
     // Returns the offset and the size of the chunk's share of the next part.
     auto share_of = [skip = number * header_.chunk_bytes,
                      left = std::uint64_t{header_.chunk_bytes}](std::uint64_t part_bytes) mutable {
@@ -123,14 +123,14 @@ std::string BackupDownload::read_computed_chunk(std::uint64_t number, std::strin
     const auto [head_offset, head_bytes] = share_of(parts_.head.size());
     const auto [body_offset, body_bytes] = share_of(parts_.body_bytes);
     const auto [tail_offset, tail_bytes] = share_of(parts_.tail.size());
-    std::string error = read_content(parts_.body_offset + body_offset, body_bytes, out);
+    RAFT_RETURN_IF_FAILED(read_content(parts_.body_offset + body_offset, body_bytes, out));
     out.insert(0, parts_.head, head_offset, head_bytes)
         .append(parts_.tail, tail_offset, tail_bytes);
     const raft::SnapshotChunkHeader chunk{
         static_cast<std::uint32_t>(out.size()),
         raft::snapshot_chunk_crc(out, number, raft::snapshot_seed(header_))};
     out.insert(0, std::string_view(raft::little_endian(chunk)));
-    return error;
+    return {};
 }
 
 }  // namespace cairn::server

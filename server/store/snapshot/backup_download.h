@@ -3,8 +3,7 @@
 // by piece, so it needs no disk space.
 //
 // With a file, it is for the snapshot thread, and blocks. With a MemorySnapshot, it is for the Raft
-// thread, and the pieces should be read in order. Functions that return a string return an empty
-// one, or why the snapshot can't be read.
+// thread, and the pieces should be read in order. An error says why the snapshot can't be read.
 #pragma once
 
 #include <cstdint>
@@ -13,6 +12,7 @@
 
 #include "fsm/snapshot/snapshot_downgrade.h"
 #include "raft/disk/snapshot_reader.h"
+#include "server/base/expected.h"
 #include "server/store/snapshot/memory_snapshot.h"
 
 namespace cairn::server {
@@ -26,8 +26,8 @@ class BackupDownload {
         : memory_(std::move(memory)), version_max_(version_max) {}
 
     // Takes one step through the snapshot, of about a megabyte at most. Repeat it until
-    // is_prepared(), when all bytes have been verified.
-    std::string prepare();
+    // is_prepared(), when all bytes have been verified, or until it fails.
+    Expected<> prepare();
     bool is_prepared() const { return phase_ == Phase::prepared; }
 
     // The functions below require is_prepared().
@@ -35,20 +35,20 @@ class BackupDownload {
     std::uint64_t bytes() const { return bytes_; }
     std::uint32_t crc() const { return crc_; }
     std::uint64_t piece_count() const;
-    std::string read_piece(std::uint64_t number, std::string& out);
+    Expected<> read_piece(std::uint64_t number, std::string& out);
 
  private:
     enum class Phase : std::uint8_t { choosing_format, downgrading, measuring, checking, prepared };
 
     // Whether the pieces are computed, and not those of the file.
     bool is_computed() const { return downgrade_ || memory_; }
-    std::string read_content(std::uint64_t offset, std::size_t bytes, std::string& out);
-    std::string choose_format();
-    std::string measure();
+    Expected<> read_content(std::uint64_t offset, std::size_t bytes, std::string& out);
+    Expected<> choose_format();
+    Expected<> measure();
     void begin_checking();
-    std::string downgrade();
-    std::string check_next_piece();
-    std::string read_computed_chunk(std::uint64_t number, std::string& out);
+    Expected<> downgrade();
+    Expected<> check_next_piece();
+    Expected<> read_computed_chunk(std::uint64_t number, std::string& out);
 
     const std::unique_ptr<raft::SnapshotReader> reader_;  // one of these two is null
     const std::shared_ptr<MemorySnapshot> memory_;

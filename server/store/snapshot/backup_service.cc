@@ -14,6 +14,11 @@ constexpr std::size_t open_backups_max = 2;
 constexpr std::size_t pieces_per_check = 16;  // verified by one job
 constexpr std::int64_t piece_timeout_ns = 60 * ns_per_s;
 
+// For File::error, which is empty after a success.
+std::string file_error_of(const Expected<>& result) {
+    return result ? "" : result.error().text;
+}
+
 }  // namespace
 
 BackupService::BackupService(SnapshotService& snapshots, const SnapshotDependencies& dependencies,
@@ -92,7 +97,7 @@ void BackupService::File::check(raft::SnapshotStore& store, fsm::Version version
     }
     for (std::size_t steps = pieces_per_check; steps > 0 && error.empty() && !reader->is_prepared();
          --steps) {
-        error = reader->prepare();
+        error = file_error_of(reader->prepare());
     }
     if (!error.empty()) {
         reader.reset();
@@ -119,7 +124,7 @@ Procedure<> BackupService::send_from_memory(Backup& backup) {
             {}};
     while (backup.creating && file.error.empty() && !file.reader->is_prepared()) {
         co_await await_memory(backup);
-        file.error = file.reader->prepare();
+        file.error = file_error_of(file.reader->prepare());
         ++backup.checked_pieces;
     }
     if (!file.error.empty()) {
@@ -153,7 +158,7 @@ Procedure<> BackupService::send(Backup& backup) {
     }) && backup.reading) {
         const std::uint64_t number = backup.reading->query.number;
         const auto read_piece = [file, number] {
-            file->error = file->reader->read_piece(number, file->piece);
+            file->error = file_error_of(file->reader->read_piece(number, file->piece));
         };
         if (backup.memory) {
             co_await await_memory(backup);

@@ -4,7 +4,8 @@
 
 namespace cairn::server {
 
-// A chunk is small because the Raft thread makes it. The stamp differs between any two states.
+// Chunks are small because the Raft thread makes them. The state's time serves as the salt, because
+// it differs between any two states.
 MemorySnapshot::MemorySnapshot(StoreState& state, raft::SnapshotMeta meta)
     : state_(state),
       header_{.meta = std::move(meta),
@@ -13,10 +14,13 @@ MemorySnapshot::MemorySnapshot(StoreState& state, raft::SnapshotMeta meta)
     state_.data()->rewind_snapshot();
 }
 
-std::string MemorySnapshot::read(std::uint64_t offset, std::size_t bytes, std::string& out) {
+Expected<> MemorySnapshot::read(std::uint64_t offset, std::size_t bytes, std::string& out) {
     out.clear();
-    if (!error_.empty() || bytes == 0) {
-        return error_;
+    if (error_) {
+        return *error_;
+    }
+    if (bytes == 0) {
+        return {};
     }
     if (offset < offset_) {
         state_.data()->rewind_snapshot();

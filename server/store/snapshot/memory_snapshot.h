@@ -7,10 +7,12 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <utility>
 
 #include "raft/disk/snapshot_format.h"
+#include "server/base/expected.h"
 #include "server/store/store_state.h"
 
 namespace cairn::server {
@@ -22,13 +24,13 @@ class MemorySnapshot {
 
     const raft::SnapshotHeader& header() const { return header_; }
     // Returns false while a long job has the data.
-    bool is_ready() const { return !error_.empty() || state_.data() != nullptr; }
+    bool is_ready() const { return error_ || state_.data() != nullptr; }
     // Reads the content like raft::SnapshotReader::read(), if is_ready(). An offset before the end
-    // of the last read starts over, and skipped bytes take as long as read ones. Returns an empty
-    // string, or why the snapshot has ended.
-    std::string read(std::uint64_t offset, std::size_t bytes, std::string& out);
+    // of the last read starts over, and skipped bytes take as long as read ones. It fails after
+    // end().
+    Expected<> read(std::uint64_t offset, std::size_t bytes, std::string& out);
     // All later reads fail with this message.
-    void end(std::string error) { error_ = std::move(error); }
+    void end(std::string error) { error_ = Error::unavailable(std::move(error)); }
 
  private:
     StoreState& state_;
@@ -36,7 +38,7 @@ class MemorySnapshot {
     std::uint64_t offset_ = 0;  // where buffer_ begins in the content
     std::string buffer_;
     bool has_more_ = true;
-    std::string error_;
+    std::optional<Error> error_;
 };
 
 }  // namespace cairn::server

@@ -7,6 +7,7 @@
 
 #include "fsm/state_editor.h"
 #include "raft/disk/snapshot_store.h"
+#include "server/base/expected.h"
 
 namespace cairn::server {
 namespace {
@@ -23,9 +24,9 @@ raft::WalAppend first_append(const ClusterBeginning& beginning) {
             .entries = {}};
 }
 
-std::string write_log(raft::FileSystem& files, const std::string& directory,
-                      const ClusterBeginning& beginning, const raft::WalOptions& sizes,
-                      std::span<const ClusterBeginning> stores) {
+Expected<> write_log(raft::FileSystem& files, const std::string& directory,
+                     const ClusterBeginning& beginning, const raft::WalOptions& sizes,
+                     std::span<const ClusterBeginning> stores) {
     raft::WalOptions options = sizes;
     options.cluster_id = beginning.cluster_id;
     options.node_id = beginning.node_id;
@@ -35,14 +36,13 @@ std::string write_log(raft::FileSystem& files, const std::string& directory,
     const std::unique_ptr<raft::Wal> log =
         raft::Wal::open(files, directory, options, recovered, failure);
     if (!log) {
-        return failure.detail;
+        return Error::unavailable(failure.detail);
     }
     std::vector<raft::WalAppend> appends{first_append(beginning)};
     for (const ClusterBeginning& store : stores) {
         appends.push_back(first_append(store));
     }
-    const raft::IoResult<void> appended = log->append(appends);
-    return appended ? "" : directory + ": " + appended.error().message();
+    return with_path(directory, log->append(appends));
 }
 
 }  // namespace
@@ -121,7 +121,11 @@ std::string write_cluster_beginning(raft::FileSystem& files, const std::string& 
     // The old cluster may have gone on after this state, so its cursors can't be continued.
     fsm::StateEditor(state).forget_history();
     std::string error = write_first_snapshot(files, snapshot_directory, beginning, state);
-    return error.empty() ? write_log(files, log_directory, beginning, sizes, stores) : error;
+    if (!error.empty()) {
+        return error;
+    }
+    const Expected<> written = write_log(files, log_directory, beginning, sizes, stores);
+    return written ? "" : written.error().text;
 }
 
 }  // namespace cairn::server

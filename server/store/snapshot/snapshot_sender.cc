@@ -69,15 +69,15 @@ Procedure<bool> SnapshotSender::open(Transfer& transfer) {
     co_await context_.procedures.offload(context_.runner, [file, files = context_.files] {
         raft::SnapshotFailure failure;
         file->reader = files->open_latest(failure);
-        file->error = failure.detail;
+        file->result = file->reader ? Expected<>() : Error::damaged(failure.detail);
     });
     if (!is_wanted(transfer)) {
         co_return false;
     }
     if (!file->reader) {
         spdlog::error("{}can't send a snapshot to node {}: {}", source_.log_prefix, transfer.peer,
-                      file->error);
-        source_.on_damaged(file->error);
+                      file->result.error().text);
+        source_.on_damaged(file->result.error().text);
         co_return false;
     }
     transfer.meta = file->reader->meta();
@@ -127,13 +127,14 @@ Procedure<bool> SnapshotSender::read_ahead(Transfer& transfer) {
     co_await context_.procedures.offload(context_.runner, [file, offset = transfer.sent_offset,
                                                            bytes] {
         file->buffer_offset = offset;
-        file->error = error_text(file->reader->read(offset, bytes, file->buffer), *file->reader);
+        file->result = with_damage(file->reader->read(offset, bytes, file->buffer), *file->reader);
     });
-    const bool is_read = file->error.empty() && !file->buffer.empty();
+    const bool is_read = file->result && !file->buffer.empty();
     if (!is_read && is_wanted(transfer)) {
+        const std::string detail = file->result ? "" : file->result.error().text;
         spdlog::error("{}can't read the snapshot for node {}: {}", source_.log_prefix,
-                      transfer.peer, file->error);
-        source_.on_damaged(file->error);
+                      transfer.peer, detail);
+        source_.on_damaged(detail);
     }
     co_return is_read;
 }

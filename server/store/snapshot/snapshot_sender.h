@@ -17,6 +17,7 @@
 #include <utility>
 
 #include "raft/core/node.h"
+#include "server/base/expected.h"
 #include "server/store/semaphore.h"
 #include "server/store/snapshot/log_trimmer.h"
 #include "server/store/snapshot/snapshot_dependencies.h"
@@ -55,7 +56,7 @@ class SnapshotSender {
         std::unique_ptr<raft::SnapshotReader> reader;
         std::string buffer;  // the content from buffer_offset on
         std::uint64_t buffer_offset = 0;
-        std::string error;
+        Expected<> result;  // of the last job
     };
     struct Transfer {
         raft::NodeId peer = 0;

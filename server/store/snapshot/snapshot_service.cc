@@ -449,7 +449,11 @@ Procedure<> SnapshotService::load(std::unique_ptr<raft::SnapshotReader> reader) 
             loading->loader = std::make_unique<StateLoader>(*loading->reader);
         }
         if (!loading->loader->step()) {
-            loading->state = loading->loader->finish(loading->failure);
+            if (Expected<fsm::StateMachine> state = loading->loader->finish()) {
+                loading->state = std::move(*state);
+            } else {
+                loading->failure.text = state.error().text;
+            }
             loading->loader.reset();
             loading->reader.reset();
         }

@@ -12,8 +12,8 @@ bool StateLoader::step() {
     constexpr int pieces_per_step = 8;
     std::string piece;
     for (int i = 0; i < pieces_per_step && offset_ < reader_.content_bytes(); ++i) {
-        error_ = error_text(reader_.read(offset_, piece_bytes.get(), piece), reader_);
-        if (!error_.empty() || !loader_.feed(piece)) {
+        last_read_ = with_damage(reader_.read(offset_, piece_bytes.get(), piece), reader_);
+        if (!last_read_ || !loader_.feed(piece)) {
             return false;
         }
         offset_ += piece.size();
@@ -21,43 +21,43 @@ bool StateLoader::step() {
     return offset_ < reader_.content_bytes();
 }
 
-std::optional<fsm::StateMachine> StateLoader::finish(fsm::LoadFailure& failure) {
-    if (!error_.empty()) {
-        failure = {error_};
-        return std::nullopt;
-    }
+Expected<fsm::StateMachine> StateLoader::finish() {
+    RAFT_RETURN_IF_FAILED(last_read_);
+    fsm::LoadFailure failure;
     std::optional<fsm::StateMachine> state = loader_.finish(failure);
-    if (state && state->applied_index() != reader_.meta().last_included_index) {
-        failure = {"the content is from index " + std::to_string(state->applied_index()) +
-                   ", not from index " + std::to_string(reader_.meta().last_included_index)};
-        return std::nullopt;
+    if (!state) {
+        return failure.is_newer ? Error::refused(failure.text) : Error::damaged(failure.text);
     }
-    return state;
+    if (state->applied_index() != reader_.meta().last_included_index) {
+        return Error::damaged("the content is from index " +
+                              std::to_string(state->applied_index()) + ", not from index " +
+                              std::to_string(reader_.meta().last_included_index));
+    }
+    return std::move(*state);
 }
 
-std::optional<fsm::StateMachine> load_state_machine(raft::SnapshotStore& store,
-                                                    fsm::LoadFailure& failure) {
+Expected<fsm::StateMachine> load_state_machine(raft::SnapshotStore& store) {
     raft::SnapshotFailure unreadable;
     const std::unique_ptr<raft::SnapshotReader> reader = store.open_latest(unreadable);
     if (!reader) {
-        failure = {unreadable.detail};
-        return std::nullopt;
+        return Error::damaged(unreadable.detail);
     }
-    return load_state_machine(*reader, failure);
+    return load_state_machine(*reader);
 }
 
-std::optional<fsm::StateMachine> load_state_machine(raft::SnapshotReader& reader,
-                                                    fsm::LoadFailure& failure) {
+Expected<fsm::StateMachine> load_state_machine(raft::SnapshotReader& reader) {
     StateLoader loader(reader);
     while (loader.step()) {
     }
-    return loader.finish(failure);
+    return loader.finish();
 }
 
-std::string error_text(const raft::IoResult<void>& read, const raft::SnapshotReader& reader) {
-    return read                      ? std::string()
-           : reader.damage().empty() ? read.error().message()
-                                     : reader.damage();
+Expected<> with_damage(const raft::IoResult<void>& read, const raft::SnapshotReader& reader) {
+    if (read) {
+        return {};
+    }
+    return reader.damage().empty() ? Error::unavailable(read.error().message())
+                                   : Error::damaged(reader.damage());
 }
 
 std::string legacy_store_name(const raft::SnapshotMeta& meta) {

@@ -4,10 +4,11 @@
 #pragma once
 
 #include <cstdint>
-#include <optional>
+#include <string>
 
 #include "fsm/snapshot/snapshot.h"
 #include "raft/disk/snapshot_store.h"
+#include "server/base/expected.h"
 
 namespace cairn::server {
 
@@ -20,24 +21,23 @@ class StateLoader {
     bool step();
     // fsm::Usage::bytes of what has been read.
     std::uint64_t data_bytes() const { return loader_.data_bytes(); }
-    // After the last step, once. None, and why, if the file is damaged or too new.
-    std::optional<fsm::StateMachine> finish(fsm::LoadFailure& failure);
+    // Call it once, after the last step. The error is Kind::refused if the file is intact, but only
+    // a later release can read it.
+    Expected<fsm::StateMachine> finish();
 
  private:
     raft::SnapshotReader& reader_;
     fsm::SnapshotLoader loader_;
     std::uint64_t offset_ = 0;
-    std::string error_;  // of the file
+    Expected<> last_read_;
 };
 
-// All steps at once. The first reads the newest snapshot.
-std::optional<fsm::StateMachine> load_state_machine(raft::SnapshotStore& store,
-                                                    fsm::LoadFailure& failure);
-std::optional<fsm::StateMachine> load_state_machine(raft::SnapshotReader& reader,
-                                                    fsm::LoadFailure& failure);
+// These run all steps of a StateLoader. The one with a store reads its newest snapshot.
+Expected<fsm::StateMachine> load_state_machine(raft::SnapshotStore& store);
+Expected<fsm::StateMachine> load_state_machine(raft::SnapshotReader& reader);
 
-// Why a file could not be read; empty if it was.
-std::string error_text(const raft::IoResult<void>& read, const raft::SnapshotReader& reader);
+// Adds the reader's description of the damage, if it has one, to the result of a read.
+Expected<> with_damage(const raft::IoResult<void>& read, const raft::SnapshotReader& reader);
 
 // Returns the name of the store if the file has it only in the encoding for old clients
 // (fsm/legacy_encoding.h), and otherwise an empty string.

@@ -511,7 +511,7 @@ std::string downgraded(const std::string& snapshot) {
     while (
         downgrade.feed(snapshot.substr(downgrade.offset(), fsm::SnapshotDowngrade::piece_bytes))) {
     }
-    REQUIRE(downgrade.error().empty());
+    REQUIRE(!downgrade.error().has_value());
     const auto& [head, body_offset, body_bytes, tail, store_name] = downgrade.result();
     return head + snapshot.substr(body_offset, body_bytes) + tail;
 }

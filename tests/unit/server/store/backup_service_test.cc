@@ -145,14 +145,13 @@ TEST_CASE("backup: the bytes are a snapshot of all that was applied, whatever ha
     CHECK(raft::crc32c(bytes) == download->crc);
     raft::test::MemoryFileSystem elsewhere;
     elsewhere.set_content("/x/file", bytes);
-    fsm::LoadFailure load_failure;
     raft::SnapshotFailure failure;
     const auto reader = raft::SnapshotReader::open(elsewhere, "/x/file", failure);
     REQUIRE_MESSAGE(reader != nullptr, failure.detail);
     REQUIRE(reader->verify().has_value());
     CHECK(reader->meta().last_included_index == index);
-    const auto state = load_state_machine(*reader, load_failure);
-    REQUIRE_MESSAGE(state.has_value(), load_failure.text);
+    const auto state = load_state_machine(*reader);
+    REQUIRE_MESSAGE(state.has_value(), state.error().text);
     CHECK(state->get("name29") != std::nullopt);
     CHECK(state->get("later") == std::nullopt);
 }

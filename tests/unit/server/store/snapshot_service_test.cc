@@ -34,9 +34,8 @@ TEST_CASE("snapshots: one is taken when enough was applied; the log keeps what i
     CHECK(rig.service.statistics().taken == 1);
     CHECK(rig.node.node.core().log().base().index == 40);
     CHECK(rig.node.storage.released == 41);
-    fsm::LoadFailure failure;
-    const auto loaded = load_state_machine(*rig.store, failure);
-    REQUIRE_MESSAGE(loaded.has_value(), failure.text);
+    const auto loaded = load_state_machine(*rig.store);
+    REQUIRE_MESSAGE(loaded.has_value(), loaded.error().text);
     CHECK(loaded->digest() == rig.state.data()->digest());
 
     // A node that stopped before it released the log does so at its next start.
@@ -114,8 +113,7 @@ TEST_CASE("snapshots: what is applied while one is taken isn't in it; askers sha
     CHECK(rig.taken.count == 2);
     CHECK(rig.taken.index == 21);
     CHECK_FALSE(rig.state.data()->snapshot_in_progress());
-    fsm::LoadFailure failure;
-    CHECK(load_state_machine(*rig.store, failure)->digest() == digest);
+    CHECK(load_state_machine(*rig.store).value().digest() == digest);
 }
 
 TEST_CASE("snapshots: one holds the members at its index, not those of an entry behind it") {
