@@ -62,10 +62,15 @@ def follow_locally(cluster, directory, places, **variables):
             manual.follow(manual.runnable(place), shell, adapted)
 
 
-@manual.covers("etcd.md#Try it")
+@manual.covers("etcd.md#Try it", "etcd.md#JSON gateway")
 def test_try_it(etcd_cluster, directory):
     path = f"{os.path.dirname(etcd.program('etcdctl'))}:{os.environ['PATH']}"
-    follow_locally(etcd_cluster, directory, ["etcd.md#Try it"], PATH=path)
+    follow_locally(etcd_cluster, directory, ["etcd.md#Try it", "etcd.md#JSON gateway"], PATH=path)
+
+
+@manual.covers("etcd-locks.md")
+def test_locks(etcd_cluster, directory):
+    follow_locally(etcd_cluster, directory, ["etcd-locks.md"])
 
 
 @manual.covers("users.md")
