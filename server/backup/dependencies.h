@@ -130,7 +130,7 @@ class BackupSource {
     // Leaves `catalog` empty if this release can't decode it.
     virtual BackupAttempt read_catalog(std::optional<fsm::Catalog>& catalog) = 0;
     // Reports what is saved. It tries all nodes, and returns a warning if that fails.
-    virtual std::string confirm(const SavedTimes& saved) = 0;
+    virtual std::optional<std::string> confirm(const SavedTimes& saved) = 0;
 
     // The operator's request to stop, which also ends requests and pauses.
     virtual std::stop_token stop() const = 0;
@@ -160,7 +160,7 @@ class BackupLog {
     virtual void write(const std::string& line) = 0;
     virtual void report_base(const std::string& path, fsm::Index index) = 0;
     // Records for health checks that all stores are saved. Returns a warning if that fails.
-    virtual std::string stamp(const SavedTimes& saved) = 0;
+    virtual std::optional<std::string> stamp(const SavedTimes& saved) = 0;
 };
 
 using BackupTime = std::chrono::steady_clock::time_point;

@@ -544,15 +544,15 @@ void BackupFollower::confirm(bool is_urgent) {
         !(is_urgent || has_new_store || state_.now() >= next_confirmation_at_)) {
         return;
     }
-    std::string warning = source_.confirm(times);
-    if (warning.empty() && !options_.stamp_file.empty() && times.size() >= stores_.size()) {
+    std::optional<std::string> warning = source_.confirm(times);
+    if (!warning && !options_.stamp_file.empty() && times.size() >= stores_.size()) {
         warning = state_.log.stamp(times);
     }
     next_confirmation_at_ = state_.now() + std::chrono::seconds(5);
-    if (!std::exchange(is_confirmation_failing_, !warning.empty()) && !warning.empty()) {
-        state_.log.write(warning);
+    if (!std::exchange(is_confirmation_failing_, warning.has_value()) && warning) {
+        state_.log.write(*warning);
     }
-    confirmed_ = warning.empty() ? times : confirmed_;
+    confirmed_ = warning ? confirmed_ : times;
 }
 
 void BackupFollower::warn_of_stores() {

@@ -21,12 +21,10 @@ struct LoadedSnapshot {
     fsm::StateMachine state;
 };
 
-// Reads and checks the whole file. `objection` checks the metadata before the content is read, and
-// returns an error or an empty string.
-std::optional<LoadedSnapshot> load_snapshot(
+// Reads and checks the whole file. `check_meta` runs before the content is read.
+boost::system::result<LoadedSnapshot, raft::SnapshotFailure> load_snapshot(
     raft::FileSystem& files, const std::string& path,
-    const std::function<std::string(const raft::SnapshotMeta&)>& objection,
-    raft::SnapshotFailure& failure);
+    const std::function<Expected<>(const raft::SnapshotMeta&)>& check_meta);
 
 // The size of the backup in a file of `etcdctl snapshot save`. None if the file has no such
 // trailer, or can't be read.

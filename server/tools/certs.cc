@@ -22,8 +22,10 @@
 #include <unistd.h>
 
 #include "fsm/text.h"
+#include "raft/disk/file_system.h"
 #include "server/base/address.h"
 #include "server/base/atomic_file.h"
+#include "server/base/expected.h"
 #include "server/base/file_access.h"
 #include "server/base/printable.h"
 #include "server/base/shell_word.h"
@@ -56,23 +58,20 @@ struct Pair {
     Key key;
 };
 
-// Thrown with what is wrong, in one line.
-struct CertsError {
-    std::string reason;
-};
-
-void require_file(bool is_done, const std::string& path) {
+Expected<> require_file(bool is_done, const std::string& path) {
     if (!is_done) {
-        throw CertsError{path + ": " + std::strerror(errno)};
+        return Error::unavailable(path + ": " + std::strerror(errno));
     }
+    return {};
 }
 
-void require_openssl(bool is_done) {
+Expected<> require_openssl(bool is_done) {
     if (!is_done) {
         const char* reason = ERR_reason_error_string(ERR_peek_error());
-        throw CertsError{std::string("can't create a certificate: ") +
-                         (reason == nullptr ? "unknown error of OpenSSL" : reason)};
+        return Error::unavailable(std::string("can't create a certificate: ") +
+                                  (reason == nullptr ? "unknown error of OpenSSL" : reason));
     }
+    return {};
 }
 
 bool exists(const std::string& path) {
@@ -86,16 +85,16 @@ bool is_ip_address(const std::string& host) {
 
 // `write` fills a stream and returns whether that worked. `path` is for messages.
 template <class Write>
-void fill_file(int descriptor, const std::string& path, const Write& write) {
+Expected<> fill_file(int descriptor, const std::string& path, const Write& write) {
     const File file(::fdopen(::dup(descriptor), "w"));
-    require_file(file && write(file.get()) && std::fflush(file.get()) == 0, path);
+    return require_file(file && write(file.get()) && std::fflush(file.get()) == 0, path);
 }
 
 template <class Write>
-void create_file(const std::string& path, mode_t mode, const Write& write) {
+Expected<> create_file(const std::string& path, mode_t mode, const Write& write) {
     const Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode));
-    require_file(file.is_open(), path);
-    fill_file(file.get(), path, write);
+    RAFT_RETURN_IF_FAILED(require_file(file.is_open(), path));
+    return fill_file(file.get(), path, write);
 }
 
 auto key_writer(const Pair& pair) {
@@ -109,34 +108,34 @@ auto certificate_writer(const Pair& pair) {
     return [&pair](std::FILE* file) { return PEM_write_X509(file, pair.certificate.get()) == 1; };
 }
 
-void write_pair(const std::string& path, const Pair& pair) {
-    create_file(path + ".key", 0600, key_writer(pair));
-    create_file(path + ".crt", 0644, certificate_writer(pair));
+Expected<> write_pair(const std::string& path, const Pair& pair) {
+    RAFT_RETURN_IF_FAILED(create_file(path + ".key", 0600, key_writer(pair)));
+    return create_file(path + ".crt", 0644, certificate_writer(pair));
 }
 
-Pair read_pair(const std::string& path) {
+Expected<Pair> read_pair(const std::string& path) {
     const File certificate(std::fopen((path + ".crt").c_str(), "r"));
-    require_file(certificate != nullptr, path + ".crt");
+    RAFT_RETURN_IF_FAILED(require_file(certificate != nullptr, path + ".crt"));
     const File key(std::fopen((path + ".key").c_str(), "r"));
-    require_file(key != nullptr, path + ".key");
+    RAFT_RETURN_IF_FAILED(require_file(key != nullptr, path + ".key"));
     Pair pair{Certificate(PEM_read_X509(certificate.get(), nullptr, nullptr, nullptr)),
               Key(PEM_read_PrivateKey(key.get(), nullptr, nullptr, nullptr))};
     if (!pair.certificate || !pair.key ||
         X509_check_private_key(pair.certificate.get(), pair.key.get()) != 1) {
-        throw CertsError{path + ".crt and " + path + ".key: not a certificate with its key"};
+        return Error::invalid(path + ".crt and " + path + ".key: not a certificate with its key");
     }
     return pair;
 }
 
-// With a new key, but without extensions and signature.
-Pair begin_pair(const std::string& name, std::time_t validity_s) {
+// Returns a new key and its certificate, which still lacks extensions and a signature.
+Expected<Pair> begin_pair(const std::string& name, std::time_t validity_s) {
     Pair pair{Certificate(X509_new()), Key(EVP_EC_gen("P-256"))};
     const std::unique_ptr<BIGNUM, Free<BN_free>> serial(BN_new());
     const std::unique_ptr<X509_NAME, Free<X509_NAME_free>> subject(X509_NAME_new());
     X509* const made = pair.certificate.get();
     const std::string common_name = name.substr(0, common_name_bytes_max);
     const std::time_t now = std::time(nullptr);
-    require_openssl(
+    RAFT_RETURN_IF_FAILED(require_openssl(
         made != nullptr && pair.key && serial && subject &&
         X509_set_version(made, X509_VERSION_3) == 1 &&
         BN_rand(serial.get(), 127, BN_RAND_TOP_ONE, BN_RAND_BOTTOM_ANY) == 1 &&
@@ -147,53 +146,57 @@ Pair begin_pair(const std::string& name, std::time_t validity_s) {
                                    -1, 0) == 1 &&
         X509_set_subject_name(made, subject.get()) == 1 &&
         ASN1_TIME_set(X509_getm_notBefore(made), now - clock_difference_s) != nullptr &&
-        ASN1_TIME_set(X509_getm_notAfter(made), now + validity_s) != nullptr);
+        ASN1_TIME_set(X509_getm_notAfter(made), now + validity_s) != nullptr));
     return pair;
 }
 
-void add_extension(X509* certificate, X509* issuer, int kind, const std::string& value) {
+Expected<> add_extension(X509* certificate, X509* issuer, int kind, const std::string& value) {
     X509V3_CTX context;
     X509V3_set_ctx(&context, issuer, certificate, nullptr, nullptr, 0);
     const std::unique_ptr<X509_EXTENSION, Free<X509_EXTENSION_free>> extension(
         X509V3_EXT_conf_nid(nullptr, &context, kind, value.c_str()));
-    require_openssl(extension && X509_add_ext(certificate, extension.get(), -1) == 1);
+    return require_openssl(extension && X509_add_ext(certificate, extension.get(), -1) == 1);
 }
 
-void sign(X509* certificate, const Pair& issuer) {
-    require_openssl(
+Expected<> sign(X509* certificate, const Pair& issuer) {
+    return require_openssl(
         X509_set_issuer_name(certificate, X509_get_subject_name(issuer.certificate.get())) == 1 &&
         X509_sign(certificate, issuer.key.get(), EVP_sha256()) > 0);
 }
 
-Pair make_ca() {
-    Pair ca = begin_pair("Cairn CA", ca_validity_s);
-    X509* const made = ca.certificate.get();
-    add_extension(made, made, NID_basic_constraints, "critical,CA:TRUE,pathlen:0");
-    add_extension(made, made, NID_key_usage, "critical,keyCertSign,cRLSign");
-    add_extension(made, made, NID_subject_key_identifier, "hash");
-    sign(made, ca);
+Expected<Pair> make_ca() {
+    Expected<Pair> ca = begin_pair("Cairn CA", ca_validity_s);
+    RAFT_RETURN_IF_FAILED(ca);
+    X509* const made = ca->certificate.get();
+    RAFT_RETURN_IF_FAILED(
+        add_extension(made, made, NID_basic_constraints, "critical,CA:TRUE,pathlen:0"));
+    RAFT_RETURN_IF_FAILED(add_extension(made, made, NID_key_usage, "critical,keyCertSign,cRLSign"));
+    RAFT_RETURN_IF_FAILED(add_extension(made, made, NID_subject_key_identifier, "hash"));
+    RAFT_RETURN_IF_FAILED(sign(made, *ca));
     return ca;
 }
 
 // `names` is the subject's alternative names in OpenSSL's syntax; empty: none.
-Pair make_leaf(const std::string& common_name, const std::string& uses, const std::string& names,
-               const Pair& ca) {
-    Pair leaf = begin_pair(common_name, host_validity_s);
-    X509* const made = leaf.certificate.get();
+Expected<Pair> make_leaf(const std::string& common_name, const std::string& uses,
+                         const std::string& names, const Pair& ca) {
+    Expected<Pair> leaf = begin_pair(common_name, host_validity_s);
+    RAFT_RETURN_IF_FAILED(leaf);
+    X509* const made = leaf->certificate.get();
     X509* const issuer = ca.certificate.get();
-    add_extension(made, issuer, NID_basic_constraints, "critical,CA:FALSE");
-    add_extension(made, issuer, NID_key_usage, "critical,digitalSignature");
-    add_extension(made, issuer, NID_ext_key_usage, uses);
+    RAFT_RETURN_IF_FAILED(add_extension(made, issuer, NID_basic_constraints, "critical,CA:FALSE"));
+    RAFT_RETURN_IF_FAILED(add_extension(made, issuer, NID_key_usage, "critical,digitalSignature"));
+    RAFT_RETURN_IF_FAILED(add_extension(made, issuer, NID_ext_key_usage, uses));
     if (!names.empty()) {
-        add_extension(made, issuer, NID_subject_alt_name, names);
+        RAFT_RETURN_IF_FAILED(add_extension(made, issuer, NID_subject_alt_name, names));
     }
-    add_extension(made, issuer, NID_subject_key_identifier, "hash");
-    add_extension(made, issuer, NID_authority_key_identifier, "keyid:always");
-    sign(made, ca);
+    RAFT_RETURN_IF_FAILED(add_extension(made, issuer, NID_subject_key_identifier, "hash"));
+    RAFT_RETURN_IF_FAILED(
+        add_extension(made, issuer, NID_authority_key_identifier, "keyid:always"));
+    RAFT_RETURN_IF_FAILED(sign(made, ca));
     return leaf;
 }
 
-Pair make_host(const std::vector<std::string>& hosts, const Pair& ca) {
+Expected<Pair> make_host(const std::vector<std::string>& hosts, const Pair& ca) {
     std::string names;
     for (const std::string& name : hosts) {
         names += names.empty() ? "" : ",";
@@ -217,7 +220,7 @@ bool listens_everywhere(const CertsOptions& options, std::size_t i) {
            std::ranges::none_of(options.hosts, shares_machine);
 }
 
-// Of server `i`, which finds its certificates and the token in `directory`.
+// Returns the settings of server `i`, which finds its certificates and the token in `directory`.
 Settings settings_of(const CertsOptions& options, std::size_t i, bool is_new,
                      const std::string& directory) {
     const std::vector<std::string>& hosts = options.hosts[i];
@@ -271,17 +274,18 @@ std::string serve_lines(const CertsOptions& options, bool is_new) {
     return text;
 }
 
-// For the Debian package: what it has in /etc/cairn.
-void write_settings_file(const CertsOptions& options, std::size_t i, bool is_new) {
+// Writes the settings file for the Debian package, which keeps its files in /etc/cairn.
+Expected<> write_settings_file(const CertsOptions& options, std::size_t i, bool is_new) {
     const std::string path = options.directory + "/" + options.hosts[i].front() + ".toml";
     if (exists(path)) {
-        return;  // only the certificate is new
+        return {};  // only the certificate is new
     }
     std::string text = "data-dir = \"/var/lib/cairn\"\n";
     for (const auto& [name, value] : settings_of(options, i, is_new, "/etc/cairn")) {
         text += fmt::format("{} = \"{}\"\n", name, value);
     }
-    create_file(path, 0644, [&](std::FILE* file) { return std::fputs(text.c_str(), file) >= 0; });
+    return create_file(path, 0644,
+                       [&](std::FILE* file) { return std::fputs(text.c_str(), file) >= 0; });
 }
 
 std::string founding_text(const CertsOptions& options) {
@@ -303,25 +307,26 @@ std::string joining_text(const CertsOptions& options) {
            serve_lines(options, false);
 }
 
-Pair read_ca(const std::string& path) {
-    Pair ca = read_pair(path);
-    if (X509_cmp_current_time(X509_get0_notAfter(ca.certificate.get())) <= 0) {
-        throw CertsError{path + ".crt has expired; create a new CA in another directory"};
+Expected<Pair> read_ca(const std::string& path) {
+    Expected<Pair> ca = read_pair(path);
+    RAFT_RETURN_IF_FAILED(ca);
+    if (X509_cmp_current_time(X509_get0_notAfter(ca->certificate.get())) <= 0) {
+        return Error::invalid(path + ".crt has expired; create a new CA in another directory");
     }
     return ca;
 }
 
 // Adds the host names and IP addresses of the certificate in this file.
-void add_hosts_of(const std::string& path, std::vector<std::string>& hosts) {
+Expected<> add_hosts_of(const std::string& path, std::vector<std::string>& hosts) {
     const File file(std::fopen(path.c_str(), "r"));
-    require_file(file != nullptr, path);
+    RAFT_RETURN_IF_FAILED(require_file(file != nullptr, path));
     const Certificate certificate(PEM_read_X509(file.get(), nullptr, nullptr, nullptr));
     const std::unique_ptr<GENERAL_NAMES, Free<GENERAL_NAMES_free>> names(
         certificate ? static_cast<GENERAL_NAMES*>(X509_get_ext_d2i(
                           certificate.get(), NID_subject_alt_name, nullptr, nullptr))
                     : nullptr);
     if (!names) {
-        throw CertsError{path + ": not the certificate of a server"};
+        return Error::invalid(path + ": not the certificate of a server");
     }
     for (int i = 0; i < sk_GENERAL_NAME_num(names.get()); ++i) {
         int kind = 0;
@@ -343,11 +348,14 @@ void add_hosts_of(const std::string& path, std::vector<std::string>& hosts) {
             hosts.push_back(std::move(host));
         }
     }
+    return {};
 }
 
-// Those that have a certificate and a key in the directory.
-std::vector<std::vector<std::string>> servers_in(const std::string& directory) {
-    std::vector<std::vector<std::string>> servers;
+using Servers = std::vector<std::vector<std::string>>;  // as in CertsOptions::hosts
+
+// Returns the servers that have a certificate and a key in the directory.
+Expected<Servers> servers_in(const std::string& directory) {
+    Servers servers;
     std::error_code error;
     for (const auto& entry : std::filesystem::directory_iterator(directory, error)) {
         const std::string host = entry.path().stem();
@@ -357,86 +365,95 @@ std::vector<std::vector<std::string>> servers_in(const std::string& directory) {
         }
     }
     if (servers.empty()) {
-        throw CertsError{
+        return Error::invalid(
             directory + ": " +
-            (error ? error.message() : "there are no certificates of servers to renew")};
+            (error ? error.message() : "there are no certificates of servers to renew"));
     }
     std::ranges::sort(servers);
     return servers;
 }
 
 template <class Write>
-void fill_replacement(AtomicFile& file, const std::string& path, mode_t mode, const Write& write) {
-    require_file(file.open(mode), file.temporary_path());
-    fill_file(file.descriptor(), file.temporary_path(), write);
+Expected<> fill_replacement(AtomicFile& file, const std::string& path, mode_t mode,
+                            const Write& write) {
+    RAFT_RETURN_IF_FAILED(require_file(file.open(mode), file.temporary_path()));
+    RAFT_RETURN_IF_FAILED(fill_file(file.descriptor(), file.temporary_path(), write));
     // A service may read its key through a group or an ACL.
     std::error_code ignored;  // a missing file has no access to keep
     const std::optional<FileAccess> old = FileAccess::of(std::filesystem::canonical(path, ignored));
-    require_file((!old || old->apply_to(file.descriptor())) && file.close(), path);
+    return require_file((!old || old->apply_to(file.descriptor())) && file.close(), path);
 }
 
 // `path` is under `directory`.
-void replace_pair(const std::string& directory, const std::string& path, const Pair& pair) {
+Expected<> replace_pair(const std::string& directory, const std::string& path, const Pair& pair) {
     AtomicFile key(path + ".key", directory + "/.renewed.key");
     AtomicFile certificate(path + ".crt", directory + "/.renewed.crt");
-    fill_replacement(key, path + ".key", 0600, key_writer(pair));
-    fill_replacement(certificate, path + ".crt", 0644, certificate_writer(pair));
+    RAFT_RETURN_IF_FAILED(fill_replacement(key, path + ".key", 0600, key_writer(pair)));
+    RAFT_RETURN_IF_FAILED(
+        fill_replacement(certificate, path + ".crt", 0644, certificate_writer(pair)));
     // Both files are in one directory, so one sync is enough. The key and the certificate then
     // mismatch only for a moment.
-    require_file(key.rename(), path + ".key");
-    require_file(certificate.publish(), path + ".crt");
+    RAFT_RETURN_IF_FAILED(require_file(key.rename(), path + ".key"));
+    return require_file(certificate.publish(), path + ".crt");
 }
 
-void require_new_pair(const std::string& path) {
+Expected<> require_new_pair(const std::string& path) {
     for (const char* const type : {".crt", ".key"}) {
         if (exists(path + type)) {
-            throw CertsError{path + type + " exists; to replace it, use --renew"};
+            return Error::invalid(path + type + " exists; to replace it, use --renew");
         }
     }
+    return {};
 }
 
-void require_distinct_servers(const CertsOptions& options) {
+Expected<> require_distinct_servers(const CertsOptions& options) {
     std::set<std::string> seen;
     for (const std::vector<std::string>& hosts : options.hosts) {
         if (hosts.front() == "ca") {
-            throw CertsError{
+            return Error::invalid(
                 "HOST: the files ca.crt and ca.key belong to the CA; name the server differently, "
-                "or put its address first"};
+                "or put its address first");
         }
         if (!seen.insert(hosts.front()).second) {
-            throw CertsError{"HOST: " + hosts.front() +
-                             " is given twice; the nodes of one host can share a certificate"};
+            return Error::invalid("HOST: " + hosts.front() +
+                                  " is given twice; the nodes of one host can share a certificate");
         }
     }
+    return {};
 }
 
-std::string issue_client(const CertsOptions& options) {
+Expected<std::string> issue_client(const CertsOptions& options) {
     const std::string& name = options.client;
     if (!options.hosts.empty()) {
-        throw CertsError{"HOST and --client: give only one"};
+        return Error::invalid("HOST and --client: give only one");
     }
     if (name.size() > common_name_bytes_max || !fsm::valid_name(name) ||
         name.find('/') != std::string::npos) {
-        throw CertsError{"--client: " + in_quotes(name) +
-                         " is not a valid name; use 1 to 64 bytes of UTF-8 without slashes and "
-                         "control characters"};
+        return Error::invalid(
+            "--client: " + in_quotes(name) +
+            " is not a valid name; use 1 to 64 bytes of UTF-8 without slashes and "
+            "control characters");
     }
     if (!exists(options.directory + "/ca.key")) {
-        throw CertsError{options.directory +
-                         " has no ca.key; use the directory in which cairn certs created the "
-                         "certificates of the servers"};
+        return Error::invalid(options.directory +
+                              " has no ca.key; use the directory in which cairn certs created the "
+                              "certificates of the servers");
     }
-    const Pair pair = make_leaf(name, "clientAuth", {}, read_ca(options.directory + "/ca"));
+    const Expected<Pair> ca = read_ca(options.directory + "/ca");
+    RAFT_RETURN_IF_FAILED(ca);
+    const Expected<Pair> pair = make_leaf(name, "clientAuth", {}, *ca);
+    RAFT_RETURN_IF_FAILED(pair);
     const std::string clients = options.directory + "/clients";
     const std::string path = clients + "/" + name;
     if (options.renews) {
-        require_file(exists(path + ".crt"), path + ".crt");
-        replace_pair(options.directory, path, pair);
+        RAFT_RETURN_IF_FAILED(require_file(exists(path + ".crt"), path + ".crt"));
+        RAFT_RETURN_IF_FAILED(replace_pair(options.directory, path, *pair));
         return fmt::format("renewed {}.crt and its key\n", path);
     }
-    require_new_pair(path);
-    require_file(::mkdir(clients.c_str(), 0700) == 0 || errno == EEXIST, clients);
-    write_pair(path, pair);
+    RAFT_RETURN_IF_FAILED(require_new_pair(path));
+    RAFT_RETURN_IF_FAILED(
+        require_file(::mkdir(clients.c_str(), 0700) == 0 || errno == EEXIST, clients));
+    RAFT_RETURN_IF_FAILED(write_pair(path, *pair));
     return fmt::format(
         "Created {0}.crt and its key. Nodes accept it if they run with\n"
         "--client-ca set to their copy of ca.crt. It has no rights until a token names it:\n\n"
@@ -445,64 +462,76 @@ std::string issue_client(const CertsOptions& options) {
         path, shell_word(name), shell_word(path + ".crt"), shell_word(path + ".key"));
 }
 
-std::string renew(const CertsOptions& options) {
-    const Pair ca = read_ca(options.directory + "/ca");
-    auto servers = options.hosts.empty() ? servers_in(options.directory) : options.hosts;
-    for (std::vector<std::string>& hosts : servers) {  // so that an error changes nothing
-        add_hosts_of(options.directory + "/" + hosts.front() + ".crt", hosts);
+Expected<std::string> renew(const CertsOptions& options) {
+    const Expected<Pair> ca = read_ca(options.directory + "/ca");
+    RAFT_RETURN_IF_FAILED(ca);
+    Expected<Servers> servers =
+        options.hosts.empty() ? servers_in(options.directory) : Expected<Servers>(options.hosts);
+    RAFT_RETURN_IF_FAILED(servers);
+    for (std::vector<std::string>& hosts : *servers) {  // so that an error changes nothing
+        RAFT_RETURN_IF_FAILED(
+            add_hosts_of(options.directory + "/" + hosts.front() + ".crt", hosts));
     }
     std::string text;
-    for (const std::vector<std::string>& hosts : servers) {
+    for (const std::vector<std::string>& hosts : *servers) {
         const std::string path = options.directory + "/" + hosts.front();
-        replace_pair(options.directory, path, make_host(hosts, ca));
+        const Expected<Pair> pair = make_host(hosts, *ca);
+        RAFT_RETURN_IF_FAILED(pair);
+        RAFT_RETURN_IF_FAILED(replace_pair(options.directory, path, *pair));
         text += fmt::format("renewed {}.crt and its key, for {}\n", path, fmt::join(hosts, ", "));
     }
     return text +
            "\nCopy both files of each server to that server. Its node reads them within seconds.\n";
 }
 
-}  // namespace
-
-std::string make_certs(const CertsOptions& options, std::string& text) {
+Expected<std::string> issue_servers(const CertsOptions& options) {
     const std::string& directory = options.directory;
     const std::string ca_path = directory + "/ca";
     const std::string token_path = directory + "/admin.token";
-    try {
-        if (options.renews || !options.client.empty()) {
-            text = options.client.empty() ? renew(options) : issue_client(options);
-            return {};
-        }
-        require_distinct_servers(options);
-        require_file(::mkdir(directory.c_str(), 0700) == 0 || errno == EEXIST, directory);
-        for (const std::vector<std::string>& hosts : options.hosts) {
-            require_new_pair(directory + "/" + hosts.front());
-        }
-        const bool is_new = !exists(ca_path + ".crt") && !exists(ca_path + ".key");
-        const Pair ca = is_new ? make_ca() : read_ca(ca_path);
-        if (is_new) {
-            write_pair(ca_path, ca);
-        }
-        if (!exists(token_path)) {
-            create_file(token_path, 0600, [](std::FILE* file) {
-                return std::fputs((make_token() + "\n").c_str(), file) >= 0;
-            });
-        }
-        for (std::size_t i = 0; i < options.hosts.size(); ++i) {
-            const std::vector<std::string>& hosts = options.hosts[i];
-            write_pair(directory + "/" + hosts.front(), make_host(hosts, ca));
-            write_settings_file(options, i, is_new);
-        }
-        text = fmt::format(
-                   "Copy ca.crt, admin.token and the files of each server to that server. The "
-                   "Debian package\nexpects them in /etc/cairn, and the .toml file as "
-                   "/etc/cairn/cairn.toml.\n\nKeep {} private: whoever has it can create members "
-                   "and servers that clients trust.\n\n",
-                   ca_path + ".key") +
-               (is_new ? founding_text(options) : joining_text(options));
-        return {};
-    } catch (const CertsError& failure) {
-        return failure.reason;
+    RAFT_RETURN_IF_FAILED(require_distinct_servers(options));
+    RAFT_RETURN_IF_FAILED(
+        require_file(::mkdir(directory.c_str(), 0700) == 0 || errno == EEXIST, directory));
+    for (const std::vector<std::string>& hosts : options.hosts) {
+        RAFT_RETURN_IF_FAILED(require_new_pair(directory + "/" + hosts.front()));
     }
+    const bool is_new = !exists(ca_path + ".crt") && !exists(ca_path + ".key");
+    const Expected<Pair> ca = is_new ? make_ca() : read_ca(ca_path);
+    RAFT_RETURN_IF_FAILED(ca);
+    if (is_new) {
+        RAFT_RETURN_IF_FAILED(write_pair(ca_path, *ca));
+    }
+    if (!exists(token_path)) {
+        RAFT_RETURN_IF_FAILED(create_file(token_path, 0600, [](std::FILE* file) {
+            return std::fputs((make_token() + "\n").c_str(), file) >= 0;
+        }));
+    }
+    for (std::size_t i = 0; i < options.hosts.size(); ++i) {
+        const std::vector<std::string>& hosts = options.hosts[i];
+        const Expected<Pair> pair = make_host(hosts, *ca);
+        RAFT_RETURN_IF_FAILED(pair);
+        RAFT_RETURN_IF_FAILED(write_pair(directory + "/" + hosts.front(), *pair));
+        RAFT_RETURN_IF_FAILED(write_settings_file(options, i, is_new));
+    }
+    return fmt::format(
+               "Copy ca.crt, admin.token and the files of each server to that server. The "
+               "Debian package\nexpects them in /etc/cairn, and the .toml file as "
+               "/etc/cairn/cairn.toml.\n\nKeep {} private: whoever has it can create members "
+               "and servers that clients trust.\n\n",
+               ca_path + ".key") +
+           (is_new ? founding_text(options) : joining_text(options));
+}
+
+}  // namespace
+
+std::string make_certs(const CertsOptions& options, std::string& text) {
+    Expected<std::string> made = !options.client.empty() ? issue_client(options)
+                                 : options.renews        ? renew(options)
+                                                         : issue_servers(options);
+    if (!made) {
+        return made.error().text;
+    }
+    text = *std::move(made);
+    return {};
 }
 
 }  // namespace cairn::server

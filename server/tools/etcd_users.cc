@@ -15,53 +15,56 @@
 namespace cairn::server {
 namespace {
 
-std::string_view text_of_user_refusal(fsm::Refusal refusal) {
+Expected<> result_of_user_refusal(fsm::Refusal refusal) {
     switch (refusal) {
         case fsm::Refusal::none:
             return {};
         case fsm::Refusal::too_many_grants:
-            return "has more than 1000 permissions; replace some by wider ranges in etcd";
+            return Error::refused(
+                "has more than 1000 permissions; replace some by wider ranges in etcd");
         case fsm::Refusal::too_many_users:
-            return "is beyond the limit of 10000 users and 32 MiB; delete some in etcd";
+            return Error::refused(
+                "is beyond the limit of 10000 users and 32 MiB; delete some in etcd");
         default:
-            return "has a name that isn't 1 to 256 bytes of UTF-8; replace it in etcd";
+            return Error::refused(
+                "has a name that isn't 1 to 256 bytes of UTF-8; replace it in etcd");
     }
 }
 
-// These two return why Cairn can't store the record, or an empty string.
-std::string_view add_etcd_role(std::string_view name, std::string_view bytes,
-                               fsm::UserTable& table) {
+// These two fail if Cairn can't store the record.
+Expected<> add_etcd_role(std::string_view name, std::string_view bytes, fsm::UserTable& table) {
     authpb::Role message;
     std::optional<fsm::Role> role =
         message.ParseFromString(std::string(bytes)) ? fsm::decode_role(message) : std::nullopt;
     if (!role || role->name != name) {
-        return "has a permission with an empty range, an unknown type or a key of more than 4096 "
-               "bytes; revoke that in etcd";
+        return Error::refused(
+            "has a permission with an empty range, an unknown type or a key of more than 4096 "
+            "bytes; revoke that in etcd");
     }
-    return text_of_user_refusal(table.put_role(std::move(*role)));
+    return result_of_user_refusal(table.put_role(std::move(*role)));
 }
 
-std::string_view add_etcd_user(std::string_view name, std::string_view bytes,
-                               fsm::UserTable& table) {
+Expected<> add_etcd_user(std::string_view name, std::string_view bytes, fsm::UserTable& table) {
     // Every node that restores the file must choose the same id.
     const fsm::TokenId id = fsm::token_id_of(token_hash(fmt::format("etcd user {}", bytes)));
     authpb::User message;
     std::optional<fsm::User> user =
         message.ParseFromString(std::string(bytes)) ? fsm::decode_user(message, id) : std::nullopt;
     if (!user || user->name != name || table.has_id(id)) {
-        return "has no bcrypt hash with a cost of at most 14; set its password again in etcd, "
-               "with a lower --bcrypt-cost";
+        return Error::refused(
+            "has no bcrypt hash with a cost of at most 14; set its password again in etcd, "
+            "with a lower --bcrypt-cost");
     }
-    return text_of_user_refusal(table.put_user(std::move(*user)));
+    return result_of_user_refusal(table.put_user(std::move(*user)));
 }
 
 }  // namespace
 
 Expected<> read_etcd_users(BoltReader& database, EtcdUsers& users) {
     const auto record_fault = [&users](const char* kind, std::string_view name,
-                                       std::string_view why) {
-        if (users.fault.empty() && !why.empty()) {
-            users.fault = fmt::format("the {} {} {}", kind, in_quotes(name), why);
+                                       const Expected<>& stored) {
+        if (!users.fault && !stored) {
+            users.fault = fmt::format("the {} {} {}", kind, in_quotes(name), stored.error().text);
         }
     };
     bool is_enabled = false;
@@ -84,7 +87,8 @@ Expected<> read_etcd_users(BoltReader& database, EtcdUsers& users) {
     users.table.set_revision(1);
     if (users.table.set_enabled(is_enabled) != fsm::Refusal::none) {
         record_fault("user", fsm::root_name,
-                     "is missing or lacks the role root, although authentication is enabled");
+                     Error::refused(
+                         "is missing or lacks the role root, although authentication is enabled"));
     }
     return {};
 }

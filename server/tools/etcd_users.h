@@ -7,6 +7,7 @@
 // Any thread; blocks.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -21,7 +22,7 @@ struct EtcdUsers {
     std::vector<std::string> user_names;  // the names of all users, even after a fault
     // Describes the first record that Cairn can't store, and how to fix it. If it is set, `table`
     // is incomplete.
-    std::string fault;
+    std::optional<std::string> fault;
 };
 
 // Fails only if the file is damaged. The result depends only on the file.

@@ -63,7 +63,8 @@ ExternalCommand::Result ExternalCommand::run(const std::stop_token& stop) const 
     std::signal(SIGCHLD, SIG_DFL);  // if it is ignored, the exit status is lost
     const pid_t pid = ::fork();
     if (pid < 0) {
-        return {.failure = fmt::format("can't be started: {}", std::strerror(errno))};
+        return {.outcome =
+                    Error::unavailable(fmt::format("can't be started: {}", std::strerror(errno)))};
     }
     if (pid == 0) {
         exec_external(*this, arguments.data(), environment ? variables.data() : environ);
@@ -75,18 +76,21 @@ ExternalCommand::Result ExternalCommand::run(const std::stop_token& stop) const 
         const bool is_timed_out = std::chrono::steady_clock::now() >= end_at;
         if (is_timed_out || stop.stop_requested()) {
             end_external(pid);
-            return {.failure = is_timed_out ? fmt::format("timed out after {}s, and was ended",
-                                                          time_limit.count())
-                                            : "was interrupted",
+            return {.outcome = Error::unavailable(
+                        is_timed_out
+                            ? fmt::format("timed out after {}s, and was ended", time_limit.count())
+                            : "was interrupted"),
                     .is_timed_out = is_timed_out};
         }
         std::this_thread::sleep_for(external_poll_interval);
     }
     if (!WIFEXITED(status)) {
-        return {.failure = fmt::format("ended with signal {}", WTERMSIG(status))};
+        return {.outcome =
+                    Error::unavailable(fmt::format("ended with signal {}", WTERMSIG(status)))};
     }
-    return {WEXITSTATUS(status),
-            status == 0 ? "" : fmt::format("ended with status {}", WEXITSTATUS(status))};
+    return {WEXITSTATUS(status), status == 0 ? Expected<>()
+                                             : Error::unavailable(fmt::format(
+                                                   "ended with status {}", WEXITSTATUS(status)))};
 }
 
 }  // namespace cairn::server

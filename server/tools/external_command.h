@@ -9,14 +9,16 @@
 
 #include <unistd.h>
 
+#include "server/base/expected.h"
+
 namespace cairn::server {
 
 struct ExternalCommand {
     static constexpr int not_found_status = 127;  // as in a shell
 
     struct Result {
-        int status = -1;      // the exit status; -1 if it didn't exit normally
-        std::string failure;  // such as "ended with status 1"; empty after a success
+        int status = -1;     // the exit status; -1 if it didn't exit normally
+        Expected<> outcome;  // its error is a text such as "ended with status 1"
         bool is_timed_out = false;
     };
 

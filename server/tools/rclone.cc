@@ -180,8 +180,8 @@ Expected<> Rclone::run(std::vector<std::string> words, std::uint64_t extra_s, in
     if (result.status == ExternalCommand::not_found_status) {
         return Error::refused("rclone is not on PATH; install it");
     }
-    return result.failure.empty() ? Expected<>()
-                                  : Error::unavailable(subject + " " + result.failure);
+    return result.outcome ? Expected<>()
+                          : Error::unavailable(subject + " " + result.outcome.error().text);
 }
 
 Expected<> Rclone::run_on(const FileSizes& files, std::vector<std::string> words) {
@@ -237,7 +237,8 @@ Expected<> Rclone::check_password(const FileSizes& listed, bool is_known_path) {
     if (top.empty() || (is_password_checked_ && has_readable_name(listed))) {
         return {};
     }
-    // The option reveals at least the folders if another remote wraps the crypt remote.
+    // Read as an alias, a crypt remote lists its files under their encrypted names. If another
+    // remote wraps the crypt remote, the option still shows the encrypted names of the folders.
     const std::vector<std::string> alias{top.starts_with(':')
                                              ? ":alias" + top.substr(top.find_first_of(",:", 1))
                                              : top.substr(0, top.size() - 1) + ",type=alias:",

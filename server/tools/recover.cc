@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <memory>
 #include <set>
-#include <stdexcept>
-#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -13,6 +11,7 @@
 
 #include "fsm/state_editor.h"
 #include "raft/disk/data_directory.h"
+#include "server/base/expected.h"
 #include "server/base/printable.h"
 #include "server/store/snapshot/new_cluster.h"
 #include "server/tools/verify.h"
@@ -24,28 +23,9 @@ constexpr int recoveries_max = 1000;
 constexpr std::size_t identity_bytes_max = 1U << 20;
 constexpr std::size_t damages_shown_max = 20;
 
-// Ends the recovery with this reason.
-struct RecoverRefusal : std::runtime_error {
-    explicit RecoverRefusal(const std::string& reason, RecoverOutcome why = RecoverOutcome::refused)
-        : std::runtime_error(reason), outcome(why) {}
-    RecoverOutcome outcome;
-};
-
-// `error` is one line, or empty when all went well.
-void check(const std::string& error) {
-    if (!error.empty()) {
-        throw RecoverRefusal(error);
-    }
-}
-
-template <class T>
-T check(const std::string& path, raft::IoResult<T> result) {
-    if (!result) {
-        throw RecoverRefusal(path + ": " + result.error().message());
-    }
-    if constexpr (!std::is_void_v<T>) {
-        return *std::move(result);
-    }
+// Converts the result of a function that returns its error as a text, which is empty for none.
+Expected<> from_error_text(const std::string& error) {
+    return error.empty() ? Expected<>() : Error::unavailable(error);
 }
 
 class Recovery {
@@ -58,31 +38,30 @@ class Recovery {
           log_sizes_(log_sizes),
           path_(options.data_dir) {}
 
-    // Throws a RecoverRefusal. `text` becomes RecoverResult::text.
-    RecoverOutcome run(std::string& text);
+    // Only an error of the kind `damaged` becomes RecoverOutcome::damaged.
+    // `text` becomes RecoverResult::text.
+    Expected<RecoverOutcome> run(std::string& text);
 
  private:
-    bool exists(const std::string& path) { return check(path, files_.exists(path)); }
-    void remove_if_there(const std::string& path) {
-        if (exists(path)) {
-            check(path, files_.remove(path));
-        }
+    Expected<bool> exists(const std::string& path);
+    Expected<> remove_if_there(const std::string& path);
+    Expected<> sync(const std::string& path) {
+        return with_path(path, files_.sync_directory(path));
     }
-    void sync(const std::string& path) { check(path, files_.sync_directory(path)); }
 
-    void read_identity();
-    bool find_interrupted();
-    bool is_interrupted();
-    void read_data(std::string& text);
-    void read_configuration();
+    Expected<> read_identity();
+    Expected<bool> find_interrupted();
+    Expected<bool> is_interrupted();
+    Expected<> read_data(std::string& text);
+    Expected<> read_configuration();
     std::string stores_plan() const;
     std::string plan() const;
-    void discard_leftovers();
+    Expected<> discard_leftovers();
     ClusterBeginning beginning_of(fsm::StoreId id, const VerifiedStore& store) const;
-    std::vector<ClusterBeginning> prepare_stores();
-    void prepare();
-    void finish();
-    void replace(const std::string& name, const std::string& next_name);
+    Expected<std::vector<ClusterBeginning>> prepare_stores();
+    Expected<> prepare();
+    Expected<> finish();
+    Expected<> replace(const std::string& name, const std::string& next_name);
 
     raft::FileSystem& files_;
     const RecoverOptions& options_;
@@ -98,55 +77,80 @@ class Recovery {
     bool was_member_ = true;
 };
 
-void Recovery::read_identity() {
+Expected<bool> Recovery::exists(const std::string& path) {
+    const raft::IoResult<bool> found = files_.exists(path);
+    if (!found) {
+        return Error::at(path, found.error());
+    }
+    return *found;
+}
+
+Expected<> Recovery::remove_if_there(const std::string& path) {
+    const Expected<bool> found = exists(path);
+    RAFT_RETURN_IF_FAILED(found);
+    return *found ? with_path(path, files_.remove(path)) : Expected<>();
+}
+
+Expected<> Recovery::read_identity() {
     std::optional<raft::Identity> identity;
     const std::string error = raft::read_identity(files_, path_, identity);
     if (!identity) {
-        throw RecoverRefusal(error.empty() ? path_ + ": the identity file is missing" : error,
-                             RecoverOutcome::damaged);
+        return Error::damaged(error.empty() ? path_ + ": the identity file is missing" : error);
     }
     identity_ = *std::move(identity);
+    return {};
 }
 
 // Sets aside_. Returns true if it holds an interrupted recovery, which has to be finished.
-bool Recovery::find_interrupted() {
+Expected<bool> Recovery::find_interrupted() {
     // The directories are used in order, so only the last one can be unfinished.
     for (int number = 1; number <= recoveries_max; ++number) {
         aside_ = path_ + "/before-recovery-" + std::to_string(number);
-        if (!exists(aside_)) {
+        const Expected<bool> is_used = exists(aside_);
+        RAFT_RETURN_IF_FAILED(is_used);
+        if (!*is_used) {
             return false;
         }
-        if (is_interrupted()) {
+        const Expected<bool> interrupted = is_interrupted();
+        RAFT_RETURN_IF_FAILED(interrupted);
+        if (*interrupted) {
             return true;
         }
-        if (!exists(raft::wal_directory_of(aside_))) {
+        const Expected<bool> has_log = exists(raft::wal_directory_of(aside_));
+        RAFT_RETURN_IF_FAILED(has_log);
+        if (!*has_log) {
             return false;  // an attempt that stopped before it changed anything
         }
     }
-    throw RecoverRefusal(
+    return Error::refused(
         fmt::format("{}: already recovered {} times; delete old before-recovery-N directories",
                     path_, recoveries_max));
 }
 
-bool Recovery::is_interrupted() {
+Expected<bool> Recovery::is_interrupted() {
     const std::string marker = aside_ + "/new-identity";
-    if (!exists(marker)) {
+    const Expected<bool> has_marker = exists(marker);
+    RAFT_RETURN_IF_FAILED(has_marker);
+    if (!*has_marker) {
         return false;
     }
-    const std::string bytes =
-        check(marker, raft::read_file_head(files_, marker, identity_bytes_max));
+    const raft::IoResult<std::string> bytes =
+        raft::read_file_head(files_, marker, identity_bytes_max);
+    if (!bytes) {
+        return Error::at(marker, bytes.error());
+    }
     std::string error;
-    const std::optional<raft::Identity> next = raft::decode_identity(bytes, error);
+    const std::optional<raft::Identity> next = raft::decode_identity(*bytes, error);
     if (!next) {
-        throw RecoverRefusal(marker + ": " + error);
+        return Error::refused(marker + ": " + error);
     }
     return next->cluster_id == identity_.cluster_id && next->disk_id == identity_.disk_id;
 }
 
-void Recovery::read_data(std::string& text) {
+Expected<> Recovery::read_data(std::string& text) {
     Expected<VerifyResult> result = verify_data_directory(files_, path_);
     if (!result) {
-        throw RecoverRefusal(result.error().text);
+        return Error::refused(result.error().text);
     }
     old_ = *std::move(result);
     const nlohmann::ordered_json& damages = old_.report["damage"];
@@ -155,25 +159,25 @@ void Recovery::read_data(std::string& text) {
     }
     if (!std::all_of(damages.begin(), damages.end(),
                      [](const auto& damage) { return damage.contains("store"); })) {
-        throw RecoverRefusal(
+        return Error::damaged(
             path_ +
-                ": the data is corrupt; nothing was changed. Recover another node whose "
-                "data is intact, or see all problems with cairn verify",
-            RecoverOutcome::damaged);
+            ": the data is corrupt; nothing was changed. Recover another node whose "
+            "data is intact, or see all problems with cairn verify");
     }
     if (old_.report["segments"].empty() || old_.report["fits"] != true) {
-        throw RecoverRefusal(path_ + ": nothing to recover, because there is no log yet");
+        return Error::refused(path_ + ": nothing to recover, because there is no log yet");
     }
     raft::Index highest = old_.last.index;
     for (const auto& [id, store] : old_.stores) {
         highest = std::max(highest, store.last.index);
     }
     if (highest > raft::index_max) {
-        throw RecoverRefusal(fmt::format("{}: index {} is too large to be valid", path_, highest));
+        return Error::refused(fmt::format("{}: index {} is too large to be valid", path_, highest));
     }
+    return {};
 }
 
-void Recovery::read_configuration() {
+Expected<> Recovery::read_configuration() {
     const raft::Configuration& old = old_.configuration;
     const std::vector<raft::NodeId> members = old.members();
     std::set<raft::NodeId> others(old.removed.begin(), old.removed.end());
@@ -189,7 +193,7 @@ void Recovery::read_configuration() {
     others.erase(identity_.node_id);
     others_.assign(others.begin(), others.end());
     if (members.empty() && identity_.joined) {
-        throw RecoverRefusal(
+        return Error::refused(
             path_ + ": nothing to recover, because this node never received the list of members");
     }
     was_member_ = members.empty() || old.contains(identity_.node_id);
@@ -201,9 +205,10 @@ void Recovery::read_configuration() {
         address_ = options_.raft->text();
     }
     if (address_.empty()) {
-        throw RecoverRefusal(path_ +
-                             ": the Raft address of this node is unknown; set it with --raft");
+        return Error::refused(path_ +
+                              ": the Raft address of this node is unknown; set it with --raft");
     }
+    return {};
 }
 
 std::string Recovery::stores_plan() const {
@@ -258,16 +263,20 @@ std::string Recovery::plan() const {
 }
 
 // Removes the files of an attempt that stopped early, the marker first.
-void Recovery::discard_leftovers() {
-    remove_if_there(aside_ + "/new-identity");
-    remove_if_there(aside_ + "/identity");
-    sync(aside_);
+Expected<> Recovery::discard_leftovers() {
+    RAFT_RETURN_IF_FAILED(remove_if_there(aside_ + "/new-identity"));
+    RAFT_RETURN_IF_FAILED(remove_if_there(aside_ + "/identity"));
+    RAFT_RETURN_IF_FAILED(sync(aside_));
     for (const char* const name : {"/new-snapshot", "/new-log", "/new-stores"}) {
-        if (const std::string directory = aside_ + name; exists(directory)) {
-            check(directory, files_.remove_tree(directory));
-            sync(aside_);
+        const std::string directory = aside_ + name;
+        const Expected<bool> found = exists(directory);
+        RAFT_RETURN_IF_FAILED(found);
+        if (*found) {
+            RAFT_RETURN_IF_FAILED(with_path(directory, files_.remove_tree(directory)));
+            RAFT_RETURN_IF_FAILED(sync(aside_));
         }
     }
+    return {};
 }
 
 ClusterBeginning Recovery::beginning_of(fsm::StoreId id, const VerifiedStore& store) const {
@@ -289,14 +298,16 @@ ClusterBeginning Recovery::beginning_of(fsm::StoreId id, const VerifiedStore& st
 }
 
 // Writes the first snapshot of each store that remains.
-std::vector<ClusterBeginning> Recovery::prepare_stores() {
+Expected<std::vector<ClusterBeginning>> Recovery::prepare_stores() {
     fsm::StateEditor(old_.state).add_ancestor(old_.configuration.founding_id);
     fsm::StateEditor(old_.state).remove_stores([this](const fsm::StoreEntry& store) {
         return !old_.has_data_of(store.id);
     });
     const std::string directory = aside_ + "/new-stores";
-    if (exists(raft::stores_directory_of(path_))) {
-        check(directory, files_.create_directories(directory));
+    const Expected<bool> has_stores = exists(raft::stores_directory_of(path_));
+    RAFT_RETURN_IF_FAILED(has_stores);
+    if (*has_stores) {
+        RAFT_RETURN_IF_FAILED(with_path(directory, files_.create_directories(directory)));
     }
     std::vector<ClusterBeginning> beginnings;
     for (const auto& [id, entry] : old_.state.catalog()->stores()) {
@@ -304,21 +315,23 @@ std::vector<ClusterBeginning> Recovery::prepare_stores() {
         beginnings.push_back(beginning_of(id, store));
         fsm::StateEditor(store.state).forget_history();
         fsm::StateEditor(store.state).make_move_uncertain();
-        check(write_first_snapshot(files_,
-                                   raft::snapshot_directory_of(fmt::format("{}/{}", directory, id)),
-                                   beginnings.back(), store.state));
+        RAFT_RETURN_IF_FAILED(from_error_text(write_first_snapshot(
+            files_, raft::snapshot_directory_of(fmt::format("{}/{}", directory, id)),
+            beginnings.back(), store.state)));
     }
     return beginnings;
 }
 
 // Writes the new data, then replaces the identity.
-void Recovery::prepare() {
-    check(aside_, files_.create_directories(aside_));
-    discard_leftovers();
+Expected<> Recovery::prepare() {
+    RAFT_RETURN_IF_FAILED(with_path(aside_, files_.create_directories(aside_)));
+    RAFT_RETURN_IF_FAILED(discard_leftovers());
     const ClusterBeginning beginning = beginning_of(fsm::default_store_id, old_);
-    const std::vector<ClusterBeginning> stores = prepare_stores();
-    check(write_cluster_beginning(files_, aside_ + "/new-snapshot", aside_ + "/new-log", beginning,
-                                  std::move(old_.state), log_sizes_, stores));
+    const Expected<std::vector<ClusterBeginning>> stores = prepare_stores();
+    RAFT_RETURN_IF_FAILED(stores);
+    RAFT_RETURN_IF_FAILED(from_error_text(
+        write_cluster_beginning(files_, aside_ + "/new-snapshot", aside_ + "/new-log", beginning,
+                                std::move(old_.state), log_sizes_, *stores)));
     raft::Identity next{.cluster_id = numbers_.cluster_id,
                         .node_id = identity_.node_id,
                         .disk_id = numbers_.disk_id,
@@ -328,62 +341,71 @@ void Recovery::prepare() {
                         .members = {{identity_.node_id, address_}}};
     for (const auto& [name, content] :
          {std::pair("identity", &identity_), std::pair("new-identity", &next)}) {
-        check(aside_,
-              raft::write_file_atomically(files_, aside_, name, raft::encode_identity(*content)));
+        RAFT_RETURN_IF_FAILED(with_path(
+            aside_,
+            raft::write_file_atomically(files_, aside_, name, raft::encode_identity(*content))));
     }
-    check(raft::write_identity(files_, path_, next));
+    return from_error_text(raft::write_identity(files_, path_, next));
 }
 
 // Any of the steps may have been done before.
-void Recovery::finish() {
-    replace("stores", "new-stores");
-    replace("snapshot", "new-snapshot");
-    replace("wal", "new-log");  // last: no node starts without it
-    remove_if_there(aside_ + "/new-identity");
-    sync(aside_);
+Expected<> Recovery::finish() {
+    RAFT_RETURN_IF_FAILED(replace("stores", "new-stores"));
+    RAFT_RETURN_IF_FAILED(replace("snapshot", "new-snapshot"));
+    RAFT_RETURN_IF_FAILED(replace("wal", "new-log"));  // last: no node starts without it
+    RAFT_RETURN_IF_FAILED(remove_if_there(aside_ + "/new-identity"));
+    return sync(aside_);
 }
 
-void Recovery::replace(const std::string& name, const std::string& next_name) {
+Expected<> Recovery::replace(const std::string& name, const std::string& next_name) {
     const std::string next = aside_ + "/" + next_name;
     const std::string place = path_ + "/" + name;
     const std::string old = aside_ + "/" + name;
-    if (!exists(next)) {
-        return;
+    const Expected<bool> has_next = exists(next);
+    RAFT_RETURN_IF_FAILED(has_next);
+    if (!*has_next) {
+        return {};
     }
+    const Expected<bool> has_place = exists(place);
+    RAFT_RETURN_IF_FAILED(has_place);
     // If the old directory has been moved already, `place` is an empty one that an attempt to start
     // the node made since; the second rename replaces it.
-    if (exists(place) && !exists(old)) {
-        check(place, files_.rename(place, old));
-        sync(aside_);
-        sync(path_);
+    const Expected<bool> is_cleared = *has_place ? exists(old) : Expected<bool>(true);
+    RAFT_RETURN_IF_FAILED(is_cleared);
+    if (!*is_cleared) {
+        RAFT_RETURN_IF_FAILED(with_path(place, files_.rename(place, old)));
+        RAFT_RETURN_IF_FAILED(sync(aside_));
+        RAFT_RETURN_IF_FAILED(sync(path_));
     }
-    check(next, files_.rename(next, place));
-    sync(aside_);
-    sync(path_);
+    RAFT_RETURN_IF_FAILED(with_path(next, files_.rename(next, place)));
+    RAFT_RETURN_IF_FAILED(sync(aside_));
+    return sync(path_);
 }
 
-RecoverOutcome Recovery::run(std::string& text) {
+Expected<RecoverOutcome> Recovery::run(std::string& text) {
     if (const Expected<> found = require_data_directory(files_, path_); !found) {
-        throw RecoverRefusal(found.error().text);
+        return Error::refused(found.error().text);
     }
-    read_identity();
-    if (find_interrupted()) {
+    RAFT_RETURN_IF_FAILED(read_identity());
+    const Expected<bool> interrupted = find_interrupted();
+    RAFT_RETURN_IF_FAILED(interrupted);
+    if (*interrupted) {
         text = std::string("An earlier recovery of this directory was interrupted; ") +
                (options_.confirmed ? "it is now finished.\n" : "this would finish it.\n");
         if (!options_.confirmed) {
             return RecoverOutcome::planned;
         }
-        finish();
+        RAFT_RETURN_IF_FAILED(finish());
         return RecoverOutcome::finished;
     }
-    read_data(text);
-    read_configuration();
+    RAFT_RETURN_IF_FAILED(read_data(text));
+    RAFT_RETURN_IF_FAILED(read_configuration());
     text += plan();
     if (!options_.confirmed) {
         return RecoverOutcome::planned;
     }
-    prepare();
-    finish();
+    RAFT_RETURN_IF_FAILED(prepare());
+    RAFT_RETURN_IF_FAILED(finish());
     return RecoverOutcome::done;
 }
 
@@ -393,11 +415,14 @@ RecoverResult recover_data_directory(raft::FileSystem& files, const RecoverOptio
                                      const RecoverNumbers& numbers,
                                      const raft::WalOptions& log_sizes) {
     RecoverResult result;
-    try {
-        result.outcome = Recovery(files, options, numbers, log_sizes).run(result.text);
-    } catch (const RecoverRefusal& refusal) {
-        result.outcome = refusal.outcome;
-        result.reason = refusal.what();
+    const Expected<RecoverOutcome> outcome =
+        Recovery(files, options, numbers, log_sizes).run(result.text);
+    if (outcome) {
+        result.outcome = *outcome;
+    } else {
+        result.outcome = outcome.error().kind == Error::Kind::damaged ? RecoverOutcome::damaged
+                                                                      : RecoverOutcome::refused;
+        result.reason = outcome.error().text;
     }
     return result;
 }

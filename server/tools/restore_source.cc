@@ -218,7 +218,7 @@ Expected<std::string> parse_key_prefix(const std::string& text) {
 
 Expected<> take_etcd_users(RestoreSource& source, bool keeps_tokens, const std::string& prefix) {
     const EtcdUsers& users = source.etcd_users;
-    if (users.user_names.empty() && users.table.empty() && users.fault.empty()) {
+    if (users.user_names.empty() && users.table.empty() && !users.fault) {
         return {};
     }
     if (!keeps_tokens || !prefix.empty()) {
@@ -227,8 +227,8 @@ Expected<> take_etcd_users(RestoreSource& source, bool keeps_tokens, const std::
                                                                : "--prefix can't carry them"));
         return {};
     }
-    if (!users.fault.empty()) {
-        return Error::refused("--keep-tokens: " + users.fault);
+    if (users.fault) {
+        return Error::refused("--keep-tokens: " + *users.fault);
     }
     fsm::TokenTable tokens;
     tokens.set_users(users.table);

@@ -39,8 +39,10 @@ struct SourceOptions {
     // ignore it; see BackupOrigin.
     std::string store = {};
     std::vector<std::string> skipped_stores = {};
-    std::string prefix = {};       // needs a snapshot of etcd
-    bool compares_access = false;  // also reads the end of a local directory
+    std::string prefix = {};  // needs a snapshot of etcd
+    // With `to`, also reads the newest state of a local continuous backup, to fill
+    // RestoreSource::newest_tokens.
+    bool compares_access = false;
 };
 
 // Prints warnings.

@@ -53,8 +53,8 @@ Expected<int> verify_backup(const VerifyOptions& options,
     const LoadedSnapshot& backup = source->backup;
     const std::vector<std::string> others = store_names(*backup.state.catalog());
     const EtcdUsers& etcd_users = source->etcd_users;
-    if (!etcd_users.fault.empty()) {
-        print_warning("--keep-tokens can't restore its users: " + etcd_users.fault);
+    if (etcd_users.fault) {
+        print_warning("--keep-tokens can't restore its users: " + *etcd_users.fault);
     }
     std::string text = source->text;
     nlohmann::ordered_json report{

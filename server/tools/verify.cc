@@ -22,11 +22,12 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
-// How a record contradicts those before it, or an empty string.
-std::string contradiction(const raft::WalReplay& replay, const raft::WalRecordHeader& record) {
+// Says how a record contradicts those before it, if it does.
+std::optional<std::string> contradiction(const raft::WalReplay& replay,
+                                         const raft::WalRecordHeader& record) {
     const auto found = replay.groups.find(record.group);
     if (found == replay.groups.end()) {
-        return {};
+        return std::nullopt;
     }
     const raft::WalGroupState& state = found->second;
     const raft::HardState& before = state.hard_state;
@@ -36,22 +37,26 @@ std::string contradiction(const raft::WalReplay& replay, const raft::WalRecordHe
         }
         const bool is_second_vote =
             record.term == before.term && before.voted_for != 0 && record.index != before.voted_for;
-        return is_second_vote ? fmt::format("a second vote in term {}", record.term) : "";
+        if (is_second_vote) {
+            return fmt::format("a second vote in term {}", record.term);
+        }
+        return std::nullopt;
     }
     if (record.type != raft::WalRecordType::entry || state.entries.empty() ||
         record.index <= state.entries.front().index ||
         record.index > state.entries.back().index + 1) {
-        return {};
+        return std::nullopt;
     }
     const raft::Entry& previous = state.entries[record.index - 1 - state.entries.front().index];
     if (record.term < previous.term) {
         return fmt::format("entry {} has term {}, but the entry before it has term {}",
                            record.index, record.term, previous.term);
     }
-    return record.stamp_ns < previous.stamp_ns
-               ? fmt::format("entry {} has an earlier timestamp than the entry before it",
-                             record.index)
-               : "";
+    if (record.stamp_ns < previous.stamp_ns) {
+        return fmt::format("entry {} has an earlier timestamp than the entry before it",
+                           record.index);
+    }
+    return std::nullopt;
 }
 
 // What the checks of one data directory share.
@@ -105,7 +110,7 @@ class StoreVerifier {
 
  private:
     void check_snapshot(const std::string& path, const raft::SnapshotId& id);
-    std::string objection_to(const raft::SnapshotMeta& meta, const raft::SnapshotId& id) const;
+    Expected<> check_meta(const raft::SnapshotMeta& meta, const raft::SnapshotId& id) const;
     void apply_log(const raft::CoreStart& start);
     void log_damage(const std::string& what) {
         shared_.damage(
@@ -152,32 +157,31 @@ void StoreVerifier::check_snapshots() {
     }
 }
 
-std::string StoreVerifier::objection_to(const raft::SnapshotMeta& meta,
-                                        const raft::SnapshotId& id) const {
+Expected<> StoreVerifier::check_meta(const raft::SnapshotMeta& meta,
+                                     const raft::SnapshotId& id) const {
     if (raft::id_of(meta) != id) {
-        return "the content does not match the file name";
+        return Error::damaged("the content does not match the file name");
     }
     if (meta.group != id_) {
-        return "belongs to another store, Raft group " + std::to_string(meta.group);
+        return Error::damaged("belongs to another store, Raft group " + std::to_string(meta.group));
     }
     if (shared_.identity && meta.cluster_id != shared_.identity->cluster_id) {
-        return fmt::format("belongs to cluster {:016x}, not to cluster {:016x}", meta.cluster_id,
-                           shared_.identity->cluster_id);
+        return Error::damaged(fmt::format("belongs to cluster {:016x}, not to cluster {:016x}",
+                                          meta.cluster_id, shared_.identity->cluster_id));
     }
     return {};
 }
 
 void StoreVerifier::check_snapshot(const std::string& path, const raft::SnapshotId& id) {
     newest_snapshot_.reset();  // frees its memory before the next snapshot is loaded
-    raft::SnapshotFailure failure;
-    newest_snapshot_ = load_snapshot(
-        shared_.files, path, [&](const raft::SnapshotMeta& meta) { return objection_to(meta, id); },
-        failure);
-    newest_snapshot_sound_ = newest_snapshot_.has_value();
-    if (!newest_snapshot_) {
-        shared_.damage(path, failure.offset, failure.detail);
+    auto loaded = load_snapshot(
+        shared_.files, path, [&](const raft::SnapshotMeta& meta) { return check_meta(meta, id); });
+    newest_snapshot_sound_ = loaded.has_value();
+    if (!loaded) {
+        shared_.damage(path, loaded.error().offset, loaded.error().detail);
         return;
     }
+    newest_snapshot_ = *std::move(loaded);
     const auto& [meta, content, file_bytes, state] = *newest_snapshot_;
     snapshot_index_ = meta.last_included_index;
     snapshots_.push_back({{"file", path},
@@ -365,14 +369,14 @@ void Verifier::take_segment(const raft::WalReader& reader) {
     raft::Index first_index = 0;
     raft::Index last_index = 0;
     for (const raft::WalRecord& record : scan.records) {
-        std::string wrong = contradiction(replay_, record.header);
-        if (const std::string gap = replay_.apply(record); wrong.empty()) {
+        std::optional<std::string> wrong = contradiction(replay_, record.header);
+        if (const std::string gap = replay_.apply(record); !wrong && !gap.empty()) {
             wrong = gap;
         }
-        if (!wrong.empty()) {
+        if (wrong) {
             log_sound_ = false;
             shared_.damage(file, record.offset,
-                           fmt::format("{}, at offset {}", wrong, record.offset));
+                           fmt::format("{}, at offset {}", *wrong, record.offset));
             replay_.forget_entries();
         }
         if (record.header.type == raft::WalRecordType::entry &&

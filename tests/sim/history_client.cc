@@ -292,7 +292,7 @@ void HistoryClient::write_difference(const fsm::Page& then, const fsm::Page& now
     for (const auto& [name, each] : differences) {
         if ((each.now && each.then && each.now->bytes == each.then->bytes &&
              each.now->expires == each.then->expires) ||
-            !client::left_out_reason(name, each).empty()) {
+            client::left_out_reason(name, each)) {
             continue;
         }
         if (each.then) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <fstream>
+#include <optional>
 #include <string>
 
 #include <boost/asio/post.hpp>
@@ -16,6 +17,7 @@
 #include "fsm/stores/catalog.h"
 #include "raft/peers/dialer.h"
 #include "server/base/coroutine.h"
+#include "server/base/expected.h"
 
 namespace cairn::server {
 namespace {
@@ -104,11 +106,12 @@ Task read_body(Stream& stream, beast::flat_buffer& buffer, Parser& parser, HttpT
     }
 }
 
-// Returns advice if the server has rejected the client certificate, or else an empty string. With
-// TLS 1.3 the rejection arrives after the handshake, before the server has read the request.
-std::string alert_fault(const boost::system::error_code& error, const HttpAccess& access) {
+// Returns advice if the server has rejected the client certificate. With TLS 1.3 the
+// rejection arrives after the handshake, before the server has read the request.
+std::optional<std::string> alert_fault(const boost::system::error_code& error,
+                                       const HttpAccess& access) {
     if (error.category() != net::error::get_ssl_category()) {
-        return {};
+        return std::nullopt;
     }
     switch (ERR_GET_REASON(static_cast<unsigned long>(error.value())) - SSL_AD_REASON_OFFSET) {
         case SSL_AD_CERTIFICATE_EXPIRED:
@@ -124,7 +127,7 @@ std::string alert_fault(const boost::system::error_code& error, const HttpAccess
                        : "the server rejected the client certificate " + access.certificate +
                              "; use one for clients from a CA that the server trusts";
         default:
-            return {};
+            return std::nullopt;
     }
 }
 
@@ -146,8 +149,8 @@ Task exchange(Stream& stream, HttpTransfer& transfer) {
     parser.header_limit(header_bytes_max);
     const auto [read_error, read] =
         co_await http::async_read_header(stream, buffer, parser, as_value);
-    if (const std::string fault = alert_fault(read_error, transfer.access); !fault.empty()) {
-        reply = {.failure = fault, .is_final = true};
+    if (const auto fault = alert_fault(read_error, transfer.access)) {
+        reply = {.failure = *fault, .is_final = true};
         co_return;
     }
     if (read_error) {
@@ -226,8 +229,8 @@ Task exchange_with_tls(TcpStream& socket, ssl::context& trust, HttpTransfer& tra
         co_await exchange(stream, transfer);
         co_return;
     }
-    if (const std::string fault = alert_fault(error, transfer.access); !fault.empty()) {
-        reply = {.failure = fault, .is_final = true};
+    if (const auto fault = alert_fault(error, transfer.access)) {
+        reply = {.failure = *fault, .is_final = true};
         co_return;
     }
     const long verify_result = SSL_get_verify_result(session);
@@ -276,10 +279,10 @@ std::string dial_failure(const raft::Dialed& dialed, const std::string& host) {
                                                        : dialed.error.message());
 }
 
-// Returns an empty string, or what is wrong with the files.
-std::string load_certificate(const HttpAccess& access, ssl::context& context) {
+Expected<> load_certificate(const HttpAccess& access, ssl::context& context) {
     const auto fault = [](const std::string& option, const std::string& path, const char* wrong) {
-        return option + ": " + path + ": " + (std::ifstream(path) ? wrong : "can't read this file");
+        return Error::invalid(option + ": " + path + ": " +
+                              (std::ifstream(path) ? wrong : "can't read this file"));
     };
     boost::system::error_code error;
     context.use_certificate_chain_file(access.certificate, error);
@@ -332,8 +335,8 @@ std::string HttpClient::load_trust() {
                                     X509_V_FLAG_PARTIAL_CHAIN);
     }
     if (!access_.certificate.empty()) {
-        if (std::string fault = load_certificate(access_, trust); !fault.empty()) {
-            return fault;
+        if (const Expected<> loaded = load_certificate(access_, trust); !loaded) {
+            return loaded.error().text;
         }
     }
     shared_->trust = std::move(trust);

@@ -257,10 +257,10 @@ int save_one_store(const BackupOptions& options, Session& session, Downloaded& g
         if (verdict.exit_status == exit_done) {
             // A local read can be arbitrarily stale, so its backup isn't confirmed.
             if (target.founding_id() != 0 && options.request.consistency.level != "local") {
-                const std::string warning =
+                const std::optional<std::string> warning =
                     confirm_backups({{target.founding_id(), began_ns}}, session.endpoints);
-                if (!warning.empty()) {
-                    complain(warning);
+                if (warning) {
+                    complain(*warning);
                 }
             }
             return report_backup(options, session, got.bytes, target.is_stream());

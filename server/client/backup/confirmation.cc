@@ -4,6 +4,7 @@
 #include <chrono>
 #include <filesystem>
 #include <fstream>
+#include <optional>
 #include <ranges>
 
 #include "server/base/clock.h"
@@ -15,7 +16,7 @@
 
 namespace cairn::client {
 
-std::string confirm_backups(const SavedTimes& saved, const Endpoints& endpoints) {
+std::optional<std::string> confirm_backups(const SavedTimes& saved, const Endpoints& endpoints) {
     Endpoints nodes = endpoints.copy(std::chrono::seconds(3), {});
     Asked asked;
     for (std::size_t tried = 0; tried < nodes.size(); ++tried) {
@@ -31,7 +32,7 @@ std::string confirm_backups(const SavedTimes& saved, const Endpoints& endpoints)
                           [](const Asked& /*asked*/) { return true; });
         if (asked.verdict.exit_status == exit_done || asked.reply.status == 404 ||
             problem_reason(asked.reply) == Reason::cluster_too_old) {
-            return {};
+            return std::nullopt;
         }
         nodes.next(asked);
     }
@@ -39,7 +40,7 @@ std::string confirm_backups(const SavedTimes& saved, const Endpoints& endpoints)
            asked.verdict.reason;
 }
 
-std::string write_stamp(const SavedTimes& saved, const std::string& path) {
+std::optional<std::string> write_stamp(const SavedTimes& saved, const std::string& path) {
     if (!std::ofstream(path, std::ios::app)) {
         return "warning: --stamp-file: " + system_error(path);
     }
@@ -47,7 +48,10 @@ std::string write_stamp(const SavedTimes& saved, const std::string& path) {
                                        std::ranges::min(saved | std::views::values));
     std::error_code error;
     std::filesystem::last_write_time(path, std::chrono::file_clock::now() - age, error);
-    return error ? "warning: --stamp-file: " + path + ": " + error.message() : "";
+    if (error) {
+        return "warning: --stamp-file: " + path + ": " + error.message();
+    }
+    return std::nullopt;
 }
 
 }  // namespace cairn::client

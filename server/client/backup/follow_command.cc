@@ -64,7 +64,7 @@ class PrintedBackupLog final : public server::BackupLog {
                        : fmt::format("wrote a full backup of index {} to {}\n", index,
                                      server::printable(path)));
     }
-    std::string stamp(const SavedTimes& saved) override {
+    std::optional<std::string> stamp(const SavedTimes& saved) override {
         return write_stamp(saved, options_.stamp_file);
     }
 
@@ -88,8 +88,9 @@ server::CopyRunner::Job after_command_job(const FollowOptions& options) {
             command.time_limit =
                 std::min<std::chrono::seconds>(2 * command.time_limit, std::chrono::days(1));
         }
-        return result.failure.empty() ? server::CopyResult()
-                                      : server::Error::unavailable("the command " + result.failure);
+        return result.outcome
+                   ? server::CopyResult()
+                   : server::Error::unavailable("the command " + result.outcome.error().text);
     };
 }
 

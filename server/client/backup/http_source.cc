@@ -106,7 +106,7 @@ BackupAttempt HttpSource::read_catalog(std::optional<fsm::Catalog>& catalog) {
     return backup_attempt_of(got.asked.reply, got.asked.verdict);
 }
 
-std::string HttpSource::confirm(const SavedTimes& saved) {
+std::optional<std::string> HttpSource::confirm(const SavedTimes& saved) {
     return confirm_backups(saved, endpoints_);
 }
 

@@ -22,7 +22,7 @@ class HttpSource final : public server::BackupSource {
     Changes read_changes(const fsm::Cursor& after) override;
     server::Expected<server::BackupAttempt> download(const std::string& path) override;
     server::BackupAttempt read_catalog(std::optional<fsm::Catalog>& catalog) override;
-    std::string confirm(const server::SavedTimes& saved) override;
+    std::optional<std::string> confirm(const server::SavedTimes& saved) override;
 
     std::stop_token stop() const override { return endpoints_.stop(); }
     void pause(std::chrono::nanoseconds time) override { endpoints_.pause(time); }

@@ -4,6 +4,7 @@
 #include <memory>
 #include <utility>
 
+#include "server/base/expected.h"
 #include "server/client/documents/document_writer.h"
 #include "server/client/documents/setting.h"
 #include "server/client/export/line_editor.h"
@@ -143,18 +144,18 @@ class NestedEdit {
     std::unique_ptr<ParsedFile> run() {
         // The lines after a block of text can become part of it. The second attempt quotes it.
         for (int attempt = 0; attempt < 2; ++attempt) {
-            if (std::unique_ptr<ParsedFile> result = read(text(false))) {
-                return result;
+            if (auto result = read(text(false))) {
+                return *std::move(result);
             }
         }
-        std::unique_ptr<ParsedFile> result = read(text(true));
+        auto result = read(text(true));
         if (!result) {
-            throw Failure("nothing was written, because " + fault_);
+            throw Failure("nothing was written, because " + result.error().text);
         }
         complain("warning: " + server::printable(file_.path()) +
                  " can't take this change in place; the document is written again with its types "
                  "and order, but its comments are gone");
-        return result;
+        return *std::move(result);
     }
 
  private:
@@ -184,14 +185,13 @@ class NestedEdit {
         return file_.edited(edits);
     }
 
-    // Returns null, and sets `fault_`, unless the bytes have the wanted trees.
-    std::unique_ptr<ParsedFile> read(std::string bytes) {
+    // Fails unless the bytes have the wanted trees.
+    server::Expected<std::unique_ptr<ParsedFile>> read(std::string bytes) {
         std::unique_ptr<ParsedFile> result;
         try {
             result = std::make_unique<ParsedFile>(result_name, std::move(bytes), file_.format());
         } catch (const Failure& failure) {
-            fault_ = std::string("it would be invalid: ") + failure.what();
-            return nullptr;
+            return server::Error::invalid(std::string("it would be invalid: ") + failure.what());
         }
         requoted_.clear();
         const bool is_same =
@@ -201,17 +201,18 @@ class NestedEdit {
                                      [this](const DocumentNode* a, const DocumentNode* b) {
                                          return have_same_meaning(syntax_, *a, *b, &requoted_);
                                      });
-        fault_ =
-            "the export would have other types or another order; make this change in the file by "
-            "hand";
-        return is_same && requoted_.empty() ? std::move(result) : nullptr;
+        if (!is_same || !requoted_.empty()) {
+            return server::Error::invalid(
+                "the export would have other types or another order; make this change in the file "
+                "by hand");
+        }
+        return result;
     }
 
     const ParsedFile& file_;
     Syntax syntax_;
     Roots wanted_;
     std::set<const DocumentNode*> requoted_;
-    std::string fault_;
 };
 
 // The libraries named dotenv differ from Docker Compose and shells, and no spelling suits them all.

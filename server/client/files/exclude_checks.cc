@@ -119,14 +119,15 @@ std::vector<std::vector<std::string>> other_readings(const FolderOptions& option
 
 }  // namespace
 
-std::string exclusion_fault(const std::string& directory, const std::string& pattern) {
-    const std::string fault = pattern_fault(pattern);
-    if (fault.empty()) {
-        return "";
+std::optional<std::string> exclusion_fault(const std::string& directory,
+                                           const std::string& pattern) {
+    const std::optional<std::string> fault = pattern_fault(pattern);
+    if (!fault) {
+        return std::nullopt;
     }
     const std::string as_path = pattern_for_path(directory, pattern);
-    return server::in_quotes(pattern, 300) + " can't match: " + fault +
-           (pattern_fault(as_path).empty() ? "; write " + exclude_options({as_path}) : "");
+    return server::in_quotes(pattern, 300) + " can't match: " + *fault +
+           (pattern_fault(as_path) ? "" : "; write " + exclude_options({as_path}));
 }
 
 void check_exclusions(const FolderOptions& options, IgnoreRules& rules, const StoredValues& values,

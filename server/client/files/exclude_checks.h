@@ -3,6 +3,7 @@
 // For the main thread; blocks.
 #pragma once
 
+#include <optional>
 #include <string>
 
 #include "server/client/files/folder_options.h"
@@ -12,8 +13,9 @@
 
 namespace cairn::client {
 
-// Why `pattern` can't match in any state of `directory`, and what to write; empty: it can.
-std::string exclusion_fault(const std::string& directory, const std::string& pattern);
+// Why `pattern` can't match in any state of `directory`, and what to write; none if it can.
+std::optional<std::string> exclusion_fault(const std::string& directory,
+                                           const std::string& pattern);
 
 // Throws Failure if a pattern matches no file or value but would as a path or as a list.
 // Call it before excluded names are removed from `values`, and from the `settings` of a file.

@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "raft/disk/file_system.h"
 #include "server/base/printable.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/files/exclude_checks.h"
@@ -49,23 +50,23 @@ class FolderExport {
     bool is_served_by_link(const std::string& rest, const Found& found);
     void find_pruned();
     void check_emptiness();
-    // Why `found` keeps the file from being written; empty: it doesn't.
-    std::string obstacle(const std::string& rest, const Found& found) const;
-    // These plan a change and return an empty string, or why it would fail.
-    std::string plan_update(const std::string& rest);
-    std::string plan_creation(const std::string& rest, const Found& found);
-    std::string pass_on_access(const std::string& rest, bool changes_kind);
+    // Why `found` keeps the file from being written; none if it doesn't.
+    std::optional<std::string> obstacle(const std::string& rest, const Found& found) const;
+    // These plan a change and return an error if it would fail.
+    server::Expected<> plan_update(const std::string& rest);
+    server::Expected<> plan_creation(const std::string& rest, const Found& found);
+    server::Expected<> pass_on_access(const std::string& rest, bool changes_kind);
     void plan(const std::map<std::string, Found>& differing);
     void warn_of_ignored_files() const;
 
-    std::string write(const FileChange& change);
+    server::Expected<> write(const FileChange& change);
     void write_all();
     void remove_emptied_folders() const;
     void verify();
 
-    void check(const std::string& fault) {
-        if (!fault.empty() && fault != last_fault_) {  // one folder can stop many files
-            faults_.add(last_fault_ = fault);
+    void check(const server::Expected<>& planned) {
+        if (!planned && planned.error().text != last_fault_) {  // one folder can stop many files
+            faults_.add(last_fault_ = planned.error().text);
         }
     }
     void refuse(const std::string& rest, const std::string& reason) {
@@ -102,17 +103,17 @@ bool contains_working_directory(const std::string& directory) {
            std::ranges::mismatch(folder, std::filesystem::current_path(error)).in1 == folder.end();
 }
 
-// Why `directory` isn't a folder and can't become one; empty: it is or can.
-std::string directory_fault(std::string directory) {
+// Succeeds if `directory` is a folder or can become one.
+server::Expected<> check_directory(std::string directory) {
     directory.erase(std::max<std::size_t>(directory.find_last_not_of('/') + 1, 1));
     std::error_code error;
     if (std::filesystem::is_directory(directory, error)) {
-        return "";
+        return {};
     }
     if (std::filesystem::exists(std::filesystem::symlink_status(directory, error))) {
-        return server::in_quotes(directory) + " is a file, not a folder";
+        return server::Error::refused(server::in_quotes(directory) + " is a file, not a folder");
     }
-    return creation_fault(directory);
+    return check_creation(directory);
 }
 
 // Whether the path will have its value, although nothing is written through its link.
@@ -130,8 +131,8 @@ std::map<std::string, FolderExport::Found> FolderExport::compare() {
     std::map<std::pair<dev_t, ino_t>, const StoredValues::value_type*> by_file;
     for (const auto& entry : values_) {
         const auto& [rest, value] = entry;
-        if (const std::string reason = path_fault(rest); !reason.empty()) {
-            refuse(rest, reason);
+        if (const auto reason = path_fault(rest)) {
+            refuse(rest, *reason);
             continue;
         }
         if (const auto below = values_.lower_bound(rest + "/");
@@ -142,7 +143,7 @@ std::map<std::string, FolderExport::Found> FolderExport::compare() {
         }
         server::Expected<Found> found = folder_.look(rest, value.bytes);
         if (!found) {
-            check(found.error().text);
+            check(found.error());
             continue;
         }
         if (found->kind == Found::Kind::file && found->rest == rest &&
@@ -216,20 +217,23 @@ void FolderExport::check_emptiness() {
                 "the files, run this command outside of watch --exec");
 }
 
-std::string FolderExport::obstacle(const std::string& rest, const Found& found) const {
+std::optional<std::string> FolderExport::obstacle(const std::string& rest,
+                                                  const Found& found) const {
     const std::string path = server::in_quotes(folder_.path_of(found.rest), 300);
     switch (found.kind) {
         case Found::Kind::nothing:
-            return "";
+            return std::nullopt;
         case Found::Kind::file:
-            return found.rest == rest || pruned_.contains(found.rest)
-                       ? ""
-                       : path + " is a file, not a folder; remove it" +
-                             (options_.prune ? "" : " or add --prune");
+            if (found.rest == rest || pruned_.contains(found.rest)) {
+                return std::nullopt;
+            }
+            return path + " is a file, not a folder; remove it" +
+                   (options_.prune ? "" : " or add --prune");
         case Found::Kind::folder:
-            return folders_.contains(rest) && paths_below(kept_, rest).empty()
-                       ? ""
-                       : path + " is a folder; remove it";
+            if (folders_.contains(rest) && paths_below(kept_, rest).empty()) {
+                return std::nullopt;
+            }
+            return path + " is a folder; remove it";
         case Found::Kind::link:
             return path + " is a symbolic link, which is never written through; remove it";
         case Found::Kind::special:
@@ -238,59 +242,57 @@ std::string FolderExport::obstacle(const std::string& rest, const Found& found) 
     return path + " is not a regular file; remove it";
 }
 
-std::string FolderExport::pass_on_access(const std::string& rest, bool changes_kind) {
+server::Expected<> FolderExport::pass_on_access(const std::string& rest, bool changes_kind) {
     const std::string path = folder_.path_of(rest);
-    if (std::string fault = removal_fault(path); !fault.empty()) {
-        return fault;
-    }
+    RAFT_RETURN_IF_FAILED(check_removal(path));
     const std::optional<FileAccess> old = FileAccess::of(path);
     if (!old) {
-        return system_error(path);
+        return server::Error::refused(system_error(path));
     }
     const auto entry = access_.emplace(rest, changes_kind ? old->for_other_kind() : *old).first;
-    return access_fault(path, entry->second);
+    return check_access(path, entry->second);
 }
 
-std::string FolderExport::plan_update(const std::string& rest) {
+server::Expected<> FolderExport::plan_update(const std::string& rest) {
     const std::string path = folder_.path_of(rest);
     const std::string& bytes = values_.at(rest).bytes;
     changes_.push_back({rest, "", bytes});
-    std::string fault = pass_on_access(rest, false);
-    if (fault.empty()) {
-        fault = space_.take(path, bytes.size());
+    server::Expected<> planned = pass_on_access(rest, false);
+    if (planned) {
+        planned = space_.take(path, bytes.size());
         space_.release(path);
     } else if (can_overwrite(path)) {
         overwritten_.insert(rest);
         space_.release(path);
-        fault = space_.take(path, bytes.size());
+        planned = space_.take(path, bytes.size());
     }
-    return fault;
+    return planned;
 }
 
-std::string FolderExport::plan_creation(const std::string& rest, const Found& found) {
+server::Expected<> FolderExport::plan_creation(const std::string& rest, const Found& found) {
     const std::string path = folder_.path_of(rest);
     const std::string& bytes = values_.at(rest).bytes;
     changes_.push_back({rest, std::nullopt, bytes});
     if (found.kind == Found::Kind::folder) {
         for (const std::string& below : paths_below(folders_, rest)) {
-            check(removal_fault(folder_.path_of(below)));
+            check(check_removal(folder_.path_of(below)));
         }
     }
-    const std::string fault = found.kind == Found::Kind::nothing || path.size() >= PATH_MAX
-                                  ? creation_fault(path)
-                                  : pass_on_access(found.rest, true);
-    return fault.empty() ? space_.take(path, bytes.size()) : fault;
+    RAFT_RETURN_IF_FAILED(found.kind == Found::Kind::nothing || path.size() >= PATH_MAX
+                              ? check_creation(path)
+                              : pass_on_access(found.rest, true));
+    return space_.take(path, bytes.size());
 }
 
 void FolderExport::plan(const std::map<std::string, Found>& differing) {
     for (const std::string& rest : pruned_) {
         changes_.push_back({rest, "", std::nullopt});
-        check(removal_fault(folder_.path_of(rest)));
+        check(check_removal(folder_.path_of(rest)));
         space_.release(folder_.path_of(rest));
     }
     for (const auto& [rest, found] : differing) {
-        if (const std::string reason = obstacle(rest, found); !reason.empty()) {
-            refuse(rest, reason);
+        if (const auto reason = obstacle(rest, found)) {
+            refuse(rest, *reason);
         } else if (found.kind == Found::Kind::file && found.rest == rest) {
             check(plan_update(rest));
         } else {
@@ -318,13 +320,12 @@ void FolderExport::warn_of_ignored_files() const {
     }
 }
 
-std::string FolderExport::write(const FileChange& change) {
+server::Expected<> FolderExport::write(const FileChange& change) {
     const auto access = access_.find(change.rest);
     if (!change.after) {
-        const std::string fault = folder_.remove(change.rest);
-        return fault.empty() && access != access_.end()
-                   ? folder_.create_folder(change.rest, access->second)
-                   : fault;
+        RAFT_RETURN_IF_FAILED(folder_.remove(change.rest));
+        return access != access_.end() ? folder_.create_folder(change.rest, access->second)
+                                       : server::Expected<>();
     }
     if (overwritten_.contains(change.rest)) {
         return folder_.overwrite(change.rest, *change.after);
@@ -333,9 +334,7 @@ std::string FolderExport::write(const FileChange& change) {
         std::vector<std::string> emptied = paths_below(folders_, change.rest);
         emptied.insert(emptied.begin(), change.rest);
         for (; !emptied.empty(); emptied.pop_back()) {
-            if (std::string fault = folder_.remove(emptied.back()); !fault.empty()) {
-                return fault;
-            }
+            RAFT_RETURN_IF_FAILED(folder_.remove(emptied.back()));
         }
     }
     return folder_.replace(change.rest, *change.after,
@@ -361,8 +360,8 @@ void FolderExport::write_all() {
         throw Failure(server::printable(options_.directory) + ": " + error.message());
     }
     for (const FileChange& change : changes_) {
-        if (const std::string fault = write(change); !fault.empty()) {
-            complain(fault);
+        if (const server::Expected<> written = write(change); !written) {
+            complain(written.error().text);
             throw Failure(std::to_string(&change - changes_.data()) + " of " +
                           std::to_string(changes_.size()) + " files were changed");
         }
@@ -386,8 +385,8 @@ void FolderExport::verify() {
 }
 
 int FolderExport::run(std::string_view diff) {
-    if (const std::string fault = directory_fault(options_.directory); !fault.empty()) {
-        throw Failure((options_.file.empty() ? "--dir: " : "--output: ") + fault);
+    if (const server::Expected<> usable = check_directory(options_.directory); !usable) {
+        throw Failure((options_.file.empty() ? "--dir: " : "--output: ") + usable.error().text);
     }
     check_exclusions(options_, rules_, values_);
     if (!options_.prune && values_.empty()) {

@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <deque>
 #include <filesystem>
+#include <optional>
 #include <system_error>
 
 #include <fcntl.h>
@@ -28,7 +29,7 @@ std::string last_part_of(const std::string& rest) {
 
 }  // namespace
 
-std::string path_fault(std::string_view rest) {
+std::optional<std::string> path_fault(std::string_view rest) {
     if (rest.empty() || rest.ends_with('/')) {
         return "it is the name of a folder";
     }
@@ -50,7 +51,7 @@ std::string path_fault(std::string_view rest) {
         }
         at += part.size() + 1;
     }
-    return "";
+    return std::nullopt;
 }
 
 std::string FolderWriter::path_of(const std::string& rest) const {
@@ -172,11 +173,11 @@ Descriptor FolderWriter::open_parent(const std::string& rest, bool creates) cons
     return parent;
 }
 
-std::string FolderWriter::replace(const std::string& rest, std::string_view bytes,
-                                  const std::optional<server::FileAccess>& access) const {
+server::Expected<> FolderWriter::replace(const std::string& rest, std::string_view bytes,
+                                         const std::optional<server::FileAccess>& access) const {
     const Descriptor parent = open_parent(rest, true);
     if (!parent.is_open()) {
-        return system_error(path_of(rest));
+        return server::Error::unavailable(system_error(path_of(rest)));
     }
     server::AtomicFile file(last_part_of(rest),
                             ".cairn-" + server::hexadecimal(server::random_number()), parent.get());
@@ -186,41 +187,46 @@ std::string FolderWriter::replace(const std::string& rest, std::string_view byte
                             (!access || access->apply_to(file.descriptor())) &&
                             write_whole(file.descriptor(), bytes) &&
                             (!access || access->apply_mode_to(file.descriptor())) && file.rename();
-    return is_written ? "" : system_error(path_of(rest));
+    return is_written ? server::Expected<>()
+                      : server::Error::unavailable(system_error(path_of(rest)));
 }
 
-std::string FolderWriter::overwrite(const std::string& rest, std::string_view bytes) const {
+server::Expected<> FolderWriter::overwrite(const std::string& rest, std::string_view bytes) const {
     const Descriptor parent = open_parent(rest, false);
     if (!parent.is_open()) {
-        return system_error(path_of(rest));
+        return server::Error::unavailable(system_error(path_of(rest)));
     }
     Descriptor file(::openat(parent.get(), last_part_of(rest).c_str(),
                              O_WRONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
     const bool is_written = file.is_open() && overwrite_file(file.get(), bytes) &&
                             ::fdatasync(file.get()) == 0 && file.close();
-    return is_written ? "" : system_error(path_of(rest));
+    return is_written ? server::Expected<>()
+                      : server::Error::unavailable(system_error(path_of(rest)));
 }
 
-std::string FolderWriter::create_folder(const std::string& rest,
-                                        const server::FileAccess& access) const {
+server::Expected<> FolderWriter::create_folder(const std::string& rest,
+                                               const server::FileAccess& access) const {
     const Descriptor parent = open_parent(rest, false);
     const std::string name = last_part_of(rest);
     if (!parent.is_open() || ::mkdirat(parent.get(), name.c_str(), 0700) != 0) {
-        return system_error(path_of(rest));
+        return server::Error::unavailable(system_error(path_of(rest)));
     }
     const Descriptor folder(
         ::openat(parent.get(), name.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
-    return folder.is_open() && access.apply_to(folder.get()) ? "" : system_error(path_of(rest));
+    return folder.is_open() && access.apply_to(folder.get())
+               ? server::Expected<>()
+               : server::Error::unavailable(system_error(path_of(rest)));
 }
 
-std::string FolderWriter::remove(const std::string& rest) const {
+server::Expected<> FolderWriter::remove(const std::string& rest) const {
     const Descriptor parent = open_parent(rest, false);
     const std::string name = last_part_of(rest);
     const bool is_removed =
         parent.is_open() &&
         (::unlinkat(parent.get(), name.c_str(), 0) == 0 ||
          (errno == EISDIR && ::unlinkat(parent.get(), name.c_str(), AT_REMOVEDIR) == 0));
-    return is_removed ? "" : system_error(path_of(rest));
+    return is_removed ? server::Expected<>()
+                      : server::Error::unavailable(system_error(path_of(rest)));
 }
 
 void FolderWriter::remove_if_empty(const std::string& rest) const {

@@ -2,7 +2,7 @@
 //
 // For one thread; blocks. Nothing is written through a symbolic link below the folder, even if the
 // link appears meanwhile. Paths must have passed path_fault(). Errors are printable lines that name
-// the file; an empty string is none.
+// the file.
 #pragma once
 
 #include <optional>
@@ -14,14 +14,15 @@
 #include <sys/stat.h>
 
 #include "raft/base/descriptor.h"
+#include "server/base/expected.h"
 #include "server/base/file_access.h"
 #include "server/base/parse_result.h"
 #include "server/client/files/ignore_rules.h"
 
 namespace cairn::client {
 
-// Why this can't be the path of a file within a folder; empty: it can.
-std::string path_fault(std::string_view rest);
+// Why this can't be the path of a file within a folder; none if it can.
+std::optional<std::string> path_fault(std::string_view rest);
 
 class FolderWriter {
  public:
@@ -57,13 +58,14 @@ class FolderWriter {
 
     // A reader sees the old file or the new one, never a part. Without `access`, the file follows
     // the umask and its folder. Missing folders are created.
-    std::string replace(const std::string& rest, std::string_view bytes,
-                        const std::optional<server::FileAccess>& access) const;
+    server::Expected<> replace(const std::string& rest, std::string_view bytes,
+                               const std::optional<server::FileAccess>& access) const;
     // Writes into the existing file.
-    std::string overwrite(const std::string& rest, std::string_view bytes) const;
-    std::string create_folder(const std::string& rest, const server::FileAccess& access) const;
+    server::Expected<> overwrite(const std::string& rest, std::string_view bytes) const;
+    server::Expected<> create_folder(const std::string& rest,
+                                     const server::FileAccess& access) const;
     // Removes a file or an empty folder.
-    std::string remove(const std::string& rest) const;
+    server::Expected<> remove(const std::string& rest) const;
     // Does nothing to a folder that has entries or may not be removed.
     void remove_if_empty(const std::string& rest) const;
 

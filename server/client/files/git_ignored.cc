@@ -63,7 +63,7 @@ bool read_captured(const Descriptor& file, std::string& bytes) {
 
 struct GitResult {
     std::set<std::string> paths;
-    std::string fault;  // why `paths` may be incomplete; printable
+    std::optional<std::string> fault;  // why `paths` may be incomplete; printable
 };
 
 // In `input` and in git's output, each path ends with a NUL byte.
@@ -102,7 +102,7 @@ GitResult run_git(const fs::path& work_tree, std::vector<std::string> words,
     } else if (ended.status == server::ExternalCommand::not_found_status) {
         result.fault = "can't run git: it is missing, or not executable";
     } else if (ended.status != 0 && ended.status != 1) {
-        result.fault = "git " + ended.failure;
+        result.fault = "git " + ended.outcome.error().text;
     }
     return result;
 }
@@ -164,7 +164,7 @@ GitResult match_ignore_rules(const fs::path& tree, const TreePaths& paths) {
         }
         // With the index, one path inside a submodule would make git fail.
         result = run_git(tree, {"check-ignore", "--no-index", "-z", "--stdin"}, input);
-        if (result.fault.empty()) {
+        if (!result.fault) {
             return result;
         }
         patterns = patterns_outside(tree);
@@ -176,7 +176,7 @@ GitResult match_ignore_rules(const fs::path& tree, const TreePaths& paths) {
             result.paths.insert("./" + path);
         }
     }
-    if (result.fault.empty() && !unreadable.empty()) {
+    if (!result.fault && !unreadable.empty()) {
         result.fault = "a .gitignore can't be read";
     }
     return result;
@@ -218,10 +218,10 @@ std::set<std::string> ignored_by_git(const std::string& directory,
         const GitResult matched = match_ignore_rules(tree, node.mapped());
         const GitResult tracked =
             is_work_tree(tree) ? run_git(tree, {"ls-files", "-z"}) : GitResult();
-        const std::string& fault = matched.fault.empty() ? tracked.fault : matched.fault;
-        if (!fault.empty() && !std::exchange(has_warned, true)) {
+        const std::optional<std::string>& fault = matched.fault ? matched.fault : tracked.fault;
+        if (fault && !std::exchange(has_warned, true)) {
             complain("warning: can't check all ignore rules in " +
-                     server::printable(tree.native()) + " (" + fault +
+                     server::printable(tree.native()) + " (" + *fault +
                      "), so ignored files may go unnoticed");
         }
         for (const auto& [path, rest] : node.mapped()) {

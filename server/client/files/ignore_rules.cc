@@ -95,7 +95,7 @@ bool matches_parts(PathParts pattern, PathParts path) {
 
 }  // namespace
 
-std::string pattern_fault(std::string_view line) {
+std::optional<std::string> pattern_fault(std::string_view line) {
     if (line.starts_with('#')) {
         return "# starts a comment; write \\# for the character";
     }
@@ -113,9 +113,10 @@ std::string pattern_fault(std::string_view line) {
     const auto is_no_name = [](const std::string& part) {
         return part.empty() || part == "." || part == "..";
     };
-    return std::ranges::any_of(parts, is_no_name)
-               ? "a pattern is relative to the folder, so leave out ./, ../ and double slashes"
-               : "";
+    if (std::ranges::any_of(parts, is_no_name)) {
+        return "a pattern is relative to the folder, so leave out ./, ../ and double slashes";
+    }
+    return std::nullopt;
 }
 
 IgnoreRules::IgnoreRules(std::string directory, std::string_view file_name,
@@ -182,11 +183,11 @@ const IgnoreRules::Patterns& IgnoreRules::patterns_in(const std::string& folder)
         left.remove_prefix(std::min(line.size() + 1, left.size()));
         line.remove_suffix(line.ends_with('\r') ? 1 : 0);
         add_pattern(line, patterns);
-        if (const std::string fault = pattern_fault(line);
-            !fault.empty() && file_name_ == ignore_file_name && !line.starts_with('#') &&
-            !without_trailing_spaces(line).empty()) {
+        if (const auto fault = pattern_fault(line); fault && file_name_ == ignore_file_name &&
+                                                    !line.starts_with('#') &&
+                                                    !without_trailing_spaces(line).empty()) {
             complain("warning: " + server::printable(path) + ": " + server::in_quotes(line) +
-                     " can't match: " + fault);
+                     " can't match: " + *fault);
         }
     }
     return patterns;

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -14,8 +15,8 @@ namespace cairn::client {
 
 constexpr std::string_view ignore_file_name = ".cairnignore";
 
-// Why no path can match this pattern, and what to do; empty: one can.
-std::string pattern_fault(std::string_view line);
+// Why no path can match this pattern, and what to do; none if one can.
+std::optional<std::string> pattern_fault(std::string_view line);
 
 class IgnoreRules {
  public:

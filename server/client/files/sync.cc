@@ -123,7 +123,7 @@ void hide_ignored_by_git(const FolderOptions& options, const FolderFiles& files,
         paths.push_back(rest);
     }
     for (const FileChange& change : plan.changes) {
-        if (!change.after && path_fault(change.rest).empty()) {
+        if (!change.after && !path_fault(change.rest)) {
             paths.push_back(change.rest);
         }
     }

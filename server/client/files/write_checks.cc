@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "raft/base/descriptor.h"
+#include "raft/disk/file_system.h"
 #include "server/base/printable.h"
 #include "server/client/terminal/output.h"
 
@@ -21,9 +22,9 @@ namespace {
 
 namespace fs = std::filesystem;
 
-std::string error_at(const std::string& path, int number) {
+server::Error error_at(const std::string& path, int number) {
     errno = number;
-    return system_error(path);
+    return server::Error::refused(system_error(path));
 }
 
 std::string folder_above(const std::string& path) {
@@ -49,12 +50,13 @@ std::uint64_t attributes_of(const std::string& path) {
                : 0;
 }
 
-std::string unwritable_fault(const std::string& folder) {
+server::Expected<> check_writable(const std::string& folder) {
     if (::faccessat(AT_FDCWD, (folder + "/").c_str(), W_OK | X_OK, AT_EACCESS) != 0) {
-        return system_error(folder);
+        return server::Error::refused(system_error(folder));
     }
     // Files get their names by a rename, which such a folder refuses.
-    return (attributes_of(folder + "/") & STATX_ATTR_APPEND) != 0 ? error_at(folder, EPERM) : "";
+    return (attributes_of(folder + "/") & STATX_ATTR_APPEND) != 0 ? error_at(folder, EPERM)
+                                                                  : server::Expected<>();
 }
 
 // Whether the file system refuses a new file with this content. The file has no name, so trying
@@ -67,32 +69,29 @@ bool has_no_space_for(const std::string& folder, std::string_view bytes) {
 
 }  // namespace
 
-std::string creation_fault(const std::string& path) {
+server::Expected<> check_creation(const std::string& path) {
     if (path.size() >= PATH_MAX) {
-        return server::in_quotes(path) + ": the path is longer than the system allows";
+        return server::Error::refused(server::in_quotes(path) +
+                                      ": the path is longer than the system allows");
     }
     const std::string above = existing_above(path);
-    if (std::string fault = unwritable_fault(above); !fault.empty()) {
-        return fault;
-    }
+    RAFT_RETURN_IF_FAILED(check_writable(above));
     const std::int64_t name_bytes_max = ::pathconf(above.c_str(), _PC_NAME_MAX);
     for (const fs::path& part : fs::path(path).lexically_proximate(above)) {
         if (name_bytes_max > 0 && std::cmp_greater(part.native().size(), name_bytes_max)) {
             return error_at(path, ENAMETOOLONG);
         }
     }
-    return "";
+    return {};
 }
 
-std::string removal_fault(const std::string& path) {
+server::Expected<> check_removal(const std::string& path) {
     const std::string folder = folder_above(path);
-    if (std::string fault = unwritable_fault(folder); !fault.empty()) {
-        return fault;
-    }
+    RAFT_RETURN_IF_FAILED(check_writable(folder));
     struct stat above{};
     struct stat own{};
     if (::stat(folder.c_str(), &above) != 0 || ::lstat(path.c_str(), &own) != 0) {
-        return system_error(path);
+        return server::Error::refused(system_error(path));
     }
     const uid_t user = ::geteuid();
     const bool is_sticky =
@@ -101,18 +100,19 @@ std::string removal_fault(const std::string& path) {
     if (is_sticky || (attributes & (STATX_ATTR_IMMUTABLE | STATX_ATTR_APPEND)) != 0) {
         return error_at(path, EPERM);
     }
-    return (attributes & STATX_ATTR_MOUNT_ROOT) != 0 ? error_at(path, EBUSY) : "";
+    return (attributes & STATX_ATTR_MOUNT_ROOT) != 0 ? error_at(path, EBUSY) : server::Expected<>();
 }
 
-std::string access_fault(const std::string& path, const server::FileAccess& access) {
+server::Expected<> check_access(const std::string& path, const server::FileAccess& access) {
     // This file has no name, so trying leaves no trace. Not all file systems have such files.
     const Descriptor trial(
         ::open(folder_above(path).c_str(), O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600));
     if (trial.is_open() ? access.apply_to(trial.get()) : access.has_assignable_owner()) {
-        return "";
+        return {};
     }
-    return system_error(path + ": can't keep its owner, group and permissions") +
-           "; run the command as its owner or as root";
+    return server::Error::refused(
+        system_error(path + ": can't keep its owner, group and permissions") +
+        "; run the command as its owner or as root");
 }
 
 bool can_overwrite(const std::string& path) {
@@ -159,7 +159,7 @@ void DiskSpace::release(const std::string& path) {
     }
 }
 
-std::string DiskSpace::take(const std::string& path, std::uint64_t size_bytes) {
+server::Expected<> DiskSpace::take(const std::string& path, std::uint64_t size_bytes) {
     if (rlimit limit{}; ::getrlimit(RLIMIT_FSIZE, &limit) == 0 && size_bytes > limit.rlim_cur) {
         return error_at(path, EFBIG);
     }
@@ -170,7 +170,7 @@ std::string DiskSpace::take(const std::string& path, std::uint64_t size_bytes) {
     }
     room.blocks -= blocks;
     --room.files;
-    return "";
+    return {};
 }
 
 }  // namespace cairn::client

@@ -1,7 +1,7 @@
 // Finds out whether changes to files would succeed, without making them. A dry run and a real run
 // make the same checks.
 //
-// For one thread; blocks. Errors are printable lines that name the path; an empty string is none.
+// For one thread; blocks. Errors are printable lines that name the path.
 #pragma once
 
 #include <cstdint>
@@ -10,18 +10,19 @@
 
 #include <sys/types.h>
 
+#include "server/base/expected.h"
 #include "server/base/file_access.h"
 
 namespace cairn::client {
 
 // Whether `path` can be created, with the folders that it lacks. It may exist now.
-std::string creation_fault(const std::string& path);
+server::Expected<> check_creation(const std::string& path);
 
 // Whether the existing `path` can be deleted, or replaced by a rename.
-std::string removal_fault(const std::string& path);
+server::Expected<> check_removal(const std::string& path);
 
 // Whether a new file beside `path` can be given `access`.
-std::string access_fault(const std::string& path, const server::FileAccess& access);
+server::Expected<> check_access(const std::string& path, const server::FileAccess& access);
 
 // Whether the existing file can be written in place, without changing it under another name.
 bool can_overwrite(const std::string& path);
@@ -32,7 +33,7 @@ class DiskSpace {
     // The existing `path` is deleted, or has been replaced.
     void release(const std::string& path);
     // A file of this size is created at `path`.
-    std::string take(const std::string& path, std::uint64_t size_bytes);
+    server::Expected<> take(const std::string& path, std::uint64_t size_bytes);
 
  private:
     struct Free {

@@ -38,7 +38,8 @@ std::optional<std::string_view> bytes_if_any(const std::optional<StoredValue>& v
 
 }  // namespace
 
-std::string_view left_out_reason(std::string_view name, const Difference& difference) {
+std::optional<std::string_view> left_out_reason(std::string_view name,
+                                                const Difference& difference) {
     const auto& [now, then] = difference;
     if (fsm::is_reserved(name)) {
         return "is a lease of the etcd API";
@@ -46,7 +47,7 @@ std::string_view left_out_reason(std::string_view name, const Difference& differ
     // A lock is created with its TTL. A TTL on a value that was permanent is an override.
     if (now && then && !then->expires && now->lease.empty() && then->lease.empty() &&
         now->create_index <= then->index) {
-        return "";
+        return std::nullopt;
     }
     if (now && (now->expires || !now->lease.empty())) {
         return now->expires ? "has an expiry" : "has a lease";
@@ -55,7 +56,10 @@ std::string_view left_out_reason(std::string_view name, const Difference& differ
         return then->expires ? "had an expiry" : "had a lease";
     }
     // Deleting a lease would also delete the values that are tied to it.
-    return now && now->is_lease && !then ? "is the lease of other values" : "";
+    if (now && now->is_lease && !then) {
+        return "is the lease of other values";
+    }
+    return std::nullopt;
 }
 
 std::string revert_line(const Session& session, std::string_view first, std::string_view last,
@@ -77,7 +81,7 @@ std::string revert_line(const Session& session, std::string_view first, std::str
 
 void find_ties(Session& session, const std::string& name, Difference& difference) {
     // Only a deletion would take the tied values with it.
-    if (!difference.now || difference.then || !left_out_reason(name, difference).empty()) {
+    if (!difference.now || difference.then || left_out_reason(name, difference)) {
         return;
     }
     const auto page = call_or_throw(
@@ -92,14 +96,14 @@ void Reversal::add(const std::string& name, const Difference& difference) {
         ++untouched_.equal;
         return;
     }
-    if (const std::string_view reason = left_out_reason(name, difference); !reason.empty()) {
+    if (const auto reason = left_out_reason(name, difference)) {
         ++untouched_.left_out;
         Json line{{"change", "left_out"}};
         set_bytes(line, "name", name);
-        line["reason"] = reason;
+        line["reason"] = *reason;
         print_or_throw(session_.json
                            ? json_line(line.dump())
-                           : fmt::format("left out {} ({})\n", server::printable(name), reason));
+                           : fmt::format("left out {} ({})\n", server::printable(name), *reason));
         return;
     }
     const auto& [now, then] = difference;

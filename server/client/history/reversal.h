@@ -26,8 +26,9 @@ struct Difference {
     std::optional<StoredValue> then;
 };
 
-// Why the name must stay as it is, such as "has an expiry". Empty if it can be written.
-std::string_view left_out_reason(std::string_view name, const Difference& difference);
+// Why the name must stay as it is, such as "has an expiry". None if it can be written.
+std::optional<std::string_view> left_out_reason(std::string_view name,
+                                                const Difference& difference);
 
 // The dry run of a revert of the innermost folder that has both names, as a printable command.
 // Without such a folder it is advice instead, because --all would take back everybody's changes.

@@ -139,7 +139,7 @@ int Undo::run(const PlanOptions& options) {
     }
     std::vector<std::string_view> names;
     for (const auto& [name, target] : targets_) {
-        if (left_out_reason(name, target.difference).empty()) {
+        if (!left_out_reason(name, target.difference)) {
             names.push_back(name);
         }
     }

@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "fsm/text.h"
+#include "raft/disk/file_system.h"
 #include "server/base/base64.h"
 #include "server/base/duration.h"
 #include "server/base/rfc3339.h"
@@ -12,62 +13,64 @@
 namespace cairn::client::importing {
 namespace {
 
-// These return an empty string, or what is wrong.
-
-std::string take_bytes(const JsonObject& object, const std::string& key, std::string& bytes) {
+server::Expected<> take_bytes(const JsonObject& object, const std::string& key,
+                              std::string& bytes) {
     const JsonMember* const text = object.find(key);
     const JsonMember* const base64 = object.find(key + "_base64");
     if (text != nullptr && base64 != nullptr) {
-        return fmt::format(R"(use only one of "{0}" and "{0}_base64")", key);
+        return server::Error::invalid(
+            fmt::format(R"(use only one of "{0}" and "{0}_base64")", key));
     }
     const JsonMember* const member = text != nullptr ? text : base64;
     if (member == nullptr) {
-        return fmt::format("\"{}\" is missing", key);
+        return server::Error::invalid(fmt::format("\"{}\" is missing", key));
     }
     if (member->kind != JsonMember::Kind::string) {
-        return fmt::format("\"{}\" must be a string in double quotes", member->key);
+        return server::Error::invalid(
+            fmt::format("\"{}\" must be a string in double quotes", member->key));
     }
     if (member == text) {
         bytes = text->text;
     } else if (!server::decode_base64(base64->text, bytes)) {
         bytes.clear();
-        return fmt::format("\"{}\" is not standard base64 with padding", member->key);
+        return server::Error::invalid(
+            fmt::format("\"{}\" is not standard base64 with padding", member->key));
     }
     return {};
 }
 
-std::string take_expiry(const JsonObject& object, Entry& entry) {
+server::Expected<> take_expiry(const JsonObject& object, Entry& entry) {
     const JsonMember* const expire = object.find("expire");
     const JsonMember* const ttl = object.find("ttl");
     if (expire != nullptr && ttl != nullptr) {
-        return R"(use only one of "expire" and "ttl")";
+        return server::Error::invalid(R"(use only one of "expire" and "ttl")");
     }
     if (expire != nullptr) {
         const std::optional<std::int64_t> expire_ns = server::parse_rfc3339(expire->text);
         if (!expire_ns) {
-            return R"("expire" must be an RFC 3339 time, such as "2030-01-31T12:00:00Z")";
+            return server::Error::invalid(
+                R"("expire" must be an RFC 3339 time, such as "2030-01-31T12:00:00Z")");
         }
         entry.expire_ns = std::max<std::int64_t>(*expire_ns, 0);
     }
     if (ttl != nullptr) {
         entry.ttl_ns = server::parse_duration(ttl->text).value_or(0);
         if (entry.ttl_ns == 0) {
-            return R"("ttl" must be a duration of at most 100 years, such as "30s" or "1h30m")";
+            return server::Error::invalid(
+                R"("ttl" must be a duration of at most 100 years, such as "30s" or "1h30m")");
         }
     }
     return {};
 }
 
-std::string take_lease(const JsonObject& object, Entry& entry) {
+server::Expected<> take_lease(const JsonObject& object, Entry& entry) {
     if (object.find("lease") == nullptr && object.find("lease_base64") == nullptr) {
         return {};
     }
-    if (std::string fault = take_bytes(object, "lease", entry.lease); !fault.empty()) {
-        return fault;
-    }
+    RAFT_RETURN_IF_FAILED(take_bytes(object, "lease", entry.lease));
     return fsm::is_storable_name(entry.lease) && entry.lease != entry.name
-               ? ""
-               : "\"lease\" must be the name of another value";
+               ? server::Expected<>()
+               : server::Error::invalid("\"lease\" must be the name of another value");
 }
 
 void take_cairn_object(const JsonObject& object, bool shares_line, const EntrySink& sink,
@@ -78,13 +81,13 @@ void take_cairn_object(const JsonObject& object, bool shares_line, const EntrySi
                                                "index", "create_index", "version", "time",
                                                "by",    "type",         "cursor",  "prev_value"};
     Entry entry{.place = {object.place.line, shares_line ? object.place.column : 0}};
-    const std::string name_fault = take_bytes(object, "name", entry.name);
+    const server::Expected<> name = take_bytes(object, "name", entry.name);
     // A misspelled member explains a missing one.
-    for (const std::string& fault :
-         {object.check_keys(keys), name_fault, take_bytes(object, "value", entry.value),
+    for (const server::Expected<>& taken :
+         {object.check_keys(keys), name, take_bytes(object, "value", entry.value),
           take_lease(object, entry), take_expiry(object, entry)}) {
-        if (!fault.empty()) {
-            report.error(entry.place, entry.name, fault);
+        if (!taken) {
+            report.error(entry.place, entry.name, taken.error().text);
             return;
         }
     }

@@ -3,6 +3,7 @@
 #include <boost/algorithm/string/case_conv.hpp>
 
 #include "fsm/text.h"
+#include "raft/disk/file_system.h"
 #include "server/base/base64.h"
 #include "server/client/import/formats.h"
 #include "server/client/import/json_reader.h"
@@ -17,9 +18,8 @@ std::string text_or(const JsonObject& object, std::string_view key, const char* 
 
 using ConsulScope = std::pair<std::string, std::string>;  // partition and namespace
 
-// Returns an empty string, or what is wrong.
-std::string fill_from_consul(const JsonObject& object, std::optional<ConsulScope>& first_scope,
-                             Entry& entry) {
+server::Expected<> fill_from_consul(const JsonObject& object,
+                                    std::optional<ConsulScope>& first_scope, Entry& entry) {
     // The last four are only in the responses of Consul's HTTP API.
     static const std::vector<std::string> keys{"key",         "value",     "flags",
                                                "namespace",   "partition", "session",
@@ -28,29 +28,30 @@ std::string fill_from_consul(const JsonObject& object, std::optional<ConsulScope
     const JsonMember* const value = object.find("value");
     const JsonMember* const flags = object.find("flags");
     entry.name = text_or(object, "key", "");
-    if (std::string fault = object.check_keys(keys); !fault.empty()) {
-        return fault;
-    }
+    RAFT_RETURN_IF_FAILED(object.check_keys(keys));
     if (key == nullptr || key->kind != JsonMember::Kind::string || entry.name.empty()) {
-        return "\"key\" must be a string that isn't empty";
+        return server::Error::invalid("\"key\" must be a string that isn't empty");
     }
     std::string base64 = text_or(object, "value", "");
     std::erase_if(base64, [](char byte) { return byte == '\n' || byte == '\r'; });  // as Go does
     if ((value != nullptr && value->kind != JsonMember::Kind::string) ||
         !server::decode_base64(base64, entry.value)) {
-        return "\"value\" must be standard base64 with padding, as consul kv export writes it";
+        return server::Error::invalid(
+            "\"value\" must be standard base64 with padding, as consul kv export writes it");
     }
     if (flags != nullptr && flags->kind != JsonMember::Kind::integer) {
-        return "\"flags\" must be a whole number";
+        return server::Error::invalid("\"flags\" must be a whole number");
     }
     const ConsulScope scope(text_or(object, "partition", "default"),
                             text_or(object, "namespace", "default"));
     if (!first_scope) {
         first_scope = scope;
     }
-    return scope == *first_scope ? ""
-                                 : "it is in another namespace or partition than the first key; "
-                                   "import each one with its own --prefix";
+    return scope == *first_scope
+               ? server::Expected<>()
+               : server::Error::invalid(
+                     "it is in another namespace or partition than the first key; "
+                     "import each one with its own --prefix");
 }
 
 void warn_of_consul_entry(const JsonObject& object, const Entry& entry, InputReport& report) {
@@ -80,9 +81,9 @@ std::uint64_t read_consul(const Spool& text, const EntrySink& sink, InputReport&
             boost::to_lower(member.key);
         }
         Entry entry{.place = object.place};
-        if (const std::string fault = fill_from_consul(object, first_scope, entry);
-            !fault.empty()) {
-            report.error(entry.place, entry.name, fault);
+        if (const server::Expected<> filled = fill_from_consul(object, first_scope, entry);
+            !filled) {
+            report.error(entry.place, entry.name, filled.error().text);
             return;
         }
         warn_of_consul_entry(object, entry, report);

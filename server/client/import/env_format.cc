@@ -6,6 +6,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "fsm/text.h"
+#include "server/base/expected.h"
 #include "server/client/import/decoding.h"
 #include "server/client/import/formats.h"
 
@@ -92,10 +93,10 @@ class EnvReader {
     void read(const EntrySink& sink);
 
  private:
-    // These take from `rest_`, and return an empty string or what is wrong.
-    std::string take_assignment(Entry& entry);
-    std::string take_quoted(std::string& value);
-    std::string take_to_closing_quote(std::string& value);
+    // These take from `rest_`.
+    server::Expected<> take_assignment(Entry& entry);
+    server::Expected<> take_quoted(std::string& value);
+    server::Expected<> take_to_closing_quote(std::string& value);
     void take_unquoted(std::string& value);
     // Takes a backslash and the character after it.
     void take_escape(char quote, std::string& value);
@@ -134,12 +135,12 @@ void EnvReader::read(const EntrySink& sink) {
         is_exported_ = false;
         warnings_.clear();
         const bool is_utf8 = fsm::is_valid_utf8(rest_);
-        std::string fault = take_assignment(entry);
-        if (fault.empty() ? !fsm::is_valid_utf8(entry.value) : !is_utf8) {
-            fault = "the text is not UTF-8; save the file as UTF-8";
+        server::Expected<> taken = take_assignment(entry);
+        if (taken ? !fsm::is_valid_utf8(entry.value) : !is_utf8) {
+            taken = server::Error::invalid("the text is not UTF-8; save the file as UTF-8");
         }
-        if (!fault.empty()) {
-            report_.error(entry.place, entry.name, fault);
+        if (!taken) {
+            report_.error(entry.place, entry.name, taken.error().text);
             continue;
         }
         for (const char* const warning : warnings_) {
@@ -156,7 +157,7 @@ void EnvReader::warn_if(bool condition, const char* warning) {
     }
 }
 
-std::string EnvReader::take_assignment(Entry& entry) {
+server::Expected<> EnvReader::take_assignment(Entry& entry) {
     constexpr std::string_view keyword = "export";
     if (rest_.starts_with("export ") || rest_.starts_with("export\t")) {
         const std::string_view after = without_indent(rest_.substr(keyword.size()));
@@ -168,9 +169,9 @@ std::string EnvReader::take_assignment(Entry& entry) {
     rest_ = without_indent(rest_.substr(name.size()));
     // The line isn't quoted in the message: it may be a part of a secret.
     if (name.empty() || !(rest_.starts_with('=') || rest_.starts_with(": ") || rest_ == ":")) {
-        return rest_.empty()
-                   ? "expected NAME=VALUE; a name alone takes nothing from the environment"
-                   : "expected NAME=VALUE, with a name of letters, digits and _ . - /";
+        return server::Error::invalid(
+            rest_.empty() ? "expected NAME=VALUE; a name alone takes nothing from the environment"
+                          : "expected NAME=VALUE, with a name of letters, digits and _ . - /");
     }
     entry.name = name;
     warn_if(rest_.front() == ':', colon_warning);
@@ -207,7 +208,7 @@ void EnvReader::take_unquoted(std::string& value) {
 }
 
 // Most parsers accept 'C:\folder\'. Here that counts only if \' as an escape gives no valid value.
-std::string EnvReader::take_quoted(std::string& value) {
+server::Expected<> EnvReader::take_quoted(std::string& value) {
     const char quote = rest_.front();
     const std::size_t next = rest_.find(quote, 1);
     const TextSpan to_next_quote = span_of(rest_.substr(0, next + 1));
@@ -219,7 +220,7 @@ std::string EnvReader::take_quoted(std::string& value) {
     const TextCursor after_line = cursor_;
     const std::vector<const char*> earlier_warnings = warnings_;
     std::string literal(rest_.substr(1, next - 1));
-    if (!take_to_closing_quote(value).empty()) {
+    if (!take_to_closing_quote(value)) {
         cursor_ = after_line;
         value_span_ = to_next_quote;
         warnings_ = earlier_warnings;
@@ -246,7 +247,7 @@ void EnvReader::take_escape(char quote, std::string& value) {
     rest_.remove_prefix(2);
 }
 
-std::string EnvReader::take_to_closing_quote(std::string& value) {
+server::Expected<> EnvReader::take_to_closing_quote(std::string& value) {
     const char quote = rest_.front();
     rest_.remove_prefix(1);
     bool is_one_line = true;
@@ -258,7 +259,7 @@ std::string EnvReader::take_to_closing_quote(std::string& value) {
             last_line = cursor_.place().line;
             limit.check(value);
             if (!take_line()) {
-                return fmt::format("the closing {} is missing", quote);
+                return server::Error::invalid(fmt::format("the closing {} is missing", quote));
             }
             value += '\n';
             rest_ = line_;
@@ -278,10 +279,10 @@ std::string EnvReader::take_to_closing_quote(std::string& value) {
     if (is_comment_or_empty(rest_.substr(1))) {
         return {};
     }
-    return is_one_line
-               ? fmt::format("text follows the closing {0}; within quotes, write \\{0}", quote)
-               : fmt::format("the closing {} is missing, or text follows it in line {}", quote,
-                             last_line);
+    return server::Error::invalid(
+        is_one_line ? fmt::format("text follows the closing {0}; within quotes, write \\{0}", quote)
+                    : fmt::format("the closing {} is missing, or text follows it in line {}", quote,
+                                  last_line));
 }
 
 }  // namespace

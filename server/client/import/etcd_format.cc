@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "fsm/values/name_range.h"
+#include "raft/disk/file_system.h"
 #include "server/base/base64.h"
 #include "server/base/printable.h"
 #include "server/client/import/formats.h"
@@ -22,8 +23,7 @@ std::optional<std::int64_t> etcd_number(std::string_view text) {
                                                                     : std::nullopt;
 }
 
-// Returns an empty string, or what is wrong.
-std::string fill_from_etcd(const JsonObject& object, Entry& entry) {
+server::Expected<> fill_from_etcd(const JsonObject& object, Entry& entry) {
     static const std::vector<std::string> keys{"key",     "value",           "lease",
                                                "version", "create_revision", "mod_revision"};
     const auto decode = [](const JsonMember* member, std::string& bytes) {
@@ -33,21 +33,21 @@ std::string fill_from_etcd(const JsonObject& object, Entry& entry) {
     const JsonMember* const key = object.find("key");
     if (key == nullptr || !decode(key, entry.name) || entry.name.empty()) {
         entry.name.clear();
-        return "\"key\" must be standard base64 with padding, as etcdctl get -w json writes it";
+        return server::Error::invalid(
+            "\"key\" must be standard base64 with padding, as etcdctl get -w json writes it");
     }
-    if (std::string fault = object.check_keys(keys); !fault.empty()) {
-        return fault;
-    }
+    RAFT_RETURN_IF_FAILED(object.check_keys(keys));
     if (entry.name.starts_with(fsm::reserved_prefix)) {
-        return fmt::format("keys that start with {} are reserved", fsm::reserved_prefix);
+        return server::Error::invalid(
+            fmt::format("keys that start with {} are reserved", fsm::reserved_prefix));
     }
     if (const JsonMember* value = object.find("value"); value && !decode(value, entry.value)) {
-        return "\"value\" must be standard base64 with padding";
+        return server::Error::invalid("\"value\" must be standard base64 with padding");
     }
     if (const JsonMember* const lease = object.find("lease")) {
         const std::optional<std::int64_t> id = etcd_number(lease->text);
         if (!id) {
-            return "\"lease\" must be a whole number";
+            return server::Error::invalid("\"lease\" must be a whole number");
         }
         if (*id != 0) {
             entry.lease =
@@ -135,8 +135,8 @@ void EtcdResponse::take_key(const JsonObject& object) {
     ++key_count_;
     has_values_ = has_values_ || object.find("value") != nullptr;
     Entry entry{.place = object.place};
-    if (const std::string fault = fill_from_etcd(object, entry); !fault.empty()) {
-        report_.error(entry.place, entry.name, fault);
+    if (const server::Expected<> filled = fill_from_etcd(object, entry); !filled) {
+        report_.error(entry.place, entry.name, filled.error().text);
     } else {
         sink_(entry);
     }

@@ -97,14 +97,15 @@ const JsonMember* JsonObject::find(std::string_view key) const {
     return member == members.end() || member->kind == JsonMember::Kind::null ? nullptr : &*member;
 }
 
-std::string JsonObject::check_keys(const std::vector<std::string>& keys) const {
+server::Expected<> JsonObject::check_keys(const std::vector<std::string>& keys) const {
     for (auto member = members.begin(); member != members.end(); ++member) {
         if (std::ranges::find(keys, member->key) == keys.end()) {
-            return "unknown member " + server::in_quotes(member->key) +
-                   fmt::format("; valid are {}", fmt::join(keys, ", "));
+            return server::Error::invalid("unknown member " + server::in_quotes(member->key) +
+                                          fmt::format("; valid are {}", fmt::join(keys, ", ")));
         }
         if (std::ranges::find(members.begin(), member, member->key, &JsonMember::key) != member) {
-            return "the member " + server::in_quotes(member->key) + " is repeated";
+            return server::Error::invalid("the member " + server::in_quotes(member->key) +
+                                          " is repeated");
         }
     }
     return {};

@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "server/base/expected.h"
 #include "server/client/import/decoding.h"
 #include "server/client/import/report.h"
 
@@ -27,8 +28,8 @@ struct JsonObject {
 
     // Null if it is missing, or null in JSON.
     const JsonMember* find(std::string_view key) const;
-    // Empty, or what is wrong with the first member that is repeated or not one of `keys`.
-    std::string check_keys(const std::vector<std::string>& keys) const;
+    // Fails at the first member that is repeated or not one of `keys`.
+    server::Expected<> check_keys(const std::vector<std::string>& keys) const;
 };
 
 // Every function skips white space first. What is invalid goes to the report.

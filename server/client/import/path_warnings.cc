@@ -31,8 +31,8 @@ void PathWarnings::check(std::string_view name_in_file, const Entry& entry, Inpu
     }
     rest.remove_prefix(rest.starts_with('/') ? 1 : 0);  // the prefix of an export can have it
     const bool is_below = is_below_value(entry.name);
-    if (const std::string reason = path_fault(rest); !reason.empty()) {
-        warn(reason);
+    if (const auto reason = path_fault(rest)) {
+        warn(*reason);
     } else if (is_below) {
         warn("one of its folders is also a value");
     }

@@ -30,25 +30,26 @@ std::optional<std::string> Plan::new_name(const std::string& name) const {
 }
 
 // Every name must have the stripped prefix, so two names never become the same.
-std::string Plan::rename(Entry& entry) const {
+server::Expected<> Plan::rename(Entry& entry) const {
     if (entry.name.empty()) {
-        return "the name is empty";
+        return server::Error::invalid("the name is empty");
     }
     std::optional<std::string> name = new_name(entry.name);
     if (!name) {
-        return fmt::format(
-            "the name doesn't start with {}; shorten --strip-prefix, or leave the "
-            "value out of the file",
-            server::in_quotes(stripped_prefix_));
+        return server::Error::invalid(
+            fmt::format("the name doesn't start with {}; shorten --strip-prefix, or leave the "
+                        "value out of the file",
+                        server::in_quotes(stripped_prefix_)));
     }
     if (!fsm::is_reserved(entry.name) && !stripped_prefix_.empty()) {
         if (entry.name == stripped_prefix_) {
-            return "nothing is left of the name; shorten --strip-prefix, or leave the value out of "
-                   "the file";
+            return server::Error::invalid(
+                "nothing is left of the name; shorten --strip-prefix, or leave the value out of "
+                "the file");
         }
         if (fsm::is_reserved(*name)) {
-            return fmt::format("the name would start with {}, which is reserved",
-                               fsm::reserved_prefix);
+            return server::Error::invalid(fmt::format(
+                "the name would start with {}, which is reserved", fsm::reserved_prefix));
         }
     }
     entry.name = std::move(*name);
@@ -56,8 +57,8 @@ std::string Plan::rename(Entry& entry) const {
 }
 
 void Plan::add(Entry& entry, InputReport& report) {
-    if (const std::string fault = rename(entry); !fault.empty()) {
-        report.error(entry.place, entry.name, fault);
+    if (const server::Expected<> renamed = rename(entry); !renamed) {
+        report.error(entry.place, entry.name, renamed.error().text);
         return;
     }
     if (entry.name.size() > fsm::any_name_bytes_max) {

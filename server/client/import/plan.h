@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "server/base/expected.h"
 #include "server/client/import/formats.h"
 
 namespace cairn::client::importing {
@@ -53,8 +54,7 @@ class Plan {
 
     // None: it lacks the stripped prefix.
     std::optional<std::string> new_name(const std::string& name) const;
-    // Returns an empty string, or what is wrong.
-    std::string rename(Entry& entry) const;
+    server::Expected<> rename(Entry& entry) const;
     // The slot of this name, or else the free one for it, and its offset in `slots_`.
     std::pair<Slot, std::uint64_t> find_slot(std::string_view name) const;
 

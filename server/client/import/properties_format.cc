@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "fsm/text.h"
+#include "raft/disk/file_system.h"
+#include "server/base/expected.h"
 #include "server/client/import/decoding.h"
 #include "server/client/import/formats.h"
 
@@ -87,8 +89,7 @@ bool convert_latin1(std::string& line) {
     return true;
 }
 
-// Returns an empty string, or what is wrong.
-std::string unescape_property(std::string_view text, std::string& out) {
+server::Expected<> unescape_property(std::string_view text, std::string& out) {
     constexpr const char* half_pair = "a \\u escape is only half of a surrogate pair";
     Utf16Decoder decoder;
     while (!text.empty()) {
@@ -98,14 +99,15 @@ std::string unescape_property(std::string_view text, std::string& out) {
             if (std::from_chars(digits.data(), digits.data() + digits.size(), unit, 16).ptr -
                     digits.data() !=
                 4) {
-                return "\\u needs four hexadecimal digits; write a backslash as \\\\";
+                return server::Error::invalid(
+                    "\\u needs four hexadecimal digits; write a backslash as \\\\");
             }
             if (!decoder.take(unit, out)) {
-                return half_pair;
+                return server::Error::invalid(half_pair);
             }
             text.remove_prefix(6);
         } else if (!decoder.is_complete()) {
-            return half_pair;
+            return server::Error::invalid(half_pair);
         } else if (text.size() >= 2 && text.front() == '\\') {
             const std::size_t found = std::string_view("tnrf").find(text[1]);
             out += found != std::string_view::npos ? "\t\n\r\f"[found] : text[1];
@@ -115,7 +117,7 @@ std::string unescape_property(std::string_view text, std::string& out) {
             text.remove_prefix(1);
         }
     }
-    return decoder.is_complete() ? "" : half_pair;
+    return decoder.is_complete() ? server::Expected<>() : server::Error::invalid(half_pair);
 }
 
 // Whether the value, as it is written, looks like a Windows path that loses a backslash.
@@ -148,8 +150,8 @@ bool is_unescaped_windows_path(std::string_view text) {
     return false;
 }
 
-// Returns an empty string, or what is wrong. `value` gets the value as it is written.
-std::string split_property(std::string_view line, Entry& entry, std::string_view& value) {
+// `value` gets the value as it is written.
+server::Expected<> split_property(std::string_view line, Entry& entry, std::string_view& value) {
     std::size_t key_bytes = 0;
     while (key_bytes < line.size() &&
            std::string_view("=: \t\f").find(line[key_bytes]) == std::string_view::npos) {
@@ -159,10 +161,11 @@ std::string split_property(std::string_view line, Entry& entry, std::string_view
     if (value.starts_with('=') || value.starts_with(':')) {
         value = without_indent(value.substr(1));
     }
-    const std::string fault = unescape_property(line.substr(0, key_bytes), entry.name);
-    return !fault.empty()       ? fault
-           : entry.name.empty() ? "the name is empty"
-                                : unescape_property(value, entry.value);
+    RAFT_RETURN_IF_FAILED(unescape_property(line.substr(0, key_bytes), entry.name));
+    if (entry.name.empty()) {
+        return server::Error::invalid("the name is empty");
+    }
+    return unescape_property(value, entry.value);
 }
 
 }  // namespace
@@ -189,8 +192,8 @@ void read_properties(const Spool& text, const EntrySink& sink, InputReport& repo
             continue;
         }
         std::string_view written;
-        if (const std::string fault = split_property(line, entry, written); !fault.empty()) {
-            report.error(place, entry.name, fault);
+        if (const server::Expected<> split = split_property(line, entry, written); !split) {
+            report.error(place, entry.name, split.error().text);
             continue;
         }
         // If the name is continued on another line, or was converted, this offset is inexact.

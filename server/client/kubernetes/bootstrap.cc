@@ -16,21 +16,23 @@ bool is_volume_from_request(const RestoreEvidence& evidence) {
 
 }  // namespace
 
-std::string objection_to_creation(server::RemoteBackup::State bucket, const std::string& error) {
+server::Expected<> check_bucket_for_creation(server::RemoteBackup::State bucket,
+                                             const std::string& error) {
     using State = server::RemoteBackup::State;
     if (bucket == State::empty) {
         return {};
     }
     if (bucket == State::has_backup) {
-        return "no cluster was created, because the bucket has a backup. To restore it, set "
-               "restore.enabled=true,backup.enabled=false. To start empty, choose another "
-               "bucket.remote, or set backup.acceptNewCluster=true, which lets that backup expire";
+        return server::Error::refused(
+            "no cluster was created, because the bucket has a backup. To restore it, set "
+            "restore.enabled=true,backup.enabled=false. To start empty, choose another "
+            "bucket.remote, or set backup.acceptNewCluster=true, which lets that backup expire");
     }
-    return fmt::format(
+    return server::Error::refused(fmt::format(
         "no cluster was created, because the bucket can't be read and may have a backup ({}). "
         "Check bucket.existingSecret and bucket.remote, and set restore.enabled=true if it has "
         "one. To start empty anyway, set backup.acceptNewCluster=true",
-        error);
+        error));
 }
 
 RestoreDecision decide_restore(const RestoreEvidence& evidence) {
@@ -55,10 +57,10 @@ RestoreDecision decide_restore(const RestoreEvidence& evidence) {
     if (others.has_cluster) {  // it may be in an election
         return {Action::wait, restore_refusal("another pod has data, but no leader")};
     }
-    if (!others.obstacle.empty()) {
+    if (others.obstacle) {
         return {Action::wait,
                 "the restore waits until all other pods report that they are empty. " +
-                    others.obstacle};
+                    *others.obstacle};
     }
     return {Action::restore, "all pods are empty; restoring the backup"};
 }

@@ -8,14 +8,15 @@
 #include <optional>
 #include <string>
 
+#include "server/base/expected.h"
 #include "server/client/session/cluster_creation.h"
 #include "server/tools/remote_backup.h"
 
 namespace cairn::client {
 
-// Returns why no empty cluster may be created beside this bucket, or an empty string. `error`
-// says why it is unreadable.
-std::string objection_to_creation(server::RemoteBackup::State bucket, const std::string& error);
+// Fails if no empty cluster may be created beside this bucket. `error` says why it is unreadable.
+server::Expected<> check_bucket_for_creation(server::RemoteBackup::State bucket,
+                                             const std::string& error);
 
 // Identifies a restore. The last pod records it on its empty volume.
 struct RestoreRequest {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <optional>
 
 #include <spdlog/fmt/fmt.h>
 
@@ -29,12 +30,12 @@ RolloutMembers rollout_members(const Json& view, const PodRange& pods) {
 
 // A removed member rejoins if it restarts before its pod is deleted, so the members that stay must
 // be a majority of the present voters.
-std::string objection_to_removal(const RolloutMembers& members) {
+std::optional<std::string> objection_to_removal(const RolloutMembers& members) {
     const auto voters = std::ranges::count_if(members, &RolloutMember::votes);
     const auto remaining = std::ranges::count_if(
         members, [](const RolloutMember& member) { return member.is_healthy && !member.leaves; });
     if (2 * remaining > voters || std::ranges::none_of(members, &RolloutMember::leaves)) {
-        return {};
+        return std::nullopt;
     }
     return fmt::format(
         "Without the nodes that leave, only {} of {} voters would run. Repair the others, or "
@@ -44,7 +45,7 @@ std::string objection_to_removal(const RolloutMembers& members) {
 
 // Kubernetes restarts the pods from the highest number down, whatever the state of the lower ones.
 // It waits until each is ready, so a broken pod is repaired before the next one stops.
-std::string objection_to_restart(RolloutMembers members) {
+std::optional<std::string> objection_to_restart(RolloutMembers members) {
     std::erase_if(members, [](const RolloutMember& member) {
         return member.leaves || (!member.is_pod && !member.votes);
     });
@@ -62,7 +63,7 @@ std::string objection_to_restart(RolloutMembers members) {
         }
         member.is_healthy = member.is_healthy || member.is_pod;
     }
-    return {};
+    return std::nullopt;
 }
 
 }  // namespace cairn::client

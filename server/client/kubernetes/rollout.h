@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -30,8 +31,8 @@ using RolloutMembers = std::vector<RolloutMember>;
 // `view` is from complete_view().
 RolloutMembers rollout_members(const Json& view, const PodRange& pods);
 
-// Both return why the step is unsafe, in sentences, or an empty string.
-std::string objection_to_removal(const RolloutMembers& members);
-std::string objection_to_restart(RolloutMembers members);
+// Both return why the step is unsafe, in sentences; none if it is safe.
+std::optional<std::string> objection_to_removal(const RolloutMembers& members);
+std::optional<std::string> objection_to_restart(RolloutMembers members);
 
 }  // namespace cairn::client

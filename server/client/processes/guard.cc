@@ -272,7 +272,8 @@ std::int64_t Guard::enforce_deadlines() {
     if (round_ && !round_->advance(now_ns)) {
         round_.reset();
     }
-    // Again whenever a child ends, because it can leave others behind.
+    // This repeats whenever a child ends, because that child can leave processes behind that
+    // haven't got SIGTERM yet.
     if (!round_ && now_ns >= std::min(terminate_at_ns_, clear_terminate_at_ns_)) {
         terminate_untold();
     }

@@ -4,6 +4,7 @@
 #include <array>
 #include <cctype>
 #include <cstring>
+#include <optional>
 #include <set>
 
 #include <boost/algorithm/string/case_conv.hpp>
@@ -65,8 +66,8 @@ bool is_harmless(const std::string& name, std::string_view text) {
            });
 }
 
-std::string variable_fault(const std::string& name, std::string_view bytes,
-                           const VariableOptions& options) {
+std::optional<std::string> variable_fault(const std::string& name, std::string_view bytes,
+                                          const VariableOptions& options) {
     const std::vector<std::string>& allowed = options.allowed_variables;
     if (name.empty()) {
         return options.style == VariableStyle::dotnet
@@ -89,7 +90,7 @@ std::string variable_fault(const std::string& name, std::string_view bytes,
         return "can't be a variable: it has " + server::byte_size_text(bytes.size()) +
                ", and the limit is 128 KiB";
     }
-    return "";
+    return std::nullopt;
 }
 
 std::size_t environment_bytes(const Variables& variables) {
@@ -200,9 +201,9 @@ class VariableMaker {
     void add(const std::string& source, const std::string& rest, std::string_view text) {
         const std::string name =
             in_file_.contains(rest) ? rest : variable_name(rest, options_.style);
-        if (const std::string fault = variable_fault(name, text, options_);
-            !fault.empty() && !is_in_file(name, text)) {
-            faults_.add(server::in_quotes(source) + " " + fault);
+        if (const auto fault = variable_fault(name, text, options_);
+            fault && !is_in_file(name, text)) {
+            faults_.add(server::in_quotes(source) + " " + *fault);
         } else if (const auto [first, is_new] = sources_.emplace(key_of(name), source); !is_new) {
             // A file can have one setting both nested and with dots.
             if (const auto same = variables_.find(name);

@@ -101,7 +101,7 @@ BackupAttempt BackupRun::read_catalog(std::optional<fsm::Catalog>& catalog) {
     return {};
 }
 
-std::string BackupRun::confirm(const server::SavedTimes& saved) {
+std::optional<std::string> BackupRun::confirm(const server::SavedTimes& saved) {
     for (const auto& [id, time_ns] : saved) {
         reported_.try_emplace(id, server::BackupPeriod{time_ns}).first->second.last_ns = time_ns;
     }

@@ -68,7 +68,7 @@ class BackupRun final : server::BackupSource, server::CopyRunner, server::Backup
     Changes read_changes(const fsm::Cursor& after) override;
     server::Expected<server::BackupAttempt> download(const std::string& path) override;
     server::BackupAttempt read_catalog(std::optional<fsm::Catalog>& catalog) override;
-    std::string confirm(const server::SavedTimes& saved) override;
+    std::optional<std::string> confirm(const server::SavedTimes& saved) override;
     std::stop_token stop() const override { return stop_.get_token(); }
     void pause(std::chrono::nanoseconds time) override;
     void allow_last_requests(std::chrono::milliseconds /*timeout*/,
@@ -80,7 +80,7 @@ class BackupRun final : server::BackupSource, server::CopyRunner, server::Backup
 
     void write(const std::string& line) override;
     void report_base(const std::string& path, fsm::Index /*index*/) override { write(path); }
-    std::string stamp(const server::SavedTimes& /*saved*/) override { return {}; }
+    std::optional<std::string> stamp(const server::SavedTimes& /*saved*/) override { return {}; }
 
     // Returns null if the current node doesn't respond.
     ModelCluster::Store* reach_store();

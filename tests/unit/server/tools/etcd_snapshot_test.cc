@@ -160,7 +160,7 @@ TEST_CASE("etcd snapshot: users that can't be restored as they were are a fault"
         database.buckets["authRoles"]["reader"] = role.SerializeAsString();
         expected = "the role \"reader\" has a permission with an empty range";
     }
-    const std::string fault = database.read().value().users.fault;
+    const std::string fault = database.read().value().users.fault.value_or("");
     CHECK_MESSAGE(fault.starts_with(expected), fault);
 }
 
