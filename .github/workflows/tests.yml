@@ -83,3 +83,22 @@ jobs:
           echo "Helm chart: \`helm install cairn oci://$image/charts/cairn --version $version\`" >>notes.md
       - name: Publish the files
         run: gh release create "$GITHUB_REF_NAME" release/* --verify-tag --prerelease="$PRERELEASE" --notes-file notes.md --generate-notes
+
+  manual:
+    needs: release
+    if: ${{ !contains(github.ref_name, '-') }}  # the site doesn't describe a release candidate
+    runs-on: ubuntu-24.04
+    permissions:
+      pages: write
+      id-token: write
+    environment: {name: github-pages, url: '${{ steps.pages.outputs.page_url }}'}
+    concurrency: pages
+    timeout-minutes: 20
+    steps:
+      - uses: actions/download-artifact@v7
+        with: {name: release, path: release}
+      - run: mkdir site && tar -xzf release/cairn-*-manual.tar.gz -C site --strip-components=1
+      - uses: actions/upload-pages-artifact@v4
+        with: {path: site}
+      - id: pages
+        uses: actions/deploy-pages@v4

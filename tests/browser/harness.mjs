@@ -166,6 +166,9 @@ export const quickScenario = inTier("quick");
 export const scenario = inTier("regular");
 export const longScenario = inTier("long");
 
+/** Skips the scenario that throws it. With --require-tools, the scenario fails instead. */
+export class MissingTool extends Error {}
+
 const scenario_max_ms = 120_000 * slowness;
 
 function within(promise, limit_ms) {
@@ -200,6 +203,10 @@ export async function runScenarios() {
       await ask({ do: "check" });
       console.log(`PASS ${label()}`);
     } catch (error) {
+      if (error instanceof MissingTool && !process.env.REQUIRE_TOOLS) {
+        console.log(`SKIP ${label()}: ${error.message}`);
+        continue;
+      }
       console.log(`${String(error.stack ?? error).replace(/^/gm, "    ")}\nFAIL ${label()}: ${String(error).split("\n")[0]}`);
     }
     // The pages of a failed scenario would go on polling, and slow down all later ones.

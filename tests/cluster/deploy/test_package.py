@@ -282,9 +282,9 @@ def test_release(directory):
     """deploy/release builds each architecture once, and makes the files that the manual lists."""
     skip_with_shared_libraries()
     tree, output, builds = (os.path.join(directory, name) for name in ("tree", "release", "builds"))
-    for folder in ("deploy", "server/docs", "server/client/javascript", "server/client/python"):
+    for folder in ("deploy", "server", ".github", "fsm", "proto", "raft", "tests"):  # the manual links to all of them
         shutil.copytree(os.path.join(DEPLOY, "..", folder), os.path.join(tree, folder))
-    for name in ("LICENSE", ".gitattributes"):
+    for name in ("LICENSE", "README.md", ".gitattributes"):
         shutil.copy(os.path.join(DEPLOY, "..", name), tree)
     for name, script in STAND_INS.items():
         with open(os.path.join(tree, "deploy", name), "w", encoding="ascii") as file:

@@ -1,0 +1,83 @@
+// The site that deploy/manual builds. tests/cluster/docs/test_manual_site.py checks its contents and its failures.
+import { execFile, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { mkdtemp, readFile, rm } from "node:fs/promises";
+import { createServer } from "node:http";
+import { tmpdir } from "node:os";
+import { extname, join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { promisify } from "node:util";
+import { checkAccess, equal, good, MissingTool, openPage, scenario } from "./harness.mjs";
+
+const types = { ".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".png": "image/png" };
+
+async function serve(directory) {
+  const server = createServer((request, response) => {
+    const { pathname } = new URL(request.url, "http://localhost");
+    readFile(join(directory, pathname)).then(
+      (body) => response.writeHead(200, { "Content-Type": types[extname(pathname)] ?? "text/plain" }).end(body),
+      () => response.writeHead(404).end(),
+    );
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return server;
+}
+
+async function readManual(browser, base, pages_with_diagrams) {
+  const { page, faults, context } = await openPage(browser, "about:blank", [new URL(base).origin]);
+  page.on("response", (response) => response.status() >= 400 && faults.push(`${response.status()} ${response.url()}`));
+  page.on("console", (message) => message.type() === "error" && faults.push(message.text()));
+  await page.goto(`${base}/index.html`);
+  const navigation = page.getByRole("navigation", { name: "Pages" });
+  await navigation.getByRole("link", { name: "Dashboard", exact: true }).click();
+  await page.waitForURL(`${base}/dashboard.html`);
+  good(await page.locator("main img").first().evaluate((picture) => picture.naturalWidth > 0), "a picture is shown");
+  for (const [words, target] of [
+    ["--log-level", "options.html#--log-level"],
+    ["cairn_raft_has_leader", "metrics.html#cairn_raft_has_leader"],
+    ["POST /v1/txn", "routes.html#post-v1txn"],
+  ]) {
+    await page.getByRole("searchbox").fill(words);
+    await page.getByRole("region", { name: "Search results" }).getByRole("link").first().click();
+    await page.waitForURL(`${base}/reference/${target}`);
+    equal(await page.locator(":target").textContent(), words, "the heading that was found");
+  }
+  for (const name of pages_with_diagrams) {
+    await page.goto(`${base}/${name}`);
+    for (const diagram of await page.locator("pre.mermaid").all()) await diagram.locator("svg[aria-roledescription]").waitFor();
+    equal(await page.locator("svg[aria-roledescription=error]").count(), 0, `diagrams with errors in ${name}`);
+  }
+  await page.setViewportSize({ width: 390, height: 800 });
+  await page.goto(`${base}/index.html`);
+  await page.getByRole("button", { name: "Menu" }).click();
+  await navigation.getByRole("link", { name: "Limits", exact: true }).click();
+  await page.waitForURL(`${base}/limits.html`);
+  equal(await page.evaluate(() => document.documentElement.scrollWidth), 390, "width of a page with tables");
+  if (base.startsWith("http")) await checkAccess(page, "the manual"); // axe can't read the styles of a file
+  equal(faults.join("\n"), "", "faults");
+  await context.close();
+}
+
+scenario("the manual's site works below a path and as files, and asks no other host", async (browser) => {
+  if (spawnSync("/usr/bin/python3", ["-c", "import cmarkgfm, mkdocs, pygments"]).status !== 0) {
+    throw new MissingTool("MkDocs is not installed");
+  }
+  const directory = await mkdtemp(join(tmpdir(), "cairn-site-"));
+  const site = join(directory, "some", "path");
+  const server = await serve(directory);
+  try {
+    await promisify(execFile)(join(process.env.REPOSITORY, "deploy", "manual"), ["--program", process.env.CAIRN, site]);
+    const with_diagrams = [];
+    for (const name of (await readFile(join(site, ".cairn-manual"), "utf8")).split("\n")) {
+      if (name.endsWith(".html") && (await readFile(join(site, name), "utf8")).includes('<pre class="mermaid">')) {
+        with_diagrams.push(name);
+      }
+    }
+    good(with_diagrams.length > 0, "the site has diagrams");
+    await readManual(browser, `http://127.0.0.1:${server.address().port}/some/path`, with_diagrams);
+    await readManual(browser, pathToFileURL(site).href, with_diagrams.slice(0, 1));
+  } finally {
+    server.close();
+    await rm(directory, { recursive: true });
+  }
+});
