@@ -33,6 +33,7 @@ settings_sources = files(
   'settings/initial_cluster.cc',
   'settings/join_request.cc',
   'settings/options.cc',
+  'settings/quantities.cc',
   'settings/settings_file.cc',
 )
 

@@ -90,31 +90,32 @@ std::set<std::time_t> occurrences_of(std::time_t wall, std::time_t latest) {
     return found;
 }
 
-std::optional<std::int64_t> utc_ns_of_local(const std::tm& local, bool has_date, std::time_t now,
-                                            std::string& cause) {
+// None if there is no such date or time.
+Expected<std::optional<std::int64_t>> utc_ns_of_local(const std::tm& local, bool has_date,
+                                                      std::time_t now) {
     const std::time_t wall = wall_seconds(local);
     if (!calendar_date(local).ok() || local.tm_sec > 59 || wall < 0 ||
         wall > INT64_MAX / ns_per_s - 2 * seconds_per_day) {
-        return std::nullopt;
+        return std::optional<std::int64_t>();
     }
     if (const std::optional<std::string> zone = unknown_zone()) {
-        cause = "the time zone " + *zone +
-                " has no valid zone file; install tzdata, or give an offset as in '2026-12-26 "
-                "14:05:00 +0100'";
-        return std::nullopt;
+        return Error::invalid(
+            "the time zone " + *zone +
+            " has no valid zone file; install tzdata, or give an offset as in '2026-12-26 "
+            "14:05:00 +0100'");
     }
     std::set<std::time_t> times = occurrences_of(wall, has_date ? INT64_MAX : now);
     if (!has_date && times.empty() && wall > wall_seconds(local_calendar_time(now))) {
         times = occurrences_of(wall - seconds_per_day, now);
     }
     if (times.size() == 1) {
-        return *times.begin() * ns_per_s;
+        return std::optional<std::int64_t>(*times.begin() * ns_per_s);
     }
-    cause = times.empty() ? "the local time zone skips that time when its clocks go forward"
-                          : fmt::format("the local time zone has that time twice; use '{}' or '{}'",
-                                        local_time_text(*times.begin() * ns_per_s),
-                                        local_time_text(*times.rbegin() * ns_per_s));
-    return std::nullopt;
+    return Error::invalid(
+        times.empty() ? "the local time zone skips that time when its clocks go forward"
+                      : fmt::format("the local time zone has that time twice; use '{}' or '{}'",
+                                    local_time_text(*times.begin() * ns_per_s),
+                                    local_time_text(*times.rbegin() * ns_per_s)));
 }
 
 Moment whole_second_from(std::int64_t utc_ns) {
@@ -174,18 +175,29 @@ bool is_duration_moment(std::string_view text) {
     return parse_moment(text, 0).value_or(Moment()).ago_ns.has_value();
 }
 
-std::optional<Moment> parse_local_moment(std::string_view text, std::int64_t now_utc_ns,
-                                         std::string* cause) {
+std::optional<Moment> parse_printed_time(std::string_view text) {
+    constexpr std::size_t seconds_end = std::string_view("2026-12-26 14:05:00").size();
+    const bool has_ms = text.size() > seconds_end && text[seconds_end] == '.';
+    const std::size_t zone_at = seconds_end + (has_ms ? 4 : 0);
+    if (text.size() != zone_at + 6 || text[zone_at] != ' ') {
+        return std::nullopt;
+    }
+    const std::string rfc3339 = std::string(text).insert(zone_at + 4, ":").erase(zone_at, 1);
+    const std::optional<std::int64_t> utc_ns = parse_rfc3339(rfc3339);
+    if (!utc_ns) {
+        return std::nullopt;
+    }
+    return has_ms ? parse_moment(rfc3339, 0) : whole_second_from(*utc_ns);
+}
+
+Expected<std::optional<Moment>> parse_local_moment(std::string_view text, std::int64_t now_utc_ns) {
     if (const std::optional<Moment> moment = parse_moment(text, now_utc_ns)) {
         return moment;
     }
-    std::string terminated(text);
-    constexpr std::size_t zone_at = std::string_view("2026-12-26 14:05:00").size();
-    if (text.size() == zone_at + 6 && text[zone_at] == ' ') {  // as local_time_text() writes it
-        const std::optional<std::int64_t> utc_ns =
-            parse_rfc3339(terminated.insert(zone_at + 4, ":").erase(zone_at, 1));
-        return utc_ns ? std::optional(whole_second_from(*utc_ns)) : std::nullopt;
+    if (const std::optional<Moment> moment = parse_printed_time(text)) {
+        return moment;
     }
+    const std::string terminated(text);
     for (const std::string_view format :
          {"%H:%M", "%H:%M:%S", "%Y-%m-%d", "%Y-%m-%d %H:%M", "%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M",
           "%Y-%m-%dT%H:%M:%S"}) {
@@ -195,17 +207,18 @@ std::optional<Moment> parse_local_moment(std::string_view text, std::int64_t now
         if (end != terminated.c_str() + terminated.size()) {
             continue;
         }
-        std::string unused;
-        const std::optional<std::int64_t> utc_ns =
-            utc_ns_of_local(local, format.starts_with("%Y"), now_utc_ns / ns_per_s,
-                            cause != nullptr ? *cause : unused);
-        if (!utc_ns) {
-            return std::nullopt;
+        const auto found = utc_ns_of_local(local, format.starts_with("%Y"), now_utc_ns / ns_per_s);
+        if (!found) {
+            return found.error();
         }
-        return format.ends_with("%S") ? whole_second_from(*utc_ns)
-                                      : Moment{.utc_ns = *utc_ns + ns_per_ms - 1};
+        const std::optional<std::int64_t>& utc_ns = *found;
+        if (!utc_ns) {
+            break;
+        }
+        return std::optional(format.ends_with("%S") ? whole_second_from(*utc_ns)
+                                                    : Moment{.utc_ns = *utc_ns + ns_per_ms - 1});
     }
-    return std::nullopt;
+    return std::optional<Moment>();
 }
 
 std::string local_time_text(std::int64_t utc_ns, bool with_ms) {

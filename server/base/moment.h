@@ -6,6 +6,8 @@
 #include <string>
 #include <string_view>
 
+#include "server/base/expected.h"
+
 namespace cairn::server {
 
 // Right after a log entry, or a time.
@@ -36,10 +38,12 @@ std::string doubtful_moment_text(std::uint64_t index, std::uint64_t other_index)
 // For the command line: also "14:05", "14:05:30", "2026-12-26" and "2026-12-26 14:05" in the local
 // time zone. A time without a date is the last one before `now_utc_ns`. It also reads
 // what local_time_text() writes. Those with seconds cover that whole second, so a printed time
-// includes its change. If it refuses a well-formed local time, it sets `cause`: the time zone is
-// unknown, or the zone skips or repeats that time.
-std::optional<Moment> parse_local_moment(std::string_view text, std::int64_t now_utc_ns,
-                                         std::string* cause = nullptr);
+// includes its change. None if it is something else. A well-formed local time is an error if the
+// time zone is unknown, or skips or repeats that time.
+Expected<std::optional<Moment>> parse_local_moment(std::string_view text, std::int64_t now_utc_ns);
+
+// Reads only what local_time_text() writes, which has its offset from UTC.
+std::optional<Moment> parse_printed_time(std::string_view text);
 
 // "2026-12-26 14:05:00 +0100", or "2026-12-26 14:05:00.250 +0100" with milliseconds.
 std::string local_time_text(std::int64_t utc_ns, bool with_ms = false);

@@ -110,7 +110,7 @@ SortedArguments ArgumentSorter::sort(const std::vector<std::string>& arguments) 
     std::vector<std::string>& words = sorted_.for_parser;
     words = sorted_.path;
     if (!question_.empty() && !(has_unknown_command_ && sorted_.path.empty())) {
-        sorted_.fault.clear();
+        sorted_.validity = Expected<>();
         words.push_back(question_);
     } else {
         words.insert(words.end(), options_.begin(), options_.end());
@@ -255,9 +255,9 @@ void ArgumentSorter::note_unexpected(const std::string& word) {
 }
 
 void ArgumentSorter::note_fault(std::string fault, std::string nearest) {
-    if (sorted_.fault.empty()) {
+    if (sorted_.validity) {
         sorted_.nearest = std::move(nearest);
-        sorted_.fault = std::move(fault);
+        sorted_.validity = Error::invalid(std::move(fault));
     }
 }
 

@@ -8,6 +8,8 @@
 #include <string>
 #include <vector>
 
+#include "server/base/expected.h"
+
 namespace CLI {
 class App;
 }  // namespace CLI
@@ -17,7 +19,7 @@ namespace cairn::server {
 struct SortedArguments {
     std::vector<std::string> path;  // the command as far as it is known, such as "members", "add"
     std::vector<std::string> for_parser;  // for CLI::App::parse(), so in reverse order
-    std::string fault;                    // if not empty, why the arguments are invalid
+    Expected<> validity;                  // has the first fault of the arguments
     std::string nearest;  // the command or option that the invalid word is a typo of, if any
 };
 

@@ -26,9 +26,12 @@ using Action = CommandLineResult::Action;
 void add_serve(CLI::App& app, CommandLineResult& result, std::string& config) {
     CLI::App& serve = *app.add_subcommand("serve", "Run a node")->group("Server");
     serve.footer(
-        "A cluster of three nodes, each with its own id and addresses:\n"
-        "  cairn serve --id 1 --http 10.0.0.1:8080 --raft 10.0.0.1:7080 \\\n"
-        "      --initial-cluster 1=10.0.0.1:7080,2=10.0.0.2:7080,3=10.0.0.3:7080\n\n"
+        "A cluster of three nodes on a network that you trust, each with its own id and "
+        "addresses:\n"
+        "  cairn serve --id 1 --http 10.0.0.1:8080 --raft 10.0.0.1:7080 --insecure \\\n"
+        "      --initial-cluster 1=10.0.0.1:7080,2=10.0.0.2:7080,3=10.0.0.3:7080\n"
+        "For one with TLS and tokens, start with cairn certs, which prints the commands.\n\n"
+        "BYTES can have a unit, such as 50MB or 2GiB. So can MS, such as 1.5s.\n"
         "Every option can also be the environment variable in brackets, or a line in the TOML\n"
         "file, such as  id = 1  or  data-dir = \"/var/lib/cairn\". Flags override the\n"
         "environment, and the environment overrides the file.");
@@ -133,7 +136,7 @@ void describe_program(CLI::App& app, CommandLineResult& result, std::string& con
 
 // Returns the message for invalid arguments.
 std::string rejection(const SortedArguments& sorted, const CLI::ParseError& error) {
-    if (dynamic_cast<const CLI::ValidationError*>(&error) != nullptr && sorted.fault.empty()) {
+    if (dynamic_cast<const CLI::ValidationError*>(&error) != nullptr && sorted.validity) {
         return error.what();
     }
     const std::string command = CLI::detail::join(sorted.path, " ");
@@ -170,8 +173,8 @@ CommandLineResult parse_command_line(const std::vector<std::string>& arguments,
         // Only here, so that shells don't complete them.
         add_deprecated_options(*app.get_subcommand("serve"), result.options);
         sorted = sort_arguments(app, arguments);
-        if (!sorted->fault.empty()) {
-            throw CLI::ValidationError(sorted->fault);
+        if (!sorted->validity) {
+            throw CLI::ValidationError(sorted->validity.error().text);
         }
         app.parse(std::move(sorted->for_parser));
         sorted.reset();

@@ -8,6 +8,7 @@
 #include "server/budget/charge_queue.h"
 #include "server/connections/gateway_options.h"
 #include "server/settings/cli_option.h"
+#include "server/settings/quantities.h"
 
 namespace cairn::server {
 namespace {
@@ -42,6 +43,17 @@ constexpr DeprecatedOption deprecated_options[] = {
     {"max-socket-commands", 1, 10'000, ""},
 };
 
+// The name of an option has its unit.
+Expected<std::uint64_t> parse_limit(const DeprecatedOption& option, std::string_view text) {
+    if (option.name.ends_with("-ms")) {
+        return parse_milliseconds(text, option.lowest, option.highest);
+    }
+    if (option.name.find("-bytes") != std::string_view::npos) {
+        return parse_bounded_size(text, option.lowest, option.highest);
+    }
+    return whole_number(option.lowest, option.highest)(text);
+}
+
 // Returns whether the option was given, and then sets `limit` to one of `shares` of it, rounded up.
 template <class Number>
 bool override_limit(const ServeOptions& options, const std::string& name, Number& limit,
@@ -59,8 +71,11 @@ void add_deprecated_options(CLI::App& serve, ServeOptions& options) {
     for (const DeprecatedOption& option : deprecated_options) {
         const std::string flag = "--" + std::string(option.name);
         CLI::callback_t read = [&options, &option, flag](const CLI::results_t& texts) {
+            const auto parse = [&option](std::string_view text) {
+                return parse_limit(option, text);
+            };
             options.deprecated[std::string(option.name)] =
-                parse_or_throw(flag, whole_number(option.lowest, option.highest), texts.front());
+                parse_or_throw(flag, parse, texts.front());
             return true;
         };
         // An option has a variable if its description names one. The empty group hides it.

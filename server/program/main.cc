@@ -36,7 +36,7 @@ int main(int argc, char** argv) {
         case CommandLineResult::Action::exit:
             return result.exit_status;
         case CommandLineResult::Action::client:
-            return result.client->execute();
+            return cairn::client::execute_and_report(*result.client);
         case CommandLineResult::Action::serve:
             break;
     }

@@ -28,25 +28,26 @@ Expected<InitialMember> parse_member(std::string_view text) {
     return InitialMember{*id, *std::move(raft)};
 }
 
-// What is wrong with the list as a whole, or an empty string.
-std::string objection_to(const InitialCluster& members) {
+Expected<> check_whole_list(const InitialCluster& members) {
     if (members.size() > initial_members_max) {
-        return "the list has more than " + std::to_string(initial_members_max) + " nodes";
+        return parse_error("the list has more than " + std::to_string(initial_members_max) +
+                           " nodes");
     }
     for (std::size_t i = 0; i < members.size(); ++i) {
         const InitialMember& member = members[i];
         if (i > 0 && members[i - 1].id == member.id) {
-            return "id " + std::to_string(member.id) + " is in the list twice";
+            return parse_error("id " + std::to_string(member.id) + " is in the list twice");
         }
         if (members.size() > 1 && member.raft.is_wildcard()) {
-            return "other nodes can't connect to " + in_quotes(member.raft.text()) +
-                   "; use a host name or IP address of node " + std::to_string(member.id);
+            return parse_error("other nodes can't connect to " + in_quotes(member.raft.text()) +
+                               "; use a host name or IP address of node " +
+                               std::to_string(member.id));
         }
         for (std::size_t j = 0; j < i; ++j) {
             if (members[j].raft == member.raft) {
-                return "nodes " + std::to_string(members[j].id) + " and " +
-                       std::to_string(member.id) + " have the same address " +
-                       in_quotes(member.raft.text());
+                return parse_error("nodes " + std::to_string(members[j].id) + " and " +
+                                   std::to_string(member.id) + " have the same address " +
+                                   in_quotes(member.raft.text()));
             }
         }
     }
@@ -83,8 +84,8 @@ Expected<InitialCluster> parse_initial_cluster(std::string_view text) {
         rest.remove_prefix(comma + 1);
     }
     std::ranges::sort(members, {}, &InitialMember::id);
-    if (std::string objection = objection_to(members); !objection.empty()) {
-        return parse_error(std::move(objection));
+    if (const Expected<> checked = check_whole_list(members); !checked) {
+        return checked.error();
     }
     return members;
 }

@@ -8,9 +8,9 @@
 #include <nlohmann/json.hpp>
 
 #include "server/base/byte_size.h"
-#include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/settings/cli_option.h"
+#include "server/settings/quantities.h"
 
 namespace cairn::server {
 namespace {
@@ -59,17 +59,15 @@ Expected<std::string> parse_cluster_name(std::string_view text) {
     return Expected<std::string>(std::string(text));
 }
 
-Expected<std::int64_t> parse_history(std::string_view text) {
-    const std::optional<std::int64_t> duration_ns =
-        text == "0" || text == "0s" ? 0 : parse_duration(text);
-    if (!duration_ns) {
-        return parse_error(in_quotes(text) + " is not a duration such as 30m, 24h or 7d, or 0");
-    }
-    return Expected<std::int64_t>(*duration_ns);
+auto milliseconds_between(std::uint64_t lowest, std::uint64_t highest) {
+    return [=](std::string_view text) -> Expected<int> {
+        const Expected<std::uint64_t> ms = parse_milliseconds(text, lowest, highest);
+        return ms ? Expected<int>(static_cast<int>(*ms)) : ms.error();
+    };
 }
 
 Expected<std::optional<std::int64_t>> parse_upgrade_delay(std::string_view text) {
-    const Expected<std::int64_t> delay_ns = parse_history(text);
+    const Expected<std::int64_t> delay_ns = parse_duration_or_zero(text);
     if (!delay_ns && text != "never") {
         return parse_error(delay_ns.error().text + ", or never");
     }
@@ -261,10 +259,10 @@ void add_security_options(OptionTable& table, ServeOptions& options) {
 
 void add_node_options(OptionTable& table, ServeOptions& options) {
     table.begin_group("Timing and storage");
-    add(table, "heartbeat-ms", "MS", options.heartbeat_ms, whole_number(10, 60'000),
+    add(table, "heartbeat-ms", "MS", options.heartbeat_ms, milliseconds_between(10, 60'000),
         Clients::ignore_it, "Interval of the leader's heartbeats, 10 to 60000");
-    add(table, "election-timeout-ms", "MS", options.election_timeout_ms, whole_number(20, 600'000),
-        Clients::ignore_it,
+    add(table, "election-timeout-ms", "MS", options.election_timeout_ms,
+        milliseconds_between(20, 600'000), Clients::ignore_it,
         "Time without a leader after which a follower starts an election,\n"
         "20 to 600000 and at least twice --heartbeat-ms. Each wait is\n"
         "random, up to twice as long");
@@ -275,7 +273,7 @@ void add_node_options(OptionTable& table, ServeOptions& options) {
         table, "max-value-bytes", "BYTES", options.max_value_bytes,
         [&options](const std::string& text) {
             options.max_value_bytes_given = true;
-            return whole_number<std::uint64_t>(1, std::uint64_t{64} << 20U)(text);
+            return parse_bounded_size(text, 1, std::uint64_t{64} << 20U);
         },
         Clients::need_at_least,
         "Largest value, 1 to 67108864; must be the same on every node.\n"
@@ -285,13 +283,13 @@ void add_node_options(OptionTable& table, ServeOptions& options) {
         "Limit for all names and values, such as 500MB or 2GiB. The\n"
         "smallest of all voters counts. The default is up to half of\n"
         "the memory that this process may use");
-    add_option(table.app, "--history", "DURATION", options.history_ns, parse_history,
+    add_option(table.app, "--history", "DURATION", options.history_ns, parse_duration_or_zero,
                help("How long changes stay on disk, such as 2h or 7d. 0 keeps only\n"
                     "what memory holds",
                     "history", std::string("24h")));
     add(table, "history-bytes", "BYTES", options.history_bytes, parse_byte_size, Clients::ignore_it,
-        "Limit for the history on disk. The default is 4GiB or a tenth of\n"
-        "the disk, whichever is less");
+        "Limit for the history on disk, for each store. The default is\n"
+        "4GiB or a tenth of the disk, whichever is less");
     add_switch(table, "lease-reads", options.lease_reads, Clients::need_at_least,
                "Allow reads with consistency=lease, which the leader serves\n"
                "without asking a majority. They rely on the clocks of all nodes.\n"
@@ -340,58 +338,63 @@ void add_client_options(OptionTable& table, ServeOptions& options) {
         Clients::may_need,
         "Client connections, 1 to 1000000. The default is 60000, or less\n"
         "with little memory");
-    add(table, "default-timeout-ms", "MS", options.default_timeout_ms, whole_number(1, 60'000),
-        Clients::ignore_it, "Timeout of requests that don't set one, 1 to 60000");
-    add(table, "client-timeout-ms", "MS", options.client_timeout_ms, whole_number(100, 600'000),
-        Clients::ignore_it,
+    add(table, "default-timeout-ms", "MS", options.default_timeout_ms,
+        milliseconds_between(1, 60'000), Clients::ignore_it,
+        "Timeout of requests that don't set one, 1 to 60000");
+    add(table, "client-timeout-ms", "MS", options.client_timeout_ms,
+        milliseconds_between(100, 600'000), Clients::ignore_it,
         "Time for a client to send a request, 100 to 600000. Other limits\n"
         "follow: twice as long to read a response, 6 times for a silent\n"
         "WebSocket, 7.5 times between two requests");
     add(table, "etcd-progress-interval-ms", "MS", options.etcd_progress_interval_ms,
-        whole_number(100, 86'400'000), Clients::ignore_it,
+        milliseconds_between(100, 86'400'000), Clients::ignore_it,
         "Interval of progress messages to quiet etcd watches that set\n"
         "progress_notify, 100 to 86400000");
     add(table, "max-txn-ops", "N", options.max_txn_ops, whole_number(1, 10'000),
         Clients::need_at_least, "Most operations in a transaction of the etcd API, 1 to 10000");
-    add(table, "max-buffered-bytes", "BYTES", options.max_buffered_bytes,
-        whole_number<std::uint64_t>(1U << 20U, std::uint64_t{1} << 40U), Clients::ignore_it,
+    add(
+        table, "max-buffered-bytes", "BYTES", options.max_buffered_bytes,
+        [](std::string_view text) {
+            return parse_bounded_size(text, 1U << 20U, std::uint64_t{1} << 40U);
+        },
+        Clients::ignore_it,
         "Memory for large requests in progress and unread responses,\n"
         "1048576 to 1099511627776. Unread messages of streams can use\n"
         "twice as much in addition. By default they share the memory\n"
         "for clients with connections and watches");
 }
 
-// What is wrong with the options for security, or an empty string.
-std::string security_objection(const ServeOptions& options) {
+Expected<> check_security_options(const ServeOptions& options) {
     if (options.tls_cert.empty() != options.tls_key.empty()) {
-        return "--tls-cert and --tls-key: set both or neither";
+        return parse_error("--tls-cert and --tls-key: set both or neither");
     }
     if (options.require_client_cert && options.client_ca.empty()) {
-        return "--require-client-cert: set --client-ca, too";
+        return parse_error("--require-client-cert: set --client-ca, too");
     }
     if (!options.client_ca.empty() && options.tls_cert.empty()) {
-        return "--client-ca: set --tls-cert and --tls-key, too";
+        return parse_error("--client-ca: set --tls-cert and --tls-key, too");
     }
     if (options.peer_cert.empty() != options.peer_key.empty() ||
         options.peer_cert.empty() != options.peer_ca.empty()) {
-        return "--peer-cert, --peer-key and --peer-ca: set all three or none";
+        return parse_error("--peer-cert, --peer-key and --peer-ca: set all three or none");
     }
     return {};
 }
 
-// What is wrong with the addresses of the etcd API, or an empty string.
-std::string etcd_objection(const ServeOptions& options) {
+Expected<> check_etcd_addresses(const ServeOptions& options) {
     if (options.advertise_etcd && !options.etcd) {
-        return "--advertise-etcd: set --etcd, too, to the address to listen on";
+        return parse_error("--advertise-etcd: set --etcd, too, to the address to listen on");
     }
     if (options.advertise_etcd && options.advertise_etcd->is_wildcard()) {
-        return "--advertise-etcd: clients can't connect to " + options.advertise_etcd->text() +
-               "; use a host name or IP address of this node";
+        return parse_error("--advertise-etcd: clients can't connect to " +
+                           options.advertise_etcd->text() +
+                           "; use a host name or IP address of this node");
     }
     if (options.etcd && options.etcd->port != 0 &&
         (options.etcd == options.http || options.etcd == options.raft)) {
-        return std::string("--etcd and ") + (options.etcd == options.http ? "--http" : "--raft") +
-               ": both are " + options.etcd->text() + "; use two different ports";
+        return parse_error(std::string("--etcd and ") +
+                           (options.etcd == options.http ? "--http" : "--raft") + ": both are " +
+                           options.etcd->text() + "; use two different ports");
     }
     return {};
 }
@@ -472,8 +475,11 @@ std::string complete_options(ServeOptions& options) {
     if (options.http == options.raft && options.http.port != 0) {
         return "--http and --raft: both are " + options.http.text() + "; use two different ports";
     }
-    const std::string objection = etcd_objection(options);
-    return objection.empty() ? security_objection(options) : objection;
+    Expected<> checked = check_etcd_addresses(options);
+    if (checked) {
+        checked = check_security_options(options);
+    }
+    return checked ? std::string() : checked.error().text;
 }
 
 Endpoint ServeOptions::advertised_http(const Address& advertised_raft,

@@ -15,7 +15,6 @@
 #include "server/client/session/sign_in.h"
 #include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
-#include "server/client/terminal/stop_signals.h"
 
 namespace cairn::client {
 
@@ -46,9 +45,9 @@ void ClusterCommand::prepare(CLI::App& app, const server::Environment& environme
     read_environment(environment);
     reject_if(is_curl_ && !curl_request(),
               "--curl: can't show a command that sends several requests");
-    if (std::string warning = resolve_connection(app, environment, connection_, writes());
-        !warning.empty()) {
-        messages_.push_back(std::move(warning));
+    if (std::optional<std::string> warning =
+            resolve_connection(app, environment, connection_, writes())) {
+        messages_.push_back(*std::move(warning));
     }
     if (connection_.password.empty()) {
         connection_.password = server::variable_text(environment, "CAIRN_PASSWORD");
@@ -68,18 +67,11 @@ int ClusterCommand::execute() {
     }
     server::Expected<server::HttpAccess> access = connection_.access();
     if (!access) {
-        complain(access.error().text);
-        return exit_usage;
+        throw Failure(access.error().text, exit_usage);
     }
     pass_on_connection(connection_);
     Session session{
         connection_, {connection_.endpoints, connection_.timeout, *std::move(access)}, is_json_};
-    const int status = report_failures(session, [&] { return connect_and_run(session); });
-    raise_deferred_signal();
-    return status;
-}
-
-int ClusterCommand::connect_and_run(Session& session) {
     sign_in(session);
     read_cluster_time(session);
     if (writes() && !connection_.context.empty()) {
@@ -132,8 +124,8 @@ CLI::Option& ClusterCommand::add_moment(CLI::App& app, const std::string& option
                                         std::string& moment, const std::string& help) {
     const auto parse = [&app, &moment, option, this](const std::string& text) {
         // The cluster's clock decides whether 14:05 was today or yesterday.
-        if (text.find(':') <= 2 && server::parse_local_moment(text, now_ns_) &&
-            app.count("--curl") == 0) {
+        const auto local = server::parse_local_moment(text, now_ns_);
+        if (text.find(':') <= 2 && local && local->has_value() && app.count("--curl") == 0) {
             dateless_times_[option] = &moment;
             return any_text(text);
         }
@@ -144,11 +136,11 @@ CLI::Option& ClusterCommand::add_moment(CLI::App& app, const std::string& option
 
 server::Expected<std::string> ClusterCommand::moment_text(const std::string& option,
                                                           const std::string& text) {
-    std::string cause;
-    const std::optional<server::Moment> parsed = server::parse_local_moment(text, now_ns_, &cause);
-    if (!cause.empty()) {
-        return server::parse_error(server::in_quotes(text) + ": " + cause);
+    const auto local = server::parse_local_moment(text, now_ns_);
+    if (!local) {
+        return server::parse_error(server::in_quotes(text) + ": " + local.error().text);
     }
+    const std::optional<server::Moment>& parsed = *local;
     if (!parsed) {
         return server::parse_error(server::in_quotes(text) +
                                    " is not a moment; use an index, a time such as 14:05 or "

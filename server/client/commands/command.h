@@ -36,6 +36,7 @@ class ClusterCommand : public Command {
     void declare(CLI::App& app) final;
     void prepare(CLI::App& app, const server::Environment& environment) final;
     int execute() final;
+    bool is_json() const final { return is_json_; }
 
     const Connection& connection() const { return connection_; }
 
@@ -56,7 +57,6 @@ class ClusterCommand : public Command {
     // May throw Failure and RequestFailure.
     virtual int run(Session& session) = 0;
 
-    bool is_json() const { return is_json_; }
     bool is_curl() const { return is_curl_; }
 
     // Both also add --name-base64. `name` is decoded and checked before check() runs.
@@ -74,7 +74,6 @@ class ClusterCommand : public Command {
  private:
     void decode_name(const CLI::App& app);
     server::Expected<std::string> moment_text(const std::string& option, const std::string& text);
-    int connect_and_run(Session& session);
     void read_cluster_time(Session& session);
 
     Connection connection_;

@@ -3,6 +3,8 @@
 #include "server/client/commands/command.h"
 #include "server/client/commands/command_files.h"
 #include "server/client/commands/connection_flags.h"
+#include "server/client/session/session.h"
+#include "server/client/terminal/stop_signals.h"
 
 namespace cairn::client {
 
@@ -38,6 +40,12 @@ void add_connection_help(CLI::App& program) {
 }
 
 }  // namespace
+
+int execute_and_report(Command& command) {
+    const int status = report_failures(command.is_json(), [&command] { return command.execute(); });
+    raise_deferred_signal();
+    return status;
+}
 
 void UndeclaredOptions::declare(const CLI::App& app) {
     for (auto& [own, command] : commands_) {

@@ -18,9 +18,17 @@ class Command {
     // Adds the environment, and checks what needs several options. Throws CLI::ValidationError.
     virtual void prepare(CLI::App& /*app*/, const server::Environment& /*environment*/) {}
 
-    // Blocks, and returns the exit status. The CLI::App may be gone by then.
+    // Blocks, and returns the exit status. The CLI::App may be gone by then. May throw Failure and
+    // RequestFailure.
     virtual int execute() = 0;
+
+    // Whether the output is for programs, which then also get a node's error as JSON.
+    virtual bool is_json() const { return false; }
 };
+
+// Executes the command, and reports the Failure or RequestFailure that ends it. Returns the exit
+// status, unless the command has deferred a signal, which then ends the process.
+int execute_and_report(Command& command);
 
 // The commands whose options CLI11 doesn't know yet. Declaring the options of all commands takes
 // longer than the rest of `cairn get`. It must not outlive the CLI::App.

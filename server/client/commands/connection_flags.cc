@@ -161,11 +161,11 @@ std::string ignored_credentials(const server::Environment& environment,
                : "CAIRN_CLIENT_CERT";
 }
 
-// Returns a warning or an empty string. Other credentials may belong to another store, so a write
+// Returns a warning, if there is one. Other credentials may belong to another store, so a write
 // must not pass over them.
-std::string check_ignored_variable(const Connection& connection, bool writes) {
+std::optional<std::string> check_ignored_variable(const Connection& connection, bool writes) {
     if (connection.ignored_variable.empty()) {
-        return "";
+        return std::nullopt;
     }
     const std::string variable = server::printable(connection.ignored_variable);
     const std::string name = server::printable(connection.context);
@@ -221,8 +221,9 @@ void add_connection_flags(CLI::App& command, Connection& connection, bool choose
     }
 }
 
-std::string resolve_connection(CLI::App& command, const server::Environment& environment,
-                               Connection& connection, bool writes) {
+std::optional<std::string> resolve_connection(CLI::App& command,
+                                              const server::Environment& environment,
+                                              Connection& connection, bool writes) {
     if (const std::optional<ParentConnection> parent = find_parent(environment);
         parent && !names_other_cluster(command, *parent, connection)) {
         apply_variables(command, parent->variables, connection);
@@ -244,7 +245,7 @@ std::string resolve_connection(CLI::App& command, const server::Environment& env
         if (has_endpoint_flag && !connection.has_credentials()) {
             borrow_current_credentials(command, environment, connection);
         }
-        return "";
+        return std::nullopt;
     }
     if (command.count("--context") == 0) {
         server::read_variables(

@@ -1,6 +1,7 @@
 // Makes a Connection of flags, variables and contexts. For the main thread, before others start.
 #pragma once
 
+#include <optional>
 #include <string>
 
 #include "server/client/session/connection.h"
@@ -15,9 +16,10 @@ inline constexpr const char* connection_options[] = {
 void add_connection_flags(CLI::App& command, Connection& connection, bool chooses_store);
 
 // Completes the flags, from the parent `cairn`, from a context or from variables, so that
-// credentials never mix. Returns a warning or an empty string. Throws CLI::ValidationError.
-std::string resolve_connection(CLI::App& command, const server::Environment& environment,
-                               Connection& connection, bool writes = false);
+// credentials never mix. Returns a warning, if there is one. Throws CLI::ValidationError.
+std::optional<std::string> resolve_connection(CLI::App& command,
+                                              const server::Environment& environment,
+                                              Connection& connection, bool writes = false);
 
 // The connection of a second cluster, which no flag or variable changes. It chooses no store.
 // Throws CLI::ValidationError.

@@ -46,11 +46,7 @@ class ContextCommand : public Command {
 
     // Prints `verb` and the name after a success. Returns the exit status.
     int apply(const char* verb, const std::function<void(Contexts&)>& change) const {
-        try {
-            change_contexts(path_, change);
-        } catch (const Failure& failure) {
-            return failure.report();
-        }
+        change_contexts(path_, change);
         return printed(fmt::format("{} context{}{}\n", verb, name_.empty() ? "" : " ", name_));
     }
 
@@ -175,8 +171,7 @@ class ListContextsCommand final : public Command {
     int execute() override {
         const server::Expected<Contexts> contexts = read_contexts(path_);
         if (!contexts) {
-            complain(contexts.error().text);
-            return exit_refused;
+            throw Failure(contexts.error().text);
         }
         Rows rows{{"CURRENT", "NAME", "STORE", "ENDPOINTS"}};
         Json list = Json::array();

@@ -7,6 +7,7 @@
 #include "fsm/access/tokens.h"
 #include "fsm/stores/catalog.h"
 #include "fsm/text.h"
+#include "server/base/byte_size.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/client/files/exclude_checks.h"
@@ -91,6 +92,10 @@ server::Expected<std::string> parse_credentials_path(const std::string& text) {
 
 server::Expected<std::uint64_t> parse_count(const std::string& text) {
     return server::whole_number<std::uint64_t>(0, UINT64_MAX)(text);
+}
+
+server::Expected<std::uint64_t> parse_quota(const std::string& text) {
+    return text == "none" ? server::Expected<std::uint64_t>(0) : server::parse_byte_size(text);
 }
 
 void add_details(CLI::App& command, const std::string& details) {
@@ -207,8 +212,8 @@ void check_name(const std::string& operand, const std::string& name, bool may_be
 
 void check_exclude_patterns(const FolderOptions& options) {
     for (const std::string& pattern : options.excluded) {
-        if (const std::string fault = exclusion_fault(options.directory, pattern); !fault.empty()) {
-            throw CLI::ValidationError("--exclude", fault);
+        if (const auto fault = exclusion_fault(options.directory, pattern)) {
+            throw CLI::ValidationError("--exclude", *fault);
         }
     }
 }

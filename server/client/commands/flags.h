@@ -51,6 +51,8 @@ server::Expected<std::string> checked_text(const std::string& text, bool is_vali
                                            const char* expected);
 
 server::Expected<std::uint64_t> parse_count(const std::string& text);
+// A size, or "none", which is 0.
+server::Expected<std::uint64_t> parse_quota(const std::string& text);
 server::Expected<std::string> parse_credentials_path(const std::string& text);
 
 // Puts `details`, which end with an empty line, before the exit statuses in the help.

@@ -1,6 +1,7 @@
 // `cairn kubernetes`: the hooks and the probe of the Helm chart.
 #include <algorithm>
 #include <filesystem>
+#include <optional>
 
 #include <boost/algorithm/hex.hpp>
 #include <spdlog/fmt/fmt.h>
@@ -43,7 +44,7 @@ class ChartCreateStep final : public BootstrapStep {
         }
         return create_cluster(session, [this] {
             const server::RemoteBackup bucket(remote_, std::chrono::minutes(2));
-            return objection_to_creation(bucket.state(), bucket.status().error().text);
+            return check_bucket_for_creation(bucket.state(), bucket.status().error().text);
         });
     }
 
@@ -81,6 +82,10 @@ class ChartRestoreStep final : public BootstrapStep {
     void check(const CLI::App& /*app*/) override {
         options_.restore.to =
             server::parse_moment(options_.moment, server::system_clock().utc_ns());
+        // The pod's time zone is not the user's, so a local time needs its offset.
+        if (!options_.restore.to) {
+            options_.restore.to = server::parse_printed_time(options_.moment);
+        }
         if (!options_.moment.empty() && !options_.restore.to) {
             throw CLI::ValidationError("--to", server::in_quotes(options_.moment) +
                                                    " is not a valid time; correct restore.to");
@@ -223,7 +228,7 @@ class PreUpgradeHook final : public UpgradeHook {
             return exit_refused;
         }
         const Clock::time_point end_at = Clock::now() + session.connection.timeout;
-        std::string objection;
+        std::optional<std::string> objection;
         std::string table;
         for (; Clock::now() < end_at; session.endpoints.pause(std::chrono::milliseconds(500))) {
             const auto cluster = call(session.endpoints, GetCluster());
@@ -239,17 +244,17 @@ class PreUpgradeHook final : public UpgradeHook {
             const RolloutMembers members = rollout_members(view, pods());
             table = members_text(view);
             objection = objection_to_removal(members);
-            if (objection.empty() && restarts_pods()) {
+            if (!objection && restarts_pods()) {
                 objection = objection_to_restart(members);
             }
-            if (objection.empty()) {
+            if (!objection) {
                 return printed(table, remove_members(session, false));
             }
         }
-        if (objection.empty()) {
+        if (!objection) {
             return judge_without_leader(session);
         }
-        complain(objection);
+        complain(*objection);
         return printed(table, exit_refused);
     }
 
@@ -274,7 +279,7 @@ class PreUpgradeHook final : public UpgradeHook {
             "port 8080 of the nodes. To go on without the check, pass --no-hooks to Helm, or set "
             "upgradeHooks.enabled=false",
             survey.has_response ? "it has a leader, but its Service doesn't respond"
-                                : "no node responds (" + survey.obstacle + ")"));
+                                : "no node responds (" + survey.obstacle.value_or("") + ")"));
         return exit_refused;
     }
 

@@ -26,12 +26,11 @@ namespace cairn::client {
 namespace {
 
 server::Expected<server::Moment> parse_restored_moment(const std::string& text) {
-    std::string cause;
-    const std::optional<server::Moment> moment =
-        server::parse_local_moment(text, server::system_clock().utc_ns(), &cause);
-    if (!cause.empty()) {
-        return server::parse_error(server::in_quotes(text) + ": " + cause);
+    const auto local = server::parse_local_moment(text, server::system_clock().utc_ns());
+    if (!local) {
+        return server::parse_error(server::in_quotes(text) + ": " + local.error().text);
     }
+    const std::optional<server::Moment>& moment = *local;
     if (!moment) {
         return server::parse_error(
             server::in_quotes(text) +

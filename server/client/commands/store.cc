@@ -20,12 +20,8 @@
 namespace cairn::client {
 namespace {
 
-server::Expected<std::uint64_t> parse_store_quota(const std::string& text) {
-    return text == "none" ? server::Expected<std::uint64_t>(0) : server::parse_byte_size(text);
-}
-
 void add_store_quota(CLI::App& app, CreateStore& request) {
-    add_option(app, "--max-bytes", "SIZE", request.max_bytes, server::parse_byte_size,
+    add_option(app, "--max-bytes", "SIZE", request.max_bytes, parse_quota,
                "Quota for the data of the store, such as 50MB\n[default only the limit of the "
                "cluster]");
 }
@@ -70,7 +66,7 @@ class ListStoresCommand final : public RequestCommand<ListStores> {
 class UpdateStoreCommand final : public RequestCommand<UpdateStore, StoreCommand> {
     void add_flags(CLI::App& app) override {
         add_store_name(app, request_.name);
-        add_option(app, "--max-bytes", "SIZE", request_.max_bytes, parse_store_quota,
+        add_option(app, "--max-bytes", "SIZE", request_.max_bytes, parse_quota,
                    "Quota for the data of the store, such as 50MB, or none")
             .required();
     }

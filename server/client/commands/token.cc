@@ -40,7 +40,7 @@ class CreateTokenCommand final : public RequestCommand<CreateToken> {
                      "Allow reading names that start with PREFIX; '' allows all.\nCan be repeated");
         add_repeated(app, "--write", "PREFIX", request_.writable,
                      "Also allow changing them, as above");
-        add_option(app, "--max-bytes", "SIZE", request_.max_bytes, server::parse_byte_size,
+        add_option(app, "--max-bytes", "SIZE", request_.max_bytes, parse_quota,
                    "Don't let the token grow the data under each --write prefix beyond\n"
                    "this size, such as 50MB\n[default no limit]")
             .needs("--write");

@@ -1,9 +1,11 @@
 // `cairn watch` and `cairn events`.
+#include <boost/algorithm/string/case_conv.hpp>
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/parse_result.h"
 #include "server/base/printable.h"
 #include "server/base/shell_word.h"
+#include "server/client/api/cluster_requests.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
 #include "server/client/processes/exec.h"
@@ -20,6 +22,37 @@ server::Expected<std::string> parse_shell_command(const std::string& text) {
     return server::Expected<std::string>(text);
 }
 
+constexpr const char* watch_details =
+    "Use it to know the current state. If values change quickly, it may skip to the newest one.\n"
+    "To see each change, use cairn events. This prints the current value and exits:\n"
+    "  cairn watch app/mode --count 1\n\n";
+constexpr const char* events_details =
+    "Use it to know what happened. It prints each creation, update and deletion from now on, or\n"
+    "after --cursor, in order, and a gap if some are lost. It doesn't print the current value;\n"
+    "for that, use cairn watch. This prints the next change in a folder and exits:\n"
+    "  cairn events --prefix app/ --count 1\n\n";
+
+// Streams know only the founding id, but `cairn status` also shows the cluster id. Returns what to
+// send for `id`. A node that doesn't tell its cluster id gets `id`, and at worst reports a gap.
+std::string id_for_stream(const std::string& id, Session& session) {
+    if (id.empty() || id == "0") {
+        return id;
+    }
+    const auto identity = call(session.endpoints, GetIdentity());
+    if (identity.status() == exit_unavailable) {
+        throw Failure::reported(
+            fail(session, identity.asked,
+                 "no node could continue the stream: " + identity.asked.verdict.reason));
+    }
+    if (!identity || string_of(identity->all, "cluster_id") != id) {
+        return id;
+    }
+    complain("warning: --cluster " + id +
+             " is the cluster id, which stays the same if the cluster or the store is created "
+             "again; to detect that, pass the founding id, which cairn status and --json print");
+    return "0";
+}
+
 class WatchCommand final : public ClusterCommand {
  public:
     explicit WatchCommand(Subscribe::Kind kind) { options_.stream.kind = kind; }
@@ -32,14 +65,17 @@ class WatchCommand final : public ClusterCommand {
     }
 
     void add_flags(CLI::App& app) override {
+        add_details(
+            app, options_.stream.kind == Subscribe::Kind::watch ? watch_details : events_details);
         add_name(app, options_.stream.name);
         app.add_flag("--prefix", options_.stream.is_prefix,
                      "Follow all names that start with NAME; '' follows every name");
         add_option(app, "--cursor", "CURSOR", options_.stream.cursor, any_text,
                    "Resume after the message with this cursor");
         add_option(app, "--cluster", "ID", options_.stream.cluster, any_text,
-                   "Id of the cluster that --cursor came from, to detect a recreated\n"
-                   "one. Pass 0 at first; --json then prints the id");
+                   "Founding id of the store that --cursor came from, to detect a\n"
+                   "recreated one. cairn status shows it, and so does --json if you\n"
+                   "pass 0. The cluster id also works, but can't detect that");
         if (options_.stream.kind == Subscribe::Kind::watch) {
             add_option(app, "--exec", "COMMAND", options_.script, parse_shell_command,
                        "Run this shell command for the current value and for each update,\n"
@@ -70,7 +106,8 @@ class WatchCommand final : public ClusterCommand {
             check_name("--defaults", folder, false);
             folder = as_folder(folder);
         }
-        const std::string& cluster = options_.stream.cluster;
+        std::string& cluster = options_.stream.cluster;
+        boost::algorithm::to_lower(cluster);
         reject_if(!cluster.empty() && cluster != "0" &&
                       (cluster.size() != 16 ||
                        cluster.find_first_not_of("0123456789abcdef") != std::string::npos),
@@ -96,6 +133,7 @@ class WatchCommand final : public ClusterCommand {
                 server::printable(server::shell_word(stream.name)),
                 stream.kind == Subscribe::Kind::watch ? "watch" : "events"));
         }
+        options_.stream.cluster = id_for_stream(options_.stream.cluster, session);
         return options_.script.empty() ? follow(options_.stream, options_.limit, session)
                                        : watch_and_exec(options_, session);
     }
@@ -106,9 +144,10 @@ class WatchCommand final : public ClusterCommand {
 }  // namespace
 
 void add_watch_commands(CommandSet& commands) {
-    commands.add<WatchCommand>("Values", "watch", "Print the current value, then every update",
+    commands.add<WatchCommand>("Values", "watch",
+                               "Print the current value, then the newest whenever it changes",
                                Subscribe::Kind::watch);
-    commands.add<WatchCommand>("Values", "events", "Print every change of a value",
+    commands.add<WatchCommand>("Values", "events", "Print each change from now on, in order",
                                Subscribe::Kind::events);
 }
 

@@ -64,14 +64,15 @@ void add_to_survey(const Asked& asked, std::uint64_t stopped_id, NodeSurvey& sur
     }
 }
 
-std::string why_nodes_are_unready(Session& session, Endpoints::Clock::time_point end_at) {
+std::optional<std::string> why_nodes_are_unready(Session& session,
+                                                 Endpoints::Clock::time_point end_at) {
     for (const server::Endpoint& node : session.connection.endpoints) {
         if (const Asked asked = send_to_node(session, node, "GET", "/readyz", end_at);
             asked.reply.status != 200) {
             return node.text() + ": " + asked.verdict.reason;
         }
     }
-    return {};
+    return std::nullopt;
 }
 
 }  // namespace
@@ -91,23 +92,23 @@ NodeSurvey survey_nodes(Session& session, const std::vector<server::Endpoint>& n
     }
     for (const Asked& asked : survey.undecided) {
         // Such a node could finish an interrupted `cairn init`, but not join a restored cluster.
-        if (survey.obstacle.empty() &&
+        if (!survey.obstacle &&
             (stopped_id != 0 || !survey.initial_members.contains(asked.reply.node))) {
             survey.obstacle = asked.endpoint.text() +
                               " doesn't wait for cairn init, and has no leader. Name all "
                               "initial members in --endpoint.";
         }
     }
-    if (survey.obstacle.empty() && !survey.creator && !nodes.empty()) {
+    if (!survey.obstacle && !survey.creator && !nodes.empty()) {
         survey.obstacle = "None of these nodes has --initial-cluster.";
     }
     return survey;
 }
 
-int create_cluster(Session& session, std::function<std::string()> objection) {
+int create_cluster(Session& session, std::function<server::Expected<>()> precondition) {
     const auto end_at = Endpoints::Clock::now() + session.connection.timeout;
     bool has_requested = false;
-    std::string obstacle;
+    std::optional<std::string> obstacle;
     while (Endpoints::Clock::now() < end_at) {
         const NodeSurvey survey = survey_nodes(session, session.connection.endpoints, 0, end_at);
         if (survey.refusal) {
@@ -118,27 +119,27 @@ int create_cluster(Session& session, std::function<std::string()> objection) {
             return printed(session.json ? "{\"created\":false}\n"
                                         : "a cluster already exists; nothing was changed\n");
         }
-        const std::string found =
+        const std::optional<std::string> found =
             survey.has_cluster ? why_nodes_are_unready(session, end_at) : survey.obstacle;
-        if (found.empty() && survey.has_cluster) {
+        if (!found && survey.has_cluster) {
             return printed(session.json ? "{\"created\":true}\n" : "created the cluster\n");
         }
-        if (found.empty() && objection) {  // this can take long, so another survey follows
-            if (const std::string reason = std::exchange(objection, {})(); !reason.empty()) {
-                throw Failure(reason);
+        if (!found && precondition) {  // this can take long, so another survey follows
+            if (const server::Expected<> met = std::exchange(precondition, {})(); !met) {
+                throw Failure(met.error().text);
             }
-        } else if (found.empty() && survey.creator) {
+        } else if (!found && survey.creator) {
             const Asked asked =
                 send_to_node(session, *survey.creator, "POST", "/v1/cluster/init", end_at);
             has_requested = has_requested || asked.reply.may_have_arrived;
         }
         // Requests fail at the deadline, and that error must not replace the real obstacle.
-        obstacle = obstacle.empty() || Endpoints::Clock::now() < end_at ? found : obstacle;
+        obstacle = !obstacle || Endpoints::Clock::now() < end_at ? found : obstacle;
         session.endpoints.pause(std::chrono::milliseconds(100));
     }
     complain((has_requested ? "the new cluster is not ready yet; run the command again. "
                             : "nothing was changed. ") +
-             obstacle);
+             obstacle.value_or(""));
     return has_requested ? exit_unknown : exit_unavailable;
 }
 

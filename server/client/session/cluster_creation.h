@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "server/base/expected.h"
 #include "server/client/session/session.h"
 
 namespace cairn::client {
@@ -20,7 +21,7 @@ struct NodeSurvey {
     bool has_leader = false;
     std::string cluster_id;                   // in hexadecimal, if a member has responded
     std::optional<Asked> refusal;             // a 401 or 403 response, which a retry can't fix
-    std::string obstacle;                     // why the nodes aren't known to be empty
+    std::optional<std::string> obstacle;      // why the nodes aren't known to be empty
     std::optional<server::Endpoint> creator;  // a waiting node that knows the initial members
     std::set<std::string> initial_members;
     // Running nodes that have reported no cluster. `creator` checks those that are initial members.
@@ -33,8 +34,7 @@ NodeSurvey survey_nodes(Session& session, const std::vector<server::Endpoint>& n
                         Endpoints::Clock::time_point end_at = Endpoints::Clock::time_point::max());
 
 // Does the work of `cairn init` on the session's endpoints, and returns the exit status. Once all
-// nodes are empty, `objection` can return a reason not to create the cluster, which is thrown as
-// Failure.
-int create_cluster(Session& session, std::function<std::string()> objection = {});
+// nodes are empty, `precondition` is checked. Its error is thrown as Failure.
+int create_cluster(Session& session, std::function<server::Expected<>()> precondition = {});
 
 }  // namespace cairn::client

@@ -30,32 +30,31 @@ constexpr std::pair<std::string_view, std::string SavedContext::*> context_setti
     {"token-file", &SavedContext::token_file},
     {"store", &SavedContext::store}};
 
-// Returns an empty string, or what is wrong.
-std::string read_context_setting(std::string_view key, const toml::node& node,
-                                 SavedContext& context) {
+server::Expected<> read_context_setting(std::string_view key, const toml::node& node,
+                                        SavedContext& context) {
     if (key == "endpoints") {
         if (!node.is_array()) {
-            return "must be a list of addresses";
+            return server::parse_error("must be a list of addresses");
         }
         for (const toml::node& element : *node.as_array()) {
             context.endpoints.emplace_back(element.value_or(""));
             if (const auto endpoint = server::parse_endpoint(context.endpoints.back()); !endpoint) {
-                return endpoint.error().text;
+                return endpoint.error();
             }
         }
-        return "";
+        return {};
     }
     for (const auto& [name, member] : context_settings) {
         if (name != key) {
             continue;
         }
         const std::string& text = context.*member = node.value_or("");
-        if (key == "store") {
-            return fsm::is_store_name(text) ? "" : "must be the name of a store";
+        if (key == "store" && !fsm::is_store_name(text)) {
+            return server::parse_error("must be the name of a store");
         }
-        return text.empty() ? "must be a path" : "";
+        return text.empty() ? server::parse_error("must be a path") : server::Expected<>();
     }
-    return "is not a setting of a context";
+    return server::parse_error("is not a setting of a context");
 }
 
 // An unknown key is an error, because a misspelled `store` would send writes to another one.
@@ -79,9 +78,8 @@ server::Expected<Contexts> contexts_of(const toml::table& file) {
             }
             SavedContext& context = contexts.by_name[std::string(name.str())];
             for (const auto& [setting, value] : *settings.as_table()) {
-                if (const std::string fault = read_context_setting(setting.str(), value, context);
-                    !fault.empty()) {
-                    return error(setting, fault);
+                if (const auto read = read_context_setting(setting.str(), value, context); !read) {
+                    return error(setting, read.error().text);
                 }
             }
             if (context.endpoints.empty()) {

@@ -30,29 +30,38 @@ std::string with_local_oldest_time(std::string reason) {
     return reason;
 }
 
-}  // namespace
-
-int fail(const Session& session, const Asked& asked, const std::string& reason) {
-    if (session.json && asked.reply.failure.empty() && parse_json(asked.reply.body).is_object()) {
+int report_request(bool is_json, const Asked& asked, const std::string& reason) {
+    if (is_json && asked.reply.failure.empty() && parse_json(asked.reply.body).is_object()) {
         print(json_line(asked.reply.body));
     }
     complain(reason);
     return asked.verdict.exit_status;
 }
 
-int fail(const Session& session, const Asked& asked) {
+int report_request(bool is_json, const Asked& asked) {
     const Verdict& verdict = asked.verdict;
     const std::string who = asked.endpoint.text() + ": " + verdict.reason;
     if (verdict.unknown) {
-        return fail(session, asked, "the change may or may not have been applied: " + who);
+        return report_request(is_json, asked,
+                              "the change may or may not have been applied: " + who);
     }
     if (verdict.exit_status == exit_unavailable) {
-        return fail(session, asked, "no node could handle the request: " + who);
+        return report_request(is_json, asked, "no node could handle the request: " + who);
     }
     if (asked.reply.status == 410 && asked.reply.failure.empty()) {
-        return fail(session, asked, with_local_oldest_time(verdict.reason));
+        return report_request(is_json, asked, with_local_oldest_time(verdict.reason));
     }
-    return fail(session, asked, asked.reply.failure.empty() ? verdict.reason : who);
+    return report_request(is_json, asked, asked.reply.failure.empty() ? verdict.reason : who);
+}
+
+}  // namespace
+
+int fail(const Session& session, const Asked& asked, const std::string& reason) {
+    return report_request(session.json, asked, reason);
+}
+
+int fail(const Session& session, const Asked& asked) {
+    return report_request(session.json, asked);
 }
 
 Asked with_folder_hint(Asked asked, std::string_view name, std::string_view command) {
@@ -69,11 +78,11 @@ Failure foreign_answer(Asked asked) {
     return Failure(asked.verdict.reason);
 }
 
-int report_failures(const Session& session, const std::function<int()>& work) {
+int report_failures(bool is_json, const std::function<int()>& work) {
     try {
         return work();
     } catch (const RequestFailure& failure) {
-        return fail(session, failure.asked);
+        return report_request(is_json, failure.asked);
     } catch (const Failure& failure) {
         return failure.report();
     }

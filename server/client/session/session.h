@@ -36,7 +36,12 @@ Response<typename Request::Result> call_or_throw(Session& session, const Request
 }
 
 // Returns the exit status of `work`, or reports the Failure or RequestFailure that it throws.
-int report_failures(const Session& session, const std::function<int()>& work);
+int report_failures(bool is_json, const std::function<int()>& work);
+
+// The same for a part of a command that has more to do after a failure.
+inline int report_failures(const Session& session, const std::function<int()>& work) {
+    return report_failures(session.json, work);
+}
 
 // Prints `reason` to standard error, and with --json the node's error to standard output.
 int fail(const Session& session, const Asked& asked, const std::string& reason);

@@ -1,4 +1,4 @@
-// The exception that ends a command. ClusterCommand catches it, and prints its reason. Any thread.
+// The exception that ends a command. execute_and_report() prints its reason. Any thread.
 #pragma once
 
 #include <stdexcept>
