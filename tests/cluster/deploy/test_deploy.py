@@ -76,8 +76,8 @@ def test_up_with_a_program_needs_no_compiler_and_no_curl(directory):
     scripts, http, raft = Scripts(directory), two_free_ports(), two_free_ports()
     for name in ("deploy/build", "deploy/install-packages", "build/server/cairn"):
         os.remove(os.path.join(directory, name))
-    bare = path_with(directory, "awk", "basename", "bash", "cat", "dirname", "find", "flock", "mkdir", "mv", "readlink", "rm",
-                     "seq", "setsid", "sleep")
+    bare = path_with(directory, "awk", "basename", "bash", "cat", "dirname", "find", "flock", "ln", "mkdir", "mv",
+                     "readlink", "rm", "seq", "setsid", "sleep")
     try:
         for program, message in ((directory, "not an executable file"), ("/bin/true", "is not Cairn"), ("", "needs the path")):
             assert message in scripts.run("up", "--program", program, status=1)

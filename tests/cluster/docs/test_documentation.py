@@ -17,7 +17,7 @@ from manual_pages import GUIDES, REFERENCE, install_client
 STORES = [f"stores.md#{heading}" for heading in ("Create and use a store", "Back up and restore a store",
                                                  "Suspend a store", "Delete a store")]
 LOCAL = "examples.md#On your machine"
-QUICK_START_TOOLS = ("bash", "awk", "curl", "jq")  # Debian always has the first two, and deploy/up installs the others
+QUICK_START_TOOLS = ("bash", "awk", "sed", "curl")  # Debian always has all but curl, which the README asks for
 
 
 def test_every_command_is_run_by_a_test():
@@ -106,8 +106,8 @@ def follow_locally(cluster, directory, pages, **variables):
     served = cluster.nodes[0].client().request("GET", "/cairn.js")
     assert served.status == 200, "the program was built without the dashboard"
     install_client(directory, served.body.decode())
-    os.makedirs(os.path.join(directory, "build", "server"))
-    os.symlink(harness.binary, os.path.join(directory, "build", "server", "cairn"))
+    os.makedirs(os.path.join(directory, ".cairn", "bin"))
+    os.symlink(harness.binary, os.path.join(directory, ".cairn", "bin", "cairn"))
 
     def with_ports(script):
         return re.sub(r":808(\d)", lambda port: f":{cluster.nodes[int(port[1])].http_port}", script)

@@ -119,22 +119,27 @@ def _port_locks():
     return os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW, 0o600)
 
 
+def reserve_port(port):
+    """Returns whether the port was free. No other test then takes it, also in another run."""
+    if port in _reserved_ports:
+        return False
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            fcntl.lockf(_port_locks(), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
+            probe.bind(("127.0.0.1", port))
+        except OSError:
+            return False
+    _reserved_ports.add(port)
+    return True
+
+
 def free_port():
-    """A port that no other test takes, also in another run. Outgoing connections use higher ones."""
-    locks = _port_locks()
+    """A reserved port. Outgoing connections use higher ones."""
     for _ in range(1000):
         port = random.randint(*_PORTS)
-        if port in _reserved_ports:
-            continue
-        with socket.socket() as probe:
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            try:
-                fcntl.lockf(locks, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
-                probe.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-        _reserved_ports.add(port)
-        return port
+        if reserve_port(port):
+            return port
     raise RuntimeError("no free port")
 
 

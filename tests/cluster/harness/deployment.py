@@ -6,7 +6,6 @@ import io
 import json
 import os
 import shutil
-import socket
 import subprocess
 import tarfile
 import unittest
@@ -20,13 +19,16 @@ CLONE_NEWNS, CLONE_NEWNET = 0x00020000, 0x40000000
 libc = ctypes.CDLL(None, use_errno=True)
 
 
-def two_free_ports():
-    """The first of two in a row."""
+def free_ports_in_a_row(count):
+    """Returns the first."""
     while True:
         first = harness.free_port()
-        with socket.socket() as probe:
-            if probe.connect_ex(("127.0.0.1", first + 1)) != 0:
-                return first
+        if all(harness.reserve_port(port) for port in range(first + 1, first + count)):
+            return first
+
+
+def two_free_ports():
+    return free_ports_in_a_row(2)
 
 
 class Scripts:
