@@ -15,14 +15,14 @@
 namespace cairn::server {
 namespace {
 
-using Error = std::optional<std::string>;
+using ParameterFault = std::optional<std::string>;
 
-Error must_be(const QueryParameter& parameter, std::string_view what) {
+ParameterFault must_be(const QueryParameter& parameter, std::string_view what) {
     return parameter.name + " must be " + std::string(what) + ", not " + shown(parameter.value) +
            ".";
 }
 
-Error parse_number(const QueryParameter& parameter, std::uint64_t& number) {
+ParameterFault parse_number(const QueryParameter& parameter, std::uint64_t& number) {
     const auto& text = parameter.value;
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
     if (error != std::errc() || end != text.data() + text.size()) {
@@ -31,7 +31,7 @@ Error parse_number(const QueryParameter& parameter, std::uint64_t& number) {
     return std::nullopt;
 }
 
-Error parse_flag(const QueryParameter& parameter, bool& flag) {
+ParameterFault parse_flag(const QueryParameter& parameter, bool& flag) {
     flag = equal_ignoring_case(parameter.value, "true");
     return flag || equal_ignoring_case(parameter.value, "false")
                ? std::nullopt
@@ -39,7 +39,7 @@ Error parse_flag(const QueryParameter& parameter, bool& flag) {
 }
 
 // A name or its start, which may be empty.
-Error parse_name_part(const QueryParameter& parameter, std::string& out) {
+ParameterFault parse_name_part(const QueryParameter& parameter, std::string& out) {
     out = parameter.value;  // for the audit log, also if it is refused
     if (!fsm::is_storable_prefix(parameter.value)) {
         return parameter.name + " must be at most 4096 bytes.";
@@ -47,7 +47,7 @@ Error parse_name_part(const QueryParameter& parameter, std::string& out) {
     return std::nullopt;
 }
 
-Error parse_search(const QueryParameter& parameter, Parameters& out) {
+ParameterFault parse_search(const QueryParameter& parameter, Parameters& out) {
     constexpr std::size_t words_bytes_max = 512;
     out.search = parameter.value;
     if (out.search.size() > words_bytes_max || !fsm::is_valid_utf8(out.search)) {
@@ -56,7 +56,7 @@ Error parse_search(const QueryParameter& parameter, Parameters& out) {
     return std::nullopt;
 }
 
-Error parse_only(const QueryParameter& parameter, Parameters& out) {
+ParameterFault parse_only(const QueryParameter& parameter, Parameters& out) {
     const std::string_view text = parameter.value;
     for (std::size_t begin = 0; begin <= text.size();) {
         const std::string_view kind = text.substr(begin, text.find(',', begin) - begin);
@@ -74,12 +74,12 @@ Error parse_only(const QueryParameter& parameter, Parameters& out) {
     return std::nullopt;
 }
 
-Error parse_lease(const QueryParameter& parameter, Parameters& out) {
+ParameterFault parse_lease(const QueryParameter& parameter, Parameters& out) {
     return parameter.value.empty() ? must_be(parameter, "the name of a value")
                                    : parse_name_part(parameter, out.lease);
 }
 
-Error parse_milliseconds(const QueryParameter& parameter, int& out) {
+ParameterFault parse_milliseconds(const QueryParameter& parameter, int& out) {
     constexpr std::int64_t ms = 1'000'000;
     const auto time_ns = parse_duration(parameter.value);
     if (!time_ns || *time_ns > timeout_ms_max * ms) {
@@ -89,12 +89,12 @@ Error parse_milliseconds(const QueryParameter& parameter, int& out) {
     return std::nullopt;
 }
 
-Error parse_ttl(const QueryParameter& parameter, Parameters& out) {
+ParameterFault parse_ttl(const QueryParameter& parameter, Parameters& out) {
     out.ttl_ns = parse_duration(parameter.value);
-    return out.ttl_ns ? std::nullopt : Error(ttl_error(parameter.value));
+    return out.ttl_ns ? std::nullopt : ParameterFault(ttl_error(parameter.value));
 }
 
-Error parse_consistency(const QueryParameter& parameter, Parameters& out) {
+ParameterFault parse_consistency(const QueryParameter& parameter, Parameters& out) {
     constexpr auto& names = Parameters::consistency_names;
     const auto name = std::ranges::find(names, parameter.value);
     if (name == names.end()) {
@@ -104,7 +104,7 @@ Error parse_consistency(const QueryParameter& parameter, Parameters& out) {
     return std::nullopt;
 }
 
-Error parse_limit(const QueryParameter& parameter, Parameters& out) {
+ParameterFault parse_limit(const QueryParameter& parameter, Parameters& out) {
     std::uint64_t number = 0;
     if (auto error = parse_number(parameter, number)) {
         return error;
@@ -115,7 +115,7 @@ Error parse_limit(const QueryParameter& parameter, Parameters& out) {
                : must_be(parameter, "a whole number from 1 to 1000");
 }
 
-Error parse_at_index(const QueryParameter& parameter, Parameters& out) {
+ParameterFault parse_at_index(const QueryParameter& parameter, Parameters& out) {
     if (out.at) {
         return "Use only one of the parameters at and at_index.";
     }
@@ -127,7 +127,7 @@ Error parse_at_index(const QueryParameter& parameter, Parameters& out) {
 }
 
 // A plus in a query that isn't encoded may have become a space.
-Error parse_past(const QueryParameter& parameter, std::optional<Moment>& out) {
+ParameterFault parse_past(const QueryParameter& parameter, std::optional<Moment>& out) {
     std::string text = parameter.value;
     if (text.size() > 20 && text[text.size() - 6] == ' ') {
         text[text.size() - 6] = '+';
@@ -139,20 +139,20 @@ Error parse_past(const QueryParameter& parameter, std::optional<Moment>& out) {
                      "an index, a time such as 2026-01-02T15:04:05Z, or a duration such as 10m");
 }
 
-Error parse_at(const QueryParameter& parameter, Parameters& out) {
+ParameterFault parse_at(const QueryParameter& parameter, Parameters& out) {
     out.has_at = true;
     return out.at ? "Use only one of the parameters at and at_index."
                   : parse_past(parameter, out.at);
 }
 
-Error parse_by(const QueryParameter& parameter, Parameters& out) {
+ParameterFault parse_by(const QueryParameter& parameter, Parameters& out) {
     out.by = parameter.value;
     return out.by.empty() || out.by.size() > fsm::token_name_bytes_max
                ? must_be(parameter, "the name of a token")
                : std::nullopt;
 }
 
-Error parse_delimiter(const QueryParameter& parameter, Parameters& out) {
+ParameterFault parse_delimiter(const QueryParameter& parameter, Parameters& out) {
     const std::string& text = parameter.value;
     if (text.size() != 1 || text[0] <= ' ' || text[0] >= '\x7f') {
         return must_be(parameter, "one visible ASCII character, such as /");
@@ -161,7 +161,7 @@ Error parse_delimiter(const QueryParameter& parameter, Parameters& out) {
     return std::nullopt;
 }
 
-Error parse_cursor(const QueryParameter& parameter, Parameters& out) {
+ParameterFault parse_cursor(const QueryParameter& parameter, Parameters& out) {
     out.cursor = fsm::Cursor::parse(parameter.value);
     const bool is_of_stream = parameter.name == "cursor";
     return out.cursor ? std::nullopt
@@ -169,14 +169,14 @@ Error parse_cursor(const QueryParameter& parameter, Parameters& out) {
                                                         : "the \"next\" of the page before");
 }
 
-Error parse_stream_consistency(const QueryParameter& parameter, Parameters& out) {
+ParameterFault parse_stream_consistency(const QueryParameter& parameter, Parameters& out) {
     out.stream.is_local = parameter.value == "local";
     return out.stream.is_local || parameter.value == "linearizable"
                ? std::nullopt
                : must_be(parameter, "linearizable or local");
 }
 
-Error parse_heartbeat(const QueryParameter& parameter, Parameters& out) {
+ParameterFault parse_heartbeat(const QueryParameter& parameter, Parameters& out) {
     const auto time_ns = parse_duration(parameter.value);
     if (!time_ns || *time_ns < 250 * ns_per_ms || *time_ns > 9000 * ns_per_ms) {
         return must_be(parameter, "a duration from 250ms to 9s");
@@ -185,7 +185,7 @@ Error parse_heartbeat(const QueryParameter& parameter, Parameters& out) {
     return std::nullopt;
 }
 
-Error parse_founding_id(const QueryParameter& parameter, Parameters& out) {
+ParameterFault parse_founding_id(const QueryParameter& parameter, Parameters& out) {
     const std::string& text = parameter.value;
     const char* const end = text.data() + text.size();
     const auto parsed = std::from_chars(text.data(), end, out.stream.cluster.emplace(), 16);
@@ -198,7 +198,7 @@ Error parse_founding_id(const QueryParameter& parameter, Parameters& out) {
 struct KnownParameter {
     std::string_view name;
     std::uint64_t input;
-    Error (*parse)(const QueryParameter& parameter, Parameters& out);
+    ParameterFault (*parse)(const QueryParameter& parameter, Parameters& out);
 };
 
 constexpr KnownParameter known_parameters[] = {
@@ -249,12 +249,13 @@ constexpr KnownParameter known_parameters[] = {
     {"consistency", Input::stream_parameters, parse_stream_consistency},
     {"heartbeat", Input::stream_parameters, parse_heartbeat},
     {"cluster", Input::stream_parameters | Input::after_name, parse_founding_id},
-    {"flagConfigEtag", Input::flag_config, [](const auto&, auto&) { return Error(); }},
-    {"flagConfigLastModified", Input::flag_config, [](const auto&, auto&) { return Error(); }},
+    {"flagConfigEtag", Input::flag_config, [](const auto&, auto&) { return ParameterFault(); }},
+    {"flagConfigLastModified", Input::flag_config,
+     [](const auto&, auto&) { return ParameterFault(); }},
     {"names", Input::metric_names,
      [](const auto& given, auto& out) {
          out.metric_names = given.value;
-         return Error();
+         return ParameterFault();
      }},
 };
 
