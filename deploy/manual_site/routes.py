@@ -79,8 +79,9 @@ class Api:
         if body := self.resolved(operation.get("requestBody", {})):
             yield f"**Request body**{'' if body.get('required') else ' (optional)'}. {body.get('description', '')}\n"
             yield self.bodies(body) + "\n"
-            for content in body["content"].values():
-                yield table(("field", "type", "meaning"), self.fields(self.resolved(content.get("schema", {}))))
+            schemas = (self.resolved(content.get("schema", {})) for content in body["content"].values())
+            # Several media types can share one schema, whose table must appear only once.
+            yield from dict.fromkeys(table(("field", "type", "meaning"), self.fields(schema)) for schema in schemas)
         rows = []
         for status, listed in operation["responses"].items():
             response = self.resolved(listed)

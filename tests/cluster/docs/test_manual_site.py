@@ -117,6 +117,7 @@ def check_reference(reference: Path) -> None:
                      for each in operation.get("parameters", [])]
             for word in [*names, *operation["responses"].keys() - {"default"}]:
                 assert f"\n{word}" in routes[f"{method.upper()} {path}"], (method, path, word)
+    assert routes["POST /v1/txn"].count("operations (required)") == 1, "two media types share one table of fields"
     for name, schema in api["components"]["schemas"].items():
         assert all(f"\n{field}" in schemas[name] for field in schema.get("properties", {})), name
 
