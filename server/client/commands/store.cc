@@ -146,7 +146,7 @@ class MoveStoreCommand final : public StoreCommand {
     void add_flags(CLI::App& app) override {
         add_store_name(app, name_);
         add_option(app, "--to-context", "CONTEXT", context_, parse_context_name,
-                   "SavedContext of the cluster that gets the store, with the token of "
+                   "Context of the cluster that gets the store, with the token of "
                    "an\nadministrator; see cairn context")
             .required();
         app.add_flag("--force", is_forced_,
