@@ -14,6 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
+        # Unlike CI, --long, --sim, --nemesis and --upgrade play new seeds each night. The log names a seed that fails.
         options:
           - --long
           - --long --sanitize address

@@ -26,6 +26,7 @@ import inspect
 import multiprocessing
 import multiprocessing.connection
 import os
+import random
 import shutil
 import signal
 import sys
@@ -174,6 +175,7 @@ def try_test(test, transport, label, fixtures, watch, limit):
     began = time.monotonic()
     problems, skipped = [], None
     signal.setitimer(signal.ITIMER_REAL, limit)
+    random.seed(None if harness.is_long_run else label)  # only a long run makes new choices
     try:
         test(**fixtures.give(test, transport))
         for used in fixtures.clusters() if harness.store else ():

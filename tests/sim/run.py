@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Runs the simulation for tests/run: kept seeds, then others until the time is over, on every core.
+"""Runs the simulation for tests/run, on every core.
 
-  run.py --binary cairn_sim [--seconds S] [--base N]   N: the first of the others; by default drawn from the clock
-  run.py --binary cairn_sim --short [--base N]         only a few fixed seeds, and as many others
+  run.py --binary cairn_sim [--seconds S] [--base N]   seeds 1 to 60, then new ones for S seconds
+  run.py --binary cairn_sim --short                    only seeds 1 to 20
 
-tests/sim/seeds.txt keeps seeds that once found something, each with what it was. A failure prints the line that
-reproduces it. Ends with a line "N passed, N failed".
+N is the first new seed, by default from the clock. A failure prints the line that reproduces it.
+Ends with a line "N passed, N failed".
 """
 import argparse
 import os
@@ -23,14 +23,10 @@ from watchdog import limited  # noqa: E402
 
 LIMIT_SECONDS = 900  # for a run, beyond its --seconds
 FAR = 10**9  # between the seeds that two cores begin with
-KEPT_FIXED = 60  # seeds 1 to this are run each time, so that a change that breaks something is seen with a known seed
-SHORT = 10  # seeds of each kind
+SHORT_SEEDS = 20  # CI plays no others, so a failure stays until it is fixed
+LONG_SEEDS = 60
+BATCH = 10  # fixed seeds in one process
 slowness = 1.0
-
-
-def kept_seeds():
-    with open(os.path.join(HERE, "seeds.txt"), encoding="utf-8") as file:
-        return [int(found[1]) for line in file if (found := re.match(r"(\d+)\b", line))]
 
 
 def run(name, *arguments, seconds=0):
@@ -47,21 +43,21 @@ def run(name, *arguments, seconds=0):
     return good
 
 
-def run_short(options):
-    return [run(f"{SHORT} seeds from {base}", options.binary, "--runs", str(SHORT), "--base", str(base))
-            for base in (1, options.base)]
+def run_fixed(binary, count):
+    def run_batch(base):
+        return run(f"seeds {base} to {base + BATCH - 1}", binary, "--runs", str(BATCH), "--base", str(base))
 
-
-def run_long(options):
-    seeds = kept_seeds()
     with ThreadPoolExecutor(os.cpu_count()) as pool:
-        fixed = pool.submit(run, f"seeds 1 to {KEPT_FIXED}", options.binary, "--runs", str(KEPT_FIXED), "--base", "1")
-        kept = pool.map(lambda seed: run(f"seed {seed}, which found something once", options.binary, "--seed", str(seed)), seeds)
-        results = [fixed.result(), *kept]
-        results += pool.map(lambda base: run(f"seeds from {base}", options.binary, "--seconds", str(options.seconds),
-                                             "--base", str(base), seconds=options.seconds),
-                            [options.base + core * FAR for core in range(os.cpu_count() or 1)])
-    return results
+        return list(pool.map(run_batch, range(1, count + 1, BATCH)))
+
+
+def run_new(options):
+    def run_from(base):
+        return run(f"seeds from {base}", options.binary, "--seconds", str(options.seconds), "--base", str(base),
+                   seconds=options.seconds)
+
+    with ThreadPoolExecutor(os.cpu_count()) as pool:
+        return list(pool.map(run_from, [options.base + core * FAR for core in range(os.cpu_count() or 1)]))
 
 
 def main():
@@ -74,7 +70,9 @@ def main():
     parser.add_argument("--slowness", type=float, default=1.0, help="factor for the time limit")
     options = parser.parse_args()
     slowness = options.slowness
-    results = run_short(options) if options.short else run_long(options)
+    results = run_fixed(options.binary, SHORT_SEEDS if options.short else LONG_SEEDS)
+    if not options.short:
+        results += run_new(options)
     print(f"{results.count(True)} passed, {results.count(False)} failed")
     return 0 if all(results) else 1
 

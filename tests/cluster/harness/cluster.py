@@ -137,7 +137,7 @@ def reserve_port(port):
 def free_port():
     """A reserved port. Outgoing connections use higher ones."""
     for _ in range(1000):
-        port = random.randint(*_PORTS)
+        port = random.SystemRandom().randint(*_PORTS)  # tests seed the shared generator
         if reserve_port(port):
             return port
     raise RuntimeError("no free port")
