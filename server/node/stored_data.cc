@@ -56,6 +56,21 @@ OpenResult load_newest_snapshot(const raft::DataDirectory& directory, fsm::Store
     return std::nullopt;
 }
 
+// A snapshot that can't be read counts as damaged, and the node then gives up the data. The error
+// may pass, so only the second attempt decides that.
+template <class Read>
+OpenResult confirm_damage(const Read& read) {
+    OpenResult first = read();
+    if (!first || first->kind != Error::Kind::damaged) {
+        return first;
+    }
+    OpenResult second = read();
+    if (!second) {
+        spdlog::warn("{}; the second attempt succeeded, but check the disk", first->text);
+    }
+    return second;
+}
+
 // Empty on a node that joined: the leader sends it the configuration.
 raft::Configuration founding_configuration(const raft::Identity& identity) {
     raft::Configuration configuration;
@@ -136,7 +151,13 @@ class Opener {
 
  private:
     OpenResult open_folder(fsm::StoreId id) {
-        return open_snapshots(directory_, options_.snapshots, id, data_.stores[id]);
+        return confirm_damage(
+            [&] { return open_snapshots(directory_, options_.snapshots, id, data_.stores[id]); });
+    }
+
+    OpenResult load_snapshot(fsm::StoreId id) {
+        return confirm_damage(
+            [&] { return load_newest_snapshot(directory_, id, data_.stores[id]); });
     }
 
     // Also deletes the uploads of the last run.
@@ -189,7 +210,7 @@ class Opener {
                                    failure);
         });
         const fsm::StoreId id = ClusterMetadata::group();
-        if (OpenResult unloaded = load_newest_snapshot(directory_, id, data_.stores[id])) {
+        if (OpenResult unloaded = load_snapshot(id)) {
             return unloaded;
         }
         data_.wal = opened.get();
@@ -228,7 +249,7 @@ class Opener {
         }
         const raft::HardState hard_state = logs_[id].hard_state;
         const raft::LogEnd end = end_of_log(logs_[id], *store.snapshots);
-        failure = failure ? failure : load_newest_snapshot(directory_, id, store);
+        failure = failure ? failure : load_snapshot(id);
         failure = failure ? failure : restore_log(directory_, id, {}, std::move(logs_[id]), store);
         if (failure && failure->kind != Error::Kind::damaged) {
             return failure;

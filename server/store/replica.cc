@@ -108,6 +108,7 @@ void Replica::replay(raft::WalEntryReader& reader, std::span<const raft::EntryRa
             fmt::format("can't read log entry {} of store {}: {}; check the data with cairn verify",
                         summary().applied_index() + 1, id(), read.error().message()));
     }
+    RAFT_ASSERT(summary().applied_index() == core().log().base().index);
     history_keeper_.end_replay();
     adopt_state(data_to_apply());
     view_.loaded = loaded_values();
