@@ -1,38 +1,23 @@
 #include "server/history/archive.h"
 
 #include <algorithm>
-#include <charconv>
 #include <cstdlib>
 #include <utility>
 
 #include <spdlog/spdlog.h>
 
 #include "raft/core/invariant.h"
+#include "server/history/archive_files.h"
 
 namespace cairn::history {
 namespace {
 
-constexpr std::string_view sealed_ending = ".changes";
-constexpr std::string_view newest_name = "newest.part";
-constexpr std::string_view filler_name = "copied.part";
 // This empty file keeps ArchiveStatus::short_ns across a restart.
 constexpr std::string_view short_marker_name = "short";
 constexpr std::uint64_t small_file_bytes = std::uint64_t{64} << 10;
 // Each snapshot ends a file, however small. This bounds their number.
 constexpr std::uint64_t counted_bytes_min = 4096;
 constexpr std::size_t sealed_files_max = 50'000;
-
-std::string sealed_name(const fsm::Cursor& after) {
-    return fmt::format("{:020}-{:010}{}", after.index, after.position, sealed_ending);
-}
-
-std::optional<fsm::Cursor> parse_sealed_name(std::string_view name) {
-    fsm::Cursor after;
-    const std::string_view position = name.substr(name.find('-') + 1);
-    std::from_chars(name.data(), name.data() + name.size(), after.index);
-    std::from_chars(position.data(), position.data() + position.size(), after.position);
-    return sealed_name(after) == name ? std::optional(after) : std::nullopt;
-}
 
 Archive::Span span_of(const ChangeFile& file, std::uint64_t bytes) {
     Archive::Span span{file.after(), file.last(), INT64_MAX, std::max(bytes, counted_bytes_min),
@@ -46,13 +31,6 @@ Archive::Span span_of(const ChangeFile& file, std::uint64_t bytes) {
 // Other errors, such as missing permissions or a failed read, say nothing about the content.
 bool proves_loss(const boost::system::error_code& error) {
     return error == damage_error() || raft::is_missing(error);
-}
-
-void remove_file(raft::FileSystem& files, const std::string& path) {
-    if (const IoResult<void> removed = files.remove(path);
-        !removed && !raft::is_missing(removed.error())) {
-        spdlog::warn("can't delete {}: {}", path, removed.error().message());
-    }
 }
 
 }  // namespace
@@ -426,6 +404,7 @@ void Archive::set_short(bool is_short) {
 }
 
 void Archive::erase_until(const fsm::Cursor& place) {
+    const bool is_new = place > floor_;
     floor_ = std::max(floor_, place);
     remove_unreadable_before(place);
     if (filler_ && filler_->after().place < place) {
@@ -443,7 +422,9 @@ void Archive::erase_until(const fsm::Cursor& place) {
             remove(span);
         }
     }
-    if (erases) {
+    const bool had_strays = (is_new || erases) && later_.empty() &&
+                            remove_strays(options_.file, place, filler_ != nullptr);
+    if (erases || had_strays) {
         note_write(options_.file.files->sync_directory(options_.file.directory));
     }
 }
