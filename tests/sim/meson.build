@@ -62,7 +62,11 @@ sim = declare_dependency(link_with: sim_library, dependencies: [server, checkers
 
 executable('cairn_sim', 'sim_main.cc', dependencies: sim, override_options: ['optimization=1'])
 
-sim_tests = executable('sim_tests', 'simulation_test.cc', dependencies: [sim, doctest])
+sim_tests = executable(
+  'sim_tests',
+  files('simulation_test.cc', 'failing_io_test.cc'),
+  dependencies: [sim, doctest],
+)
 test('sim_tests', sim_tests, suite: 'long', timeout: 900)
 
 backup_sim_tests = executable(
@@ -72,3 +76,11 @@ backup_sim_tests = executable(
   override_options: ['optimization=0'],
 )
 test('backup_sim_tests', backup_sim_tests, suite: 'quick', timeout: 300)
+
+backup_sweep_tests = executable(
+  'backup_sweep_tests',
+  files('../unit/node_main.cc', 'backup/sweep_test.cc'),
+  dependencies: [sim, doctest],
+  override_options: ['optimization=1'],
+)
+test('backup_sweep_tests', backup_sweep_tests, timeout: 900)

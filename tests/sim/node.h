@@ -167,6 +167,11 @@ class SimNode final : public Host,
     };
     DirectoryCopy copy_directory() const { return {files_->clone(), identity_}; }
     void put_back(const DirectoryCopy& copy);
+    // While it is down: it goes on with this copy of its files, on a disk that a test lets fail.
+    void use_failing_disk(std::unique_ptr<raft::test::MemoryFileSystem> files);
+    // After such a failure, the next start may find damage, or the history may get shorter.
+    void excuse_damage() { flipped_ = true; }
+    void excuse_history() { may_lose_history_ = true; }
     void stop_mischief();
     // Restarts it with the current program if the members refuse its old one.
     void upgrade_for(fsm::Version cluster_version);

@@ -108,6 +108,13 @@ void SimNode::fail_disk_soon() {
     files_->fail_at(files_->operations() + 1 + random_.below(6), boost::system::errc::io_error);
 }
 
+void SimNode::use_failing_disk(std::unique_ptr<raft::test::MemoryFileSystem> files) {
+    directory_.reset();
+    files_ = std::move(files);
+    files_->set_tells_free_bytes(true);
+    has_failing_disk_ = true;
+}
+
 void SimNode::fill_disk() {
     may_lose_history_ = true;
     std::uint64_t bytes = 0;
