@@ -6,6 +6,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "server/backup/checked_folders.h"
 #include "server/base/moment.h"
 #include "server/base/printable.h"
 
@@ -24,21 +25,26 @@ Expected<> BackupListing::open(const std::string& path, std::set<std::string> sk
     if (const auto names = files_->list(path); !names) {
         return Error::at(in_quotes(path, 1000), names.error());
     }
+    CheckedFolders folders(*files_);
+    for (const std::string& name : skipped_) {
+        folders.excuse(store_backup_path(path, name));
+    }
     // The checkpoints are listed first, because a running backup writes them last.
-    std::vector<std::uint64_t> checkpoints = list_checkpoints(*files_, path);
+    std::vector<std::uint64_t> checkpoints = list_checkpoints(folders, path);
     checkpoints.erase(checkpoints.begin(),
                       checkpoints.end() - std::min(std::ssize(checkpoints), checkpoints_max));
     unread_checkpoints_ = checkpoints;
-    has_all_stores_ = is_cluster_backup(*files_, path);
+    has_all_stores_ = is_cluster_backup(folders, path);
     for (const std::string& name :
-         has_all_stores_ ? list_saved_stores(*files_, path) : std::vector<std::string>(1)) {
+         has_all_stores_ ? list_saved_stores(folders, path) : std::vector<std::string>(1)) {
         const std::string store_path = has_all_stores_ ? store_backup_path(path, name) : path;
-        for (const std::uint64_t number : list_generations(*files_, store_path)) {
+        for (const std::uint64_t number : list_generations(folders, store_path)) {
             BackupDirectory directory(*files_, generation_path(store_path, number));
             RAFT_RETURN_IF_FAILED(directory.list());
             stores_[name].emplace(number, std::move(directory));
         }
     }
+    RAFT_RETURN_IF_FAILED(folders.status());
     if (stores_.empty() && !has_all_stores_) {
         return Error::invalid(in_quotes(path, 1000) +
                               ": the directory has no files of cairn backup --follow");

@@ -308,7 +308,8 @@ CopyResult OffsiteCopy::upload(std::uint64_t checkpoint_number, std::stop_token 
             present[name] = repairs[name] = usable.at(name);
         }
     }
-    auto steps = checkpoint
+    // The plan has only listed files, and without its checkpoint an upload saves no idle store.
+    auto steps = checkpoint && usable.contains(checkpoint_path("", checkpoint_number).substr(1))
                      ? plan_upload(with_.disk, usable, present, checkpoint_number, *checkpoint)
                      : std::nullopt;
     if (!steps) {

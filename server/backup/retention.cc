@@ -4,6 +4,7 @@
 #include <ranges>
 #include <vector>
 
+#include "server/backup/checked_folders.h"
 #include "server/base/duration.h"
 
 namespace cairn::server {
@@ -42,8 +43,9 @@ void BackupPruner::remove_checkpoints(std::uint64_t newest_number) {
         if (is_last) {
             known->second = cluster_.may_expire(generation);
         }
-        if (path != newest &&
-            ((!is_last && known->second) || !is_backup_directory(state_.files(), generation))) {
+        CheckedFolders folders(state_.files());
+        if (path != newest && ((!is_last && known->second) ||
+                               (!is_backup_directory(folders, generation) && folders.status()))) {
             state_.record(state_.remover.remove(path, newest));
         }
     }

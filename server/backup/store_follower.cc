@@ -6,6 +6,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "server/backup/checked_folders.h"
 #include "server/base/duration.h"
 #include "server/base/moment.h"
 #include "server/base/printable.h"
@@ -17,6 +18,14 @@ namespace {
 std::string backup_place_text(const fsm::TimedCursor& at) {
     return fmt::format("{} (index {})", local_time_text(at.time_ns),
                        BackupRange{.end = at.place}.last_index());
+}
+
+// An error ends the backup: it might write to an older generation, where no restore looks.
+std::vector<std::uint64_t> list_all_generations(FollowerState& state, const std::string& path) {
+    CheckedFolders folders(state.files());
+    std::vector<std::uint64_t> numbers = list_generations(folders, path);
+    state.record(folders.status());
+    return numbers;
 }
 
 }  // namespace
@@ -46,7 +55,7 @@ StoreFollower::StoreFollower(const FollowOptions& options, FollowerState& state,
       state_(state),
       path_(name.empty() ? options.directory : store_backup_path(options.directory, name)),
       subject_(name.empty() ? "the backup" : "the backup of the store " + name) {
-    const std::vector<std::uint64_t> generations = list_generations(state_.files(), path_);
+    const std::vector<std::uint64_t> generations = list_all_generations(state_, path_);
     if (generations.empty()) {
         return;
     }
@@ -81,7 +90,7 @@ void StoreFollower::open_generation(std::uint64_t number) {
 // The newest generation can be that of a restore drill, which was fetched from the remote.
 void StoreFollower::choose_generation() {
     std::uint64_t chosen = generation_;
-    for (const std::uint64_t number : list_generations(state_.files(), path_)) {
+    for (const std::uint64_t number : list_all_generations(state_, path_)) {
         BackupDirectory generation(state_.files(), generation_path(path_, number));
         chosen = generation.list() && generation.founding_id() == founding_id_ ? number : chosen;
     }
@@ -350,7 +359,7 @@ BackupAttempt StoreFollower::start_range(bool has_diverged) {
 }
 
 void StoreFollower::begin_generation() {
-    const std::vector<std::uint64_t> numbers = list_generations(state_.files(), path_);
+    const std::vector<std::uint64_t> numbers = list_all_generations(state_, path_);
     generation_ = state_.next_number(
         std::max({generation_, state_.checkpoint_number, numbers.empty() ? 0 : numbers.back()}));
     store_ = std::make_unique<BackupStore>(generation_path(path_, generation_), options_.keep_ns,

@@ -46,6 +46,8 @@ raft::IoResult<void> publish_restore(raft::FileSystem& files, const std::string&
     }
     RAFT_RETURN_IF_FAILED(files.sync_directory(path));
     RAFT_RETURN_IF_FAILED(files.rename(staging + "/identity", path + "/identity"));
+    // A crash must not find the identity in neither place.
+    RAFT_RETURN_IF_FAILED(files.sync_directory(path));
     RAFT_RETURN_IF_FAILED(files.remove_tree(staging));
     return files.sync_directory(path);
 }
