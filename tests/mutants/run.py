@@ -51,6 +51,7 @@ PROGRAMS = {  # check: the program
     "checker_tests": "tests/checker/checker_tests",
     "sim_tests": "tests/sim/sim_tests",
     "backup_sim_tests": "tests/sim/backup_sim_tests",
+    "backup_sweep_tests": "tests/sim/backup_sweep_tests",
     "sim": "tests/sim/cairn_sim",
     "cluster": "server/cairn",
 }

@@ -6,8 +6,8 @@
 #include <string>
 
 #include "server/backup/dependencies.h"
+#include "tests/sim/failing_file_system.h"
 #include "tests/sim/random.h"
-#include "tests/support/memory_file_system.h"
 
 namespace cairn::sim {
 
@@ -25,7 +25,7 @@ class SimBackupDisk final : public server::BackupDisk {
  public:
     explicit SimBackupDisk(const BackupClock& clock) : clock_(clock) {}
 
-    raft::test::MemoryFileSystem& files() override { return files_; }
+    FailingFileSystem& files() override { return files_; }
     std::optional<Status> status(const std::string& path) override;
     server::Expected<> publish(const std::string& path, std::string_view bytes) override;
     server::Expected<> adopt(const std::string& from, const std::string& to) override;
@@ -37,7 +37,7 @@ class SimBackupDisk final : public server::BackupDisk {
 
  private:
     const BackupClock& clock_;
-    raft::test::MemoryFileSystem files_;
+    FailingFileSystem files_;
     std::map<std::string, std::int64_t> written_ns_;
 };
 
@@ -78,9 +78,11 @@ class SimBucket final : public server::Remote {
     std::int64_t down_until_ns = 0;
     std::uint64_t failures_of_10000 = 0;  // for each file
     std::size_t downloads = 0;
+    // Is asked for each listing, and for each file of the other operations.
+    std::function<bool(const char* operation, const std::string& name)> chooses_failure;
 
  private:
-    bool fails();
+    bool fails(const char* operation, const std::string& name);
 
     Content& content_;
     SimBackupDisk& disk_;

@@ -110,7 +110,7 @@ void ModelCluster::add(const std::string& name, fsm::StoreId id, fsm::StateMachi
 void ModelCluster::apply(Store& store, const std::string& command) {
     clock_.now_ns += 5 * ms;
     Entry entry{.index = store.state.applied_index() + 1, .utc_ns = clock_.now_ns};
-    if (store.log.empty()) {
+    if (store.log.empty() && leaps) {
         entry.index = server::leap_index(entry.index, entry.utc_ns);
         fsm::StateEditor(store.state).leap_to(entry.index);
     }

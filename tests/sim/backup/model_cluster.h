@@ -51,6 +51,9 @@ class ModelCluster {
     // Also finds stores that have ended.
     const Store& with_founding_id(std::uint64_t id) const { return all_.at(id); }
 
+    // Otherwise each new store begins at the index after its state, as earlier ones did.
+    bool leaps = true;
+
  private:
     void add(const std::string& name, fsm::StoreId id, fsm::StateMachine state,
              std::uint64_t founding_id);

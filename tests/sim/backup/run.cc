@@ -33,7 +33,10 @@ std::string BackupRun::follow(std::int64_t duration_ns, std::function<void()> ac
     stop_ = {};
     stopped_ns_.reset();
     result_.reset();
-    disk.files().create_directories(options.directory).value();
+    if (const server::Expected<> made = disk.create_folder(options.directory); !made) {
+        has_stopped_cleanly = false;
+        return made.error().text;
+    }
     const auto no_progress = [](const char*, std::size_t, std::size_t) {
         return std::shared_ptr<void>();
     };

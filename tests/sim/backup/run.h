@@ -33,6 +33,8 @@ class BackupRun final : server::BackupSource, server::CopyRunner, server::Backup
     void lose_disk() { disk.files().remove_all(options.directory); }
     // Whether all stores were reported as saved in the last rounds.
     bool is_all_reported() const;
+    // The times that the service has reported as saved, by founding id.
+    const std::map<std::uint64_t, server::BackupPeriod>& reported() const { return reported_; }
     bool has_logged(const std::string& text) const { return log.find(text) != std::string::npos; }
 
     server::FollowOptions options{.directory = "/backup",
@@ -96,7 +98,7 @@ class BackupRun final : server::BackupSource, server::CopyRunner, server::Backup
     std::optional<std::int64_t> stopped_ns_;
     std::stop_source stop_;
     std::size_t node_ = 0;
-    std::string store_;
+    std::string store_ = "default";
     Job job_;
     std::optional<server::CopyResult> result_;
     bool has_faults_ = false;
