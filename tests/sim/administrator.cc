@@ -60,7 +60,8 @@ void Administrator::act() {
     if (created_.size() < remembered_max || random_.chance(5000)) {
         fsm::Token token = token_of(random_.next());
         token.grants = {{random_.chance(5000) ? "even/" : "", fsm::Access::write}};
-        token.deadline_ns = random_.chance(3000) ? random_.around(2 * second) + 1 : 0;
+        const bool expires = random_.chance(3000) && world_.swarm.has_deadlines;
+        token.deadline_ns = expires ? random_.around(2 * second) + 1 : 0;
         if (world_.swarm.grant_bytes != 0 && random_.chance(5000)) {
             token.grants[0].max_bytes = random_.near(world_.swarm.grant_bytes);
             change.needed_version = fsm::limits_version;

@@ -52,6 +52,9 @@ void TransactionDraw::add_part(Kind kind, const std::string& name) {
 }
 
 void TransactionDraw::touch() {
+    if (!swarm_.has_deadlines) {
+        return check(any_name());
+    }
     Operation::Touch& touch = *transaction.add_operations()->mutable_touch();
     touch.set_name(any_name());
     touch.set_prev_index(random_.chance(3000) ? known_index(touch.name()) : 0);

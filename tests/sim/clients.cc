@@ -61,6 +61,10 @@ void Clients::next(Client& client) {
         ++finished_;
         return;
     }
+    if (is_resting_ && !finishing_) {
+        world_.queue.after(200 * ms, [this, &client] { next(client); });
+        return;
+    }
     client.last = finishing_;
     HistoryOperation operation;
     const OperationChoice choice =

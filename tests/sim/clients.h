@@ -31,6 +31,8 @@ class Clients {
 
     void start();
     void on_down(raft::NodeId node);
+    // No new operations until finish().
+    void rest() { is_resting_ = true; }
     // No new operations but one last one each, which must succeed.
     void finish();
     // No more requests, not even retries: the store is deleted.
@@ -131,6 +133,7 @@ class Clients {
     std::uint64_t answered_ = 0;
     std::uint64_t newest_told_index_ = 0;
     std::size_t finished_ = 0;
+    bool is_resting_ = false;
     bool finishing_ = false;
     bool stopped_ = false;
 };

@@ -107,7 +107,7 @@ void HistoryClient::write() {
         put.set_name(any_name());
         put.set_value("past-" + std::to_string(world_.store()) + "-" + std::to_string(++values_));
         world_.observer.reference().note_asked(put.value(), world_.queue.now_ns());
-        if (random_.chance(1500)) {
+        if (random_.chance(1500) && world_.swarm.has_deadlines) {
             put.mutable_ttl()->set_seconds(random_.between(1, 3));
         } else if (const std::string lease = any_name();
                    lease != put.name() && random_.chance(2000)) {

@@ -9,6 +9,7 @@ sim_library = static_library(
     '../support/model_conditions.cc',
     '../support/model_text.cc',
     '../support/value_model.cc',
+    'acts.cc',
     'administrator.cc',
     'backup/machine.cc',
     'backup/model_cluster.cc',
@@ -28,6 +29,7 @@ sim_library = static_library(
     'forget_check.cc',
     'history_check.cc',
     'history_client.cc',
+    'history_files.cc',
     'judge.cc',
     'lives.cc',
     'mistakes.cc',
@@ -64,10 +66,28 @@ executable('cairn_sim', 'sim_main.cc', dependencies: sim, override_options: ['op
 
 sim_tests = executable(
   'sim_tests',
+<<<<<<< /work/main/tests/sim/meson.build
   files('simulation_test.cc', 'failing_io_test.cc'),
   dependencies: [sim, doctest],
 )
 test('sim_tests', sim_tests, suite: 'long', timeout: 900)
+=======
+  files(
+    'scenes_test.cc',
+    'simulation_test.cc',
+  ),
+  dependencies: [sim, doctest],
+  override_options: ['optimization=0'],
+)
+test('sim_tests', sim_tests, timeout: 900)
+test(
+  'sim_tests_all_seeds',
+  sim_tests,
+  args: ['--all-seeds', '--source-file=*simulation_test.cc', '--test-suite-exclude=long'],
+  suite: 'long',
+  timeout: 900,
+)
+>>>>>>> /tmp/h/tests/sim/meson.build
 
 backup_sim_tests = executable(
   'backup_sim_tests',

@@ -22,6 +22,7 @@
 #include "tests/sim/disk.h"
 #include "tests/sim/forget_check.h"
 #include "tests/sim/history_check.h"
+#include "tests/sim/history_files.h"
 #include "tests/sim/network.h"
 #include "tests/sim/observers.h"
 #include "tests/sim/transport.h"
@@ -111,6 +112,8 @@ class SimNode final : public Host,
     const server::StoreView* view_of(fsm::StoreId store) const;
     // What the gateways take for the store's tokens; null: they don't know them.
     fsm::SharedTokens visible_tokens(fsm::StoreId store) const;
+    // Whether its data directory has a file with this name that contains the text.
+    bool has_in_file(const std::string& name, const std::string& text) const;
     // The stores that have a folder on its disk, besides the default one.
     std::vector<fsm::StoreId> stores_on_disk() const;
     // While it is down: whether the store has forgotten more since it stopped.
@@ -135,6 +138,10 @@ class SimNode final : public Host,
     void crash(End end);
     // As by a signal that asks it to end: what waits is answered.
     void stop();
+    // While it runs: what the program does first after such a signal.
+    void hand_over() {
+        run([this] { host_->hand_over_leadership(); });
+    }
     void pause() { paused_ = true; }
     void resume();
 
@@ -293,6 +300,7 @@ class SimNode final : public Host,
     std::vector<std::function<void()>> answers_;
     std::uint64_t responses_ = 0;
 
+    std::optional<HistoryFiles> history_files_;
     std::deque<HistoryJob> history_jobs_;  // the first one is running
     std::map<fsm::StoreId, Tracked> tracked_;
 

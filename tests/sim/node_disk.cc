@@ -22,7 +22,16 @@ bool has_all_of(const Durable& durable, const raft::CoreStart& start) {
 server::DiskHistoryOptions SimNode::history_options() {
     const Swarm& swarm = world_.swarm;
     server::DiskHistoryOptions options;
-    options.archive.file = {.files = files_.get(),
+    history_files_.emplace(
+        *files_, swarm, world_.trace, [this](const std::string& directory, raft::Index last) {
+            const std::string prefix = std::string(stores_directory) + "/";
+            const fsm::StoreId store = directory.starts_with(prefix)
+                                           ? std::stoull(directory.substr(prefix.size()))
+                                           : fsm::default_store_id;
+            world_.trace.sometimes("history pruned at its limit");
+            tracked(store).history_check.excuse_until(last);
+        });
+    options.archive.file = {.files = &*history_files_,
                             .directory = history_directory,
                             .disk_id = identity_.disk_id,
                             .file_bytes = swarm.history_file_bytes};
@@ -148,6 +157,12 @@ std::vector<fsm::StoreId> SimNode::stores_on_disk() const {
         }
     }
     return stores;
+}
+
+bool SimNode::has_in_file(const std::string& name, const std::string& text) const {
+    const std::string path = std::string(data_directory) + "/" + name;
+    return std::ranges::count(files_->paths(), path) != 0 &&
+           files_->content(path).find(text) != std::string::npos;
 }
 
 bool SimNode::has_bad_disk() const {

@@ -10,11 +10,13 @@
 #include <fstream>
 #include <map>
 #include <string>
+#include <utility>
 
 #include <spdlog/spdlog.h>
 #include <unistd.h>
 
 #include "tests/checker/history_html.h"
+#include "tests/sim/acts.h"
 #include "tests/sim/clocks.h"
 #include "tests/sim/lives.h"
 #include "tests/sim/mistakes.h"
@@ -133,6 +135,7 @@ const char* const wanted[] = {
     "etcd lease expired",
     "progress beyond the last message",
     "store created",
+    "idle store quiescent everywhere",
     "store deleted",
     "write refused, frozen",
     "write refused, suspended",
@@ -152,6 +155,11 @@ bool run_one(std::uint64_t seed, const Options& options, Totals& totals) {
     Overrides overrides;
     overrides.hash_secret = {options.hash_secret, options.hash_secret};
     Report report = run(seed, overrides);
+    if (report.violation.empty()) {
+        if (Report acts = run_acts(seed); !acts.violation.empty()) {
+            report = std::move(acts);
+        }
+    }
     if (report.violation.empty()) {
         report.violation = run_mistake(seed);
     }

@@ -15,7 +15,14 @@ bool has_overdue_values(const server::Replica& leading) {
 }  // namespace
 
 SimStore::SimStore(Surroundings surroundings, Nodes& nodes, const Faults& faults)
-    : world_(surroundings),
+    : character_(surroundings.swarm.stores_differ
+                     ? Character::draw(surroundings.swarm, surroundings.random.stream("character"))
+                     : Character()),
+      swarm_(surroundings.swarm.stores_differ ? character_.applied_to(surroundings.swarm)
+                                              : surroundings.swarm),
+      world_{surroundings.queue,   surroundings.trace,     swarm_,
+             surroundings.network, surroundings.observers, surroundings.random,
+             surroundings.observer},
       nodes_(nodes),
       faults_(faults),
       administrator_(world_, nodes),
@@ -26,6 +33,54 @@ SimStore::SimStore(Surroundings surroundings, Nodes& nodes, const Faults& faults
     clients_.start();
     watchers_.start();
     history_client_.start();
+    if (swarm_.stores_differ) {
+        take_on_character(5 + world_.random.stream("first requests").below(20));
+    }
+}
+
+void SimStore::take_on_character(std::uint64_t after_answers) {
+    if (is_deleted_) {
+        return;
+    }
+    if (clients_.answered() < after_answers) {
+        world_.queue.after(100 * ms, [=, this] { take_on_character(after_answers); });
+        return;
+    }
+    is_in_character_ = true;
+    if (character_.is_idle) {
+        administrator_.finish();
+        history_client_.finish();
+        clients_.rest();
+        watchers_.rest();
+        note_quiescence();
+    }
+    if (!character_.has_checkpoint) {
+        for (const auto& [id, node] : nodes_) {
+            (void)node->submit(make_asked(server::TakeSnapshot{}, world_.store()));
+        }
+    }
+}
+
+void SimStore::note_quiescence() {
+    if (is_quiescent()) {
+        world_.trace.sometimes("idle store quiescent everywhere");
+    } else if (!is_deleted_ && world_.store() != fsm::default_store_id) {
+        world_.queue.after(100 * ms, [this] { note_quiescence(); });
+    }
+}
+
+bool SimStore::is_quiescent() const {
+    bool is_running = false;
+    for (const auto& [id, node] : nodes_) {
+        if (node->is_running()) {
+            const server::StoreView* const view = node->view_of(world_.store());
+            if (view == nullptr || !view->is_quiescent) {
+                return false;
+            }
+            is_running = true;
+        }
+    }
+    return is_running;
 }
 
 void SimStore::on_down(raft::NodeId node) {

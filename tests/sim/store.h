@@ -34,6 +34,11 @@ class SimStore {
     // Throws Violation.
     void check_at_end() const;
 
+    const Character& character() const { return character_; }
+    // Whether it has had its first requests, and behaves as its character says.
+    bool is_in_character() const { return is_in_character_; }
+    // On all nodes that run. The default store never is.
+    bool is_quiescent() const;
     const Reference& reference() const { return world_.observer.reference(); }
     // It begins with writes of the values that the store got from a backup.
     History history() const;
@@ -44,10 +49,14 @@ class SimStore {
     const raft::Configuration& cluster() const {
         return world_.observers.of_default().reference().configuration();
     }
+    void take_on_character(std::uint64_t after_answers);
+    void note_quiescence();
     const server::Replica* leader() const;
     void describe_unrest(raft::NodeId id, const raft::Core& leading, std::ostream& unrest) const;
     fsm::Limits expected_limits() const;
 
+    const Character character_;
+    const Swarm swarm_;  // with the character
     Surroundings world_;
     Nodes& nodes_;
     const Faults& faults_;
@@ -55,6 +64,7 @@ class SimStore {
     Clients clients_;
     Watchers watchers_;
     HistoryClient history_client_;
+    bool is_in_character_ = false;
     bool is_deleted_ = false;
 };
 

@@ -177,6 +177,7 @@ void draw_stores(Swarm& swarm, Random random) {
         return;
     }
     swarm.store_names = static_cast<int>(random.between(1, 3));
+    swarm.stores_differ = true;
     static const std::vector<std::int64_t> means{200 * ms, 500 * ms, 1 * second, 2 * second};
     swarm.stores_every_ns = random.pick(means);
     // Each store has clients of its own, and the run should take no longer than others.
@@ -233,6 +234,27 @@ Swarm Swarm::of(std::uint64_t seed) {
     // The core is drawn from the disks that exist when the faults stop.
     if (!swarm.only_core_heals && random.stream("rejoin").chance(5000)) {
         swarm.every.disk_loss_ns = 1 * second;
+    }
+    return swarm;
+}
+
+Character Character::draw(const Swarm& swarm, Random random) {
+    return {.is_idle = random.chance(swarm.idle_of_10000),
+            .has_ttls = random.chance(6000),
+            .has_users = random.chance(5000),
+            .has_watches = random.chance(6000),
+            .has_checkpoint = random.chance(6000)};
+}
+
+Swarm Character::applied_to(Swarm swarm) const {
+    swarm.has_deadlines = has_ttls;
+    swarm.ttl_of_10000 = has_ttls ? std::max<std::uint64_t>(swarm.ttl_of_10000, 1000) : 0;
+    swarm.weight_etcd = has_ttls ? swarm.weight_etcd : 0;  // its clients grant leases
+    swarm.watchers = has_watches ? std::max(swarm.watchers, 1) : 0;
+    if (!has_users) {
+        swarm.users_every_ns = 0;
+    } else if (swarm.users_every_ns == 0) {
+        swarm.users_every_ns = 100 * ms;
     }
     return swarm;
 }

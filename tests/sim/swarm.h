@@ -112,6 +112,7 @@ struct Swarm {
     int weight_transaction = 10;
     int weight_etcd = 10;
     std::uint64_t keyed_of_10000 = 5000;  // writes with an idempotency key
+    bool has_deadlines = true;            // false: no value or token of these clients expires
     std::uint64_t ttl_of_10000 = 2000;
     std::int64_t ttl_ns = 2 * second;
     std::int64_t membership_every_ns = 0;
@@ -124,6 +125,8 @@ struct Swarm {
 
     // Stores besides the default one, see store_operator.h.
     int store_names = 0;
+    bool stores_differ = false;          // each store draws a Character, also the default one
+    std::uint64_t idle_of_10000 = 5000;  // of those stores
     bool binds_certificates = false;
     std::int64_t stores_every_ns = 1 * second;
 
@@ -143,6 +146,20 @@ struct Swarm {
     }
 
     static Swarm of(std::uint64_t seed);
+};
+
+// How one store is used. Faults hide where a node treats its stores alike, although they differ.
+struct Character {
+    bool is_idle = false;  // after a few requests, until the last ones of the run
+    bool has_ttls = true;
+    bool has_users = true;  // only in a run with tokens
+    bool has_watches = true;
+    // The nodes' limits decide on checkpoints. Without one, a snapshot follows the first requests.
+    bool has_checkpoint = true;
+
+    static Character draw(const Swarm& swarm, Random random);
+    // Returns the settings for the store's clients.
+    Swarm applied_to(Swarm swarm) const;
 };
 
 // For one start of a node.

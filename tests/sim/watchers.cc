@@ -134,8 +134,9 @@ void Watchers::start() {
 // Without a format there are no progress messages, which have_seen() needs.
 void Watchers::finish() {
     finishing_ = true;
+    const bool has_rested = std::exchange(is_resting_, false);
     for (Watcher& watcher : watchers_) {
-        if (is_unformatted(watcher.stream)) {
+        if (has_rested || is_unformatted(watcher.stream)) {
             connect_later(watcher);
         }
     }
@@ -268,7 +269,7 @@ void Watchers::connect(Watcher& watcher) {
     const std::uint64_t attempt = ++watcher.attempt;
     const std::int64_t stays_ns = watcher.random.around(finishing_ ? second : 5 * second);
     world_.queue.after(stays_ns, [this, &watcher, attempt] {
-        if (watcher.attempt == attempt) {
+        if (watcher.attempt == attempt && !is_resting_) {
             connect_later(watcher);
         }
     });
@@ -297,7 +298,7 @@ void Watchers::read(Watcher& watcher) {
             }
             return;
         }
-        if (watcher.random.chance(50)) {  // the connection broke
+        if (watcher.random.chance(50) && !is_resting_) {  // the connection broke
             connect_later(watcher);
             return;
         }

@@ -28,6 +28,8 @@ class Watchers {
     void start();
     void on_batch(raft::NodeId node, const std::shared_ptr<const server::EventBatch>& batch);
     void on_down(raft::NodeId node);
+    // Until finish(), they keep their streams as long as they can.
+    void rest() { is_resting_ = !finishing_; }
     // From now on they look for nodes that are ready.
     void finish();
     // They disconnect for good: the store is deleted.
@@ -95,6 +97,7 @@ class Watchers {
     std::map<raft::NodeId, std::unique_ptr<Gateway>> gateways_;
     std::vector<Watcher> watchers_;
     std::vector<StreamRecord> records_;  // of watchers_
+    bool is_resting_ = false;
     bool finishing_ = false;
     bool stopped_ = false;
 };

@@ -25,6 +25,7 @@ Swarm swarm_of(std::uint64_t seed, const Overrides& overrides) {
                                                           (swarm.clients * (1 + swarm.store_names)),
                                                       5 * second));
     if (overrides.change_swarm) {
+        swarm.stores_differ = false;
         overrides.change_swarm(swarm);
     }
     return swarm;
@@ -116,8 +117,13 @@ void World::run_faults() {
 void World::run() {
     found_cluster();
     stores_.try_emplace(fsm::default_store_id, surroundings(), nodes_, faults_);
-    operator_.start();
-    run_faults();
+    if (overrides_.script) {
+        overrides_.script({surroundings(), nodes_, *this, stores_,
+                           [this](std::int64_t ns) { run_until(queue_.now_ns() + ns); }});
+    } else {
+        operator_.start();
+        run_faults();
+    }
     const std::int64_t deadline_ns = queue_.now_ns() + rest_bound_ns;
     run_until(queue_.now_ns() + 2 * second);
     finishing_ = true;

@@ -36,9 +36,21 @@ struct Report {
     std::vector<checker::KeyedCommand> keyed;
 };
 
+// A running world, for a script.
+struct Stage {
+    Surroundings world;
+    Nodes& nodes;
+    BatchListener& listener;
+    const std::map<fsm::StoreId, SimStore>& stores;  // all that were ever published
+    std::function<void(std::int64_t ns)> pass;
+};
+
 // Changes what the seed drew; for the tests of the simulation.
 struct Overrides {
+    // All stores then follow the swarm, unless this sets Swarm::stores_differ.
     std::function<void(Swarm&)> change_swarm;
+    // If set, it runs instead of the faults and the operator of the stores.
+    std::function<void(const Stage&)> script;
     bool break_storage = false;
     bool mischief_goes_on = false;
     // Another order in every table of names; must not change anything.
