@@ -291,7 +291,7 @@ class Copy:
         """A case of sim_tests, whose runs are of one kind."""
         path = self.program("sim_tests")
         began = time.monotonic()
-        found = self.doctest(path, ["-tc=" + escaped(case)])
+        found = self.doctest(path, ["--all-seeds", "-tc=" + escaped(case)])
         return Found(f"sim_tests: {found}" if found else "", time.monotonic() - began)
 
     def simulate(self, seeds):

@@ -1,6 +1,5 @@
 #include "tests/sim/history_check.h"
 
-#include <utility>
 #include <variant>
 
 namespace cairn::sim {
@@ -11,22 +10,14 @@ void HistoryCheck::on_step(const server::Replica& replica, std::int64_t now_ns) 
         return excuse_until(reference_.last_index());
     }
     const raft::Index oldest = keeper.status().oldest.place.index;
-    if (!keeper.is_status_current()) {
-        return;
-    }
-    // A node can die after it has made room and before it reports that. Its newest files are then
-    // missing too, until it has applied its log again.
-    const std::uint64_t bytes =
-        std::max(std::exchange(last_bytes_, keeper.status().bytes), keeper.status().bytes);
-    if (std::max(oldest, refused_) <= excused_) {
+    if (!keeper.is_status_current() || std::max(oldest, refused_) <= excused_) {
         return;
     }
     excuse_until(std::max(reference_.first_index(), reference_.forgotten_at(UINT64_MAX)));
     // The node measures ages by stamps, which can be a little older than the commit.
     if (oldest > excused_ && (now_ns - reference_.at(oldest).seen_ns > swarm_.history_ns / 2 ||
                               reference_.at(reference_.last_index()).time_ns >
-                                  reference_.at(oldest).time_ns + swarm_.history_ns / 2 ||
-                              bytes > swarm_.history_disk_bytes / 2)) {
+                                  reference_.at(oldest).time_ns + swarm_.history_ns / 2)) {
         excuse_until(oldest);
     }
     require(oldest <= excused_, "node ", replica.core().id(), " lost its history up to ", oldest);

@@ -1,5 +1,6 @@
-// Checks that a node's history of one store gets shorter only for a reason: a forget, an expiry, a
-// snapshot from the leader, or a loss that the simulation has injected. A restart is no reason.
+// Checks that a node's history of one store gets shorter only for a reason: a forget, an expiry,
+// the size limit (see history_files.h), a snapshot from the leader, or a loss that the simulation
+// has injected. A restart is no reason.
 #pragma once
 
 #include <algorithm>
@@ -28,8 +29,7 @@ class HistoryCheck {
     const Reference& reference_;
     const Swarm& swarm_;
     raft::Index excused_ = 0;
-    std::uint64_t last_bytes_ = 0;  // of the history on disk, also from before a restart
-    raft::Index refused_ = 0;       // the latest moment that was too old
+    raft::Index refused_ = 0;                                // the latest moment that was too old
     std::map<const server::Request*, raft::Index> moments_;  // for each unanswered request
 };
 

@@ -66,13 +66,8 @@ executable('cairn_sim', 'sim_main.cc', dependencies: sim, override_options: ['op
 
 sim_tests = executable(
   'sim_tests',
-<<<<<<< /work/main/tests/sim/meson.build
-  files('simulation_test.cc', 'failing_io_test.cc'),
-  dependencies: [sim, doctest],
-)
-test('sim_tests', sim_tests, suite: 'long', timeout: 900)
-=======
   files(
+    'failing_io_test.cc',
     'scenes_test.cc',
     'simulation_test.cc',
   ),
@@ -87,7 +82,6 @@ test(
   suite: 'long',
   timeout: 900,
 )
->>>>>>> /tmp/h/tests/sim/meson.build
 
 backup_sim_tests = executable(
   'backup_sim_tests',

@@ -1,10 +1,13 @@
 // That the simulation is what it claims to be: determined by its seed, and able to fail.
+// With --all-seeds, the cases play more seeds than CI has time for.
 #define DOCTEST_CONFIG_IMPLEMENT
 #include <algorithm>
 #include <cstdint>
 #include <map>
 #include <set>
+#include <span>
 #include <string>
+#include <string_view>
 
 #include <doctest/doctest.h>
 #include <spdlog/spdlog.h>
@@ -17,6 +20,12 @@
 using namespace cairn::sim;
 
 namespace {
+
+bool plays_all_seeds = false;
+
+std::uint64_t seed_count(std::uint64_t regular, std::uint64_t all) {
+    return plays_all_seeds ? all : regular;
+}
 
 // Nothing goes wrong but the power, again and again.
 void only_power_losses(Swarm& swarm) {
@@ -110,7 +119,7 @@ std::string first_violation(const Overrides& overrides, std::uint64_t seeds) {
 
 TEST_CASE("sim: a seed determines the run, event by event") {
     std::set<std::uint64_t> hashes;
-    for (std::uint64_t seed = 100; seed < 110; ++seed) {
+    for (std::uint64_t seed = 100; seed < 100 + seed_count(2, 10); ++seed) {
         const Report once = run(seed);
         const Report again = run(seed);
         CHECK(once.hash == again.hash);
@@ -120,25 +129,25 @@ TEST_CASE("sim: a seed determines the run, event by event") {
         CHECK(once.entries > 0);
         hashes.insert(once.hash);
     }
-    CHECK(hashes.size() == 10);
+    CHECK(hashes.size() == seed_count(2, 10));
 }
 
 TEST_CASE("sim: an operator's mistake never mixes two histories or reuses an index") {
-    for (std::uint64_t seed = 0; seed < 200; ++seed) {
+    for (std::uint64_t seed = 0; seed < seed_count(24, 200); ++seed) {
         CAPTURE(seed);
         CHECK(run_mistake(seed) == "");
     }
 }
 
 TEST_CASE("sim: lost, copied and returning disks make no second cluster and lose no write") {
-    for (std::uint64_t seed = 0; seed < 140; ++seed) {
+    for (std::uint64_t seed = 0; seed < seed_count(28, 140); ++seed) {
         CAPTURE(seed);
         CHECK(run_lives(seed) == "");
     }
 }
 
 TEST_CASE("sim: another order in the tables of names is the same run, byte for byte") {
-    for (std::uint64_t seed = 200; seed < 212; ++seed) {
+    for (std::uint64_t seed = 200; seed < 200 + seed_count(1, 12); ++seed) {
         CAPTURE(seed);
         const Report report = run(seed);
         for (const std::uint64_t secret : {1U, 2U}) {
@@ -163,7 +172,8 @@ TEST_CASE("sim: drawing in one stream doesn't shift another") {
     CHECK(random.stream("a").next() != random.stream("b").next());
 }
 
-TEST_CASE("sim: fixed seeds pass, and use the history and stores in every way") {
+TEST_CASE("sim: fixed seeds pass, and use the history and stores in every way" *
+          doctest::test_suite("long")) {
     std::map<std::string, std::uint64_t> seen;
     for (std::uint64_t seed = 1; seed <= 50; ++seed) {
         Report report = run(seed);
@@ -193,7 +203,7 @@ TEST_CASE("sim: leases hold while leaders are cut off and voters restart at once
     };
     REQUIRE(first_violation(overrides, 6) == "");
     overrides.change_swarm = lease_trouble;
-    CHECK(first_violation(overrides, 60) == "");
+    CHECK(first_violation(overrides, seed_count(4, 60)) == "");
 }
 
 TEST_CASE("sim: leases hold while replies come late and connections break") {
@@ -210,7 +220,7 @@ TEST_CASE("sim: leases hold while replies come late and connections break") {
         swarm.fault_lasts_ns = 1500 * ms;
         swarm.transfer_every_ns = 0;
     };
-    CHECK(first_violation(overrides, 30) == "");
+    CHECK(first_violation(overrides, seed_count(6, 30)) == "");
 }
 
 TEST_CASE("sim: no read is stale on a new leader") {
@@ -389,7 +399,8 @@ TEST_CASE("sim: snapshots that are written while the values change can be loaded
     }
 }
 
-TEST_CASE("sim: the etcd API's transactions, ranges, leases and progress hold under all faults") {
+TEST_CASE("sim: the etcd API's transactions, ranges, leases and progress hold under all faults" *
+          doctest::test_suite("long")) {
     Overrides overrides;
     overrides.change_swarm = [](Swarm& swarm) {
         swarm.weight_etcd = 300;
@@ -413,7 +424,8 @@ TEST_CASE("sim: the etcd API's transactions, ranges, leases and progress hold un
     }
 }
 
-TEST_CASE("sim: no write of a user passes after its right was taken away, under all faults") {
+TEST_CASE("sim: no write of a user passes after its right was taken away, under all faults" *
+          doctest::test_suite("long")) {
     Overrides overrides;
     overrides.change_swarm = [](Swarm& swarm) {
         swarm.tokens_every_ns = 3 * second;
@@ -446,7 +458,7 @@ TEST_CASE("sim: no write of a user passes after its right was taken away, under 
 TEST_CASE("sim: a disk that reports what it has not written is found out") {
     Overrides overrides;
     overrides.change_swarm = only_power_losses;
-    CHECK(first_violation(overrides, 10) == "");
+    CHECK(first_violation(overrides, seed_count(2, 10)) == "");
     overrides.break_storage = true;
     CHECK(first_violation(overrides, 10) != "");
 }
@@ -475,7 +487,8 @@ TEST_CASE("sim: a cluster that lost its majority for good does not pass as at re
 TEST_CASE("sim: what streams were told is judged, and so are idempotency keys") {
     std::size_t lost = 0;
     std::size_t replays = 0;
-    for (std::uint64_t seed = 1; seed <= 12 || (replays == 0 && seed <= 60); ++seed) {
+    for (std::uint64_t seed = 1;
+         seed <= seed_count(2, 12) || ((lost == 0 || replays == 0) && seed <= 60); ++seed) {
         CAPTURE(seed);
         const Report report = run(seed);
         CHECK(report.violation == "");
@@ -519,16 +532,18 @@ TEST_CASE("sim: only a core of the voters gets well, and serves") {
         swarm.faults_until_ns = 6 * second;
     };
     std::uint64_t cores = 0;
-    for (std::uint64_t seed = 300; seed < 320; ++seed) {
+    for (std::uint64_t seed = 300; seed < 300 + seed_count(4, 20); ++seed) {
         CAPTURE(seed);
         const Report report = run(seed, overrides);
         CHECK(report.violation == "");
         cores += report.counters.contains("core alone healed") ? 1 : 0;
     }
-    CHECK(cores >= 5);
+    CHECK(cores >= seed_count(1, 5));
 }
 
 int main(int argc, char** argv) {
+    plays_all_seeds = std::ranges::count(std::span(argv, static_cast<std::size_t>(argc)),
+                                         std::string_view("--all-seeds")) > 0;
     spdlog::set_level(spdlog::level::off);
     return doctest::Context(argc, argv).run();
 }

@@ -86,6 +86,33 @@ TEST_CASE("timeline: a duration is in doubt across a jump, but not across an out
     CHECK(is_at(clocks.ago(900).other, 1, 530));
 }
 
+TEST_CASE("timeline: a jump back by the sum of two outages leaves a duration in doubt") {
+    Clocks clocks;
+    clocks.run(100).step(Step::OUTAGE, 300).run(100).step(Step::OUTAGE, 500).run(100);
+    clocks.step(Step::CHANGE, -800).run(50);
+    CHECK(is_at(clocks.ago(100).other, 3, 1050));
+    CHECK(is_at(clocks.ago(700).other, 2, 450));
+}
+
+TEST_CASE("timeline: a duration is in doubt across two boots with wrong clocks and a jump") {
+    for (const std::int64_t first_error : {-170, 170}) {
+        for (const std::int64_t second_error : {-40, 40}) {
+            for (const std::int64_t jump : {-25, 25}) {
+                Clocks clocks;
+                for (const std::int64_t error : {first_error, second_error}) {
+                    clocks.run(100).step(Step::OUTAGE, 300 + error);
+                    clocks.run(100).step(Step::CHANGE, -error);
+                }
+                clocks.run(100).step(Step::CHANGE, jump).run(100);
+                for (const std::int64_t minutes : {150, 250, 650, 750, 1150}) {
+                    INFO(first_error, " ", second_error, " ", jump, " ", minutes);
+                    CHECK(clocks.ago(minutes).other);
+                }
+            }
+        }
+    }
+}
+
 TEST_CASE("timeline: a time that the clock showed twice has two meanings") {
     for (const Step::Cause cause : {Step::CHANGE, Step::OUTAGE, Step::UNKNOWN}) {
         Clocks clocks;
