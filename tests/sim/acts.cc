@@ -74,7 +74,7 @@ void calm_swarm(Swarm& swarm, std::uint64_t seed) {
     swarm.forgets = true;  // all nodes have the present program
     swarm.stores_differ = true;
     // One busy store makes a node do things for all, such as saving its clock.
-    swarm.idle_of_10000 = seed % 3 == 0 ? 10'000 : 5000;
+    swarm.idle_of_10000 = seed % 4 == 1 ? 10'000 : 5000;
     swarm.clients = swarm.watchers = 1;
     swarm.think_ns = 200 * ms;
     swarm.ttl_ns = 300 * ms;
@@ -427,12 +427,18 @@ class Acts {
 
     // By then, an idle store's last entry is older than its lock may be late.
     void restart_all() {
+        // An expiry is an entry too, after which the nodes save their clocks.
+        const bool are_all_idle = stage_.world.swarm.idle_of_10000 == 10'000;
+        while (are_all_idle && !locks_.empty()) {
+            pass(100 * ms);
+        }
+        const std::int64_t longer_ns = are_all_idle ? 3 * second : 0;
         for (const fsm::StoreId store : stores()) {
             if (character_of(store).has_ttls) {
-                take_lock(store, 12 * second);
+                take_lock(store, 12 * second + longer_ns);
             }
         }
-        pass(act_limit::late_expiry_ns + random_.between(2 * second, 4 * second));
+        pass(act_limit::late_expiry_ns + longer_ns + random_.between(2 * second, 4 * second));
         const std::vector<SimNode*> nodes = running();
         const bool is_killed = random_.chance(5000);
         for (SimNode* const node : nodes) {
