@@ -68,6 +68,7 @@ sim_tests = executable(
   'sim_tests',
   files(
     'failing_io_test.cc',
+    'passing_shortage_test.cc',
     'scenes_test.cc',
     'simulation_test.cc',
   ),
@@ -85,7 +86,7 @@ test(
 
 backup_sim_tests = executable(
   'backup_sim_tests',
-  files('../unit/node_main.cc', 'backup/backup_test.cc'),
+  files('../unit/node_main.cc', 'backup/backup_test.cc', 'backup/stop_test.cc'),
   dependencies: [sim, doctest],
   override_options: ['optimization=0'],
 )

@@ -77,6 +77,9 @@ BackupAttempt BackupRun::list_stores(server::ListedPositions& positions) {
         const fsm::Index index = store->state.applied_index();
         positions[name] = {fmt::format("{}-{}", id, index), clock.now_ns, clock.now_ns, id, index};
     }
+    if (positions.contains(leaderless_store)) {
+        positions[leaderless_store] = {};
+    }
     return {};
 }
 

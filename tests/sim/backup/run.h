@@ -47,6 +47,7 @@ class BackupRun final : server::BackupSource, server::CopyRunner, server::Backup
     std::function<void()> before_request = [] {};
     bool is_node_down = false;
     std::string unreachable_store;
+    std::string leaderless_store;      // the list of stores has no position for it
     bool has_stopped_cleanly = false;  // the last follow() has reported no missing change
     std::string log;
     std::size_t checked_moments = 0;
