@@ -11,7 +11,7 @@ namespace {
 
 using Finding = WalScrubber::Finding;
 
-// A file that can't be read counts as damaged, unless the process lacks descriptors or memory.
+// A repeated read error counts as damage, unless the process lacks descriptors or memory.
 Finding damage_of(const std::string& path, const boost::system::error_code& error) {
     namespace errc = boost::system::errc;
     const bool is_shortage = error == errc::too_many_files_open ||
@@ -33,7 +33,10 @@ Finding WalScrubber::step(const WalState& log, std::uint64_t bytes_max) {
     if (std::exchange(number_, segment->number) != segment->number || offset_ == 0) {
         offset_ = wal_segment_header_bytes;
     }
-    const IoResult<Finding> found = check_segment(*segment, bytes_max);
+    IoResult<Finding> found = check_segment(*segment, bytes_max);
+    if (!found) {  // the error may pass, and a repair puts an intact log at risk
+        found = check_segment(*segment, bytes_max);
+    }
     if (offset_ >= segment->end_offset) {
         ++number_;
         offset_ = 0;
@@ -47,7 +50,10 @@ Finding WalScrubber::step(const WalState& log, std::uint64_t bytes_max) {
 }
 
 Finding WalScrubber::check_names(const WalState& log) {
-    const IoResult<std::vector<std::string>> names = files_.list(directory_);
+    IoResult<std::vector<std::string>> names = files_.list(directory_);
+    if (!names) {
+        names = files_.list(directory_);
+    }
     if (!names) {
         return damage_of(directory_, names.error());
     }

@@ -98,4 +98,4 @@ backup_sweep_tests = executable(
   dependencies: [sim, doctest],
   override_options: ['optimization=1'],
 )
-test('backup_sweep_tests', backup_sweep_tests, suite: 'long', timeout: 900)
+test('backup_sweep_tests', backup_sweep_tests, timeout: 900)

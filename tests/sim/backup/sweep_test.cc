@@ -219,13 +219,18 @@ bool is_right(const Expected<Restored>& restored, const Request& request) {
     return digests == request.digests;
 }
 
-// Only the newest moment may be replaced by an earlier one, and only with a warning.
+// Only the newest moment may be replaced by an earlier one, and only with a warning that says so.
 void check_right_or_refused(const Expected<Restored>& restored, const Request& request,
                             const ModelCluster& cluster) {
     if (!restored) {
         require(!restored.error().text.empty(), "the refusal has no text");
     } else if (!is_right(restored, request)) {
-        require(!request.to && !restored->warnings.empty(), "the restore succeeds with other data");
+        const auto says_stale = [](const std::string& warning) {
+            return warning.find(" is stale") != std::string::npos;
+        };
+        require(!request.to && std::ranges::any_of(restored->warnings, says_stale),
+                "the restore succeeds with other data. ",
+                fmt::format("{}", fmt::join(restored->warnings, ". ")));
         for (const server::LoadedSnapshot* const backup : stores_of(*restored)) {
             const Store& store = cluster.with_founding_id(backup->meta.configuration.founding_id);
             require(

@@ -10,6 +10,7 @@
 
 #include "raft/disk/disk_thread.h"
 #include "raft/disk/wal_format.h"
+#include "tests/sim/failing_file_system.h"
 #include "tests/support/memory_file_system.h"
 #include "tests/support/wal_model.h"
 
@@ -42,7 +43,7 @@ struct WrittenLog {
         return wal->rewrite(std::array{WalAppend{1, all.hard_state, 1, all.entries}});
     }
 
-    MemoryFileSystem files;
+    sim::FailingFileSystem files;
     std::unique_ptr<Wal> wal;
     Part all{.group = 1, .hard_state = HardState{3, 2}};
     WalModel model;
@@ -58,6 +59,18 @@ const std::vector<std::function<void(MemoryFileSystem&)>> damages = {
     [](auto& files) { files.set_content(segment_path(3), files.content(segment_path(2))); },
     [](auto& files) { files.set_content(segment_path(7), files.content(segment_path(1))); },
 };
+
+TEST_CASE("wal repair: one failed read is no damage") {
+    std::uint64_t number = 0;
+    for (bool has_struck = true; has_struck;) {
+        WrittenLog log;
+        log.files.arm(++number, sim::FailingFileSystem::Fault::error);
+        log.check_everything();
+        has_struck = log.files.strike().has_value();
+        CHECK_MESSAGE(log.wal->damage() == "", "operation ", number);
+    }
+    CHECK(number > 40);
+}
 
 TEST_CASE("wal repair: damage is found, stops appends, and ends with a rewrite") {
     for (std::size_t kind = 0; kind < damages.size(); ++kind) {
