@@ -412,10 +412,18 @@ class Acts {
     void restart_one() {
         SimNode& node = some_leader();
         if (random_.chance(5000)) {
+            std::vector<fsm::StoreId> led = stores();
+            std::erase_if(led, [&](fsm::StoreId id) { return !node.replica_of(id)->leads(); });
             node.hand_over();
-            within("handing over before a stop", act_limit::transfer_ns,
-                   [&] { return serves(&node); });
+            within("handing over before a stop", act_limit::transfer_ns, [&] {
+                return std::ranges::all_of(led, [&](fsm::StoreId id) {
+                    const raft::NodeId leader = node.replica_of(id)->core().leader_id();
+                    return leader != 0 && leader != node.id();
+                });
+            });
             node.stop();
+            // Until the next heartbeat tells it of the stop, a balancer can send the node a store.
+            within("replacing a stopped leader", act_limit::election_ns, [&] { return serves(); });
         } else {
             node.crash(SimNode::End::killed);
             within("replacing a killed leader", act_limit::election_ns, [&] { return serves(); });
