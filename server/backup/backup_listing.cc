@@ -26,25 +26,30 @@ Expected<> BackupListing::open(const std::string& path, std::set<std::string> sk
         return Error::at(in_quotes(path, 1000), names.error());
     }
     CheckedFolders folders(*files_);
-    for (const std::string& name : skipped_) {
-        folders.excuse(store_backup_path(path, name));
-    }
     // The checkpoints are listed first, because a running backup writes them last.
     std::vector<std::uint64_t> checkpoints = list_checkpoints(folders, path);
     checkpoints.erase(checkpoints.begin(),
                       checkpoints.end() - std::min(std::ssize(checkpoints), checkpoints_max));
     unread_checkpoints_ = checkpoints;
     has_all_stores_ = is_cluster_backup(folders, path);
+    std::vector<std::pair<std::string, std::uint64_t>> generations;
+    const auto path_of = [&](const std::string& name) {
+        return has_all_stores_ ? store_backup_path(path, name) : path;
+    };
     for (const std::string& name :
          has_all_stores_ ? list_saved_stores(folders, path) : std::vector<std::string>(1)) {
-        const std::string store_path = has_all_stores_ ? store_backup_path(path, name) : path;
-        for (const std::uint64_t number : list_generations(folders, store_path)) {
-            BackupDirectory directory(*files_, generation_path(store_path, number));
+        for (const std::uint64_t number : list_generations(folders, path_of(name))) {
+            generations.emplace_back(name, number);
+        }
+    }
+    RAFT_RETURN_IF_FAILED(note_unlistable(folders.failures()));
+    for (const auto& [name, number] : generations) {
+        if (!unlistable_.contains(name)) {
+            BackupDirectory directory(*files_, generation_path(path_of(name), number));
             RAFT_RETURN_IF_FAILED(directory.list());
             stores_[name].emplace(number, std::move(directory));
         }
     }
-    RAFT_RETURN_IF_FAILED(folders.status());
     if (stores_.empty() && !has_all_stores_) {
         return Error::invalid(in_quotes(path, 1000) +
                               ": the directory has no files of cairn backup --follow");
@@ -56,6 +61,20 @@ Expected<> BackupListing::open(const std::string& path, std::set<std::string> sk
         compare_with_previous_checkpoint(checkpoints);
     }
     find_end();
+    return {};
+}
+
+// Fails for a folder that all stores depend on.
+Expected<> BackupListing::note_unlistable(const std::map<std::string, Error>& folders) {
+    const std::string stores = store_backup_path(path_, "");
+    for (const auto& [folder, error] : folders) {
+        const std::string rest = folder.starts_with(stores) ? folder.substr(stores.size()) : "";
+        const std::string name = rest.substr(0, rest.find('/'));
+        if (!has_all_stores_ || name.empty() || name == saved_default_store) {
+            return error;
+        }
+        unlistable_.emplace(name, Error::damaged(error.text));
+    }
     return {};
 }
 
@@ -235,7 +254,7 @@ void BackupListing::read_clusters() {
 void BackupListing::choose_checkpoint(const std::vector<std::uint64_t>& numbers) {
     const auto lacks_files = [this](const auto& each) {
         return each.second.generation != 0 && !skipped_.contains(each.first) &&
-               !reaches(each.first, each.second);
+               !unlistable_.contains(each.first) && !reaches(each.first, each.second);
     };
     std::string lacking;
     for (const std::uint64_t number : numbers | std::views::reverse) {

@@ -62,6 +62,9 @@ class BackupListing {
     // Includes deleted stores. In the backup of one store, its name is empty.
     std::map<std::string, Generations>& stores() { return stores_; }
     const std::map<std::string, Generations>& stores() const { return stores_; }
+    // These have a folder that can't be listed, and are not among stores(). The default store is
+    // never one of them: open() fails then, because its generations tell the cluster from a fork.
+    const std::map<std::string, Error>& unlistable_stores() const { return unlistable_; }
     // Returns null if the generation has no files.
     const BackupDirectory* find(const std::string& store, std::uint64_t generation) const;
     // Whether the names of the files show that the mark can be restored.
@@ -100,6 +103,7 @@ class BackupListing {
     std::vector<std::string> warnings() const;
 
  private:
+    Expected<> note_unlistable(const std::map<std::string, Error>& folders);
     void read_checkpoints(std::size_t count);
     void leave_out_forks();
     void choose_checkpoint(const std::vector<std::uint64_t>& numbers);
@@ -113,6 +117,7 @@ class BackupListing {
     bool has_all_stores_ = false;
     bool is_running_ = false;
     std::map<std::string, Generations> stores_;
+    std::map<std::string, Error> unlistable_;
     std::map<std::uint64_t, SavedCluster> clusters_;
     std::uint64_t current_cluster_ = 0;
     std::uint64_t current_generation_ = 0;      // the default store's generation

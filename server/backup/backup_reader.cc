@@ -95,7 +95,8 @@ Expected<RestoreRequest> BackupReader::request_stores(const fsm::Catalog& catalo
     for (const std::string& name : listing_.skipped_stores()) {
         if (request.stores.erase(name) > 0) {
             warnings_.push_back("the store " + name + " is left out, because of --skip-store");
-        } else if (!listing_.stores().contains(name)) {
+        } else if (!listing_.stores().contains(name) &&
+                   !listing_.unlistable_stores().contains(name)) {
             return Error::invalid("--skip-store: the backup has no store " + name);
         }
     }

@@ -68,10 +68,13 @@ std::vector<std::string> checkpoint_problems(const BackupListing& listing,
     if (listing.checkpoint().empty()) {
         problems.emplace_back("there is no intact checkpoint, so stores may be missing");
     }
+    for (const auto& [name, error] : listing.unlistable_stores()) {
+        problems.push_back(error.text);
+    }
     for (const auto& [name, mark] : listing.checkpoint()) {
         if (mark.generation == 0) {
             problems.push_back("the store " + name + " has no backup yet");
-        } else if (!listing.reaches(name, mark)) {
+        } else if (!listing.reaches(name, mark) && !listing.unlistable_stores().contains(name)) {
             problems.push_back(
                 fmt::format("the store {} lacks files for index {}", name, mark.index));
         }
@@ -133,7 +136,7 @@ void report_periods(const BackupListing& listing, std::int64_t since_ns,
         }
     }
     for (const auto& [store, lives] : lifetimes) {
-        if (!listing.stores().contains(store)) {
+        if (!listing.stores().contains(store) && !listing.unlistable_stores().contains(store)) {
             report.warnings.push_back(
                 "the store " + store +
                 " has no files, so the whole cluster can't be restored to a time when it existed");
@@ -288,6 +291,11 @@ BackupReport verify_one_moment(BackupListing& listing, const std::optional<Momen
     ClusterReport report{.warnings = reader.warnings()};
     if (!result) {
         report.problems.push_back(result.error().text);
+    }
+    for (const auto& [name, error] : listing.unlistable_stores()) {
+        if (!reader.plans().contains(name)) {
+            report.warnings.push_back(error.text);
+        }
     }
     std::string text;
     for (const auto& [name, plan] : reader.plans()) {

@@ -3,8 +3,8 @@
 // because it would otherwise take an older generation for the newest. For one thread; blocks.
 #pragma once
 
+#include <map>
 #include <memory>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -18,17 +18,17 @@ class CheckedFolders final : public ReadOnlyFileSystem {
  public:
     explicit CheckedFolders(raft::FileSystem& files) : files_(files) {}
 
-    // An error of this very folder doesn't count.
-    void excuse(const std::string& folder) { excused_.insert(folder); }
-    // The first failure to list a folder that may exist.
-    const Expected<>& status() const { return status_; }
+    // The folders that may exist, but couldn't be listed.
+    const std::map<std::string, Error>& failures() const { return failures_; }
+    Expected<> status() const {
+        return failures_.empty() ? Expected<>() : failures_.begin()->second;
+    }
 
     raft::IoResult<std::vector<std::string>> list(const std::string& directory) override {
         raft::IoResult<std::vector<std::string>> names = files_.list(directory);
-        if (!names && status_ && !raft::is_missing(names.error()) &&
-            names.error() != boost::system::errc::not_a_directory &&
-            !excused_.contains(directory)) {
-            status_ = Error::at(in_quotes(directory, 1000), names.error());
+        if (!names && !raft::is_missing(names.error()) &&
+            names.error() != boost::system::errc::not_a_directory) {
+            failures_.emplace(directory, Error::at(in_quotes(directory, 1000), names.error()));
         }
         return names;
     }
@@ -43,8 +43,7 @@ class CheckedFolders final : public ReadOnlyFileSystem {
 
  private:
     raft::FileSystem& files_;
-    std::set<std::string> excused_;
-    Expected<> status_;
+    std::map<std::string, Error> failures_;
 };
 
 }  // namespace cairn::server

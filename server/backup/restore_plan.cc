@@ -23,6 +23,9 @@ class StorePlanner {
           whole_(whole) {}
 
     StorePlan plan() {
+        if (listing_.unlistable_stores().contains(name_)) {
+            return {StorePlan::Verdict::unreadable, listing_.unlistable_stores().at(name_)};
+        }
         const bool is_newest_cluster = is_for_cluster_ && !to_;
         const bool uses_mark = is_newest_cluster && listing_.damaged_checkpoints().empty();
         const bool is_known_empty = mark_.generation == 0 && !listing_.checkpoint().empty() &&
@@ -37,6 +40,7 @@ class StorePlanner {
             !chosen && (uses_mark || !choose_intact_end(chosen.error()))) {
             return {StorePlan::Verdict::unreadable, chosen.error()};
         }
+        warn_of_lost_generation();
         plan_.time_ns = to_ && to_->utc_ns                ? *to_->utc_ns
                         : uses_mark && mark_.time_ns != 0 ? mark_.time_ns
                                                           : plan_.files->range.last_ns;
@@ -128,7 +132,8 @@ class StorePlanner {
             }
             const bool is_damaged = !files && files.error().kind == Error::Kind::damaged;
             // Several generations can have the same index, so a damaged one has no substitute.
-            const bool is_last = files || !to_ || (is_damaged && !to_->utc_ns);
+            const bool is_last =
+                files || !to_ || (!to_->utc_ns && (is_damaged || has_had_index(number, directory)));
             if (is_last && is_passed_over(number, directory)) {
                 continue;
             }
@@ -145,6 +150,35 @@ class StorePlanner {
                    ? Error::invalid(fmt::format("{}: only an ignored cluster has the store {}",
                                                 listing_.path(), name_))
                    : failed;
+    }
+
+    // A checkpoint or a file's name can show this, although files for the index are missing.
+    bool has_had_index(std::uint64_t number, const BackupDirectory& directory) const {
+        const auto covers = [this](const BackupFile& file) {
+            return file.after.index < to_->index && to_->index <= file.last.index;
+        };
+        const StoreMark newest = newest_mark();
+        return std::ranges::any_of(directory.changes(), covers) ||
+               (newest.generation == number && to_->index <= newest.index &&
+                directory.newest() < fsm::Cursor{to_->index});
+    }
+
+    // Without any of its files, nothing shows at which index the newest generation began.
+    void warn_of_lost_generation() {
+        const StoreMark newest = newest_mark();
+        if (to_ && !to_->utc_ns && to_->index <= newest.index &&
+            newest.generation > plan_.generation &&
+            listing_.find(name_, newest.generation) == nullptr) {
+            plan_.warnings.push_back(fmt::format(
+                "index {} is taken from {}, but the store's newest generation is missing, and may "
+                "have had other data at that index; a time in --to is unambiguous",
+                to_->index, listing_.find(name_, plan_.generation)->path()));
+        }
+    }
+
+    StoreMark newest_mark() const {
+        const Checkpoint& newest = listing_.newest_checkpoint();
+        return newest.contains(name_) ? newest.at(name_) : StoreMark();
     }
 
     // A file that no checkpoint names may be an upload that was cut short. The store then ends

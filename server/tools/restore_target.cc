@@ -46,7 +46,7 @@ raft::IoResult<void> publish_restore(raft::FileSystem& files, const std::string&
     }
     RAFT_RETURN_IF_FAILED(files.sync_directory(path));
     RAFT_RETURN_IF_FAILED(files.rename(staging + "/identity", path + "/identity"));
-    // A crash must not find the identity in neither place.
+    // Otherwise a crash could lose the identity together with the staging folder.
     RAFT_RETURN_IF_FAILED(files.sync_directory(path));
     RAFT_RETURN_IF_FAILED(files.remove_tree(staging));
     return files.sync_directory(path);
@@ -79,12 +79,22 @@ Expected<std::unique_ptr<raft::DataDirectory>> open_restore_target(raft::FileSys
 Expected<> fill_restore_target(const raft::DataDirectory& target,
                                const std::function<Expected<>(const std::string& path)>& write) {
     const std::string staging = restore_staging_path(target.path());
-    // A node refuses a directory that has a folder for snapshots, but no identity.
-    for (const std::string& folder : {staging, target.snapshot_directory()}) {
-        RAFT_RETURN_IF_FAILED(with_path(folder, target.files().create_directories(folder)));
+    const auto fill = [&]() -> Expected<> {
+        // A node refuses a directory that has a folder for snapshots, but no identity.
+        for (const std::string& folder : {staging, target.snapshot_directory()}) {
+            RAFT_RETURN_IF_FAILED(with_path(folder, target.files().create_directories(folder)));
+        }
+        RAFT_RETURN_IF_FAILED(write(staging));
+        return with_path(target.path(), publish_restore(target.files(), target.path()));
+    };
+    const Expected<> filled = fill();
+    if (filled) {
+        return {};
     }
-    RAFT_RETURN_IF_FAILED(write(staging));
-    return with_path(target.path(), publish_restore(target.files(), target.path()));
+    const bool has_identity =
+        target.files().exists(target.path() + "/identity") == raft::IoResult<bool>(true);
+    return Error::refused(filled.error().text + "; the restore is incomplete, so run it again" +
+                          (has_identity ? " with a new data directory" : ""));
 }
 
 }  // namespace cairn::server

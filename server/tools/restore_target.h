@@ -16,7 +16,8 @@ namespace cairn::server {
 Expected<std::unique_ptr<raft::DataDirectory>> open_restore_target(raft::FileSystem& files,
                                                                    const std::string& path);
 
-// Calls `write` to make a data directory at another path, and moves its content to `target`.
+// Calls `write` to make a data directory at another path, and moves its content to `target`. An
+// error says how to repeat the restore.
 Expected<> fill_restore_target(const raft::DataDirectory& target,
                                const std::function<Expected<>(const std::string& path)>& write);
 

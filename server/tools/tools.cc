@@ -386,9 +386,7 @@ Expected<int> run_restore(const RestoreOptions& options) {
                            std::move(source.stores), rejoining);
         return error.empty() ? Expected<>() : Error::unavailable(error);
     });
-    if (!filled) {
-        return Error::refused(filled.error().text + "; the restore is incomplete, so run it again");
-    }
+    RAFT_RETURN_IF_FAILED(filled);
     for (const std::string& line : differences) {
         print_refusal(line);
     }

@@ -14,6 +14,8 @@
 #include <spdlog/fmt/fmt.h>
 #include <spdlog/fmt/ranges.h>
 
+#include "server/backup/backup_report.h"
+#include "server/backup/read_only_files.h"
 #include "server/backup/upload_plan.h"
 #include "server/tools/restore.h"
 #include "server/tools/restore_target.h"
@@ -333,6 +335,107 @@ TEST_CASE("restore: whichever file is damaged, it gives the right data or refuse
     }
 }
 
+// Returns the folder of the store's newest generation.
+std::string newest_generation(const SimBucket::Content& content, const std::string& store) {
+    // In ASCII, the zero follows the slash.
+    return server::folder_of_path(
+        std::prev(content.objects.lower_bound("stores/" + store + "0"))->first);
+}
+
+TEST_CASE("restore: an index whose files are lost isn't taken from an abandoned generation") {
+    Scene scene(true);
+    SimBucket::Content content = backup_of(scene.run);
+    const Request& request = *std::ranges::find(scene.requests, "an index", &Request::name);
+    const std::string newest = newest_generation(content, "red") + "/";
+    const auto lose = [&](const auto& is_lost) {
+        REQUIRE(std::erase_if(content.objects, [&](const auto& each) {
+                    return each.first.starts_with(newest) &&
+                           is_lost(
+                               server::BackupFile::parse(each.first.substr(newest.size())).value());
+                }) > 0);
+    };
+    SUBCASE("the last ones") {
+        lose([&](const server::BackupFile& file) { return file.last.index >= request.to->index; });
+        CHECK(restore_all(scene, content) > 0);
+    }
+    SUBCASE("the first full backup, before a later one") {
+        fsm::Index last_base = 0;
+        for (int round = 0; round < 20 && last_base <= request.to->index; ++round) {
+            follow_cleanly(scene.run, 1);
+            for (const auto& [name, object] : backup_of(scene.run).objects) {
+                if (name.starts_with(newest) && name.ends_with(".backup")) {
+                    last_base = server::BackupFile::parse(name.substr(newest.size()))->last.index;
+                }
+            }
+        }
+        REQUIRE(last_base > request.to->index);
+        content = backup_of(scene.run);
+        lose([&](const server::BackupFile& file) {
+            return file.is_base && file.last.index < last_base;
+        });
+        CHECK(!Restorer(content, scene.run.clock, false).read(request));
+    }
+    SUBCASE("all, so that it can only warn") {
+        lose([](const server::BackupFile&) { return true; });
+        const Restored restored = Restorer(content, scene.run.clock, false).read(request).value();
+        REQUIRE(!restored.warnings.empty());
+        CHECK(restored.warnings.back().find("newest generation is missing") != std::string::npos);
+    }
+}
+
+// Like a file system in which one folder belongs to another user.
+class OneLockedFolder final : public server::ReadOnlyFileSystem {
+ public:
+    OneLockedFolder(raft::FileSystem& files, std::string folder)
+        : files_(files), folder_(std::move(folder)) {}
+
+    raft::IoResult<std::vector<std::string>> list(const std::string& directory) override {
+        if ((directory + "/").starts_with(folder_ + "/")) {
+            return make_error_code(boost::system::errc::permission_denied);
+        }
+        return files_.list(directory);
+    }
+    raft::IoResult<std::unique_ptr<raft::File>> open(const std::string& path,
+                                                     OpenMode mode) override {
+        return files_.open(path, mode);
+    }
+    raft::IoResult<bool> exists(const std::string& path) override { return files_.exists(path); }
+
+ private:
+    raft::FileSystem& files_;
+    const std::string folder_;
+};
+
+TEST_CASE("restore: a store's folder that can't be listed leaves the others restorable") {
+    Scene scene(true);
+    const SimBucket::Content content = backup_of(scene.run);
+    Restorer machine(content, scene.run.clock, false);
+    const std::string newest = newest_generation(content, "red");
+    for (const std::string& folder : {std::string("/copy/stores/red"), "/copy/" + newest}) {
+        INFO(folder);
+        OneLockedFolder files(machine.files(), folder);
+        server::BackupListing listing(files);
+        REQUIRE(listing.open("/copy").error().text == "");
+        CHECK(listing.complete_checkpoint() != 0);
+        server::BackupReader reader(listing);
+        CHECK(reader.read_store("idle", {}).has_value());
+        CHECK(reader.read_store("red", {}).error().text.find(folder) != std::string::npos);
+        const std::string refusal = reader.read_cluster({}).error().text;
+        CHECK(refusal.find(folder) != std::string::npos);
+        CHECK(refusal.find("add --skip-store red") != std::string::npos);
+        const server::BackupReport report = server::verify_all_files(listing);
+        CHECK(!report.result);
+        CHECK(report.text.find("problem: \"" + folder) != std::string::npos);
+
+        server::BackupListing without(files);
+        REQUIRE(without.open("/copy", {"red"}).has_value());
+        CHECK(server::BackupReader(without).read_cluster({}).value().stores.size() == 1);
+    }
+    // Its generations tell the cluster from a fork.
+    OneLockedFolder files(machine.files(), "/copy/stores/default");
+    CHECK(!server::BackupListing(files).open("/copy"));
+}
+
 // Takes the steps of `cairn restore`.
 Expected<> write_data_directory(FailingFileSystem& files, server::RestoredCluster cluster) {
     const auto target = server::open_restore_target(files, "/data");
@@ -374,6 +477,12 @@ TEST_CASE("restore: whichever write fails, no node starts with a part of the dat
     const auto attempt = [&](std::uint64_t number, Fault fault) {
         FailingFileSystem files;
         bool has_succeeded = false;
+        std::string refusal;
+        const auto restore_once = [&] {
+            const Expected<> restored = restore(files);
+            has_succeeded = restored.has_value();
+            refusal = restored.error().text;
+        };
         const auto check = [&] {
             if (has_succeeded) {
                 files.crash(FailingFileSystem::Crash::drop, number);
@@ -381,6 +490,9 @@ TEST_CASE("restore: whichever write fails, no node starts with a part of the dat
             std::optional<raft::Identity> identity;
             const bool starts = raft::read_identity(files, "/data", identity).empty();
             require(identity || !has_succeeded, "the restore has succeeded without an identity");
+            require(!identity || has_succeeded || fault == Fault::power_loss ||
+                        refusal.find("a new data directory") != std::string::npos,
+                    "a second restore would be refused, but the error says: ", refusal);
             if (!identity) {
                 require(!starts || files.paths().empty(), "a node would start without the data");
                 const Expected<> again = restore(files);
@@ -389,10 +501,7 @@ TEST_CASE("restore: whichever write fails, no node starts with a part of the dat
             }
             check_data_directory(files, request);
         };
-        return failure_of([&] {
-            strike(
-                files, number, fault, [&] { has_succeeded = restore(files).has_value(); }, check);
-        });
+        return failure_of([&] { strike(files, number, fault, restore_once, check); });
     };
     FailingFileSystem plain;
     REQUIRE(restore(plain).has_value());
