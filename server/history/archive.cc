@@ -404,7 +404,6 @@ void Archive::set_short(bool is_short) {
 }
 
 void Archive::erase_until(const fsm::Cursor& place) {
-    const bool is_new = place > floor_;
     floor_ = std::max(floor_, place);
     remove_unreadable_before(place);
     if (filler_ && filler_->after().place < place) {
@@ -422,8 +421,9 @@ void Archive::erase_until(const fsm::Cursor& place) {
             remove(span);
         }
     }
-    const bool had_strays = (is_new || erases) && later_.empty() &&
-                            remove_strays(options_.file, place, filler_ != nullptr);
+    const bool searches = (place > searched_until_ || erases) && later_.empty();
+    searched_until_ = searches ? place : searched_until_;
+    const bool had_strays = searches && remove_strays(options_.file, place, filler_ != nullptr);
     if (erases || had_strays) {
         note_write(options_.file.files->sync_directory(options_.file.directory));
     }

@@ -152,8 +152,9 @@ class Archive {
     std::set<fsm::Cursor> unreadable_;
     Timeline timeline_;
     Writer newest_;
-    Writer filler_;           // null unless a hole is being filled
-    fsm::Cursor floor_ = {};  // nothing up to here is wanted
+    Writer filler_;                    // null unless a hole is being filled
+    fsm::Cursor floor_ = {};           // nothing up to here is wanted
+    fsm::Cursor searched_until_ = {};  // the directory was searched for unknown files up to here
     std::int64_t utc_ns_ = 0;
     Allowance allowance_;
     std::optional<fsm::Cursor> gave_way_until_;

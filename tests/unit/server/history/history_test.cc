@@ -72,7 +72,10 @@ struct Noted {
 // A state machine with its history, whose thread runs whenever the test waits for it.
 class HistoryNode final : public Clock {
  public:
-    explicit HistoryNode(std::uint64_t file_bytes) : file_bytes_(file_bytes) { start({}); }
+    explicit HistoryNode(std::uint64_t file_bytes, std::uint64_t bytes_max = UINT64_MAX)
+        : file_bytes_(file_bytes), bytes_max_(bytes_max) {
+        start({});
+    }
 
     std::int64_t steady_ns() override { return machine.time_ns(); }
     std::int64_t utc_ns() override { return offset_ns + machine.time_ns(); }
@@ -83,6 +86,7 @@ class HistoryNode final : public Clock {
         DiskHistoryOptions options;
         options.archive.file = {&files, "/data/history", 7, true, file_bytes_};
         options.archive.keep_ns = 86'400 * fsm::test::second_ns;
+        options.archive.bytes_max = bytes_max_;
         options.runner.run = [this](std::function<void()> work, std::function<void()> done) {
             jobs_.push_back(std::move(work));
             jobs_.push_back(std::move(done));
@@ -168,6 +172,7 @@ class HistoryNode final : public Clock {
     }
 
     const std::uint64_t file_bytes_;
+    const std::uint64_t bytes_max_;
     std::deque<std::function<void()>> jobs_;
     std::unique_ptr<HistoryKeeper> keeper_;
 };
@@ -580,6 +585,37 @@ TEST_CASE("history on disk: each answer is what was noted then, or too old after
         CAPTURE(what);
         CHECK(seen[what] > 0);
     }
+}
+
+TEST_CASE("history on disk: a forget deletes a file that the size limit has failed to delete") {
+    HistoryNode node(1'500, 20'000);
+    const auto apply = [&node](const auto& encode) {
+        Noted entry;
+        entry.stamp_ns = node.machine.time_ns() + fsm::test::second_ns;
+        encode(entry.command);
+        node.apply(entry);
+    };
+    const auto write_file = [&] {
+        apply([](std::string& out) { fsm::encode_set("name", "value", std::nullopt, false, out); });
+        node.take_snapshot();
+    };
+    apply([](std::string& out) { fsm::encode_clock(offset_ns, out); });
+    apply(
+        [&](std::string& out) { fsm::encode_version(fsm::latest_version, {}, node.machine, out); });
+    write_file();
+    const Index forgotten = node.machine.applied_index();
+    const std::string path = node.files.paths().front();
+    const std::string content = node.files.content(path);
+    REQUIRE(path.ends_with(".changes"));
+    for (int count = 0; count < 20; ++count) {
+        write_file();
+    }
+    REQUIRE_FALSE(node.files.exists(path).value());
+    node.files.set_content(path, content);
+
+    apply([&](std::string& out) { fsm::encode_forget(forgotten, out); });
+    REQUIRE(node.machine.forgotten_index() == forgotten);
+    CHECK_FALSE(node.files.exists(path).value());
 }
 
 }  // namespace cairn::server
