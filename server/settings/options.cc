@@ -288,7 +288,7 @@ void add_node_options(OptionTable& table, ServeOptions& options) {
                     "what memory holds",
                     "history", std::string("24h")));
     add(table, "history-bytes", "BYTES", options.history_bytes, parse_byte_size, Clients::ignore_it,
-        "Limit for the history on disk, for each store. The default is\n"
+        "Limit for each store's history on disk. The default is\n"
         "4GiB or a tenth of the disk, whichever is less");
     add_switch(table, "lease-reads", options.lease_reads, Clients::need_at_least,
                "Allow reads with consistency=lease, which the leader serves\n"
