@@ -73,6 +73,7 @@ void damage_log(Bench& bench) {
 
 bool repair_log(Bench& bench) {
     bench.settle();
+    // settle() has waited for a sound disk. After a fault, the peers may have replaced the log.
     require(bench.has_seen("log rewritten") || bench.disk->strike(), "the log isn't repaired");
     return true;
 }

@@ -399,8 +399,7 @@ TEST_CASE("sim: snapshots that are written while the values change can be loaded
     }
 }
 
-TEST_CASE("sim: the etcd API's transactions, ranges, leases and progress hold under all faults" *
-          doctest::test_suite("long")) {
+TEST_CASE("sim: the etcd API's transactions, ranges, leases and progress hold under all faults") {
     Overrides overrides;
     overrides.change_swarm = [](Swarm& swarm) {
         swarm.weight_etcd = 300;
@@ -424,8 +423,7 @@ TEST_CASE("sim: the etcd API's transactions, ranges, leases and progress hold un
     }
 }
 
-TEST_CASE("sim: no write of a user passes after its right was taken away, under all faults" *
-          doctest::test_suite("long")) {
+TEST_CASE("sim: no write of a user passes after its right was taken away, under all faults") {
     Overrides overrides;
     overrides.change_swarm = [](Swarm& swarm) {
         swarm.tokens_every_ns = 3 * second;
