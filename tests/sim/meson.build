@@ -94,7 +94,7 @@ test('backup_sim_tests', backup_sim_tests, suite: 'quick', timeout: 300)
 
 backup_sweep_tests = executable(
   'backup_sweep_tests',
-  files('../unit/node_main.cc', 'backup/sweep_test.cc'),
+  files('../unit/node_main.cc', 'backup/restore_sweep_test.cc', 'backup/service_sweep_test.cc'),
   dependencies: [sim, doctest],
   override_options: ['optimization=1'],
 )
