@@ -5,6 +5,29 @@
 #include "server/history/change_file.h"
 
 namespace cairn::sim {
+namespace {
+
+std::vector<std::string> sealed_paths(raft::test::MemoryFileSystem& files,
+                                      const std::string& directory) {
+    std::vector<std::string> sealed = files.paths();
+    std::erase_if(sealed, [&directory](const std::string& each) {
+        return !each.starts_with(directory) || !each.ends_with(".changes");
+    });
+    return sealed;
+}
+
+}  // namespace
+
+raft::Index last_if_seemingly_pruned(raft::test::MemoryFileSystem& files, const std::string& path) {
+    const std::string directory = path.substr(0, path.rfind('/'));
+    const std::vector<std::string> paths = files.paths();
+    if (std::ranges::count(paths, directory + "/short") == 0 ||
+        std::ranges::min(sealed_paths(files, directory)) != path) {
+        return 0;
+    }
+    const auto file = history::ChangeFile::open(files, path);
+    return file ? (*file)->last().place.index : 0;
+}
 
 raft::IoResult<void> HistoryFiles::remove(const std::string& path) {
     if (path.ends_with(".changes")) {
@@ -24,10 +47,7 @@ raft::IoResult<void> HistoryFiles::remove(const std::string& path) {
 // takes at least one block, and is sealed at a sixteenth of the limit at the latest.
 bool HistoryFiles::must_go(const std::string& directory, const std::string& path) const {
     constexpr std::uint64_t block_bytes = 4096;
-    std::vector<std::string> sealed = files_.paths();
-    std::erase_if(sealed, [&directory](const std::string& each) {
-        return !each.starts_with(directory) || !each.ends_with(".changes");
-    });
+    const std::vector<std::string> sealed = sealed_paths(files_, directory);
     if (sealed.empty() || std::ranges::min(sealed) != path) {
         return false;
     }

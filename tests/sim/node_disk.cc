@@ -77,6 +77,9 @@ void SimNode::delete_replayable_history(const server::StoredData& data) {
             if (!stored.empty() && path.starts_with(folder) && path.ends_with(".changes") &&
                 std::stoull(path.substr(folder.size())) >= stored.front().first &&
                 random_of_checks_.chance(5000)) {
+                if (const raft::Index last = last_if_seemingly_pruned(*files_, path); last != 0) {
+                    tracked(id).history_check.excuse_until(last);
+                }
                 files_->remove_all(path);
             }
         }
