@@ -25,7 +25,6 @@ using fsm::Cursor;
 using fsm::Index;
 using fsm::ScanProgress;
 using history::Archive;
-using history::Progress;
 using history_test::HistoryNode;
 using history_test::Noted;
 using history_test::offset_ns;
