@@ -15,8 +15,6 @@ from manual_site import links
 
 def code_block(found: re.Match[str]) -> str:
     language, code = found[1], found[2]
-    if language == "mermaid":
-        return f'<pre class="mermaid">{code}</pre>'
     try:
         lexer = lexers.get_lexer_by_name(language)
     except util.ClassNotFound:
@@ -50,8 +48,13 @@ def on_page_content(_html: str, page: Any, **_: Any) -> str:
         page.meta["source"], cmarkgfm.cmark.Options.CMARK_OPT_UNSAFE, ["table", "autolink", "strikethrough", "tasklist"])
     text = re.sub(r"(?s)<h([1-6])>(.*?)</h\1>", heading, text)
     text = re.sub(r'(<a\b[^<>]*?\shref=")([^"#]*)', link_to_html, text)
-    text = re.sub(r'(?s)<pre><code class="language-([^"]*)">(.*?)</code></pre>', code_block, text)
+    text = re.sub(r'(?s)<pre><code class="language-mermaid">(.*?)</code></pre>', r'<pre class="mermaid">\1</pre>', text)
     page.toc = toc.get_toc(headings)
     if headings:
         page.meta["heading"] = headings[0]["name"]
     return text.replace("<table>", '<div class="table" tabindex="0"><table>').replace("</table>", "</table></div>")
+
+
+def on_post_page(output: str, **_: Any) -> str:
+    """Highlights code after the page is indexed. The index would get a space at each tag, as in `cairn . set`."""
+    return re.sub(r'(?s)<pre><code class="language-([^"]*)">(.*?)</code></pre>', code_block, output)

@@ -36,6 +36,10 @@ A list right after a paragraph:
 ## Größe_1
 ## Größe_1
 
+```js
+await sample.call("a/b");
+```
+
 [A folder](../../deploy/monitoring), [a file](../../proto/cairn/server/v1/stream.proto) and `[code](none.md)`.
 """
 
@@ -135,6 +139,8 @@ def test_the_site_replaces_an_earlier_one_and_has_everything(directory: str) -> 
                      'href="repository/deploy/monitoring/index.html"', "<code>[code](none.md)</code>"):
         assert expected in sample, expected
     assert "proto3" in (site / "repository/proto/cairn/server/v1/stream.proto.html").read_text("utf-8")
+    assert '<span class="k">await</span>' in sample, "code is not highlighted"
+    assert "await sample.call(" in (site / "assets/sections.js").read_text("utf-8"), "the search can't find code as typed"
     check_reference(site / "reference")
 
 
