@@ -180,6 +180,102 @@ scenario("copy: a password at the end of a long value stays hidden", async (brow
   await close();
 });
 
+scenario("copy: a password in UTF-16 stays hidden", async (browser) => {
+  const file = () => Buffer.from('\ufeff<add key="password" value="hunter2"/>', "utf16le");
+  const { page, close } = await prepare(browser, { "a/little": file(), "a/big": file().swap16() }, "#/values?prefix=a/");
+  await begin(page, "Copy to…", "b/");
+  for (const name of ["little", "big"]) await page.locator(".copy-row .preview-name").getByText(name).click();
+  await page.locator(".copy-row details > :not(summary)").nth(1).waitFor();
+  good(!(await dialog(page).textContent()).includes("hunter"), "no password is shown");
+  await press(page, "Show b/big");
+  await says(page, "hunter2");
+  await close();
+});
+
+scenario("copy: an undo keeps a TTL that was changed since", async (browser) => {
+  const { client, page, close } = await prepare(browser, {}, "#/values?prefix=a/");
+  await client.set("a/offer", "sale", { ttl: "1h" });
+  for (const [action, target, ttl] of [["Copy to…", "b/", "10m"], ["Rename…", "c/", "24h"]]) {
+    await begin(page, action, target);
+    await press(page, /^\w+ 1 value$/);
+    await dialog(page).waitFor({ state: "detached" });
+    const name = `${target}offer`;
+    await client.renew(name, ttl, (await client.get(name)).index);
+    await toast(page).getByRole("button", { name: "Undo" }).click();
+    equal(await toast(page).getByText(/Undid|undone/).textContent(), `${name} has changed since. Undo never overwrites a newer change. Nothing was undone.`, action);
+  }
+  await close();
+});
+
+scenario("copy: one undo takes back a second attempt that got no response", async (browser) => {
+  const { client, page, close } = await prepare(browser, { ...numbered("a/", 70), "b/1000": "old" }, "#/values?prefix=a/");
+  let writes = 0;
+  await page.route("**/v1/txn*", async (route) => {
+    if (!route.request().postData().includes('"put"')) return route.continue();
+    const response = await route.fetch();
+    if ((writes += 1) > 1) return route.abort();
+    await fill(client, { "a/1000": "newer", "a/1069": "newer" });
+    return route.fulfill({ response });
+  });
+  await begin(page, "Copy to…", "b/");
+  for (const name of ["Copy 70 values", "Compare again", "Copy 7 values"]) await press(page, name);
+  await says(page, /check whether .* applied/i);
+  await page.unrouteAll({ behavior: "wait" });
+  await page.keyboard.press("Escape");
+  await toast(page).getByRole("button", { name: "Undo" }).click();
+  equal(await toast(page).getByText(/Undid|undone/).textContent(), "Undid the changes of 70 values.", "the message");
+  same(await contents(client, "b/"), { "b/1000": "old" }, "after one undo");
+  await close(/ERR_FAILED/);
+});
+
+scenario("copy: an undo that stops halfway can be finished", async (browser) => {
+  const { client, page, close } = await prepare(browser, numbered("a/", 70), "#/values?prefix=a/");
+  await begin(page, "Rename…", "b/");
+  await press(page, "Rename 70 values");
+  await dialog(page).waitFor({ state: "detached" });
+  let writes = 0;
+  await page.route("**/v1/txn*", (route) => {
+    if (!route.request().postData().includes('"put"') || (writes += 1) !== 2) return route.continue();
+    return route.fulfill({ status: 507, json: { status: 507, detail: "The store is full.", code: "QUOTA_EXCEEDED", outcome: "not_applied" } });
+  });
+  await toast(page).getByRole("button", { name: "Undo" }).click();
+  await toast(page).getByText("Undid 64 of 70 values; undo again for the rest.").waitFor();
+  equal(await toast(page).getByRole("button").count(), 1, "buttons");
+  await undo(page);
+  same(await contents(client), numbered("a/", 70), "after the second undo");
+  await close(/507/);
+});
+
+scenario("copy: an undo restores two values that each fill a request", async (browser) => {
+  const values = { "a/image": "\0".repeat(600_000), "b/image": "\x01".repeat(600_000) };
+  const { client, page, close } = await prepare(browser, {}, "#/values?prefix=a/");
+  for (const [name, value] of Object.entries(values)) await client.set(name, value);
+  await begin(page, "Rename…", "b/");
+  await press(page, "Rename 1 value");
+  await toast(page).getByRole("button", { name: "Undo" }).click();
+  equal(await toast(page).getByText(/Undid|undone/).textContent(), "Undid the changes of 1 value.", "the message");
+  for (const [name, value] of Object.entries(values)) good((await client.get(name)).value === value, name);
+  await close();
+});
+
+scenario("copy: a lock with a long TTL is known by its name", async (browser) => {
+  const { client, page, close } = await prepare(browser, { "a/leader": "", "a/locks/timeout": "" }, "#/values?prefix=a/");
+  for (const name of ["a/locks/report", "a/job.lock", "a/block", "b/leader"]) await client.set(name, "me", { ttl: "1h" });
+  await begin(page, "Rename…", "b/");
+  await press(page, /^Rename \d/);
+  await dialog(page).waitFor({ state: "detached" });
+  same(Object.keys(await contents(client)), ["a/job.lock", "a/leader", "a/locks/report", "b/block", "b/leader", "b/locks/timeout"], "names");
+  await close();
+});
+
+scenario("copy: a secret stays hidden if only one of its names suggests it", async (browser) => {
+  const { page, close } = await prepare(browser, { "secrets/a": "hunter1", "plain/b": "hunter2" }, "#/values?prefix=plain/");
+  await begin(page, "Copy to…", "secrets/");
+  await says(page, "This is one transaction");
+  good(!(await dialog(page).textContent()).includes("hunter"), "no password is shown");
+  await close();
+});
+
 scenario("copy: a rename without any response says so, and finds out later", async (browser) => {
   const { client, page, close } = await prepare(browser, { "old/x": "1" }, "#/values?prefix=old/");
   await page.route("**/v1/txn*", (route) => (route.request().postData().includes('"put"') ? route.fetch().then(() => route.abort()) : route.continue()));

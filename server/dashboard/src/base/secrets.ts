@@ -109,8 +109,12 @@ function withoutPasswords(whole: string): string {
   return shown + text.slice(end);
 }
 
-/** Whether a password could be beyond the part that maskPasswords() reads. */
-export const hasUnscannedText = (value: Bytes | null) => typeof value === "string" && value.length > scanned_characters_max;
+const hasUtf16Mark = ([first, second]: Uint8Array) => (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff);
+
+/** Whether a difference would show text that maskPasswords() doesn't read: the end of a long value, or UTF-16. */
+export function hasUnscannedText(value: Bytes | null): boolean {
+  return typeof value === "string" ? value.length > scanned_characters_max : value !== null && hasUtf16Mark(value);
+}
 
 /** The first 64 KiB of a text, with a mask for each password in a URL, a connection string, JSON or XML. Undefined: they have none. */
 export function maskPasswords(value: Bytes | null): string | undefined {

@@ -1,5 +1,6 @@
 // What a copy or a rename would do: how the source differs from the target, and the transactions. Pure.
 import { transactionRequest, type Operation } from "cairn-client/requests";
+import { toBytes } from "cairn-client/values";
 import { visibleName } from "../base/bytes";
 import { count } from "../base/format";
 import { mayRead, mayReadName, mayWrite, type Grants } from "../connection/rights";
@@ -10,6 +11,8 @@ import type { StoredValue } from "./value_reads";
 
 /** The store doesn't mark locks. They have short TTLs, which their holders renew. */
 export const lock_ttl_ms = 5 * 60_000;
+/** With such a name, any TTL suggests a lock. */
+const lock_name = /(^|[/._:-])(locks?|leaders?|elections?|mutex)([/:]|$)/i;
 
 export interface Route {
   /** Two names, or two folders with their slashes. */
@@ -71,6 +74,7 @@ function reasonToSkip(name: string, held: StoredValue | null, leases: ReadonlySe
   if (isEtcdLease(name)) return "is an etcd lease";
   if (held?.lease !== undefined) return `is tied to the lease ${visibleName(held.lease)}`;
   if (leases.has(name)) return "is a lease of other values";
+  if (held?.expire !== undefined && lock_name.test(name)) return "has a TTL and the name of a lock";
   return endOf(held) <= now_ms + lock_ttl_ms ? "has a short TTL, like a lock" : "";
 }
 
@@ -130,11 +134,13 @@ export const isOutlived = (move: Move, now_ms: number) => move.some(({ after }) 
 
 /** The API takes no absolute expiry, so a put gets the time that is left at `now_ms`. */
 export function operationsOf(move: Move, now_ms: number): Operation[] {
+  // JSON's escapes can make one text fill a request. In base64, two values always fit.
+  const has_two_values = move.filter(({ after }) => after).length > 1;
   return move.map(({ name, before, after }): Operation => {
     if (after === undefined) return { check: { name, index: before?.index ?? 0 } };
     if (after === null) return { delete: { name, index: before?.index } };
     const ttl = after.expire === undefined ? undefined : `${Math.min(Math.max(1, Math.ceil(endOf(after) - now_ms)), ttl_max_ms)}ms`;
-    return { put: { name, value: after.value, ttl, ...(before ? { index: before.index } : { create: true }) } };
+    return { put: { name, value: has_two_values ? toBytes(after.value) : after.value, ttl, ...(before ? { index: before.index } : { create: true }) } };
   });
 }
 

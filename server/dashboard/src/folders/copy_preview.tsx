@@ -40,11 +40,11 @@ function Content({ pair }: { pair: Pair }) {
   const [old, now] = [pair.target?.value ?? null, pair.source?.value ?? null];
   const [masked_old, masked_now] = useMemo(() => [maskPasswords(old), maskPasswords(now)], [pair]);
   const is_secret = hidesAll(pair);
-  const is_long = [old, now].some(hasUnscannedText);
-  if (!is_secret && !is_long && masked_old === undefined && masked_now === undefined) return <Difference old={old} now={now} />;
-  const is_hidden = is_secret || is_long || (masked_old ?? old) === (masked_now ?? now);
+  const is_unscanned = [old, now].some(hasUnscannedText);
+  if (!is_secret && !is_unscanned && masked_old === undefined && masked_now === undefined) return <Difference old={old} now={now} />;
+  const is_hidden = is_secret || is_unscanned || (masked_old ?? old) === (masked_now ?? now);
   const warning = pair.kind !== "changed" || old === now ? "" : is_hidden ? " The difference is in a hidden part." : " They may differ, too.";
-  const note = is_secret ? "This value may be a secret." : is_long ? "This value is too long to check for passwords." : `Passwords are hidden.${warning}`;
+  const note = is_secret ? "This value may be a secret." : is_unscanned ? "Long values and UTF-16 aren't checked for passwords." : `Passwords are hidden.${warning}`;
   return (
     <div>
       {is_shown ? <Difference old={old} now={now} /> : !is_hidden && <Difference old={masked_old ?? old} now={masked_now ?? now} />}

@@ -3,7 +3,7 @@ import { visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
 import { filterBy, openValue, place } from "../base/place";
 import { problemText } from "../connection/api";
-import { serverNow } from "../connection/clock";
+import { ageMs, serverNow } from "../connection/clock";
 import { cairn, connection } from "../connection/connection";
 import { mayBeApplied, withLeader } from "../connection/leader";
 import { isUnlisted, readDetails } from "../connection/lease_reads";
@@ -18,6 +18,8 @@ import { held_bytes_max, readCurrents, readLeases, type StoredValue } from "./va
 import { readCapacities, type Capacity } from "./write_checks";
 
 const compared_values_max = 10_000;
+/** How far the page's idea of the cluster's clock can be off, even on a slow connection. */
+const clock_error_ms = 30_000;
 
 export interface Comparison {
   route: Route;
@@ -65,8 +67,9 @@ export async function compare(route: Route, signal: AbortSignal): Promise<Compar
 
 type ExpiryTest = (now: StoredValue, before: StoredValue) => boolean;
 
-/** A retry may have delayed the expiry that this page wrote, so an undo doesn't compare the moments. */
-const bothEndOrStay: ExpiryTest = (now, before) => (now.expire === undefined) === (before.expire === undefined);
+function expiresNear({ expire: one }: StoredValue, { expire: other }: StoredValue, tolerance_ms: number): boolean {
+  return one === undefined || other === undefined ? one === other : Math.abs(Date.parse(one) - Date.parse(other)) <= tolerance_ms;
+}
 
 /** The conditions of a transaction miss this: a value keeps its index when it gets a TTL or becomes a lease. */
 async function changedNames(moves: readonly Move[], isSameExpiry: ExpiryTest, signal: AbortSignal): Promise<string[]> {
@@ -103,10 +106,14 @@ export class Transfer {
   private is_undoing = false;
   /** What the undo has written so far. */
   private back: Transfer | undefined;
+  private began_ms: number | undefined;
+  /** From the first write to the last confirmation. A retry can have delayed an expiry by this much. */
+  private duration_ms = 0;
 
   constructor(private readonly isSameExpiry: ExpiryTest = hasSameExpiry) {}
 
   async write(batches: Move[][], stop: AbortSignal, onProgress: (written: number) => void): Promise<void> {
+    this.began_ms ??= Date.now();
     let sent: Move[] = [];
     const check = async (moves: Move[]) => {
       const [first, ...others] = await changedNames(moves, this.isSameExpiry, stop);
@@ -123,13 +130,21 @@ export class Transfer {
         if (batch !== batches[0]) await check(batch);
         sent = batch;
       },
-      onWritten: (moves, index) => moves.forEach((move) => this.written.set(move, index)),
+      onWritten: (moves, index) => this.confirm(moves, index),
     });
     await check(batches.flat());
     await writer.write(batches).catch((error: unknown) => {
       if (mayBeApplied(error)) this.unconfirmed = sent.filter((move) => !this.written.has(move));
       throw error;
     });
+  }
+
+  private confirm(moves: readonly Move[], index: number): void {
+    for (const move of moves) this.written.set(move, index);
+    this.duration_ms = ageMs(this.began_ms ?? Date.now());
+    // An earlier attempt at these names can no longer pass its conditions.
+    const names = new Set(moves.flat().map(({ name }) => name));
+    this.unconfirmed = this.unconfirmed.filter((move) => !move.some(({ name }) => names.has(name)));
   }
 
   /** Looks whether the transaction without a response was applied. If not, it stays unconfirmed, since it may still arrive. */
@@ -140,11 +155,9 @@ export class Transfer {
       const now = currents.get(name);
       return after ? now !== undefined && now.index !== before?.index && isSameValue(now.value, after.value) : !now;
     };
-    const known = new Set([...this.written.keys()].flat().map(({ name }) => name));
-    for (const move of moves.filter((each) => each.filter(isWrite).every((step) => !known.has(step.name) && isApplied(step)))) {
-      this.written.set(move, currents.get(move.find(({ after }) => after)?.name ?? "")?.index ?? 0);
+    for (const move of moves.filter((each) => each.filter(isWrite).every(isApplied))) {
+      this.confirm([move], currents.get(move.find(({ after }) => after)?.name ?? "")?.index ?? 0);
     }
-    this.unconfirmed = moves.filter((move) => !this.written.has(move));
   }
 
   /** Says `text`, and offers the undo. */
@@ -158,7 +171,7 @@ export class Transfer {
     if (this.is_undoing) return;
     this.is_undoing = true;
     const { signal } = new AbortController();
-    const back = (this.back ??= new Transfer(bothEndOrStay));
+    const back = (this.back ??= new Transfer((now, before) => expiresNear(now, before, this.duration_ms + clock_error_ms)));
     try {
       tell("Undoing…");
       await withLeader(() => Promise.all([this.settle(signal), back.settle(signal)]));
@@ -171,7 +184,8 @@ export class Transfer {
     } catch (error) {
       const { size } = back.written;
       const state = size > 0 ? `Undid ${count(size)} of ${counted(this.written.size, "value")}; undo again for the rest.` : mayBeApplied(error) ? "" : "Nothing was undone.";
-      tellFailure(`${problemText(error).replace("since the preview.", "since. Undo never overwrites a newer change.")} ${state}`);
+      const retry = size > 0 || mayBeApplied(error) ? () => void this.undo() : undefined;
+      tellFailure(`${problemText(error).replace("since the preview.", "since. Undo never overwrites a newer change.")} ${state}`, retry);
     }
     this.is_undoing = false;
     recount();

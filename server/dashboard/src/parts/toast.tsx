@@ -29,10 +29,10 @@ export function tell(text: string, indexes?: readonly number[], undo?: () => voi
   timer = setTimeout(() => told.set(null), indexes?.length ? undo_shown_ms : shown_ms);
 }
 
-/** For a failed change that has no dialog or form to show its error. */
-export function tellFailure(text: string): void {
+/** For a failed change that has no dialog or form to show its error. With `undo`, the message offers Undo. */
+export function tellFailure(text: string, undo?: () => void): void {
   clearTimeout(timer);
-  told.set({ text, indexes: [], is_failure: true });
+  told.set({ text, indexes: [], undo, is_failure: true });
   timer = setTimeout(() => told.set(null), failure_shown_ms);
 }
 
@@ -62,6 +62,7 @@ export function Toast({ UndoDialog }: { UndoDialog: ComponentType<{ change: Done
           <p class={done.is_failure ? "failure" : ""}>
             <span>{done.text}</span>
             {done.indexes.length > 0 && <UndoButton />}
+            {done.is_failure && done.undo && <button type="button" onClick={done.undo}>Undo</button>}
           </p>
         )}
       </div>
