@@ -34,6 +34,20 @@ def test_up_and_down(directory, name):
         scripts.run("down")
 
 
+def test_up_and_down_spare_programs_in_the_state_directory(directory):
+    scripts = Scripts(directory)
+    programs = [pathlib.Path(scripts.state, "bin", name) for name in ("cairn", "other")]
+    programs[0].parent.mkdir(parents=True)
+    for program in programs:
+        program.write_text("mine")
+    try:
+        text = scripts.run("up", "--nodes", 1, "--http-port", two_free_ports(), "--raft-port", two_free_ports())
+    finally:
+        scripts.run("down", "--wipe")
+    assert [program.read_text() for program in programs] == ["mine", "mine"]
+    assert "is not a link" in text
+
+
 def test_down_spares_a_node_that_has_the_data_only_in_memory(directory):
     scripts, http = Scripts(directory), two_free_ports()
     scripts.run("up", "--nodes", 1, "--http-port", http, "--raft-port", two_free_ports())
