@@ -101,12 +101,7 @@ std::string encode_checkpoint(const CheckpointFile& checkpoint) {
     return fmt::format("{:08x}{}\n{}", raft::crc32c(lines), with_checksum_record(records), lines);
 }
 
-std::optional<CheckpointFile> read_checkpoint_file(raft::FileSystem& files,
-                                                   const std::string& path) {
-    std::string bytes;
-    if (!read_whole_file(files, path, bytes)) {
-        return std::nullopt;
-    }
+std::optional<CheckpointFile> decode_checkpoint(const std::string& bytes) {
     std::istringstream file(bytes);
     std::string first_line;
     std::getline(file, first_line);
@@ -120,6 +115,12 @@ std::optional<CheckpointFile> read_checkpoint_file(raft::FileSystem& files,
         first_line == crc ||
         (first_line.starts_with(crc) && decode_records(first_line.substr(crc.size()), checkpoint));
     return is_intact ? std::optional(std::move(checkpoint)) : std::nullopt;
+}
+
+std::optional<CheckpointFile> read_checkpoint_file(raft::FileSystem& files,
+                                                   const std::string& path) {
+    std::string bytes;
+    return read_whole_file(files, path, bytes) ? decode_checkpoint(bytes) : std::nullopt;
 }
 
 std::optional<Checkpoint> read_checkpoint(raft::FileSystem& files, const std::string& path) {

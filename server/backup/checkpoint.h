@@ -69,6 +69,8 @@ struct CheckpointFile {
 
 // The marks include the default store, and none is `unrecorded`.
 std::string encode_checkpoint(const CheckpointFile& checkpoint);
+// Returns nullopt if the bytes are damaged.
+std::optional<CheckpointFile> decode_checkpoint(const std::string& bytes);
 // These return nullopt if the file is damaged or can't be read.
 std::optional<CheckpointFile> read_checkpoint_file(raft::FileSystem& files,
                                                    const std::string& path);

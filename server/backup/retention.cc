@@ -33,12 +33,15 @@ void BackupPruner::remove_checkpoints(std::uint64_t newest_number) {
     std::map<std::string, bool> may_expire;  // by the path of the generation
     for (const std::uint64_t number : numbers | std::views::reverse) {
         const std::string path = checkpoint_path(root, number);
-        if (!state_.disk.is_seen_by_all_copies(path)) {
+        std::string bytes;
+        // A failed read proves no damage, so that file stays. `verify` warns of it.
+        if (!state_.disk.is_seen_by_all_copies(path) ||
+            !read_whole_file(state_.files(), path, bytes)) {
             continue;
         }
-        const std::optional<Checkpoint> old = read_checkpoint(state_.files(), path);
-        const std::string generation =
-            generation_path(store_backup_path(root, store), old ? old->at(store).generation : 0);
+        const std::optional<CheckpointFile> old = decode_checkpoint(bytes);
+        const std::string generation = generation_path(store_backup_path(root, store),
+                                                       old ? old->marks.at(store).generation : 0);
         const auto [known, is_last] = may_expire.try_emplace(generation);
         if (is_last) {
             known->second = cluster_.may_expire(generation);

@@ -170,7 +170,10 @@ TEST_CASE("restore: an index whose files are lost isn't taken from an abandoned 
         lose([&](const server::BackupFile& file) {
             return file.is_base && file.last.index < last_base;
         });
-        CHECK(!Restorer(content, scene.run.clock, false).read(request));
+        Restorer machine(content, scene.run.clock, false);
+        for (Request each = request; each.to->index < last_base; ++each.to->index) {
+            CHECK_MESSAGE(!machine.read(each), "index ", each.to->index);
+        }
     }
     SUBCASE("all, so that it can only warn") {
         lose([](const server::BackupFile&) { return true; });
