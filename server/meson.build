@@ -43,6 +43,7 @@ history_sources = files(
   'history/archive_reads.cc',
   'history/change_file.cc',
   'history/file_writer.cc',
+  'history/orphan_files.cc',
   'history/part_downgrade.cc',
   'history/read_cache.cc',
   'history/record.cc',

@@ -133,17 +133,20 @@ void Archive::adopt(const std::string& name) {
     if (!file || sealed_name((*file)->after().place) != name) {
         spdlog::warn("the history is shorter: can't read {}: {}", path,
                      (file ? damage_error() : file.error()).message());
-        return remove_file(files, path);
+        remove_file(files, path);
+        return;
     }
     if ((*file)->footer().disk_id() != options_.file.disk_id) {
-        return remove_file(files, path);  // the node has started afresh, or is another one
+        remove_file(files, path);  // the node has started afresh, or is another one
+        return;
     }
     add_clock_steps(**file);
     // Files overlap after a crash in cut(), or if changes of an unreadable one were written again.
     if (!sealed_.empty() && sealed_.back().last.place > (*file)->after().place) {
         const Span previous = sealed_.back();
         if (previous.last.place >= (*file)->last().place) {
-            return remove_file(files, path);
+            remove_file(files, path);
+            return;
         }
         cut(previous, previous.after.place, (*file)->after());
     }
@@ -421,10 +424,10 @@ void Archive::erase_until(const fsm::Cursor& place) {
             remove(span);
         }
     }
-    const bool searches = (place > searched_until_ || erases) && later_.empty();
-    searched_until_ = searches ? place : searched_until_;
-    const bool had_strays = searches && remove_strays(options_.file, place, filler_ != nullptr);
-    if (erases || had_strays) {
+    const bool had_orphans =
+        (erases || orphans_.is_due(place, utc_ns_)) && later_.empty() &&
+        orphans_.remove_until(place, options_.file, filler_ != nullptr, utc_ns_);
+    if (erases || had_orphans) {
         note_write(options_.file.files->sync_directory(options_.file.directory));
     }
 }
@@ -494,6 +497,7 @@ ArchiveStatus Archive::status() const {
         .bytes = bytes(),
         .index_bytes = newest_->index_bytes() + (filler_ ? filler_->index_bytes() : 0),
         .refused_writes = refused_writes_,
+        .retries_erasure = orphans_.has_failed(),
         .timeline = timeline_};
     if (is_short_) {
         status.short_ns = std::max<std::int64_t>(age_ns(status.oldest), 0);

@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "server/history/file_writer.h"
+#include "server/history/orphan_files.h"
 #include "server/history/read_cache.h"
 #include "server/history/timeline.h"
 
@@ -66,6 +67,7 @@ struct ArchiveStatus {
     std::uint64_t bytes = 0;
     std::uint64_t index_bytes = 0;     // in memory; sealing the newest file frees them
     std::uint64_t refused_writes = 0;  // counts those that found the disk full
+    bool retries_erasure = false;      // forgotten changes may remain until a later retain()
     // How far it reaches back, if a lack of space has made that less than half of `keep_ns`.
     std::optional<std::int64_t> short_ns = {};
     Timeline timeline = {};
@@ -152,9 +154,9 @@ class Archive {
     std::set<fsm::Cursor> unreadable_;
     Timeline timeline_;
     Writer newest_;
-    Writer filler_;                    // null unless a hole is being filled
-    fsm::Cursor floor_ = {};           // nothing up to here is wanted
-    fsm::Cursor searched_until_ = {};  // the directory was searched for unknown files up to here
+    Writer filler_;           // null unless a hole is being filled
+    fsm::Cursor floor_ = {};  // nothing up to here is wanted
+    OrphanFiles orphans_;
     std::int64_t utc_ns_ = 0;
     Allowance allowance_;
     std::optional<fsm::Cursor> gave_way_until_;

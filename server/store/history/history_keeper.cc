@@ -181,7 +181,7 @@ std::int64_t HistoryKeeper::next_turn_ns() const {
     if (pending_.last.place != pending_.after.place) {
         return flushed_ns_ + history_flush_interval_ns;
     }
-    if (status_.index_bytes > idle_index_bytes_max) {
+    if (status_.index_bytes > idle_index_bytes_max || status_.retries_erasure) {
         return flushed_ns_ + options_.idle_interval_ns;
     }
     return flushed_ns_ + std::max(options_.idle_interval_ns, options_.archive.keep_ns / 100);

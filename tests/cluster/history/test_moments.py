@@ -413,7 +413,7 @@ def test_an_old_command_line_reverts_to_the_later_meaning_of_a_duration(make_clu
         assert re.findall(r"index (\d+)", refused.stderr) == [str(by_stamps), str(by_running_time)], refused
 
 
-def test_unreadable_files_are_kept_until_they_are_erased(make_cluster, directory):
+def start_node_that_obeys_modes(make_cluster, directory):
     cluster = make_cluster(size=1, start=False)
     node = cluster.nodes[0]
     if os.getuid() == 0:  # root would read the files whatever their mode is
@@ -422,6 +422,30 @@ def test_unreadable_files_are_kept_until_they_are_erased(make_cluster, directory
         script.chmod(0o700)
         node.program = str(script)
     cluster.start()
+    return node
+
+
+def test_an_idle_store_repeats_an_erasure_that_has_failed(make_cluster, directory):
+    node = start_node_that_obeys_modes(make_cluster, directory)
+    for mode, warning in ((0o500, "can't delete"), (0o100, "can't look for forgotten changes")):
+        write(node, "secret")
+        last, _ = write(node, "public")
+        restart_from_snapshot(node)
+        folder = pathlib.Path(node.data_dir, "history")
+        files = [file for file in folder.glob("*.changes") if b"secret" in file.read_bytes()]
+        folder.chmod(mode)
+        try:
+            assert forget(node, last).status == 200
+            node.wait_for_log(warning)
+            node.take_snapshot()  # it waits for the history's thread
+            assert files and all(file.exists() for file in files)
+        finally:
+            folder.chmod(0o700)
+        wait_until(lambda: not any(file.exists() for file in files), 30, "the files are erased")
+
+
+def test_unreadable_files_are_kept_until_they_are_erased(make_cluster, directory):
+    node = start_node_that_obeys_modes(make_cluster, directory)
     moment = time_text(write(node, "1")[1])
     last, _ = write(node, "2")
     restart_from_snapshot(node)

@@ -499,4 +499,33 @@ TEST_CASE("history on disk: a forget deletes a file that the size limit has fail
     CHECK_FALSE(node.files.exists(path).value());
 }
 
+TEST_CASE("history on disk: a forget keeps the file in which a later hole is being filled") {
+    raft::test::MemoryFileSystem files;
+    history::ArchiveOptions options;
+    options.file = {&files, "/data/history", 7, true, 1'000'000};
+    options.keep_ns = 86'400 * fsm::test::second_ns;
+    HistoryNode peer(1'000'000);
+    Noted entry;
+    fsm::encode_set("name", "value", std::nullopt, false, entry.command);
+    for (int count = 0; count < 10; ++count) {
+        entry.stamp_ns += fsm::test::second_ns;
+        peer.apply(entry);
+    }
+    peer.take_snapshot();
+
+    Archive archive(options);
+    const Cursor until{10};
+    archive.open({until, 0});
+    const auto copy = [&](Index after, Index last) {
+        v1::HistoryPart part;
+        REQUIRE(peer.on_disk(
+            [&](Archive& disk) { return read_part(disk, {after}, {last}, SIZE_MAX, part); }));
+        return archive.fill(part, until);
+    };
+    REQUIRE(copy(4, 7));
+    archive.retain({.erased_index = 2});
+    CHECK(copy(7, 10));
+    CHECK(archive.status().oldest.place == Cursor{4});
+}
+
 }  // namespace cairn::server
