@@ -193,8 +193,8 @@ void GetStore::explain(Asked& asked) const {
 
 HttpQuestion CreateStore::http() const {
     Json body{{"name", name}};
-    if (max_bytes != 0) {
-        body["max_bytes"] = max_bytes;
+    if (max_bytes) {
+        body["max_bytes"] = *max_bytes == 0 ? Json() : Json(*max_bytes);
     }
     if (move) {
         body["move"] = move_json(*move);

@@ -217,8 +217,9 @@ struct CreateStore {
     using Result = StoreInfo;
     static constexpr Repeat repeat = Repeat::unsafe;
     std::string name;
-    std::uint64_t max_bytes = 0;  // 0: no quota
-    std::string upload = {};      // the id of a backup to restore, which the next two need
+    // 0 means no quota. Without a number, a store that is replaced keeps its quota.
+    std::optional<std::uint64_t> max_bytes = {};
+    std::string upload = {};  // the id of a backup to restore, which the next two need
     bool replace = false;
     bool keep_tokens = false;
     std::optional<fsm::StoreMove> move = {};

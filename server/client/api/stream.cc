@@ -18,15 +18,6 @@ constexpr milliseconds heartbeats_missed = 3 * heartbeat;
 // Nodes that don't know `heartbeat` send something at least every ten seconds.
 constexpr milliseconds silence_without_heartbeat{30'000};
 
-// A paused node accepts connections, and one without a leader holds the request. So the next node
-// gets its turn soon, and each round allows more time in case all are slow.
-milliseconds opening_time(const Endpoints& endpoints) {
-    if (endpoints.size() == 1) {
-        return endpoints.attempt();
-    }
-    return std::min({endpoints.attempt(), heartbeat * (endpoints.round() + 1), heartbeats_missed});
-}
-
 class StreamReader {
  public:
     StreamReader(Subscribe request, Endpoints& endpoints, const MessageSink& sink,
@@ -175,6 +166,15 @@ bool Lines::feed(std::string_view piece, const Sink& sink) {
             return false;
         }
     }
+}
+
+// A paused node accepts connections, and one without a leader holds the request. So the next node
+// gets its turn soon, and each round allows more time in case all are slow.
+milliseconds opening_time(const Endpoints& endpoints) {
+    if (endpoints.size() == 1) {
+        return endpoints.attempt();
+    }
+    return std::min({endpoints.attempt(), heartbeat * (endpoints.round() + 1), heartbeats_missed});
 }
 
 Asked read_stream(const Subscribe& request, Endpoints& endpoints, const MessageSink& sink,

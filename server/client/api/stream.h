@@ -4,6 +4,7 @@
 // continues after the last message, so that none is lost or repeated.
 #pragma once
 
+#include <chrono>
 #include <functional>
 #include <string>
 #include <string_view>
@@ -29,6 +30,9 @@ class Lines {
 
 // Gets a message and its text. False ends the stream.
 using MessageSink = std::function<bool(const Json& message, std::string_view line)>;
+
+// How long the current node may take to open a stream, before the next one is tried.
+std::chrono::milliseconds opening_time(const Endpoints& endpoints);
 
 // Reads the stream. The verdict is exit_done if the sink, the stop token
 // of `endpoints` or `end_at` ended it; otherwise a node refused it, or none could continue it.

@@ -322,10 +322,11 @@ class StoreMover {
         // quota later.
         const bool takes_quota = source_.store.bytes <= source_.store.quota_bytes ||
                                  target_.version() >= fsm::suspended_move_version;
-        const CreateStore request{.name = name_,
-                                  .max_bytes = takes_quota ? source_.store.quota_bytes : 0,
-                                  .keep_tokens = true,
-                                  .move = step_of(target_, Stage::arriving)};
+        CreateStore request{
+            .name = name_, .keep_tokens = true, .move = step_of(target_, Stage::arriving)};
+        if (takes_quota && source_.store.quota_bytes != 0) {
+            request.max_bytes = source_.store.quota_bytes;
+        }
         const auto store = restore_from_file(request, *backup->file, backup->file_bytes,
                                              target_.session.endpoints, on_progress);
         is_restore_unknown_ = store.asked.verdict.unknown;

@@ -239,7 +239,7 @@ void report_store_differences(const CreateStore& request, const server::SavedSto
                               const Response<StoreInfo>& store) {
     std::ranges::for_each(saved.differences(request.name, store->suspension.is_suspended),
                           complain);
-    if (request.max_bytes == 0) {
+    if (!request.max_bytes) {
         const std::uint64_t bytes_max =
             number_of(Json::parse(store.asked.reply.body, nullptr, false), "max_bytes");
         std::ranges::for_each(

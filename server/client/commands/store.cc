@@ -22,8 +22,8 @@ namespace {
 
 void add_store_quota(CLI::App& app, CreateStore& request) {
     add_option(app, "--max-bytes", "SIZE", request.max_bytes, parse_quota,
-               "Quota for the data of the store, such as 50MB\n[default only the limit of the "
-               "cluster]");
+               "Quota for the data of the store, such as 50MB, or none\n[default only the limit "
+               "of the cluster]");
 }
 
 // Changes the store that its first operand names.

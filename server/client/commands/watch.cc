@@ -6,6 +6,7 @@
 #include "server/base/printable.h"
 #include "server/base/shell_word.h"
 #include "server/client/api/cluster_requests.h"
+#include "server/client/api/stream.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
 #include "server/client/processes/exec.h"
@@ -32,13 +33,25 @@ constexpr const char* events_details =
     "for that, use cairn watch. This prints the next change in a folder and exits:\n"
     "  cairn events --prefix app/ --count 1\n\n";
 
+// Passes a silent node as quickly as a stream does, and stays with the node that responds.
+Response<Identity> identity_before_stream(Endpoints& endpoints) {
+    endpoints.begin();
+    while (true) {
+        Endpoints node = endpoints.only_current().copy(opening_time(endpoints), endpoints.stop());
+        auto identity = call(node, GetIdentity(), {.is_last = [](const Asked&) { return true; }});
+        if (!identity.asked.verdict.again || !endpoints.next(identity.asked)) {
+            return identity;
+        }
+    }
+}
+
 // Streams know only the founding id, but `cairn status` also shows the cluster id. Returns what to
 // send for `id`. A node that doesn't tell its cluster id gets `id`, and at worst reports a gap.
 std::string id_for_stream(const std::string& id, Session& session) {
     if (id.empty() || id == "0") {
         return id;
     }
-    const auto identity = call(session.endpoints, GetIdentity());
+    const auto identity = identity_before_stream(session.endpoints);
     if (identity.status() == exit_unavailable) {
         throw Failure::reported(
             fail(session, identity.asked,

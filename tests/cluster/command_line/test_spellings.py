@@ -2,6 +2,7 @@
 import json
 import os
 import re
+import socket
 
 import cluster as harness
 from help_texts import Option, all_helps, options_of
@@ -105,6 +106,23 @@ def test_zero_and_none_have_the_same_spellings(directory):
         assert parser.accepts(path, Option("--max-bytes", "", ""), "none"), path
 
 
+def test_none_removes_the_quota_of_a_replaced_store(make_cluster, directory):
+    (node,) = make_cluster(1).nodes
+    cairn, backup = shell_for(node), os.path.join(directory, "backup")
+
+    def has_quota(name):
+        return node.client().request("GET", f"/v1/stores/{name}").json.get("has_quota", False)
+
+    cairn("store", "create", "free", "--max-bytes", "none")
+    assert not has_quota("free")
+    cairn("store", "create", "shop", "--max-bytes", "1MB")
+    cairn("backup", backup, "--store", "shop")
+    cairn("store", "restore", "shop", backup, "--replace")
+    assert has_quota("shop")
+    cairn("store", "restore", "shop", backup, "--replace", "--max-bytes", "none")
+    assert not has_quota("shop")
+
+
 def test_units_have_their_meaning(make_cluster, directory):
     missing = ("--tls-key", os.path.join(directory, "missing"))  # so that no node starts
     refused(run("serve", "--heartbeat-ms", "0.5m", "--election-timeout-ms", "1.5s", *missing), "(1500)", "(30000)")
@@ -136,6 +154,21 @@ def test_streams_take_both_ids_that_status_prints(make_cluster):
             assert ("pass the founding id" in result.stderr) if given == cluster_id else (result.stderr == ""), result
         assert json.loads(cairn(*resume, cluster_id, "--json").stdout.splitlines()[-1])["cluster"] == founding_id
         assert cairn(*resume, "0123456789abcdef").stdout == "-\tgap\n"
+
+
+def test_a_stream_with_an_id_passes_a_silent_node_as_soon_as_others(make_cluster):
+    (node,) = make_cluster(1).nodes
+    cairn = shell_for(node)
+    cairn("set", "a", "1")
+    for given in re.match(r"cluster +(\w+), founding id (\w+)", cairn("status").stdout).groups():
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            endpoints = f"127.0.0.1:{silent.getsockname()[1]},127.0.0.1:{node.http_port}"
+            result = run("watch", "a", "--count", "1", "--cluster", given, "--endpoint", endpoints, timeout=60)
+            assert result.stdout.endswith("\ta\t1\n"), result
+            # The request's own timeout shows how long the client was willing to wait.
+            with silent.accept()[0] as connection:
+                request = connection.recv(4096)
+            assert re.search(rb"timeout=\d{1,3}ms ", request), request
 
 
 def test_a_reader_of_another_store_can_pass_the_cluster_id(make_cluster):
