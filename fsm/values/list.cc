@@ -14,7 +14,8 @@ namespace {
 
 class Search {
  public:
-    explicit Search(std::string_view words) {
+    Search(std::string_view words, std::size_t value_bytes_max)
+        : value_bytes_max_(value_bytes_max) {
         while (!words.empty()) {
             const std::string_view word = words.substr(0, words.find(' '));
             if (!word.empty()) {
@@ -29,7 +30,7 @@ class Search {
             return true;
         }
         // No word has a space in it, so none is found across the two.
-        text_.assign(stored.name()).append(" ").append(*stored.bytes(), 0, searched_part_bytes);
+        text_.assign(stored.name()).append(" ").append(*stored.bytes(), 0, value_bytes_max_);
         std::ranges::transform(text_, text_.begin(), lower);
         examined_bytes_ += text_.size();
         return std::ranges::all_of(words_, [this](const std::string& word) {
@@ -45,6 +46,7 @@ class Search {
         return c >= 'A' && c <= 'Z' ? static_cast<char>(c + ('a' - 'A')) : c;
     }
 
+    std::size_t value_bytes_max_;
     std::vector<std::string> words_;
     std::string text_;
     std::size_t examined_bytes_ = 0;
@@ -92,7 +94,7 @@ auto first_after(const Values& values, std::string_view after, const ListQuery& 
 template <typename Values, typename IsVisible>
 Page scan(const Values& values, const ListQuery& query, IsVisible is_visible) {
     Page page;
-    Search search(query.search);
+    Search search(query.search, query.searches_values ? searched_part_bytes : 0);
     std::size_t skipped = 0;
     std::string_view last;
     auto next = first_after(values, query.after, query);

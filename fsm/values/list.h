@@ -45,6 +45,7 @@ struct ListQuery {
     bool details = false;  // fills in ListItem::notes and Page::tied_counts
     Kinds only = {};
     std::string_view lease = {};  // only the values that are tied to this one; empty: all
+    bool searches_values = true;  // if false, `search` reads only the names
 };
 
 struct Page {

@@ -84,7 +84,7 @@ struct Get {
 struct List {
     // The result points into this query.
     fsm::ListQuery page() const {
-        return {prefix, after, limit, delimiter, search, details, only, lease};
+        return {prefix, after, limit, delimiter, search, details, only, lease, searches_values};
     }
 
     std::string prefix;
@@ -97,6 +97,7 @@ struct List {
     bool details = false;
     fsm::Kinds only = {};
     std::string lease = {};
+    bool searches_values = true;
 
     using Answer = fsm::Page;
 };

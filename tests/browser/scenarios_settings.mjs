@@ -147,6 +147,35 @@ scenario("settings: the list, the locks and the palette find the spellings of pr
   await close();
 });
 
+scenario("settings: a search for one name doesn't fetch every value that has its parts", async (browser) => {
+  const cluster = await startCluster(1);
+  const client = connect(cluster.base);
+  await client.set("db/host", "example.com");
+  await client.set("unrelated", '{"db": 1, "host": 2}');
+  const { page, close } = await open(browser, cluster, "#/values");
+  const fetched = new Set();
+  let is_old = false;
+  await page.route(/\/v1\/values\?.*search=/, async (route) => {
+    const url = route.request().url();
+    const response = await route.fetch({ url: is_old ? url.replace("search_values", "unknown") : url });
+    for (const { name } of (await response.json()).values ?? []) fetched.add(name);
+    await route.fulfill({ response });
+  });
+  const finds = async (search, names) => {
+    await page.getByLabel("Search").fill(search);
+    await becomes(search, () => page.locator(".virtual-row .cell-name").evaluateAll((all) => all.map(({ title }) => title)), names);
+  };
+  await finds("DB_HOST", ["db/host"]);
+  same([...fetched], ["db/host"], "the fetched names");
+  await finds("unrelated", ["unrelated"]);
+  await finds("DB_HOST example.com", ["db/host"]);
+  await finds("unrelated", ["unrelated"]);
+  is_old = true;
+  await finds("db.host", ["db/host"]);
+  await page.unrouteAll({ behavior: "wait" });
+  await close();
+});
+
 scenario("settings: a discarded draft outlasts typing and closing, and overwrites nothing", async (browser) => {
   const cluster = await startCluster(1);
   const client = connect(cluster.base);

@@ -224,6 +224,8 @@ constexpr KnownParameter known_parameters[] = {
      [](const auto& given, auto& out) { return parse_number(given, out.offset); }},
     {"delimiter", Input::delimiter, parse_delimiter},
     {"search", Input::search, parse_search},
+    {"search_values", Input::search,
+     [](const auto& given, auto& out) { return parse_flag(given, out.searches_values); }},
     {"only", Input::selection, parse_only},
     {"lease", Input::selection, parse_lease},
     {"limit", Input::limit, parse_limit},

@@ -78,6 +78,7 @@ struct Parameters {
     std::string prefix;
     bool is_prefix = false;
     char delimiter = 0;  // 0: not set
+    bool searches_values = true;
     std::string search;  // empty: not set
     fsm::Kinds only;
     std::string lease;  // empty: not set

@@ -329,8 +329,9 @@ Result<List> parse_list(const ApiRequest& request) {
         return Problem{Cause::too_old,
                        "That moment belongs to another cluster; start the list again."};
     }
-    return List{given.prefix, given.read, given.after,   given.limit, given.delimiter,
-                given.search, given.at,   given.details, given.only,  given.lease};
+    return List{given.prefix,         given.read, given.after,   given.limit, given.delimiter,
+                given.search,         given.at,   given.details, given.only,  given.lease,
+                given.searches_values};
 }
 
 Awaitable<HttpResponse> poll_folder(ApiRequest& request) {

@@ -1,4 +1,5 @@
 // One page of a search. Nodes find only the exact words, so other spellings of a name take further requests.
+import { hasStatus } from "cairn-client/error";
 import { respelled, widened } from "./spellings";
 import { nodeSearch, orderOf } from "./value_rows";
 
@@ -11,6 +12,7 @@ interface Found {
 export interface SearchQuery {
   search: string | undefined;
   keys_only?: "true";
+  search_values?: "false";
   limit?: number;
 }
 
@@ -24,7 +26,11 @@ const earlier = (one: string | undefined, other: string | undefined) => (one !==
 export async function searchPage<Page extends Found>(search: string, list: (query: SearchQuery) => Promise<Page>): Promise<Page> {
   const ask = (words: string, more = {}) => list({ search: nodeSearch(words) || undefined, ...more });
   if (widened(search) === search) return ask(search);
-  const [exact, candidates] = await Promise.all([ask(search), ask(widened(search), { keys_only: "true", limit: candidates_max })]);
+  const askWidely = (more = {}) => ask(widened(search), { keys_only: "true", limit: candidates_max, ...more });
+  // Many values contain the short parts of a word. Older nodes reject `search_values`.
+  const askNames = () => askWidely({ search_values: "false" }).catch((error: unknown) => (hasStatus(error, 400) ? askWidely() : Promise.reject(error)));
+  // With several words, some may be in the value.
+  const [exact, candidates] = await Promise.all([ask(search), search.trim().includes(" ") ? askWidely() : askNames()]);
   let next = earlier(exact.next, candidates.next);
   const values = new Map(exact.values.map((value) => [value.name, value]));
   const spellings = new Set<string>();
