@@ -1,4 +1,5 @@
 """An export into a template keeps the file's types, order and comments."""
+import itertools
 import json
 import random
 import subprocess
@@ -81,6 +82,32 @@ def test_an_edit_changes_only_its_setting(cluster, directory, name):
         folder.cairn("export", name, "--output", folder.home / file, "--dry-run")
     text, output = folder.edit("a.yaml", "z: False # c\n? a\n---\nb: 1 # d\n", {"a": "1"})
     assert text == "z: False\na: 1\n---\nb: 1 # d\n" and "comments are gone" in output
+
+
+def test_each_form_of_a_setting_can_replace_each_other(cluster, directory, name):
+    # Each form has a value for the template, a new one, and whether that has its type also without a template.
+    common = (("1", "23", True), ("1234567890123456789", "9007199254740993", False), ("-1", "-23", True),
+              ("1.5", "2.25", True), ("1.0", "2.10", False), ("1.0e+3", "2.0e+5", False), ("true", "false", True))
+    dates_and_hex = (("2026-01-02", "2027-03-04", False), ("0x1F", "0xA0", False))
+    # A long integer doesn't replace a short one, because the program may read that as a double.
+    also_same_form = {("1.5", "2.10"), ("true", "False"), ("yes", "False")}
+    folder = Folder(cluster, directory, name)
+    for file, frame, line, forms in (
+            ("a.json", '{\n%s"a": 0}\n', '"%s": %s,\n', common),
+            ("a.toml", "%sa = 0\n", "%s = %s\n", common + dates_and_hex),
+            ("a.yaml", "%sa: 0\n", "%s: %s\n",
+             common + dates_and_hex + (("True", "False", False), ("yes", "no", False), ("0644", "0755", False)))):
+        before, values, expected = "", {}, ""
+        for number, ((old, own, _), (_, new, is_plain)) in enumerate(itertools.product(forms, forms)):
+            is_typed = is_plain or new == own or (old, new) in also_same_form
+            if file == "a.toml" and new in ("2.10", "2.0e+5", "0xA0"):  # sync would store another text for these
+                is_typed = False
+            before += line % (f"k{number}", old)
+            values[f"k{number}"] = new
+            expected += line % (f"k{number}", new if is_typed else f'"{new}"')
+        text = folder.edit(file, frame % before, values)[0]
+        rows = zip(*(each.splitlines() for each in (frame % before, text, frame % expected)), strict=True)
+        assert not (wrong := [row for row in rows if row[1] != row[2]]), wrong
 
 
 def test_an_edit_keeps_the_encoding(cluster, directory, name):

@@ -138,6 +138,38 @@ def test_a_full_disk_is_saved_within_the_memory(make_cluster, directory):
         assert b"<generation 1 of 9>" in pathlib.Path(directory, name).read_bytes()
 
 
+def test_a_backup_from_memory_stays_whole_whatever_happens_meanwhile(make_cluster, directory):
+    cluster = unstarted(make_cluster)
+    node = cluster.nodes[0]
+    with small_disk(node, "tmpfs", 700) as disk, \
+            contextlib.closing(http.client.HTTPConnection(node.host, node.http_port, timeout=60)) as download:
+        start(cluster, 4096)
+        write(node, range(850), 0)
+        node.take_snapshot()
+        write(node, range(10), 1)
+        fill_for_good(node, disk)
+        download.request("GET", "/v1/cluster/backup")
+        response, saved = download.getresponse(), b""
+        node.wait_for_log("making a backup from memory")
+        # Each of these changes values that aren't sent yet, or needs a snapshot and so has to wait.
+        requests = (("POST", "/v1/cluster/snapshot", None), ("GET", "/v1/cluster/backup", None),
+                    ("PUT", "/v1/raw/v/98", value(98, 2)), ("DELETE", "/v1/values/v/99", None),
+                    ("POST", "/v1/cluster/forget", {"before": node.applied()}))
+        for is_full in (True, False):
+            if not is_full:
+                disk.empty()
+                eventually(lambda: node.client().put("a", "x").status == 201, "writes go on")
+            for method, path, body in requests:
+                assert node.client().request(method, f"{path}?timeout=300ms", body).status not in (400, 500), path
+                saved += response.read(1_000_000)
+        saved += response.read()
+        eventually(lambda: node.client().request("POST", "/v1/cluster/snapshot").status == 200, "snapshots go on")
+        assert node.client().get("v/99").status == 404
+    pathlib.Path(directory, "backup").write_bytes(saved)
+    assert json.loads(run("verify", f"{directory}/backup", "--json").stdout)["values"] == 850
+    assert b"<generation 0 of 98>" in saved and b"<generation 2 of 98>" not in saved
+
+
 def test_a_backup_from_memory_ends_before_its_old_values_fill_the_memory(make_cluster):
     cluster = unstarted(make_cluster)
     node = cluster.nodes[0]

@@ -4,6 +4,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include <doctest/doctest.h>
@@ -166,12 +167,21 @@ TEST_CASE("restore: an index whose files are lost isn't taken from an abandoned 
             }
         }
         REQUIRE(last_base > request.to->index);
-        content = backup_of(scene.run);
+        // The abandoned generation has expired meanwhile. A key that can't delete would leave it.
+        SimBucket::Content earlier = std::exchange(content, backup_of(scene.run));
+        content.objects.merge(earlier.objects);
         lose([&](const server::BackupFile& file) {
             return file.is_base && file.last.index < last_base;
         });
         Restorer machine(content, scene.run.clock, false);
-        for (Request each = request; each.to->index < last_base; ++each.to->index) {
+        Request each = request;
+        for (const auto& [name, object] : content.objects) {
+            if (name.starts_with(newest) && name.ends_with(".changes")) {
+                const auto file = server::BackupFile::parse(name.substr(newest.size())).value();
+                each.to->index = std::min(each.to->index, file.after.index + 1);
+            }
+        }
+        for (; each.to->index < last_base; ++each.to->index) {
             CHECK_MESSAGE(!machine.read(each), "index ", each.to->index);
         }
     }
