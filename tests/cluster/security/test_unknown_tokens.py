@@ -101,6 +101,8 @@ def test_a_change_that_fails_in_its_preliminary_read_is_audited(make_cluster):
     user = {"name": "ada", "password": "correct horse"}
     changes = {"UserAdd": user, "UserChangePassword": user, "AuthEnable": {}, "AuthDisable": {}}
     with missed_token(make_cluster) as (behind, log, _, relay):
+        # Until the node misses its leader, a short timeout gives 504.
+        stores.eventually(lambda: not behind.status()["leader"], "the node has no leader")
         earlier = len(log.lines())
         pending = [harness.in_background(functools.partial(attempt, kind, *change))
                    for kind in KINDS for change in changes.items()]
