@@ -426,7 +426,7 @@ void Archive::erase_until(const fsm::Cursor& place) {
     }
     const bool had_orphans =
         (erases || orphans_.is_due(place, utc_ns_)) && later_.empty() &&
-        orphans_.remove_until(place, options_.file, filler_ != nullptr, utc_ns_);
+        orphans_.remove_until(place, options_.file, {newest_.get(), filler_.get()}, utc_ns_);
     if (erases || had_orphans) {
         note_write(options_.file.files->sync_directory(options_.file.directory));
     }

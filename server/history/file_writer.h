@@ -40,6 +40,8 @@ class FileWriter final : public ChangeFile {
     // No record is missing up to this place.
     void advance(const fsm::TimedCursor& last) { last_ = last; }
     const fsm::TimedCursor& end() const { return last_; }
+    // Whether `path` is the file that this writer has created, and not one that another has left.
+    bool owns(const std::string& path) const { return is_created_ && path == path_; }
     // It takes more records all the same, but its index gets large.
     bool is_full() const;
     std::uint64_t bytes() const { return written_bytes_ + buffer_.size(); }

@@ -17,7 +17,8 @@ bool OrphanFiles::is_due(const fsm::Cursor& place, std::int64_t utc_ns) const {
 }
 
 bool OrphanFiles::remove_until(const fsm::Cursor& place, const FileOptions& options,
-                               bool is_filling, std::int64_t utc_ns) {
+                               std::initializer_list<const FileWriter*> writers,
+                               std::int64_t utc_ns) {
     constexpr std::int64_t backoff_ns_min = 1'000'000'000;
     constexpr std::int64_t backoff_ns_max = 60 * backoff_ns_min;
     const auto names = options.files->list(options.directory);
@@ -29,12 +30,18 @@ bool OrphanFiles::remove_until(const fsm::Cursor& place, const FileOptions& opti
     bool has_removed = false;
     for (const std::string& name : names ? *names : std::vector<std::string>()) {
         const std::optional<fsm::Cursor> after = parse_sealed_name(name);
-        const bool is_written = name == newest_name || (is_filling && name == filler_name);
+        const std::string path = options.directory + "/" + name;
+        const bool is_written = std::ranges::any_of(writers, [&path](const FileWriter* writer) {
+            return writer != nullptr && writer->owns(path);
+        });
         if (after ? *after < place : name.ends_with(".part") && !is_written) {
-            const bool is_gone = remove_file(*options.files, options.directory + "/" + name);
+            const bool is_gone = remove_file(*options.files, path);
             has_removed = has_removed || is_gone;
             is_complete = is_complete && is_gone;
         }
+    }
+    if (is_complete && has_failed()) {
+        spdlog::info("deleted the forgotten changes in {}", options.directory);
     }
     searched_until_ = place;
     failed_at_ns_ = is_complete ? std::nullopt : std::optional(utc_ns);

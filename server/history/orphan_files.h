@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <initializer_list>
 #include <optional>
 
 #include "server/history/file_writer.h"
@@ -16,10 +17,10 @@ class OrphanFiles {
     // Whether nothing has been removed up to `place` yet, or a failed removal is due for a retry.
     bool is_due(const fsm::Cursor& place, std::int64_t utc_ns) const;
     bool has_failed() const { return failed_at_ns_.has_value(); }
-    // The archive must have no file of its own that begins before `place`. `is_filling` keeps the
-    // file in which it fills a hole. Returns whether the directory has changed.
-    bool remove_until(const fsm::Cursor& place, const FileOptions& options, bool is_filling,
-                      std::int64_t utc_ns);
+    // The archive must have no file of its own that begins before `place`. The files of `writers`
+    // stay; some of those may be null. Returns whether the directory has changed.
+    bool remove_until(const fsm::Cursor& place, const FileOptions& options,
+                      std::initializer_list<const FileWriter*> writers, std::int64_t utc_ns);
 
  private:
     fsm::Cursor searched_until_ = {};

@@ -425,23 +425,35 @@ def start_node_that_obeys_modes(make_cluster, directory):
     return node
 
 
+def files_with_secret(folder):
+    found = []
+    for file in folder.glob("*"):
+        with contextlib.suppress(FileNotFoundError):
+            found += [file] if b"secret" in file.read_bytes() else []
+    return found
+
+
+@harness.store_variant
 def test_an_idle_store_repeats_an_erasure_that_has_failed(make_cluster, directory):
-    node = start_node_that_obeys_modes(make_cluster, directory)
-    for mode, warning in ((0o500, "can't delete"), (0o100, "can't look for forgotten changes")):
-        write(node, "secret")
-        last, _ = write(node, "public")
-        restart_from_snapshot(node)
-        folder = pathlib.Path(node.data_dir, "history")
-        files = [file for file in folder.glob("*.changes") if b"secret" in file.read_bytes()]
-        folder.chmod(mode)
-        try:
-            assert forget(node, last).status == 200
-            node.wait_for_log(warning)
-            node.take_snapshot()  # it waits for the history's thread
-            assert files and all(file.exists() for file in files)
-        finally:
-            folder.chmod(0o700)
-        wait_until(lambda: not any(file.exists() for file in files), 30, "the files are erased")
+    for is_sealed in (False, True):
+        for mode, warning in ((0o500, "can't delete"), (0o100, "can't look for forgotten changes")):
+            node = start_node_that_obeys_modes(make_cluster, directory)
+            write(node, "secret")
+            last, _ = write(node, "public")
+            if is_sealed:
+                restart_from_snapshot(node)
+            folder = pathlib.Path(node.store_dir, "history")
+            (file,) = wait_until(lambda: files_with_secret(folder), 15, "the history has the secret")
+            folder.chmod(mode)
+            try:
+                assert forget(node, last).status == 200
+                node.wait_for_log(warning)
+                node.wait_for_log("erased the forgotten past")
+                assert file.exists()
+            finally:
+                folder.chmod(0o700)
+            wait_until(lambda: not files_with_secret(folder), 60, "the secret is erased")
+            node.wait_for_log("deleted the forgotten changes")
 
 
 def test_unreadable_files_are_kept_until_they_are_erased(make_cluster, directory):
