@@ -56,6 +56,7 @@ store_sources = files(
   'store/backend.cc',
   'store/leadership.cc',
   'store/lineage.cc',
+  'store/node_problem.cc',
   'store/procedure.cc',
   'store/replica.cc',
   'store/state_lender.cc',
@@ -110,6 +111,7 @@ node_sources = history_sources + store_sources + files(
   'node/members/membership.cc',
   'node/members/store_members.cc',
   'node/members/upgrade_keeper.cc',
+  'node/node_health.cc',
   'node/node_host.cc',
   'node/peers/leader_balancer.cc',
   'node/peers/link_probe.cc',
@@ -182,6 +184,7 @@ service_sources = files(
   'service/user_calls.cc',
   'service/value_calls.cc',
   'service/write_command.cc',
+  'service/write_repeat.cc',
 )
 
 # the methods of the etcd API

@@ -160,6 +160,7 @@ test_files = {
     'unit/server/node/link_probe_test.cc',
     'unit/server/node/membership_requests_test.cc',
     'unit/server/node/membership_test.cc',
+    'unit/server/node/node_health_test.cc',
     'unit/server/node/position_exchange_test.cc',
     'unit/server/node/stalled_disk_test.cc',
     'unit/server/node/store_creator_test.cc',

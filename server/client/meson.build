@@ -60,6 +60,7 @@ client_data_sources = files(
   'terminal/passwords.cc',
   'terminal/progress.cc',
   'terminal/secrets.cc',
+  'terminal/status_problems.cc',
   'terminal/stop_signals.cc',
   'terminal/text.cc',
   'terminal/value_text.cc',

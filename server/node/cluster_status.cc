@@ -25,7 +25,7 @@ ClusterStatus NodeHost::cluster_status() const {
     return cluster_status(*stores_.replica_of(ClusterMetadata::group()));
 }
 
-ClusterStatus NodeHost::cluster_status(const Replica& store) const {
+ClusterStatus NodeHost::cluster_status(const Replica& store, Failure confirmation) const {
     const raft::Core& core = store.core();
     const raft::Core& cluster = metadata_.core();
     ClusterStatus status;
@@ -49,7 +49,7 @@ ClusterStatus NodeHost::cluster_status(const Replica& store) const {
     status.started_utc_ns = started_utc_ns_;
     status.snapshot_index = store.snapshots().last_index();
     status.disk_ns = node_.storage.recent_append_ns();
-    status.is_only_in_memory = resources_.disk.is_only_in_memory();
+    status.problems = node_health_.problems(store, confirmation);
     status.data = usage_of(store.state());
     if (const fsm::StoreEntry* const entry = metadata_.find(store.id());
         entry != nullptr && store.is_damaged()) {
@@ -101,7 +101,8 @@ MemberStatus NodeHost::member_status(const Replica& store, raft::NodeId id,
         member.match_index = core.log().stable_index();
         heard_ns = steady_ns_;
         disk_id = core.options().disk_id;
-        member.is_catching_up = !have_stores_caught_up_ && !health_.have_all_caught_up();
+        member.is_catching_up =
+            !node_health_.have_stores_caught_up() && !health_.have_all_caught_up();
     }
     if (const auto peer = std::ranges::find(peers, id, &raft::PeerStatus::id);
         peer != peers.end()) {
@@ -124,6 +125,10 @@ MemberStatus NodeHost::member_status(const Replica& store, raft::NodeId id,
         member.reaches = LinkProbe::reaches(*link, steady_ns_);
         member.match_index = &core == &cluster ? link->stable_index : std::nullopt;
         heard_ns = std::max(heard_ns, link->heard_ns);
+    }
+    if (const LinkProbe::Report* const report = peers_.links.report_of(id, steady_ns_);
+        report != nullptr && report->problem_bits) {
+        member.problems = NodeProblems::of_kind_bits(*report->problem_bits);
     }
     const std::span<const raft::Progress> progress = core.progress();
     if (const auto found = std::ranges::find(progress, id, &raft::Progress::id);
@@ -149,84 +154,25 @@ MemberStatus NodeHost::member_status(const Replica& store, raft::NodeId id,
 void NodeHost::answer_status(const Replica& store, AskedPointer<GetStatus> asked, Failure failure) {
     asked->served.index = store.summary().applied_index();
     asked->served.revision = store.summary().revision();
-    ClusterStatus& status = asked->answer = cluster_status(store);
+    ClusterStatus& status = asked->answer = cluster_status(store, failure);
+    const bool is_for_node = store.id() == ClusterMetadata::group();
+    if (!is_for_node && asked->administrator && metadata_.core().leader_id() == 0) {
+        // ClusterAccess would refuse this client's reads and writes.
+        status.problems.add_unready(ProblemKind::no_leader,
+                                    "The store default has no leader, so access can't be checked.");
+    }
     // A confirmed read proves that the cluster works; otherwise it's what this node believes.
     const bool linearizable = asked->served.consistency != Consistency::local;
-    std::optional<std::string> reason = why_not_ready(store, failure);
-    status.ready = failure == Failure::none && (linearizable || status.ready) && !reason;
-    // A probe that names no store is about the whole node.
-    if (status.ready && store.id() == ClusterMetadata::group()) {
-        reason = why_node_not_ready(linearizable);
-        status.ready = !reason;
-    } else if (status.ready && asked->administrator && metadata_.core().leader_id() == 0) {
-        // ClusterAccess would refuse this client's reads and writes.
-        reason = "The store default has no leader, so access can't be checked.";
-        status.ready = false;
+    const NodeProblem* const problem = status.problems.first_unready();
+    status.ready = failure == Failure::none && (linearizable || status.ready) && problem == nullptr;
+    status.not_ready_reason = problem != nullptr ? problem->detail : "";
+    if (status.ready && linearizable && is_for_node) {
+        node_health_.on_ready();
     }
-    status.not_ready_reason = std::move(reason).value_or("");
     // "Not ready" is a valid answer to this question.
-    const bool answered = failure == Failure::timeout || failure == Failure::no_leader;
+    const bool answered =
+        failure == Failure::timeout || failure == Failure::no_leader || failure == Failure::stuck;
     answer(asked, answered ? Failure::none : failure);
-}
-
-std::optional<std::string> NodeHost::why_not_ready(const Replica& store, Failure failure) const {
-    if (std::string refusal = store.lineage().refusal(); !refusal.empty()) {
-        return refusal;
-    }
-    if (store.is_damaged()) {
-        return std::string(store_is_damaged);
-    }
-    if (store.state().is_discarded()) {
-        return "This node is loading a snapshot.";
-    }
-    if (failure == Failure::timeout || failure == Failure::no_leader) {
-        return failure == Failure::timeout ? "The leader didn't respond in time."
-                                           : "There is no leader, or it can't be reached.";
-    }
-    if (resources_.disk.is_stalled() || node_.storage.is_full()) {
-        return resources_.disk.is_stalled() ? "The disk is stalled." : "The disk is full.";
-    }
-    if (store.summary().is_suspended()) {
-        return "The store is suspended.";
-    }
-    if (store.tokens().visible()) {
-        if (store.tokens().awaits_operator_token()) {
-            return "This node is still adding the token in --admin-token-file.";
-        }
-        return std::nullopt;
-    }
-    return store.tokens().is_operator_token_revoked()
-               ? "The token in --admin-token-file was revoked, and this node knows no other. Write "
-                 "a new token into the file, or remove the option, and restart this node."
-               : "This node doesn't know the cluster's access tokens yet.";
-}
-
-// Whether this is a new cluster that is about to set its limits.
-bool NodeHost::is_about_to_begin() const {
-    return metadata_.is_new() && options_.supported_version >= fsm::limits_version &&
-           std::ranges::all_of(
-               metadata_.core().configuration().members(),
-               [&](raft::NodeId member) { return members_.limits.of(member) != nullptr; });
-}
-
-std::optional<std::string> NodeHost::why_node_not_ready(bool is_confirmed) {
-    for (const HostedStore* const store : stores_.running()) {
-        if (store->visible && store->replica()->core().foreign_leader() != 0 &&
-            store->replica()->core().leader_id() == 0) {
-            return "Store " + store->visible->name + ": " + store->replica()->lineage().refusal();
-        }
-    }
-    // The node first becomes ready when all stores have caught up, so that a rolling upgrade waits
-    // for them. After that, one lagging store must not make it unready for the others. Only a
-    // confirmed read shows that this node knows all stores.
-    if (!has_been_ready_ && !health_.have_all_caught_up()) {
-        return "This node is still catching up.";
-    }
-    has_been_ready_ = has_been_ready_ || is_confirmed;
-    if (is_about_to_begin()) {
-        return "The new cluster is setting its limits.";
-    }
-    return std::nullopt;
 }
 
 // The gateways accept browser requests from pages that other members serve.

@@ -58,8 +58,11 @@ NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions o
       health_(context_, peers_.heartbeat),
       procedures_(node_.request_turn),
       catalog_(context_, health_, peers_, resources_.history_space, procedures_),
-      members_(catalog_.parts, [this] { return cluster_status(); }, steady_ns_) {
+      members_(
+          catalog_.parts, [this] { return cluster_status(); }, steady_ns_),
+      node_health_(context_, health_, resources_.disk, peers_.links, members_, steady_ns_) {
     procedures_.turn(steady_ns_);
+    state_.is_surely_unready = std::bind_front(&NodeHealth::is_surely_unready, &node_health_);
     state_.answer_status = std::bind_front(&NodeHost::answer_status, this);
 }
 
@@ -175,6 +178,26 @@ void NodeHost::watch_disks() {
     state_.unhealthy = members_.disks.unhealthy();
 }
 
+void NodeHost::ping_members() {
+    const raft::Core& core = metadata_.core();
+    LinkProbe::Report report{.spare_disk_bytes = resources_.history_space.spare_bytes(),
+                             .versions_bytes_max = state_.disk_plan.versions_bytes_max,
+                             .has_blocked_write = resources_.blocked_writes.has_any()};
+    node_health_.describe(report);
+    peers_.links.tick(core.configuration().members(), core.log().stable_index(), steady_ns_, report,
+                      peers_.links.quorum_versions_bytes_max(
+                          core.configuration(), report.versions_bytes_max, steady_ns_));
+}
+
+// The write may have come to one store, while the leader of another has to drop versions.
+void NodeHost::share_disk_space() {
+    resources_.blocked_writes.tick(state_, steady_ns_);
+    state_.has_blocked_write =
+        resources_.blocked_writes.has_any() || peers_.links.has_any_blocked_write(steady_ns_);
+    resources_.memory.limit_past(peers_.links.quorum_versions_bytes_max(
+        metadata_.core().configuration(), state_.disk_plan.versions_bytes_max, steady_ns_));
+}
+
 // The messages of all stores wait behind a large one.
 void NodeHost::report_receiving() {
     for (const auto& [peer, has_entries] : std::exchange(receiving_, {})) {
@@ -196,9 +219,7 @@ void NodeHost::tick() {
     state_.have_peers_had_time = peers_.links.is_due(steady_ns_);
     state_.is_upgrade_due = state_.have_peers_had_time && members_.upgrade.tick(steady_ns_);
     if (state_.have_peers_had_time) {
-        peers_.links.tick(metadata_.core().configuration().members(),
-                          metadata_.core().log().stable_index(), steady_ns_,
-                          resources_.history_space.spare_bytes(), state_.disk_plan.past_bytes_max);
+        ping_members();
         members_.limits.tell_all();
         note_addresses();
         report_lineages();
@@ -213,26 +234,24 @@ void NodeHost::tick() {
         stores_.for_each([](Replica& replica) { replica.request_turn(); });
     }
     stores_.for_each_awake([&](Replica& replica) { replica.tick(steady_ns_, utc_ns); });
+    const bool has_caught_up = node_health_.have_stores_caught_up();
     const bool wants_leaderships =
-        !is_stopping_ && members_.disks.is_healthy(metadata_.core().id()) && have_stores_caught_up_;
-    if (peers_.heartbeat.tick(wants_leaderships, !have_stores_caught_up_, steady_ns_) &&
-        !stopped_) {
+        !is_stopping_ && members_.disks.is_healthy(metadata_.core().id()) && has_caught_up;
+    if (peers_.heartbeat.tick(wants_leaderships, !has_caught_up, steady_ns_) && !stopped_) {
         tend_stores();
         peers_.quiescence.quiesce_idle(steady_ns_);
     }
 }
 
 void NodeHost::tend_stores() {
-    have_stores_caught_up_ = have_stores_caught_up_ || health_.have_all_caught_up();
+    node_health_.tick(steady_ns_);
     leads_any_ = stores_.leads_any();
     resources_.neighbors.tick(steady_ns_);
     catalog_.eraser.tick();  // it must see a deleted store before the next line removes it
     stores_.remove_closed(metadata_.snapshot_index(), resources_.commits.saved_tombstones(),
                           steady_ns_);
     follower_.tick();
-    resources_.memory.limit_past(
-        std::min(state_.disk_plan.past_bytes_max,
-                 peers_.links.past_bytes_max(metadata_.core().configuration(), steady_ns_)));
+    share_disk_space();
     resources_.memory.tick(steady_ns_);
     resources_.commits.tick(steady_ns_);
     resources_.clocks.tick(steady_ns_);

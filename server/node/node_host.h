@@ -14,6 +14,7 @@
 #include "server/node/catalog/catalog_follower.h"
 #include "server/node/catalog/node_catalog.h"
 #include "server/node/members/node_members.h"
+#include "server/node/node_health.h"
 #include "server/node/peers/node_peers.h"
 #include "server/node/resources/node_resources.h"
 
@@ -46,6 +47,7 @@ class NodeHost final : public raft::TransportReceiver {
 
     const ClusterMetadata& metadata() const { return metadata_; }
     const StoreHealth& health() const { return health_; }
+    const NodeHealth& node_health() const { return node_health_; }
     const CommitSaver& commits() const { return resources_.commits; }
     ClockSaver& clocks() { return resources_.clocks; }
     const StoreSet& stores() const { return stores_; }
@@ -53,7 +55,8 @@ class NodeHost final : public raft::TransportReceiver {
     const DiskMonitor& disk() const { return resources_.disk; }
     const Membership& membership() const { return members_.membership; }
     // The cluster as this node sees it, with the leader and the indexes of one store.
-    ClusterStatus cluster_status(const Replica& store) const;
+    // `confirmation` is the result of asking the leader.
+    ClusterStatus cluster_status(const Replica& store, Failure confirmation = Failure::none) const;
     // This overload reports the leader and the indexes of the metadata.
     ClusterStatus cluster_status() const;
 
@@ -95,15 +98,14 @@ class NodeHost final : public raft::TransportReceiver {
     }
 
     void watch_disks();
+    void ping_members();
+    void share_disk_space();
     void report_receiving();
     void tend_stores();
     void report_lineages();
 
     // cluster_status.cc
     void answer_status(const Replica& store, AskedPointer<GetStatus> asked, Failure failure);
-    std::optional<std::string> why_not_ready(const Replica& store, Failure failure) const;
-    bool is_about_to_begin() const;
-    std::optional<std::string> why_node_not_ready(bool is_confirmed);
     MemberStatus member_status(const Replica& store, raft::NodeId id,
                                const std::vector<raft::PeerStatus>& peers,
                                raft::Index last_index) const;
@@ -125,14 +127,13 @@ class NodeHost final : public raft::TransportReceiver {
     Procedures procedures_;
     NodeCatalog catalog_;
     NodeMembers members_;
+    NodeHealth node_health_;
 
     std::vector<ReplyChannel*> channels_;
     v1::PeerNote note_;
     // The peers that were sending a large message since the last tick, and whether it had entries.
     std::map<raft::NodeId, bool> receiving_;
     bool leads_any_ = false;
-    bool have_stores_caught_up_ = false;  // once, since the start
-    bool has_been_ready_ = false;
     bool is_stopping_ = false;
     bool stopped_ = false;
 };

@@ -33,6 +33,8 @@ struct NodeOptions : ReplicaOptions {
     // The shortest pause between two rounds of the FileEraser.
     std::int64_t erase_pause_ns = 20'000'000'000;
     std::optional<std::int64_t> upgrade_delay_ns = 0;  // nullopt: never
+    // Returns the problems that only the process knows: those of its certificates and audit log.
+    std::function<NodeProblems()> process_problems = [] { return NodeProblems(); };
     // Must answer the request, now or later.
     std::function<void(AskedPointer<GetMetrics>)> on_metrics = [](AskedPointer<GetMetrics> asked) {
         answer(asked);

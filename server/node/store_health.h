@@ -28,6 +28,8 @@ class StoreHealth {
     // Whether the member has reported that it applied the store's creation. It may still be opening
     // the store.
     bool is_known_to(raft::NodeId member, fsm::StoreId store) const;
+    // Whether it has had no leader for several elections, although the cluster has one.
+    bool fails_to_elect(const Replica& replica) const;
     // Whether this node has caught up once in every store that isn't lost.
     bool have_all_caught_up() const;
 
@@ -41,7 +43,6 @@ class StoreHealth {
         bool has_logged_no_leader = false;
     };
 
-    bool fails_to_elect(const Replica& replica) const;
     bool is_damaged_on(raft::NodeId member, fsm::StoreId store) const;
     std::uint64_t cluster_free_bytes() const;
     std::uint64_t free_bytes(const Replica& replica) const;

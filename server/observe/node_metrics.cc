@@ -223,8 +223,16 @@ void add_state_metrics(const Replica& replica, const StoreGauges& gauges, const 
               seconds(gauges.snapshot_ns));
 }
 
+void add_problem_metrics(const NodeProblems& problems, MetricsBuilder& out) {
+    out.gauge("cairn_problem", "1 while this node has this kind of problem, otherwise 0.");
+    for (std::size_t i = 0; i < problem_kind_count; ++i) {
+        const auto kind = static_cast<ProblemKind>(i);
+        out.add(problems.has(kind), {{"kind", std::string(name_of(kind))}});
+    }
+}
+
 void add_disk_metrics(const raft::DiskStatistics& disk, const DiskMonitor& monitor,
-                      MetricsBuilder& out) {
+                      const NodeProblems& problems, MetricsBuilder& out) {
     out.histogram("cairn_disk_append_duration_seconds",
                   "Time for one log write, including fdatasync.", disk.append_durations);
     out.counter("cairn_disk_batches_total",
@@ -235,12 +243,12 @@ void add_disk_metrics(const raft::DiskStatistics& disk, const DiskMonitor& monit
     out.gauge("cairn_disk_log_bytes", "Size of all log files, including spare segments.",
               disk.log.file_bytes);
     out.gauge("cairn_disk_full", "1 if the disk has no room for the next log segment, otherwise 0.",
-              disk.disk_full);
+              problems.has(ProblemKind::disk_full));
     out.gauge("cairn_disk_stalled", "1 while a log write is blocked for too long, otherwise 0.",
-              monitor.is_stalled());
+              problems.has(ProblemKind::disk_stalled));
     out.gauge("cairn_disk_failing",
               "1 while snapshots can't be written or damaged files aren't repaired, otherwise 0.",
-              monitor.is_failing());
+              problems.has(ProblemKind::disk_failing));
     out.counter("cairn_disk_damage_total",
                 "Times that files of the data directory were found missing or corrupt.",
                 monitor.damage_count());
@@ -314,11 +322,15 @@ void add_node_metrics(const NodeHost& node, StoreTotals& totals, const raft::Dis
     out.gauge("cairn_recent_leader_changes",
               "Most leader changes in one store, between the scrapes of the last 15 minutes.",
               totals.recent_leader_changes());
+    out.gauge("cairn_raft_lag_entries",
+              "Most committed log entries that this node has yet to apply in one store.",
+              node.node_health().lag_entries());
+    add_problem_metrics(status.problems, out);
     add_store_summary(node, out);
     add_request_metrics(counts, out);
     add_queue_metrics(replica, gauges, out);
     add_state_metrics(replica, gauges, counts, out);
-    add_disk_metrics(disk, node.disk(), out);
+    add_disk_metrics(disk, node.disk(), status.problems, out);
     add_peer_metrics(status, gauges, peers, out);
 }
 

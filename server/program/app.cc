@@ -216,6 +216,7 @@ RaftThreadOptions App::raft_options() {
     raft.client_tls = security_.clients();
     raft.replica.cluster_id = identity.cluster_id;
     raft.replica.raft_address = address.text();
+    raft.replica.process_problems = [this] { return security_.problems(); };
     raft.replica.operator_token = security_.operator_token();
     raft.replica.needs_tokens =
         !options_.insecure && (options_.is_exposed() || security_.operator_token());

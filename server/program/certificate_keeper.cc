@@ -7,14 +7,14 @@
 
 #include <spdlog/spdlog.h>
 
+#include "server/store/node_problem.h"
+
 namespace cairn::server {
 namespace {
 
 constexpr std::chrono::seconds check_interval{1};
 constexpr std::chrono::seconds retry_interval{60};
 constexpr std::int64_t reminder_interval_s = 86'400;
-// Like the alert CairnCertificateExpires.
-constexpr std::int64_t expiry_warning_s = 21 * reminder_interval_s;
 
 // Logs the certificates that need attention, and with `logs_all` the others, too. Returns the
 // seconds until that is due again.
@@ -29,7 +29,7 @@ std::int64_t log_certificates(const CertificateKeeper::Kept& kept, bool logs_all
             const std::string text = kept.option + ": " + certificate.text(now_s);
             if (now_s < certificate.from_s) {
                 spdlog::error("{}; check the clock", text);
-            } else if (left_s < expiry_warning_s) {
+            } else if (left_s < certificate_warning_s) {
                 spdlog::log(left_s > 0 ? spdlog::level::warn : spdlog::level::err, "{}; renew it",
                             text);
             } else if (logs_all) {

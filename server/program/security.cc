@@ -1,10 +1,15 @@
 #include "server/program/security.h"
 
+#include <ctime>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "raft/disk/file_system.h"
+#include "server/base/duration.h"
+#include "server/base/rfc3339.h"
 #include "server/base/token_text.h"
 
 namespace cairn::server {
@@ -30,7 +35,41 @@ fsm::Token administrator(const std::string& text) {
     return token;
 }
 
+// Neither problem makes the node unready: certificates tend to expire on all nodes at once, and
+// open connections keep working.
+void add_certificate_problem(std::string_view option, const raft::TlsIdentity* identity,
+                             NodeProblems& problems) {
+    if (identity == nullptr) {
+        return;
+    }
+    const std::shared_ptr<raft::TlsContext> context = identity->get();
+    const std::int64_t now_s = std::time(nullptr);
+    const std::int64_t expires_s = context->expires_s();
+    const auto text = [&](std::string_view verb) {
+        return fmt::format("The certificate of {}, or a CA that it uses, {} at {}.", option, verb,
+                           rfc3339_text(expires_s * ns_per_s));
+    };
+    if (expires_s <= now_s) {
+        problems.add_warning(ProblemKind::certificate_expired, text("expired"));
+    } else if (!context->chain().time_fault(now_s).empty()) {
+        problems.add_warning(ProblemKind::certificate_expired,
+                             fmt::format("The certificate of {} isn't valid yet.", option));
+    } else if (expires_s - now_s < certificate_warning_s) {
+        problems.add_warning(ProblemKind::certificate_expiring, text("expires"));
+    }
+}
+
 }  // namespace
+
+NodeProblems NodeSecurity::problems() const {
+    NodeProblems problems;
+    if (std::optional<std::string> fault = audit_log_ ? audit_log_->check() : std::nullopt) {
+        problems.add_unready(ProblemKind::audit_log_failed, std::move(*fault));
+    }
+    add_certificate_problem("--tls-cert", clients_.get(), problems);
+    add_certificate_problem("--peer-cert", members_.get(), problems);
+    return problems;
+}
 
 Expected<> NodeSecurity::load(const ServeOptions& options) {
     RAFT_RETURN_IF_FAILED(load_identity(

@@ -14,6 +14,7 @@
 #include "server/program/certificate_keeper.h"
 #include "server/service/audit_log.h"
 #include "server/settings/options.h"
+#include "server/store/node_problem.h"
 
 namespace cairn::server {
 
@@ -27,6 +28,8 @@ class NodeSecurity {
     void start(const std::string& http_host, const std::string& raft_host);
     // After SIGHUP: reads the certificates again and reopens the audit log, without blocking.
     void reload();
+    // Returns the problems of the audit log and the certificates, for any thread.
+    NodeProblems problems() const;
     bool can_reload() const { return clients_ || members_ || audit_log_; }
 
     const std::shared_ptr<raft::TlsIdentity>& clients() const { return clients_; }  // null: no TLS

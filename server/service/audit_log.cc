@@ -13,6 +13,7 @@
 
 #include "server/base/base64.h"
 #include "server/base/clock.h"
+#include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/base/rfc3339.h"
 
@@ -88,15 +89,15 @@ std::shared_ptr<AuditLog> AuditLog::open(const std::string& path, std::string& e
 }
 
 AuditLog::AuditLog(int file, std::string path) : path_(std::move(path)), file_(file) {
-    // Some files reject even this, which spares a first write that can't get its line.
-    set_failing(::write(file_, "", 0) < 0);
+    set_error(probe());
     thread_ = std::thread([this] { run(); });
 }
 
 void AuditLog::write(std::string line, bool is_kept, std::function<void(bool)> done) {
     {
         const std::lock_guard lock(mutex_);
-        if (!stopping_) {
+        // A refusal must not wait behind a write that doesn't return.
+        if (!stopping_ && (is_kept || !is_stalled_)) {
             waiting_bytes_ += line.size();
             waiting_.push_back({std::move(line), is_kept, std::exchange(done, nullptr)});
         }
@@ -106,6 +107,20 @@ void AuditLog::write(std::string line, bool is_kept, std::function<void(bool)> d
     } else {
         wake_.notify_one();
     }
+}
+
+std::optional<std::string> AuditLog::check() {
+    constexpr std::int64_t stall_ns = 5 * ns_per_s;  // the default timeout of a request
+    {
+        const std::lock_guard lock(mutex_);
+        is_stalled_ =
+            writing_since_ns_ != 0 && system_clock().steady_ns() - writing_since_ns_ > stall_ns;
+    }
+    if (const int error_number = error_number_; error_number != 0) {
+        return fmt::format("The audit log can't be written: {}.", std::strerror(error_number));
+    }
+    return is_ready() ? std::nullopt
+                      : std::optional<std::string>("The audit log is stalled, or too slow.");
 }
 
 bool AuditLog::admits_stranger(std::uint64_t address) {
@@ -144,10 +159,13 @@ void AuditLog::run() {
     auto due_at = std::chrono::steady_clock::now();
     for (bool is_last = false; !is_last;) {
         std::unique_lock lock(mutex_);
+        writing_since_ns_ = 0;
+        is_stalled_ = false;
         wake_.wait_until(lock, due_at,
                          [this] { return stopping_ || reopen_ || !waiting_.empty(); });
         std::ranges::move(std::exchange(waiting_, {}), std::back_inserter(entries));
         waiting_bytes_ = 0;
+        writing_since_ns_ = system_clock().steady_ns();
         is_last = stopping_;
         const bool reopen = std::exchange(reopen_, false);
         lock.unlock();
@@ -175,7 +193,12 @@ void AuditLog::add_omitted(std::vector<Entry>& entries) {
 }
 
 void AuditLog::write_entries(std::vector<Entry>& entries) {
+    // Load balancers avoid a node without its audit log, so no request may come to try it again.
     if (entries.empty()) {
+        if (error_number_ != 0) {
+            const int error_number = sync();
+            set_error(error_number != 0 ? error_number : probe());
+        }
         return;
     }
     std::string text = is_torn_ ? "\n" : "";
@@ -184,16 +207,17 @@ void AuditLog::write_entries(std::vector<Entry>& entries) {
         text += entry.line;
     }
     const std::size_t written = write_out(text);
-    // Pipes and terminals can't be synced.
-    const bool is_good = written == text.size() && (::fdatasync(file_) == 0 || errno == EINVAL);
-    set_failing(!is_good);
+    const int error_number = written == text.size() ? sync() : errno;
+    const bool is_good = error_number == 0;
+    set_error(is_good ? reserve_space() : error_number);
     std::vector<Entry> left;
     for (Entry& entry : entries) {
         if (entry.done) {
             std::exchange(entry.done, nullptr)(is_good);
         }
         end += entry.line.size();
-        if (entry.is_kept && end > written) {
+        // One line stays in any case, because only writing it shows that the log works again.
+        if ((entry.is_kept || left.empty()) && end > written) {
             left.push_back(std::move(entry));
         }
     }
@@ -214,15 +238,36 @@ std::size_t AuditLog::write_out(std::string_view text) {
     return written;
 }
 
-void AuditLog::set_failing(bool is_failing) {
-    if (is_failing_.exchange(is_failing) == is_failing) {
+// Pipes and terminals can't be synced.
+int AuditLog::sync() const {
+    return ::fdatasync(file_) == 0 || errno == EINVAL ? 0 : errno;
+}
+
+// With space for the next lines, the node notices a full disk before it carries out a request that
+// can't get its line. Files that can't reserve space show that only when they are written.
+int AuditLog::reserve_space() const {
+    constexpr off_t reserved_bytes = 4096;
+    const off_t end = ::lseek(file_, 0, SEEK_END);
+    const bool has_failed =
+        end >= 0 && ::fallocate(file_, FALLOC_FL_KEEP_SIZE, end, reserved_bytes) != 0;
+    return has_failed && (errno == ENOSPC || errno == EDQUOT) ? errno : 0;
+}
+
+// Some files reject even an empty write, which spares a request that can't get its line.
+int AuditLog::probe() const {
+    return ::write(file_, "", 0) < 0 ? errno : reserve_space();
+}
+
+void AuditLog::set_error(int error_number) {
+    const bool is_failing = error_number != 0;
+    if ((error_number_.exchange(error_number) != 0) == is_failing) {
         return;
     }
     if (is_failing) {
         spdlog::error(
             "can't write the audit log {}: {}; rejecting writes and administrative requests until "
             "that works",
-            path_, std::strerror(errno));
+            path_, std::strerror(error_number));
     } else {
         spdlog::info("the audit log {} can be written again", path_);
     }

@@ -12,6 +12,7 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -62,7 +63,12 @@ class AuditLog {
     void write(std::string line, bool is_kept, std::function<void(bool)> done);
     // False while lines can't be written, or too many wait. Nothing that needs a kept line may
     // begin then, which limits those.
-    bool is_ready() const { return !is_failing_ && waiting_bytes_ < waiting_bytes_max; }
+    bool is_ready() const {
+        return error_number_ == 0 && !is_stalled_ && waiting_bytes_ < waiting_bytes_max;
+    }
+    // Returns why it isn't ready, as a sentence. Call this regularly, because it also notices a
+    // write that doesn't return.
+    std::optional<std::string> check();
     // Whether a client without a valid token gets a line. The others are counted in one line per
     // second.
     bool admits_stranger(std::uint64_t address);
@@ -87,13 +93,17 @@ class AuditLog {
     void write_entries(std::vector<Entry>& entries);
     // Returns how many of the bytes are in the file.
     std::size_t write_out(std::string_view text);
-    void set_failing(bool is_failing);
+    // These three return an errno, or 0.
+    int sync() const;
+    int reserve_space() const;
+    int probe() const;
+    void set_error(int error_number);
     void open_again();
 
     const std::string path_;
-    int file_;              // belongs to the thread, as does is_torn_
-    bool is_torn_ = false;  // the file ends in the middle of a line
-    std::atomic<bool> is_failing_ = false;
+    int file_;                           // belongs to the thread, as does is_torn_
+    bool is_torn_ = false;               // the file ends in the middle of a line
+    std::atomic<int> error_number_ = 0;  // of the last attempt; 0: it succeeded
     RateLimit strangers_of_address_{100, 1};
     RateLimit all_strangers_{1000, 10};
     std::atomic<std::uint64_t> omitted_ = 0;
@@ -102,6 +112,8 @@ class AuditLog {
     std::condition_variable wake_;
     std::vector<Entry> waiting_;
     std::atomic<std::size_t> waiting_bytes_ = 0;
+    std::int64_t writing_since_ns_ = 0;  // steady; 0: the thread is idle
+    std::atomic<bool> is_stalled_ = false;
     bool reopen_ = false;
     bool stopping_ = false;
     std::thread thread_;

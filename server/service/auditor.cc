@@ -10,15 +10,6 @@ namespace {
 // Of a name in the line of a client without a valid token.
 constexpr std::size_t strangers_name_bytes_max = 100;
 
-Problem unwritable() {
-    Problem problem =
-        passing(Cause::unavailable,
-                "The audit log of this node can't be written; retry, or use another node.",
-                Reason::audit_log_failed);
-    problem.outcome = Outcome::not_applied;
-    return problem;
-}
-
 // Completes on the executor, with whether the line is on disk.
 auto write_line(AuditLog& log, std::string text, bool is_kept, const Executor& executor) {
     return net::async_initiate<const net::deferred_t, void(bool)>(
@@ -36,6 +27,16 @@ auto write_line(AuditLog& log, std::string text, bool is_kept, const Executor& e
 }
 
 }  // namespace
+
+Problem Auditor::unwritable() const {
+    Problem problem =
+        passing(Cause::unavailable,
+                "The audit log of this node can't be written; retry, or use another node.",
+                Reason::audit_log_failed);
+    problem.outcome = Outcome::not_applied;
+    problem.has_ready_peer = view_.has_ready_peer;
+    return problem;
+}
 
 std::optional<Problem> Auditor::refusal(const Claim& claim) const {
     if (!log_ || !is_audited(claim) || log_->is_ready()) {

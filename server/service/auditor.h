@@ -16,8 +16,8 @@ namespace cairn::server {
 
 class Auditor {
  public:
-    Auditor(const Executor& executor, std::shared_ptr<AuditLog> log)
-        : executor_(executor), log_(std::move(log)) {}
+    Auditor(const Executor& executor, std::shared_ptr<AuditLog> log, const NodeView& view)
+        : executor_(executor), log_(std::move(log)), view_(view) {}
 
     // Why a call must not begin: it would need a line, and the log can't take one.
     std::optional<Problem> refusal(const Claim& claim) const;
@@ -36,8 +36,11 @@ class Auditor {
         return claim.is_change || (is_privileged && !claim.is_continuation);
     }
 
+    Problem unwritable() const;
+
     Executor executor_;
     std::shared_ptr<AuditLog> log_;
+    const NodeView& view_;
 };
 
 }  // namespace cairn::server

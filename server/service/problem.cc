@@ -111,6 +111,8 @@ Problem failure_problem(Failure failure, std::string_view error) {
                            "The store is suspended, or has moved to another cluster. An "
                            "administrator sees which with cairn store list.",
                            Reason::store_suspended);
+        case Failure::stuck:
+            return passing(Cause::unavailable, error.empty() ? stuck_text({}) : error);
         case Failure::timeout:
         case Failure::none:
             break;
@@ -202,6 +204,7 @@ Problem wrong_index(fsm::Index current_index) {
 Problem problem_of(Failure failure, std::string_view error, std::uint64_t leader, bool is_change) {
     Problem problem = failure_problem(failure, error);
     problem.failure = failure;
+    problem.has_ready_peer = failure == Failure::stuck;
     problem.leader = failure < Failure::unsupported ? leader : 0;
     if (is_change && (failure == Failure::interrupted || failure == Failure::unknown)) {
         problem.outcome = Outcome::unknown;

@@ -64,6 +64,8 @@ struct Problem {
     // More exactly than `cause`, for the errors of the etcd API.
     Failure failure = Failure::none;
     fsm::Refusal refusal = fsm::Refusal::none;
+    // This node has a problem of its own and has done nothing, while another node is ready.
+    bool has_ready_peer = false;
     bool lacks_limit = false;  // true until the service has added the limit to `detail`
 };
 

@@ -81,7 +81,7 @@ Service::Service(const Executor& executor, Backend& backend, const ServiceOption
       backend_(backend),
       view_(backend.view()),
       options_(options),
-      auditor_(executor, options.audit_log),
+      auditor_(executor, options.audit_log, view_),
       charges_(options.charges, [this] { has_charges_.notify(); }),
       has_charges_(executor),
       worker_(executor),

@@ -9,6 +9,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <climits>
 #include <cstddef>
 #include <functional>
 #include <map>
@@ -181,7 +182,7 @@ class Service : public std::enable_shared_from_this<Service> {
     void complete_write(Write& write, const Context& context, const Claim& claim,
                         fsm::TokenId sender) const;
     template <class Query>
-    void submit(const AskedPointer<Query>& asked, NodeWait& wait);
+    void submit(const AskedPointer<Query>& asked, NodeWait& wait, int left_ms = INT_MAX);
     std::size_t needed_for_answer(const Context& context) const;
     // Takes it, unless it has to wait.
     bool has_room_for_answer(Context& context) const;
@@ -190,6 +191,10 @@ class Service : public std::enable_shared_from_this<Service> {
     template <class Query>
     Awaitable<std::optional<Problem>> make_room(Context& context, const Claim& claim,
                                                 AskedPointer<Query>& asked);
+    // Submits a failed write again, as far as its WriteRepeat allows, and replaces `asked` by the
+    // last attempt. Returns the problem, if one remains.
+    Awaitable<std::optional<Problem>> repeat_write(Context& context, const Claim& claim,
+                                                   AskedPointer<Write>& asked, Problem problem);
     // False if it is one too many, and has got its answer.
     bool begin_poll(const AskedPointer<Get>& poll, NodeWait& wait) const;
     static Problem no_room(bool may_be_applied);
@@ -258,6 +263,9 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
         }
         if constexpr (std::is_same_v<Query, Write>) {
             context.receipt.timing = wait.is_answered ? asked->answer.timing : WriteTiming();
+            if (problem && wait.is_answered && asked->query.repeat != WriteRepeat::never) {
+                problem = co_await repeat_write(context, claim, asked, std::move(*problem));
+            }
             context.receipt.is_replayed = !problem && asked->answer.output.replayed;
         }
     }
@@ -356,7 +364,7 @@ void Service::complete(Query& query, const Context& context, const Claim& claim)
 }
 
 template <class Query>
-void Service::submit(const AskedPointer<Query>& asked, NodeWait& wait) {
+void Service::submit(const AskedPointer<Query>& asked, NodeWait& wait, int left_ms) {
     asked->user = open_account(wait.context)->user;
     asked->timeout_ms = timeout_ms(wait.context);
     if (asked->store == wait.context.caller.store_id()) {
@@ -366,6 +374,7 @@ void Service::submit(const AskedPointer<Query>& asked, NodeWait& wait) {
         // However long the front end waited for room, the write gets some time.
         asked->timeout_ms =
             std::max(asked->timeout_ms - wait.context.waited_ms, std::min(asked->timeout_ms, 1000));
+        asked->timeout_ms = std::min(asked->timeout_ms, left_ms);
     } else if constexpr (std::is_same_v<Query, Get>) {
         if (asked->query.wait_ms > 0 && !begin_poll(asked, wait)) {
             return;

@@ -216,19 +216,22 @@ void StreamHub::beat(std::chrono::steady_clock::time_point now) {
         .before = std::exchange(beaten_at_, now).value_or(now),
         .founding_id = store_->founding_id,
         .is_current = node_clock_.steady_ns() < view_.current_until_ns_of(*store_),
-        .is_cut_off = store_->is_cut_off};
+        .is_cut_off = store_->is_cut_off,
+        .is_stuck = store_->is_stuck};
     beat_interval_ = Subscription::beat_interval_max;
     for (Subscription& subscription : formatted_) {
         subscription.beat(beat);
         beat_interval_ = std::min(beat_interval_, subscription.beat_interval());
     }
     const std::uint64_t tokens = view_.tokens.version();
-    if (std::exchange(reviewed_tokens_, tokens) != tokens || beat.is_cut_off || view_.is_cut_off) {
+    if (std::exchange(reviewed_tokens_, tokens) != tokens || beat.is_cut_off || beat.is_stuck ||
+        view_.is_cut_off) {
         for (Subscription& subscription : unformatted_) {
             subscription.beat(beat);
         }
     }
-    while (beat.is_cut_off && !needing_leader_.empty()) {
+    // A stuck node has a leader, and etcd's clients give up a stream that reports none.
+    while (beat.is_cut_off && !beat.is_stuck && !needing_leader_.empty()) {
         NeedsLeader& stream = needing_leader_.front();
         needing_leader_.pop_front();
         stream.end_without_leader(problem_of(Failure::no_leader, {}, store_->leader.load(), false));

@@ -304,7 +304,11 @@ void Subscription::beat(const Beat& beat) {
     // A visitor's rights are in `default`, whose changes a node can miss while it gets this
     // store's.
     const bool is_cut_off = beat.is_cut_off || (hub_->view_.is_cut_off && caller_->is_visitor());
-    if (state_ == State::open && is_cut_off && !is_local) {
+    // etcd's clients don't ask for a local stream. They only accept one while there is no leader.
+    if (state_ == State::open && beat.is_stuck &&
+        (!is_local || request_.transport == StreamTransport::etcd)) {
+        end(State::failed, Failure::stuck);
+    } else if (state_ == State::open && is_cut_off && !is_local) {
         end(State::failed, Failure::no_leader);
     }
     if (state_ != State::open || request_.format == nullptr) {

@@ -131,6 +131,7 @@ class Subscription : public AutoUnlinkHook {
         std::uint64_t founding_id = 0;
         bool is_current = false;
         bool is_cut_off = false;
+        bool is_stuck = false;
     };
 
     Subscription(StreamHub& hub, StreamRequest request, std::shared_ptr<Caller> caller,

@@ -32,6 +32,7 @@ Result<Write> encode_write(const Guard& guard, fsm::Version needed_version, cons
         const auto fingerprint = request_fingerprint(write.command, guard.is_conditional);
         write.command.clear();
         encode(write.command, fsm::Idempotency{*guard.idempotency_key, fingerprint});
+        write.repeat = WriteRepeat::after_leader_change;
     }
     return write;
 }

@@ -45,6 +45,7 @@ enum class Failure : std::uint8_t {
     too_old,    // the history doesn't have that moment
     invalid,    // the request can't use that moment
     suspended,  // the store serves no clients (fsm/stores/suspension.h)
+    stuck,      // a bad disk keeps this node behind, and another node is ready
 };
 
 // Of those that a write can have in the log's queue, and that other nodes can report.
@@ -53,6 +54,12 @@ inline constexpr std::size_t failure_count = 9;
 // The Request::error of Failure::dropped in a frozen store (fsm/stores/freeze.h).
 inline constexpr std::string_view store_is_frozen =
     "The store is being replaced, deleted or changed; retry in a moment.";
+
+// Returns the Request::error of Failure::stuck. `disk_fault` is a sentence, or empty if not known.
+inline std::string stuck_text(std::string_view disk_fault) {
+    return std::string(disk_fault.empty() ? "The disk is full or failing." : disk_fault) +
+           " This node has fallen behind; use another node.";
+}
 
 // The state of the node that an answer is from.
 struct Served {

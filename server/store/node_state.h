@@ -8,6 +8,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "fsm/limits.h"
@@ -30,7 +31,8 @@ struct MemoryUse {
               &MemoryUse::backlog_bytes, &MemoryUse::token_bytes, &MemoryUse::versions_bytes,
               &MemoryUse::outcomes, &MemoryUse::outcome_bytes, &MemoryUse::changed_bytes,
               &MemoryUse::snapshot_bytes, &MemoryUse::history_disk_bytes,
-              &MemoryUse::refused_history_writes}) {
+              &MemoryUse::refused_history_writes, &MemoryUse::short_histories,
+              &MemoryUse::blocked_writes}) {
             RAFT_ASSERT(this->*part >= old_use.*part);
             this->*part += new_use.*part - old_use.*part;
         }
@@ -51,6 +53,8 @@ struct MemoryUse {
     std::uint64_t snapshot_bytes = 0;  // what the next snapshots will take on disk
     std::uint64_t history_disk_bytes = 0;
     std::uint64_t refused_history_writes = 0;
+    std::uint64_t short_histories = 0;  // stores with a history::ArchiveStatus::short_ns
+    std::uint64_t blocked_writes = 0;   // Admission::blocked_writes()
 };
 
 // What the log and the snapshots may take of the disk; see server/node/resources/disk_plan.h.
@@ -58,6 +62,7 @@ struct DiskPlan {
     // The node keeps one snapshot of each store, a short log, and few segments in reserve.
     bool is_short = false;
     std::uint64_t past_bytes_max = UINT64_MAX;  // for the fsm::StateSizes::past_bytes() of a store
+    std::uint64_t versions_bytes_max = UINT64_MAX;    // of a store, if a quorum has no more space
     std::uint64_t log_growth_bytes_max = UINT64_MAX;  // while a store writes a snapshot
 };
 
@@ -88,6 +93,9 @@ struct NodeState {
     // The disks, see server/node/members/member_disks.h.
     bool is_disk_stalled = false;
     bool lacks_disk_room = false;
+    bool has_blocked_write = false;  // see DiskUse
+    // The detail of this node's problem with its disk, if another node is ready; otherwise empty.
+    std::string disk_fault;
     DiskPlan disk_plan;
     std::vector<raft::NodeId> unhealthy;
     std::vector<raft::NodeId> on_probation;  // see server/node/peers/leader_balancer.h
@@ -102,6 +110,8 @@ struct NodeState {
     bool have_peers_had_time = false;  // in this tick: members that run have connected by now
     bool is_upgrade_due = false;       // in this tick: every member's --upgrade-delay has passed
 
+    // See NodeHealth::is_surely_unready().
+    std::function<bool(const Replica&)> is_surely_unready;
     // Answers a GetStatus once it is confirmed, or has failed.
     std::function<void(const Replica&, AskedPointer<GetStatus>, Failure)> answer_status;
 };

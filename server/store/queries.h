@@ -15,6 +15,7 @@
 #include "fsm/values/name_range.h"
 #include "server/base/moment.h"
 #include "server/budget/fair_share.h"
+#include "server/store/node_problem.h"
 
 namespace cairn::server {
 
@@ -35,6 +36,13 @@ struct WriteTiming {
     bool forwarded = false;
 };
 
+// When the service submits a write again, because doing so is harmless.
+enum class WriteRepeat : std::uint8_t {
+    never,
+    after_leader_change,  // it has an idempotency key, so it is applied only once
+    until_leader,         // it renews a lease, whose client would otherwise lose its stream
+};
+
 // A command for the log. It fails with Failure::unsupported while the cluster's version is too old
 // for it.
 struct Write {
@@ -46,6 +54,7 @@ struct Write {
     bool only_reads = false;
     // A change of tokens that may concern other stores; see server/node/catalog/cluster_access.h.
     bool spans_stores = false;
+    WriteRepeat repeat = WriteRepeat::never;
     std::string request_id;  // for the log of a node that it is forwarded to; may be empty
     std::string trace_id;
 
@@ -174,6 +183,8 @@ struct MemberStatus {
     std::optional<std::uint64_t> max_data_bytes;  // its own limit, if it has told this node
     std::string disk_problem;                     // "full" or "failing"; empty: none is known
     bool is_catching_up = false;                  // in some store, since its start
+    // As another member has last reported them. None: it is silent, or runs an earlier release.
+    std::optional<NodeProblems> problems;
 };
 
 // The age of the newest backup of a store that a client has confirmed.
@@ -205,6 +216,7 @@ struct ClusterStatus {
     std::uint64_t last_index = 0;
     bool ready = false;  // has a leader, has caught up, can write
     std::string not_ready_reason;
+    NodeProblems problems;                 // of the answering node
     std::int64_t leader_since_utc_ns = 0;  // when this node learned of the leader; 0: none
     std::int64_t started_utc_ns = 0;
     std::uint64_t snapshot_index = 0;
@@ -212,7 +224,6 @@ struct ClusterStatus {
     GetUsage::Answer data;     // of all values
     // Stores with a StoreStatus::short_history_ns. Only `store` counts, unless that is empty.
     std::uint64_t short_histories = 0;
-    bool is_only_in_memory = false;  // see DiskMonitor::is_only_in_memory()
     BackupAge backup_age;
     fsm::Version cluster_version = 0;  // 0: this node doesn't know it yet
     std::optional<UpgradeStatus> upgrade;

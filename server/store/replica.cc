@@ -180,12 +180,10 @@ bool Replica::has_memory_for(const Write& write) const {
 }
 
 void Replica::start(const AskedPointer<GetStatus>& asked) {
-    if (!host_.is_disk_stalled && !storage_.is_full() && lineage_.refusal().empty() &&
-        !state_.is_discarded() && !is_damaged_) {
-        reads_.submit(asked);
-    } else {
-        // Not ready, whatever the leader says; it may be unreachable.
+    if (host_.is_surely_unready(*this)) {  // so it needn't wait for a leader that may be away
         host_.answer_status(*this, asked, Failure::none);
+    } else {
+        reads_.submit(asked);
     }
 }
 
@@ -236,7 +234,7 @@ void Replica::turn() {
     if (steady_ns_ - last_sweep_ns_ >= sweep_interval_ns) {
         last_sweep_ns_ = steady_ns_;
         writes_.sweep(steady_ns_, leadership_.leaderless_ns(steady_ns_));
-        reads_.sweep(steady_ns_, leadership_.leaderless_ns(steady_ns_));
+        reads_.sweep(steady_ns_, leadership_.leaderless_ns(steady_ns_), host_.disk_fault);
     }
     show_state();
     writes_.send_held_replies();
@@ -288,7 +286,9 @@ void Replica::show_state() {
                 .changed_bytes = statistics().changed_bytes,
                 .snapshot_bytes = std::max(size.snapshot_bytes(), snapshots_.incoming_bytes()),
                 .history_disk_bytes = history_keeper_.status().bytes,
-                .refused_history_writes = history_keeper_.status().refused_writes});
+                .refused_history_writes = history_keeper_.status().refused_writes,
+                .short_histories = history_keeper_.status().short_ns ? 1U : 0U,
+                .blocked_writes = admission_.blocked_writes()});
     const std::uint64_t quota_bytes = summary().limits().data_bytes_max;
     const bool is_quota_nearer = host_.data_bytes_max != fsm::Limits::none &&
                                  quota_bytes < host_.data_bytes_max &&
@@ -523,6 +523,9 @@ void Replica::on_message(raft::Message message) {
     steady_ns_ = clock_.steady_ns();
     // Like a lost message. Heartbeats still arrive, and the leader then sends the entries again.
     const auto* const append = std::get_if<raft::AppendEntries>(&message);
+    if (append != nullptr && append->header.from == core().leader_id()) {
+        reads_.on_leader_commit(append->leader_commit);
+    }
     if (append != nullptr && !append->entries.empty() && admission_.is_log_full()) {
         // Beside other stores, its own log may be too short to cause a snapshot.
         if (host_.used.log_bytes > reported_.log_bytes) {

@@ -46,6 +46,7 @@ struct StoreView {
     std::atomic<LoadedValues> loaded{LoadedValues::none};
     // For streams, see freshness.h. The time is steady.
     std::atomic<bool> is_cut_off{false};
+    std::atomic<bool> is_stuck{false};  // reads fail with Failure::stuck
     std::atomic<std::int64_t> current_until_ns{INT64_MAX};
     // While this is set, NodeView::quiescent_current_until_ns replaces `current_until_ns`.
     std::atomic<bool> is_quiescent{false};
@@ -150,7 +151,8 @@ struct NodeView : StoreView {
     std::atomic<std::uint64_t> all_data_bytes{0};  // of all stores
     std::atomic<std::uint64_t> freed_bytes{0};     // what the data has shrunk by in the last minute
     std::atomic<bool> draining{false};
-    MemberAddresses http_addresses;  // of the members, as far as known
+    std::atomic<bool> has_ready_peer{false};  // another member can serve what this one refuses
+    MemberAddresses http_addresses;           // of the members, as far as known
     TokenView tokens{unowned<StoreView>(*this)};
 };
 

@@ -292,6 +292,7 @@ void Clients::on_answer(Client& client, const server::Asked<server::Write>& writ
         case Failure::dropped:
             world_.trace.sometimes("write dropped");
             break;
+        case Failure::stuck:
         case Failure::no_leader:
         case Failure::draining:
             world_.trace.sometimes("write refused, no leader");

@@ -154,7 +154,8 @@ class SimNode final : public Host,
     }
     void stall_disk(std::int64_t ns);
     void fail_disk_soon();
-    void fill_disk();
+    void fill_disk() { leave_disk_space(random_.below(world_.swarm.segment_bytes)); }
+    void leave_disk_space(std::uint64_t free_bytes);
     void forbid_snapshots();
     // Ends both.
     void empty_disk();

@@ -127,13 +127,13 @@ void SimNode::use_failing_disk(std::unique_ptr<raft::test::MemoryFileSystem> fil
     has_failing_disk_ = true;
 }
 
-void SimNode::fill_disk() {
+void SimNode::leave_disk_space(std::uint64_t free_bytes) {
     may_lose_history_ = true;
     std::uint64_t bytes = 0;
     for (const std::string& path : files_->paths()) {
         bytes += files_->content(path).size();
     }
-    files_->set_capacity_bytes(bytes + random_.below(world_.swarm.segment_bytes));
+    files_->set_capacity_bytes(bytes + free_bytes);
 }
 
 void SimNode::empty_disk() {

@@ -1,4 +1,5 @@
 // Another program fills a node's disk for a while, at several points of that node's life.
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -16,7 +17,7 @@ class PassingShortages {
     PassingShortages(int nodes, std::size_t store)
         : cluster_(1, swarm_of(nodes)), store_(cluster_.stores.at(store)) {}
 
-    void overwrite(std::size_t times) {
+    void overwrite(std::size_t times, bool takes_snapshots = true) {
         for (std::size_t number = 0; number < times * names; ++number) {
             server::Write write;
             fsm::encode_set(std::to_string(number % names),
@@ -24,9 +25,9 @@ class PassingShortages {
                             write.command);
             REQUIRE(cluster_.send(std::move(write), store_)->failure == server::Failure::none);
         }
-        // Versions may give way to a snapshot that doesn't fit, so none is left to be taken.
         for (const fsm::StoreId store : cluster_.stores) {
-            REQUIRE(cluster_.send(server::TakeSnapshot{}, store)->failure == server::Failure::none);
+            REQUIRE((!takes_snapshots || cluster_.send(server::TakeSnapshot{}, store)->failure ==
+                                             server::Failure::none));
         }
         cluster_.pass(3 * second);
     }
@@ -36,12 +37,49 @@ class PassingShortages {
         cluster_.pass(4 * second);
         node().empty_disk();
         cluster_.pass(3 * second);
-        std::size_t versions = 0;
-        for (std::size_t name = 0; name < names; ++name) {
-            versions += cluster_.send(server::ListVersions{std::to_string(name), {}}, store_)
-                            ->answer.size();
+        CHECK(versions() == written_);
+    }
+
+    // Leaves these disks space for a snapshot of the values, but not of their versions. The last
+    // node gives the backup.
+    void back_up_from_short_disks(std::size_t count) {
+        for (std::size_t i = 0; i < count; ++i) {
+            std::ranges::rotate(cluster_.nodes, cluster_.nodes.begin() + 1);
+            node().leave_disk_space(2 * names * value_bytes);
+            REQUIRE(cluster_.send(server::CreateBackup{}, store_)->failure ==
+                    server::Failure::none);
         }
-        CHECK(versions == written_);
+        cluster_.pass(30 * second);
+    }
+
+    void write_until_refused_and_accepted() {
+        bool was_refused = false;
+        for (int attempt = 0; attempt < 500; ++attempt) {
+            server::Write write;
+            fsm::encode_set("other", std::string(value_bytes, '.'), {}, false, write.command);
+            const bool is_done =
+                cluster_.send(std::move(write), store_)->failure == server::Failure::none;
+            was_refused = was_refused || !is_done;
+            cluster_.pass(is_done ? 0 : 1 * second);
+            if (was_refused && is_done) {
+                return;
+            }
+        }
+        CHECK_FALSE(was_refused);
+    }
+
+    std::size_t versions() {
+        std::size_t count = 0;
+        for (std::size_t name = 0; name < names; ++name) {
+            count += cluster_.send(server::ListVersions{std::to_string(name), {}}, store_)
+                         ->answer.size();
+        }
+        return count;
+    }
+    std::size_t written() const { return written_; }
+    void end_shortage() {
+        std::ranges::for_each(cluster_.nodes, &SimNode::empty_disk);
+        cluster_.pass(25 * second);
     }
 
     void restart() {
@@ -88,6 +126,23 @@ TEST_CASE("short disk: writes before a shortage displace no versions, whatever c
             // The past must far outweigh the older snapshot and the log, which give way first.
             run.overwrite(9);
             run.check_that_a_shortage_costs_nothing();
+        }
+    }
+}
+
+TEST_CASE("short disk: a backup drops no versions, and writes only for a majority") {
+    for (const std::size_t short_disks : {1U, 2U, 3U}) {
+        for (const std::size_t store : {0U, 1U}) {
+            const std::string row =
+                std::to_string(short_disks) + " short disks, store " + std::to_string(store);
+            INFO(row);
+            PassingShortages run(3, store);
+            run.overwrite(10, false);
+            run.back_up_from_short_disks(short_disks);
+            CHECK(run.versions() == run.written());
+            run.write_until_refused_and_accepted();
+            run.end_shortage();
+            CHECK((run.versions() == run.written()) == (short_disks == 1));
         }
     }
 }

@@ -1,5 +1,6 @@
 #include "tests/sim/short_disk.h"
 
+#include <algorithm>
 #include <optional>
 #include <utility>
 
@@ -15,10 +16,14 @@ class ShortDiskRun {
 
     void run() {
         // In segments of the log, this is the 75 MB of data on a disk of 310 MiB, or a little more.
-        for (const auto& node : cluster_.choose(random_.between(1, cluster_.swarm.nodes))) {
-            node->limit_disk((20 + random_.below(8)) * cluster_.swarm.segment_bytes);
+        const std::int64_t short_disks = random_.between(1, cluster_.swarm.nodes);
+        const std::uint64_t least_segments = 20 + random_.below(4);
+        const bool are_alike = random_.chance(5000);
+        for (const auto& node : cluster_.choose(short_disks)) {
+            node->limit_disk((least_segments + (are_alike ? 0 : random_.below(5))) *
+                             cluster_.swarm.segment_bytes);
         }
-        for (int round = 0; round < 6; ++round) {
+        for (int round = 0; round < rounds; ++round) {
             overwrite();
             if (random_.chance(3000)) {
                 cluster_.choose(1).front()->crash(SimNode::End::killed);
@@ -27,19 +32,25 @@ class ShortDiskRun {
             }
         }
         cluster_.pass(15 * second);
-        for (const auto& node : cluster_.nodes) {
-            require(!node->has_bad_disk(), "the disk of node ", node->id(), " stays full");
+        const bool is_minority = 2 * short_disks < cluster_.swarm.nodes;
+        const auto bad_disks = std::ranges::count_if(cluster_.nodes, &SimNode::has_bad_disk);
+        require(is_minority || !are_alike ? 2 * bad_disks < cluster_.swarm.nodes : bad_disks == 0,
+                bad_disks, " of ", short_disks, " short disks stay full");
+        check_recovery();
+        if (is_minority) {
+            check_all_versions();
         }
         check_backup(cluster_.stores.front());
     }
 
  private:
+    static constexpr int rounds = 6;
     static constexpr std::size_t names = 60;
     static constexpr std::size_t value_bytes = 5000;
 
     static Swarm swarm_of(Random random) {
         Swarm swarm;
-        swarm.nodes = random.pick<int>({1, 3});
+        swarm.nodes = random.pick<int>({1, 3, 3});
         swarm.history_ns = random.chance(5000) ? 3600 * second : 0;
         swarm.history_disk_bytes = 2 * swarm.segment_bytes;
         swarm.history_file_bytes = swarm.segment_bytes / 4;
@@ -59,6 +70,30 @@ class ShortDiskRun {
             require(done->failure == server::Failure::none, "an overwrite fails with ",
                     static_cast<int>(done->failure));
             cluster_.pass(100 * ms);
+        }
+    }
+
+    // A node with a bad disk says so, and catches up once it has space.
+    void check_recovery() {
+        for (const auto& node : cluster_.nodes) {
+            const server::NodeProblems problems = node->status().problems;
+            require(node->has_bad_disk() == (problems.has(server::ProblemKind::disk_full) ||
+                                             problems.has(server::ProblemKind::disk_failing)),
+                    "node ", node->id(), " lists the wrong problems");
+            node->empty_disk();
+        }
+        cluster_.pass(25 * second);
+        for (const auto& node : cluster_.nodes) {
+            require(node->status().problems.all().empty(), "node ", node->id(), " doesn't recover");
+        }
+    }
+
+    void check_all_versions() {
+        for (std::size_t name = 0; name < names; ++name) {
+            const auto versions = cluster_.send(server::ListVersions{std::to_string(name), {}},
+                                                cluster_.stores[name < in_tenant_]);
+            require(std::ssize(versions->answer) == rounds, "one short disk has left ",
+                    versions->answer.size(), " versions of a value");
         }
     }
 

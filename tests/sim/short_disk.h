@@ -6,8 +6,9 @@
 
 namespace cairn::sim {
 
-// No overwrite is refused and no node is left behind, also across restarts. A node whose disk then
-// fills up still gives a backup of its state. Returns the violation, or an empty string.
+// One, two or all disks are short. No overwrite is refused, also across restarts. Only a minority
+// falls behind, and costs no versions. A node whose disk then fills up still gives a backup of its
+// state. Returns the violation, or an empty string.
 std::string run_short_disk(std::uint64_t seed);
 
 }  // namespace cairn::sim

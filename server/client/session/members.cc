@@ -38,8 +38,14 @@ NodeFailure node_failure(const server::HttpReply& reply) {
     if (verdict.exit_status == exit_not_found || is_unexplained_404(reply)) {
         return {"it is too old to report its clients; upgrade it", exit_refused};
     }
-    return verdict.exit_status == exit_done ? NodeFailure{"something else responds at its address"}
-                                            : NodeFailure{verdict.reason, verdict.exit_status};
+    return verdict.exit_status == exit_done
+               ? NodeFailure{"something else responds at its address"}
+               : NodeFailure{verdict.reason, verdict.exit_status, reply.failure.empty()};
+}
+
+// Whether both responses have this id, and differ in it.
+bool differs_in(const char* id, const Json& report, const Json& cluster) {
+    return report.contains(id) && cluster.contains(id) && report[id] != cluster[id];
 }
 
 // Sends GET `target` to all members of `cluster` at once. It also tries the user's endpoints,
@@ -75,7 +81,20 @@ MemberReports survey_members(Session& session, const Json& cluster, const server
     for (const auto& [address, reply] : replies) {
         Json report = parse_json(reply.get().body);
         const std::uint64_t node = number_of(report, "node");
-        if (by_member.contains(node) && member_of(report, list).is_array()) {
+        if (!member_of(report, list).is_array()) {
+            if (std::ranges::count(session.connection.endpoints, address, &server::Endpoint::text) >
+                0) {
+                survey.failed_endpoints[address] = node_failure(reply.get());
+            }
+            continue;
+        }
+        // A node of another cluster can have a member's id. With the same cluster id, it is that
+        // member, and says itself why it stays away.
+        const bool is_foreign = differs_in("cluster_id", report, cluster);
+        if (is_foreign || differs_in("founding_id", report, cluster)) {
+            survey.other_clusters[address] = report;
+        }
+        if (by_member.contains(node) && !is_foreign) {
             survey.reports[node] = std::move(report);
         }
     }
@@ -113,6 +132,39 @@ void correct_roles(const MemberReports& survey, Json& view) {
     }
 }
 
+// `own` is the member's response to GET /v1/cluster, or null.
+void add_own_view(const Json& own, Json& member) {
+    member["version"] = string_of(own, "version");
+    member["ready"] = member_of(own, "ready") == true;
+    // The connections of a frozen node stay open for a while.
+    member["silent"] =
+        own.is_null() &&
+        (string_of(member, "state") == "unreachable" ||
+         (member_of(member, "hears") == false && member.contains("last_contact_ms")));
+    for (const char* const field :
+         {"problems", "not_ready_reason", "short_histories", "only_in_memory"}) {
+        if (own.contains(field)) {
+            member[field] = own[field];
+        }
+    }
+    for (const Json& self : member_of(own, "members")) {
+        if (number_of(self, "id") == number_of(member, "id") && self.contains("catching_up")) {
+            member["catching_up"] = self["catching_up"];
+        }
+    }
+}
+
+void add_other_endpoints(const MemberReports& survey, Json& view) {
+    for (const auto& [address, report] : survey.other_clusters) {
+        view["other_clusters"].push_back({{"endpoint", address},
+                                          {"cluster_id", string_of(report, "cluster_id")},
+                                          {"founding_id", string_of(report, "founding_id")}});
+    }
+    for (const auto& [address, failure] : survey.failed_endpoints) {
+        view["failed_endpoints"].push_back({{"endpoint", address}, {"reason", failure.reason}});
+    }
+}
+
 }  // namespace
 
 MemberReports survey_clients(Session& session, const Response<ClusterView>& cluster) {
@@ -131,31 +183,25 @@ Json complete_view(Session& session, const Response<ClusterView>& cluster) {
     MemberReports survey =
         survey_members(session, reachable, cluster.asked.endpoint, "/v1/cluster", "members",
                        std::min(session.endpoints.attempt(), survey_timeout));
-    // An endpoint of another cluster can have the same node id.
-    std::erase_if(survey.reports, [&](const auto& report) {
-        return member_of(report.second, "cluster_id") != member_of(cluster->all, "cluster_id");
-    });
     survey.reports[cluster->node] = cluster->all;
     const auto leader = survey.reports.find(number_of(cluster->all, "leader"));
     Json view = leader != survey.reports.end() ? leader->second : cluster->all;
     correct_roles(survey, view);
     for (Json& member : view["members"]) {
         const std::uint64_t id = number_of(member, "id");
-        if (const NodeFailure& failure = survey.failures[id]; failure.exit_status == exit_usage) {
+        add_own_view(survey.reports[id], member);
+        if (member["silent"] == true) {
+            // One line says enough about a node that is down, unless its address has more to say.
+            const auto failed = survey.failed_endpoints.find(string_of(member, "http"));
+            if (failed != survey.failed_endpoints.end() && !failed->second.has_responded) {
+                survey.failed_endpoints.erase(failed);
+            }
+        } else if (const NodeFailure& failure = survey.failures[id];
+                   failure.exit_status == exit_usage) {
             complain(fmt::format("can't check node {}: {}", id, failure.reason));
         }
-        const Json& own = survey.reports[id];
-        member["version"] = string_of(own, "version");
-        member["ready"] = member_of(own, "ready") == true;
-        member["not_ready_reason"] = string_of(own, "not_ready_reason");
-        member["short_histories"] = number_of(own, "short_histories");
-        member["only_in_memory"] = member_of(own, "only_in_memory") == true;
-        for (const Json& self : member_of(own, "members")) {
-            if (number_of(self, "id") == id && self.contains("catching_up")) {
-                member["catching_up"] = self["catching_up"];
-            }
-        }
     }
+    add_other_endpoints(survey, view);
     return view;
 }
 

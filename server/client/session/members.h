@@ -13,20 +13,26 @@ namespace cairn::client {
 struct NodeFailure {
     std::string reason;
     int exit_status = exit_unavailable;
+    bool has_responded = true;
 };
 
-// Both maps are by the id of a member.
 struct MemberReports {
+    // These two are by the id of a member.
     std::map<std::uint64_t, Json> reports;
     std::map<std::uint64_t, NodeFailure> failures;
+    // These two are by address.
+    std::map<std::string, Json> other_clusters;           // the reports of their nodes
+    std::map<std::string, NodeFailure> failed_endpoints;  // only those that the user has given
 };
 
 // Sends GET /v1/clients to all members at once.
 MemberReports survey_clients(Session& session, const Response<ClusterView>& cluster);
 
 // Returns the leader's view of the cluster, because only the leader knows how far each member is.
-// If it can't be reached, the view is that of `cluster`. Each member also gets its own "version"
-// and "ready". If the view is a learner's, the other members' reports correct its roles.
+// If it can't be reached, the view is that of `cluster`. Each member also gets its own "version",
+// "ready" and "problems", and is "silent" if nobody hears from it. If the view is a learner's, the
+// other members' reports correct its roles. "other_clusters" and "failed_endpoints" list the
+// addresses at which no member of this cluster responds.
 Json complete_view(Session& session, const Response<ClusterView>& cluster);
 
 // Lists the stores, even without a majority. `cluster` is the response to GetCluster. Returns null

@@ -11,6 +11,7 @@
 #include "server/base/byte_size.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
+#include "server/client/terminal/status_problems.h"
 #include "server/client/terminal/text.h"
 
 namespace cairn::client {
@@ -121,34 +122,6 @@ std::string limit_origin_text(const Json& members, std::uint64_t max_bytes) {
     return is_mixed && !ids.empty() ? fmt::format("; the limit is that of {} {}", node, ids) : "";
 }
 
-// The cluster's limit is for all stores together.
-Json total_usage(const Json& cluster) {
-    Json usage = member_of(cluster, "usage");
-    const Json& stores = member_of(cluster, "stores");
-    if (usage.is_object() && stores.is_array()) {
-        for (const char* const key : {"values", "bytes"}) {
-            std::uint64_t sum = 0;
-            for (const Json& store : stores) {
-                sum += number_of(store, key);
-            }
-            usage[key] = sum;
-        }
-    }
-    return usage;
-}
-
-// Returns a status line once usage reaches 80% of the limit, which is also the alerts' threshold.
-std::string capacity_text(const std::string& subject, const Json& usage) {
-    const std::uint64_t bytes = number_of(usage, "bytes");
-    const std::uint64_t max_bytes = number_of(usage, "max_bytes");
-    const bool refuses_writes = member_of(usage, "full") == true;
-    if (!refuses_writes && (max_bytes == 0 || bytes < max_bytes - max_bytes / 5)) {
-        return {};
-    }
-    return fmt::format("problem  The {} is {}full: it takes {}.\n", subject,
-                       refuses_writes || bytes >= max_bytes ? "" : "nearly ", use_text(usage));
-}
-
 // A line of the status; none if the node is too old to count.
 std::string data_text(const Json& cluster) {
     const Json usage = total_usage(cluster);
@@ -193,11 +166,6 @@ std::string backup_age_text(const Json& cluster) {
                        more == 0 ? "" : fmt::format(" and {} more", more));
 }
 
-std::uint64_t free_bytes(const Json& usage) {
-    const std::uint64_t max_bytes = number_of(usage, "max_bytes");
-    return max_bytes == 0 ? UINT64_MAX : max_bytes - std::min(max_bytes, number_of(usage, "bytes"));
-}
-
 std::string store_state_text(const Json& store) {
     const Json& move = member_of(store, "move");
     const std::string stage = string_of(move, "stage");
@@ -211,67 +179,12 @@ std::string store_state_text(const Json& store) {
                                         : "suspended";
 }
 
-std::string store_problems_text(const Json& cluster) {
-    const Json total = total_usage(cluster);
-    std::string text = capacity_text(
-        cluster.contains("store") ? "store " + shown(cluster, "store") : "cluster", total);
-    for (const Json& store : member_of(cluster, "stores")) {
-        const std::string subject = "store " + shown(store, "name");
-        if (number_of(store, "leader") == 0) {
-            text += fmt::format("problem  The {} has no leader.\n", subject);
-        }
-        if (const Json& nodes = member_of(store, "damaged_on"); !nodes.empty()) {
-            text +=
-                fmt::format("problem  The {} is damaged on node{} {}; the log there says more.\n",
-                            subject, nodes.size() == 1 ? "" : "s", comma_list(nodes));
-        }
-        text += member_of(store, "full") == true && free_bytes(total) < free_bytes(store)
-                    ? fmt::format("problem  The {} refuses writes, because the cluster is full.\n",
-                                  subject)
-                : store.contains("suspended") ? ""
-                                              : capacity_text(subject, store);
-        if (store.contains("short_history_seconds")) {
-            const auto seconds = static_cast<std::int64_t>(std::clamp<std::uint64_t>(
-                number_of(store, "short_history_seconds"), 1, UINT32_MAX));
-            text += fmt::format("problem  The history of the {} reaches back only {}.\n", subject,
-                                server::format_duration(seconds * server::ns_per_s));
-        }
-    }
-    for (const Json& member : member_of(cluster, "members")) {
-        if (member_of(member, "only_in_memory") == true) {
-            text += fmt::format(
-                "problem  Node {} can't repair its files, and only its memory has the data. Don't "
-                "stop it. Free some space or fix its disk. Until then, save the data on another "
-                "disk with: cairn backup FILE --consistency local --endpoint {}\n",
-                shown(member, "id"), shown(member, "http"));
-        }
-        if (const std::uint64_t count = number_of(member, "short_histories"); count > 0) {
-            text += fmt::format(
-                "problem  Node {} keeps less than half of --history for {} store{}; enlarge its "
-                "disk or raise --history-bytes.\n",
-                shown(member, "id"), count, count == 1 ? "" : "s");
-        }
+std::string problems_text(const Json& cluster) {
+    std::string text;
+    for (const StatusProblem& problem : status_problems(cluster)) {
+        text += "problem  " + problem.text + "\n";
     }
     return text;
-}
-
-// Lines of the status: why nodes aren't ready, and which disks and stores have
-// problems.
-std::string problems_text(const Json& cluster) {
-    const std::string reason = string_of(cluster, "not_ready_reason");
-    std::string text = reason.empty() ? "" : "problem  " + server::printable(reason) + "\n";
-    for (const Json& member : member_of(cluster, "members")) {
-        if (const std::string own = string_of(member, "not_ready_reason");
-            !own.empty() && own != reason) {
-            text += fmt::format("problem  Node {} says: {}\n", shown(member, "id"),
-                                server::printable(own));
-        }
-        if (!string_of(member, "disk_problem").empty()) {
-            text += fmt::format("problem  The disk of node {} is {}; its log says more.\n",
-                                shown(member, "id"), shown(member, "disk_problem"));
-        }
-    }
-    return text + store_problems_text(cluster);
 }
 
 }  // namespace

@@ -68,7 +68,7 @@ bool is_temporary(const Problem& problem) {
                           problem.cause == Cause::overloaded ||
                           problem.cause == Cause::too_old;  // the history ended during a long read
     return can_pass && problem.failure != Failure::draining &&
-           problem.failure != Failure::suspended;
+           problem.failure != Failure::suspended && !problem.has_ready_peer;
 }
 
 Task RetryPause::wait(Executor executor) {

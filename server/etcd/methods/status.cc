@@ -179,6 +179,11 @@ constexpr auto hints = std::to_array<Hint>({
 }  // namespace
 
 Status status_for(const Problem& problem) {
+    // etcd's clients send a write to another endpoint only after this text, which tells them that
+    // no server has carried it out.
+    if (problem.has_ready_peer) {
+        return {GrpcCode::unavailable, "there is no connection available"};
+    }
     const Error error =
         problem.refusal == fsm::Refusal::none ? error_for(problem) : error_for(problem.refusal);
     return {error.code, error.text.empty() ? "cairn: " + problem.detail : std::string(error.text)};

@@ -21,6 +21,16 @@ double as_ms(std::int64_t ns) {
     return static_cast<double>(us) / 1000;
 }
 
+Json problems_json(const NodeProblems& problems) {
+    Json list = Json::array();
+    for (const NodeProblem& problem : problems.all()) {
+        Json& json = list.emplace_back();
+        json = {{"kind", name_of(problem.kind)}, {"detail", problem.detail}};
+        set_unless_default("advice", std::string(advice_for(problem.kind)), json);
+    }
+    return list;
+}
+
 Json member_json(const MemberStatus& member) {
     Json json = {{"id", member.id}, {"raft", member.raft_address}};
     set_unless_default("http", member.http_address, json);
@@ -42,6 +52,9 @@ Json member_json(const MemberStatus& member) {
     set_if_known("hears", member.hears, json);
     set_if_known("reaches", member.reaches, json);
     set_if_known("max_data_bytes", member.max_data_bytes, json);
+    if (member.problems) {
+        json["problems"] = problems_json(*member.problems);
+    }
     return json;
 }
 
@@ -76,6 +89,7 @@ Json cluster_json(const ClusterStatus& status) {
     if (!status.ready && !status.not_ready_reason.empty()) {
         json["not_ready_reason"] = status.not_ready_reason;
     }
+    json["problems"] = problems_json(status.problems);
     json["version"] = program_version;
     set_unless_default("cluster_version", status.cluster_version, json);
     if (status.upgrade) {
@@ -91,7 +105,7 @@ Json cluster_json(const ClusterStatus& status) {
     json["usage"] = {{"values", status.data.usage.values}, {"bytes", status.data.usage.bytes}};
     set_if_known("max_bytes", status.data.max_bytes, json["usage"]);
     set_unless_default("short_histories", status.short_histories, json);
-    set_unless_default("only_in_memory", status.is_only_in_memory, json);
+    set_unless_default("only_in_memory", status.problems.has(ProblemKind::only_in_memory), json);
     if (const BackupAge& age = status.backup_age; age.is_known) {
         json["backup_age_seconds"] = age.seconds ? Json(*age.seconds) : Json();
     }

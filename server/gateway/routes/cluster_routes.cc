@@ -75,6 +75,10 @@ HttpResponse readyz_response(const ApiRequest& /*request*/, const ClusterStatus&
         problem.leader = status.leader;
         return problem;
     }
+    // If every node lacks its audit log, they all stay ready for reads.
+    if (const NodeProblem* const audit = status.problems.find(ProblemKind::audit_log_failed)) {
+        return json_response({{"status", "ok"}, {"detail", audit->detail}});
+    }
     return HttpResponse("{\"status\":\"ok\"}");
 }
 

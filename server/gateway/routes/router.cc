@@ -336,6 +336,16 @@ void explain_problem(const ApiRequest& request, int status, Problem& problem) {
     }
 }
 
+// A proxy avoids the node afterwards, so the trouble of a single store doesn't count.
+bool is_proxy_to_fail_over(const HttpRequest& request, const HttpProblem& refusal,
+                           const NodeView& node) {
+    const Problem& problem = refusal.problem;
+    const bool is_of_node = problem.has_ready_peer || problem.failure == Failure::draining ||
+                            (problem.failure == Failure::no_leader && node.leader == 0);
+    return refusal.status == 503 && problem.outcome == Outcome::not_applied && is_of_node &&
+           request.header("Cairn-Refusal-Status") == "502";
+}
+
 bool is_event_source(const HttpRequest& request) {
     const Route* const route =
         find_method(find_routes(split_target(request.target).first), request.method);

@@ -22,6 +22,11 @@ HttpResponse refuse_stranger(ApiRequest& request);
 // Adds what only the HTTP request can say about a problem.
 void explain_problem(const ApiRequest& request, int status, Problem& problem);
 
+// Whether the response should have the status 502 instead of 503. A proxy asks for that with the
+// header Cairn-Refusal-Status, because it can't see in a 503 whether it may repeat a write.
+bool is_proxy_to_fail_over(const HttpRequest& request, const HttpProblem& refusal,
+                           const NodeView& node);
+
 // Whether it asks for a stream of server-sent events.
 bool is_event_source(const HttpRequest& request);
 

@@ -425,7 +425,7 @@ bool StoreCreator::fits_disks(Creation& creation, std::uint64_t needed_bytes) co
         const bool is_heard = link != nullptr && LinkProbe::hears(*link, node_.procedures.now_ns());
         const std::optional<std::uint64_t> spare_bytes = member == node_.metadata.self()
                                                              ? space_.spare_bytes()
-                                                         : is_heard ? link->spare_disk_bytes
+                                                         : is_heard ? link->report.spare_disk_bytes
                                                                     : std::nullopt;
         if (spare_bytes && *spare_bytes < needed_bytes) {
             return creation.check(

@@ -2,11 +2,46 @@
 
 #include <algorithm>
 
+#include "raft/core/quorum.h"
+
 namespace cairn::server {
+namespace {
+
+void encode_report(const LinkProbe::Report& report, std::uint64_t quorum_versions_bytes_max,
+                   v1::Ping& ping) {
+    if (report.spare_disk_bytes) {
+        ping.set_spare_disk_bytes(*report.spare_disk_bytes);
+    }
+    if (report.versions_bytes_max != UINT64_MAX) {
+        ping.set_own_versions_bytes_max(report.versions_bytes_max);
+        if (quorum_versions_bytes_max != UINT64_MAX) {
+            ping.set_past_bytes_max(std::max(report.versions_bytes_max, quorum_versions_bytes_max));
+        }
+    }
+    if (report.problem_bits) {
+        ping.set_problem_bits(*report.problem_bits);
+    }
+    ping.set_has_blocked_write(report.has_blocked_write);
+    ping.set_is_unready(report.is_unready);
+}
+
+LinkProbe::Report decode_report(const v1::Ping& ping) {
+    return {
+        .spare_disk_bytes =
+            ping.has_spare_disk_bytes() ? std::optional(ping.spare_disk_bytes()) : std::nullopt,
+        .versions_bytes_max = ping.has_own_versions_bytes_max() ? ping.own_versions_bytes_max()
+                              : ping.has_past_bytes_max()       ? ping.past_bytes_max()
+                                                                : UINT64_MAX,
+        .has_blocked_write = ping.has_blocked_write(),
+        .problem_bits = ping.has_problem_bits() ? std::optional(ping.problem_bits()) : std::nullopt,
+        .is_unready = ping.is_unready()};
+}
+
+}  // namespace
 
 void LinkProbe::tick(const std::vector<raft::NodeId>& members, raft::Index stable_index,
-                     std::int64_t now_ns, std::optional<std::uint64_t> spare_disk_bytes,
-                     std::uint64_t past_bytes_max) {
+                     std::int64_t now_ns, const Report& own,
+                     std::uint64_t quorum_versions_bytes_max) {
     last_round_ns_ = now_ns;
     std::erase_if(links_, [&](const auto& link) {
         return std::ranges::find(members, link.first) == members.end();
@@ -16,15 +51,11 @@ void LinkProbe::tick(const std::vector<raft::NodeId>& members, raft::Index stabl
             continue;
         }
         Link& link = links_[member];
+        link.added_ns = link.added_ns == 0 ? now_ns : link.added_ns;
         link.pinged_ns = now_ns;
         link.number = ++next_number_;
         note_.Clear();
-        if (spare_disk_bytes) {
-            note_.mutable_ping()->set_spare_disk_bytes(*spare_disk_bytes);
-        }
-        if (past_bytes_max != UINT64_MAX) {
-            note_.mutable_ping()->set_past_bytes_max(past_bytes_max);
-        }
+        encode_report(own, quorum_versions_bytes_max, *note_.mutable_ping());
         note_.mutable_ping()->set_number(link.number);
         note_.mutable_ping()->set_hears_you(hears(link, now_ns));
         note_.mutable_ping()->set_stable_index(stable_index);
@@ -43,9 +74,7 @@ void LinkProbe::on_ping(raft::NodeId from, const v1::Ping& ping, std::int64_t no
     link.heard_ns = now_ns;
     link.told_ns = now_ns;
     link.hears_us = ping.hears_you();
-    link.spare_disk_bytes =
-        ping.has_spare_disk_bytes() ? std::optional(ping.spare_disk_bytes()) : std::nullopt;
-    link.past_bytes_max = ping.has_past_bytes_max() ? ping.past_bytes_max() : UINT64_MAX;
+    link.report = decode_report(ping);
     if (ping.has_stable_index()) {
         link.stable_index = ping.stable_index();
     }
@@ -65,16 +94,34 @@ void LinkProbe::on_pong(raft::NodeId from, const v1::Pong& pong, std::int64_t no
     }
 }
 
-std::uint64_t LinkProbe::past_bytes_max(const raft::Configuration& members,
-                                        std::int64_t now_ns) const {
-    std::uint64_t bytes = UINT64_MAX;
-    for (const auto& [member, link] : links_) {
-        if (link.past_bytes_max < bytes && now_ns - link.told_ns <= silence_ns &&
-            members.is_voter(member)) {
-            bytes = link.past_bytes_max;
-        }
-    }
-    return bytes;
+const LinkProbe::Report* LinkProbe::report_of(raft::NodeId peer, std::int64_t now_ns) const {
+    const Link* const found = link(peer);
+    const bool is_recent =
+        found != nullptr && found->told_ns != 0 && now_ns - found->told_ns <= silence_ns;
+    return is_recent ? &found->report : nullptr;
+}
+
+std::uint64_t LinkProbe::quorum_versions_bytes_max(const raft::Configuration& members,
+                                                   std::uint64_t own_bytes_max,
+                                                   std::int64_t now_ns) const {
+    return raft::quorum_value(members, [&](raft::NodeId voter) {
+        const Report* const report = report_of(voter, now_ns);
+        return voter == self_      ? own_bytes_max
+               : report != nullptr ? report->versions_bytes_max
+                                   : UINT64_MAX;
+    });
+}
+
+bool LinkProbe::has_any_blocked_write(std::int64_t now_ns) const {
+    return std::ranges::any_of(links_, [&](const auto& each) {
+        return report_of(each.first, now_ns) != nullptr && each.second.report.has_blocked_write;
+    });
+}
+
+// A new member, and this node after its start, get the time to connect.
+bool LinkProbe::is_broken(const Link& link, std::int64_t now_ns) {
+    return now_ns - link.added_ns > silence_ns &&
+           (!hears(link, now_ns) || reaches(link, now_ns) == false);
 }
 
 bool LinkProbe::hears(const Link& link, std::int64_t now_ns) {

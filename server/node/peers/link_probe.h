@@ -18,7 +18,17 @@ namespace cairn::server {
 
 class LinkProbe {
  public:
+    // What a node says about itself in its pings.
+    struct Report {
+        std::optional<std::uint64_t> spare_disk_bytes = {};  // see HistorySpace::spare_bytes()
+        std::uint64_t versions_bytes_max = UINT64_MAX;       // see DiskPlan
+        bool has_blocked_write = false;                      // see DiskUse
+        std::optional<std::uint64_t> problem_bits = {};      // none: it is an earlier release
+        bool is_unready = false;
+    };
+
     struct Link {
+        std::int64_t added_ns = 0;
         std::int64_t heard_ns = 0;     // time of the last ping or pong; 0: never
         std::int64_t answered_ns = 0;  // time of the last pong; 0: never
         std::int64_t told_ns = 0;      // time of the last ping, which had `hears_us`; 0: never
@@ -26,9 +36,8 @@ class LinkProbe {
         std::int64_t pinged_ns = 0;  // when the ping without an answer was sent
         std::uint64_t number = 0;    // of that ping; 0: none
         std::optional<std::int64_t> rtt_ns;
-        std::optional<raft::Index> stable_index;        // last index on the member's disk
-        std::optional<std::uint64_t> spare_disk_bytes;  // see HistorySpace::spare_bytes()
-        std::uint64_t past_bytes_max = UINT64_MAX;      // see DiskPlan
+        std::optional<raft::Index> stable_index;  // last index on the member's disk
+        Report report;                            // of the last ping
     };
 
     static constexpr std::int64_t interval_ns = 1'000'000'000;
@@ -41,8 +50,7 @@ class LinkProbe {
     // Call it when is_due().
     // `members` include this node; `stable_index` is the last index on its disk.
     void tick(const std::vector<raft::NodeId>& members, raft::Index stable_index,
-              std::int64_t now_ns, std::optional<std::uint64_t> spare_disk_bytes = {},
-              std::uint64_t past_bytes_max = UINT64_MAX);
+              std::int64_t now_ns, const Report& own, std::uint64_t quorum_versions_bytes_max);
     bool is_due(std::int64_t now_ns) const { return now_ns - last_round_ns_ >= interval_ns; }
     // `now_ns` is the exact time of arrival. Messages from other nodes than members are ignored.
     void on_ping(raft::NodeId from, const v1::Ping& ping, std::int64_t now_ns);
@@ -50,8 +58,15 @@ class LinkProbe {
 
     // Null if it isn't a member.
     const Link* link(raft::NodeId peer) const;
-    // Returns the smallest DiskPlan::past_bytes_max of the voters that this node hears.
-    std::uint64_t past_bytes_max(const raft::Configuration& members, std::int64_t now_ns) const;
+    // Returns null if the member hasn't sent a ping lately.
+    const Report* report_of(raft::NodeId peer, std::int64_t now_ns) const;
+    // Returns the largest DiskPlan::versions_bytes_max that a quorum has space for. A silent voter
+    // is presumed to have space, because dropping versions can't be undone.
+    std::uint64_t quorum_versions_bytes_max(const raft::Configuration& members,
+                                            std::uint64_t own_bytes_max, std::int64_t now_ns) const;
+    bool has_any_blocked_write(std::int64_t now_ns) const;
+    // Whether messages fail to arrive in at least one direction.
+    static bool is_broken(const Link& link, std::int64_t now_ns);
     static bool hears(const Link& link, std::int64_t now_ns);
     // Empty if unknown.
     static std::optional<bool> reaches(const Link& link, std::int64_t now_ns);

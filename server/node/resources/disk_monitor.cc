@@ -113,7 +113,8 @@ void DiskMonitor::watch_stalls(std::int64_t now_ns) {
     }
     const StallDetector::Change change =
         log_writes_.observe(is_writing ? persisted_count_ + 1 : 0, now_ns);
-    if (change == StallDetector::Change::began) {
+    // The log has already said that the disk is full.
+    if (change == StallDetector::Change::began && !node_.storage.is_full()) {
         spdlog::warn(
             "the disk is stalled: a write has been running for {} ms; this node can't lead until "
             "it completes",

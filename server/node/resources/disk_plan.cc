@@ -65,9 +65,7 @@ DiskPlan plan_short_disk(const DiskUse& disk, std::span<const StoreOnDisk> store
         content_bytes += sizes.content_bytes;
         versions_bytes_max = std::max(versions_bytes_max, sizes.versions_bytes);
     }
-    DiskPlan plan{
-        .is_short = true,
-        .past_bytes_max = past_bytes_for_retry(stores, disk.available_bytes, segment_bytes / 2)};
+    DiskPlan plan{.is_short = true};
     const std::uint64_t capacity_bytes = disk.available_bytes + disk.replaceable_bytes;
     // A snapshot begins before the log has half the size of the data. The log also has two partly
     // used segments, and two in reserve.
@@ -88,8 +86,13 @@ DiskPlan plan_short_disk(const DiskUse& disk, std::span<const StoreOnDisk> store
         // Versions give way only to writes, not to another program that fills the disk for a while.
         const std::uint64_t undisplaced_bytes =
             bytes_beyond(versions_bytes_max, 2 * disk.changed_bytes);
-        plan.past_bytes_max =
-            std::min(plan.past_bytes_max, std::max({level, level_min, undisplaced_bytes}));
+        plan.versions_bytes_max = std::max({level, level_min, undisplaced_bytes});
+    }
+    plan.past_bytes_max =
+        std::min(plan.versions_bytes_max,
+                 past_bytes_for_retry(stores, disk.available_bytes, segment_bytes / 2));
+    if (disk.has_blocked_write) {
+        plan.versions_bytes_max = plan.past_bytes_max;
     }
     return plan;
 }

@@ -4,6 +4,10 @@
 // that, these give way in this order: older snapshots, a long log and its reserves; the history's
 // files (history_space.h); the recent events in snapshots; old versions of values.
 //
+// All nodes have the same old versions, and dropping them can't be undone. So a plan only says how
+// many this disk has space for, and a leader keeps as many as a quorum has space for. They give way
+// only to writes: as fast as those come, or at once if a write can't go through.
+//
 // Pure functions, for any thread.
 #pragma once
 
@@ -25,6 +29,7 @@ struct DiskUse {
     std::uint64_t available_bytes = 0;
     std::uint64_t replaceable_bytes = 0;  // the log and the newest snapshots, which it frees
     std::uint64_t changed_bytes = 0;  // what the stores have written or deleted since the last plan
+    bool has_blocked_write = false;   // some member has recently held back or refused a write
 };
 
 // `log_bytes_max` is the size of a long log.

@@ -90,6 +90,7 @@ void DiskSpace::make_plan(DiskUse disk) {
     disk.available_bytes += used.history_disk_bytes;
     disk.changed_bytes = used.changed_bytes - std::min(used.changed_bytes, changed_bytes_);
     changed_bytes_ = used.changed_bytes;
+    disk.has_blocked_write = node_.state.has_blocked_write;
     // A failure counts only when its retry is near, because the shortage may pass.
     std::vector<StoreOnDisk> stores = stores_on_disk(node_.stores);
     const std::int64_t now_ns = node_.clock.steady_ns();

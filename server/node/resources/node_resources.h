@@ -3,6 +3,7 @@
 // NodeHost owns it, on the Raft thread. Arguments passed by reference must outlive it.
 #pragma once
 
+#include "server/node/resources/blocked_writes.h"
 #include "server/node/resources/clock_saver.h"
 #include "server/node/resources/commit_saver.h"
 #include "server/node/resources/disk_monitor.h"
@@ -22,6 +23,7 @@ struct NodeResources {
     StoreMemory memory;
     HistorySpace history_space;
     DiskMonitor disk;
+    BlockedWrites blocked_writes;
     RecentPeak data_peak;
     NeighborRate neighbors;
 };

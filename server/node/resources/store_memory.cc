@@ -111,8 +111,8 @@ void StoreMemory::warn_of_short_disk(const Replica& replica, std::int64_t steady
         spdlog::warn(
             "{} is nearly full: dropping old versions of values, so that no store has more than {} "
             "and its snapshots fit; free some space or enlarge the disk",
-            past_bytes_max_ < node_.state.disk_plan.past_bytes_max ? "the disk of another node"
-                                                                   : "the disk",
+            past_bytes_max_ < node_.state.disk_plan.versions_bytes_max ? "the disk of another node"
+                                                                       : "the disk",
             byte_size_text(past_bytes_max_));
     }
 }

@@ -20,7 +20,7 @@ class StoreMemory {
 
     // With each tick. Returns the limits that the cluster should have.
     fsm::Limits set_limits(const MemberLimits& members);
-    // With each heartbeat: the smallest DiskPlan::past_bytes_max of the voters.
+    // With each heartbeat: the DiskPlan::versions_bytes_max that a quorum has space for.
     void limit_past(std::uint64_t bytes_max) { past_bytes_max_ = bytes_max; }
     // After the turns of the stores.
     void turn(std::int64_t steady_ns);

@@ -124,14 +124,18 @@ void ReadService::sweep_polls() {
         return;  // the entry may change their values
     }
     auto& polls = polls_.get<by_deadline>();
-    // Once is enough: while the node is cut off, only local polls are added.
-    const bool cuts = !std::exchange(has_cut_polls_, freshness_.is_cut_off()) && has_cut_polls_;
+    // Once is enough: while the node is cut off or stuck, only local polls are added.
+    const bool cuts =
+        !std::exchange(has_cut_polls_, freshness_.is_cut_off() || is_refusing()) && has_cut_polls_;
+    const Failure failure = is_refusing()  ? Failure::stuck
+                            : is_current() ? Failure::none
+                                           : Failure::no_leader;
     for (auto next = polls.begin(); next != polls.end();) {
         const Poll poll = *next;
         const bool is_local = poll->served.consistency == Consistency::local;
         if (poll->deadline_ns <= now_ns_ || (cuts && !is_local)) {
             next = polls.erase(next);
-            end_poll(poll, is_local || is_current() ? Failure::none : Failure::no_leader);
+            end_poll(poll, is_local ? Failure::none : failure);
         } else if (cuts) {
             ++next;
         } else {

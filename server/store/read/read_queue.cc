@@ -139,6 +139,20 @@ void ReadQueue::take_expired(std::int64_t now_ns, std::int64_t leaderless_ns,
     }
 }
 
+void ReadQueue::take_stuck(raft::Index commit_index, std::vector<Read>& stuck) {
+    for (std::vector<Read>* list : lists()) {
+        count_ -= move_if(*list, stuck, [&](const Read& read) {
+            return read.linearizable ? !std::holds_alternative<Probe>(read.request)
+                                     : read.needed_index > commit_index && !read.doubt_from_ns;
+        });
+    }
+}
+
+bool ReadQueue::has_linearizable() const {
+    return !queued_.empty() || !rounds_.empty() ||
+           std::ranges::any_of(applying_, &Read::linearizable);
+}
+
 Read* ReadQueue::find(const AskedPointer<Get>& get) {
     for (std::vector<Read>* list : lists()) {
         const auto found = std::ranges::find_if(*list, [&](const Read& read) {

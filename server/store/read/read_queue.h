@@ -77,9 +77,14 @@ class ReadQueue {
     // Moves the reads past their deadline to `expired`, and those that waited too long for a
     // leader. None has been known for `leaderless_ns`.
     void take_expired(std::int64_t now_ns, std::int64_t leaderless_ns, std::vector<Read>& expired);
+    // Moves the linearizable reads to `stuck`, and the others that wait for entries after
+    // `commit_index` and aren't in doubt. Probes stay, because they show when reads work again.
+    void take_stuck(raft::Index commit_index, std::vector<Read>& stuck);
     // The read of this request, or null. Takes linear time.
     Read* find(const AskedPointer<Get>& get);
 
+    // Takes linear time.
+    bool has_linearizable() const;
     bool idle() const { return count_ == 0; }
     std::size_t waiting() const { return count_; }
 

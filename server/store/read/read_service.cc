@@ -225,7 +225,8 @@ void ReadService::queue_for_next_turn(Read read) {
 }
 
 bool ReadService::is_probed() const {
-    return publisher_.has_listeners() || !polls_.empty() || now_ns_ < doubts_until_ns_;
+    return publisher_.has_listeners() || !polls_.empty() || now_ns_ < doubts_until_ns_ ||
+           is_refusing();
 }
 
 void ReadService::on_confirmed(std::int64_t at_ns, std::int64_t now_ns) {
@@ -249,6 +250,7 @@ void ReadService::start_turn(std::int64_t steady_ns) {
 void ReadService::on_read(const raft::ReadState& read) {
     if (read.ok) {
         freshness_.on_confirmed();
+        on_leader_commit(read.read_index);
     }
     queue_.on_read(read);
 }
@@ -276,6 +278,7 @@ void ReadService::serve(std::int64_t now_ns) {
     for (Read& read : ready_) {
         if (read.linearizable) {
             is_catching_up_ = false;
+            progress_.reset();
             freshness_.on_current(read.asked_ns);
         }
         const StreamOpen* const open = stream_of(read);
@@ -510,7 +513,33 @@ void ReadService::on_installed(const fsm::StateMachine& data, fsm::Index last) {
     publisher_.on_installed(last);
 }
 
-void ReadService::sweep(std::int64_t now_ns, std::int64_t leaderless_ns) {
+std::uint64_t ReadService::lag_entries() const {
+    const raft::Index committed = std::max(leader_commit_, node_.core().commit_index());
+    return committed - std::min(committed, state_.summary().applied_index());
+}
+
+// A node that only catches up lets its reads wait. With a bad disk, they would wait in vain.
+void ReadService::sweep_stuck(std::int64_t now_ns, const std::string& disk_fault) {
+    if (disk_fault.empty()) {
+        progress_.reset();
+    } else {
+        progress_.advance(queue_.has_linearizable(), now_ns);
+    }
+    view_.is_stuck.store(is_refusing(), std::memory_order_relaxed);
+    if (!is_refusing()) {
+        return;
+    }
+    std::vector<Read> stuck;
+    queue_.take_stuck(node_.core().commit_index(), stuck);
+    for (Read& read : stuck) {
+        with_request(read, [&](const auto& request) { request->error = stuck_text(disk_fault); });
+        fail(read, Failure::stuck);
+    }
+}
+
+void ReadService::sweep(std::int64_t now_ns, std::int64_t leaderless_ns,
+                        const std::string& disk_fault) {
+    sweep_stuck(now_ns, disk_fault);
     freshness_.advance(now_ns, is_probed(), leaderless_ns, state_.summary().applied_index());
     show_freshness();
     std::vector<Read> expired;

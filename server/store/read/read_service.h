@@ -31,6 +31,7 @@
 #include "server/store/read/etcd_reads.h"
 #include "server/store/read/event_publisher.h"
 #include "server/store/read/freshness.h"
+#include "server/store/read/read_progress.h"
 #include "server/store/read/read_queue.h"
 #include "server/store/store_state.h"
 
@@ -76,6 +77,7 @@ class ReadService {
     void start_turn(std::int64_t steady_ns);
     Gathering& gathering() { return queue_.gathering(); }
     void on_read(const raft::ReadState& read);
+    void on_leader_commit(raft::Index index) { leader_commit_ = std::max(leader_commit_, index); }
     // The state has all that was committed at `at_ns`, which saves a probe. The times are steady.
     void on_confirmed(std::int64_t at_ns, std::int64_t now_ns);
     // Publishes the events of the entries that were applied, and moves them to the result, which
@@ -87,7 +89,8 @@ class ReadService {
     void serve(std::int64_t now_ns);
     // While the state is lent; see ReadQueue::take_without_values().
     void serve_without_values(raft::Index same_tokens_index);
-    void sweep(std::int64_t now_ns, std::int64_t leaderless_ns);
+    // `disk_fault` is NodeState::disk_fault.
+    void sweep(std::int64_t now_ns, std::int64_t leaderless_ns, const std::string& disk_fault);
     void stop();
 
     struct Statistics {
@@ -96,6 +99,10 @@ class ReadService {
     };
     const Statistics& statistics() const { return statistics_; }
     std::size_t waiting() const { return queue_.waiting(); }
+    // Whether reads that need the leader's entries fail with Failure::stuck.
+    bool is_refusing() const { return progress_.is_stuck(); }
+    // Returns how many entries are known to be committed, and aren't applied yet.
+    std::uint64_t lag_entries() const;
     std::int64_t next_turn_ns() const;
     // A quiescent store needs no probes, because the heartbeats confirm it.
     std::int64_t next_probe_ns() const { return is_probed() ? probe_at_ns_ : INT64_MAX; }
@@ -143,6 +150,7 @@ class ReadService {
     bool is_probed() const;
     bool is_current() const { return now_ns_ < freshness_.current_until_ns(); }
     void show_freshness();
+    void sweep_stuck(std::int64_t now_ns, const std::string& disk_fault);
     void sweep_polls();
     void serve(const fsm::StateMachine& data, Read& read);
     void serve(const fsm::StateMachine& data, Probe probe);
@@ -186,6 +194,8 @@ class ReadService {
     ReadQueue queue_;
     EtcdReads etcd_;
     Freshness freshness_;
+    ReadProgress progress_;
+    raft::Index leader_commit_ = 0;  // the highest that a leader has reported
     std::int64_t probe_at_ns_ = 0;
     std::int64_t doubts_until_ns_ = 0;  // no read is in doubt after it
     bool has_cut_polls_ = false;        // since the node was cut off

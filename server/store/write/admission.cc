@@ -95,8 +95,11 @@ bool Admission::admits(const Cost& cost, std::string_view command) {
     if (cost.returned_bytes > 0 && state_.is_lent()) {
         return false;
     }
-    if (!work_.admits(cost.writer, cost.work) ||
-        (log_.is_nearly_full() && !has_log_part(cost.writer, command))) {
+    if (!work_.admits(cost.writer, cost.work)) {
+        return false;
+    }
+    if (log_.is_nearly_full() && !has_log_part(cost.writer, command)) {
+        count_blocked_write();
         return false;
     }
     if (!cost.writer.is_large) {

@@ -89,6 +89,11 @@ class Admission {
     // stores together have no capacity for it, fsm::append_cluster_full() marks it.
     [[nodiscard]] Ticket take(const Cost& cost, std::string& command, raft::Index index);
 
+    // Counts a write that came while no quorum had space for the log.
+    void count_blocked_write() { ++blocked_writes_; }
+    // Returns how often a write was counted so, or had to wait until a snapshot frees the log.
+    std::uint64_t blocked_writes() const { return blocked_writes_; }
+
     // Whether a follower must drop entries now. True only if a snapshot can free the memory.
     bool is_log_full() const;
     // Returns false while the log is full and a snapshot in progress keeps too many old values.
@@ -137,6 +142,7 @@ class Admission {
     bool may_apply_ = true;
     bool does_large_wait_ = false;
 
+    std::uint64_t blocked_writes_ = 0;
     CapacityReport sent_;
     std::map<raft::NodeId, CapacityReport> reports_;  // of nearly full logs
     // The commit index at the last two reports. A member that lacks the older one is behind.

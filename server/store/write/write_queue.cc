@@ -35,6 +35,7 @@ v1::ForwardReply::Outcome outcome_of(Failure failure) {
         case Failure::invalid:
         case Failure::too_old:
         case Failure::suspended:
+        case Failure::stuck:
             break;
     }
     return v1::ForwardReply::UNKNOWN;
@@ -191,6 +192,9 @@ void WriteQueue::choose_proposals(bool disk_full) {
         return true;
     });
     waiting_.serve([&](const Line& line, Pending& write) {
+        if (disk_full) {  // also a delete, which frees nothing until a snapshot fits
+            admission_.count_blocked_write();
+        }
         if (disk_full && fsm::needs_room(write.bytes())) {
             finish(write, Failure::disk_full);
             return true;

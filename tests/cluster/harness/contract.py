@@ -24,7 +24,7 @@ import jsonschema
 from schema_check import Compiled
 
 # Statuses that any operation may answer by `default`. All others have to be described where they come.
-ANYWHERE = {400, 401, 403, 405, 408, 413, 414, 417, 421, 429, 431, 500, 501, 503, 505}
+ANYWHERE = {400, 401, 403, 405, 408, 413, 414, 417, 421, 429, 431, 500, 501, 502, 503, 505}
 # HTTP's own, and what is for logs, caches and browsers.
 GENERAL_HEADERS = {
     "server", "date", "content-length", "content-type", "connection", "transfer-encoding", "upgrade", "sec-websocket-accept",

@@ -98,6 +98,40 @@ def test_a_disk_that_another_program_fills_costs_an_idle_store_no_versions(make_
         assert sum(versions(node, f"v/{number}") for number in range(200)) == 600
 
 
+def check_that_a_backup_drops_no_versions(cluster, short_nodes, directory):
+    """Another program fills these disks except for 1 MB, and nobody writes."""
+    with contextlib.ExitStack() as stack:
+        disks = [stack.enter_context(small_disk(node, "tmpfs")) for node in short_nodes]
+        for node in short_nodes:
+            node.environment["CAIRN_HISTORY"] = "0"  # the space of its files might be enough for the snapshot
+        cluster.start()
+        client = cluster.nodes[0].client()
+        for number in range(1000):
+            assert client.request("PUT", f"/v1/raw/v/{number % 100}", str(number).encode().ljust(5000)).status in (200, 201)
+        cluster.wait_on_all_disks()
+        expect(client.request("POST", "/v1/cluster/leader", {"id": 1}), 200)
+        for node, disk in zip(short_nodes, disks):
+            disk.fill()
+            os.truncate(disk.filler, os.path.getsize(disk.filler) - 1_000_000)
+            assert run("backup", f"{directory}/{node.id}", "--endpoint", f"127.0.0.1:{node.http_port}").returncode == 0
+        for node in short_nodes:
+            node.wait_for_log("making a backup from memory")
+            eventually(lambda n=node: n.log_tail(1000).count("can't take a snapshot") > 1 or "took a snapshot" in n.log_tail(1000),
+                       "it has tried the snapshot again")
+        assert sum(versions(cluster.leader(), f"v/{number}") for number in range(100)) == 1000
+
+
+def test_a_backup_from_a_follower_with_a_short_disk_drops_no_versions(make_cluster, directory):
+    cluster = make_cluster(start=False)
+    check_that_a_backup_drops_no_versions(cluster, cluster.nodes[2:], directory)
+
+
+@harness.long
+def test_a_backup_drops_no_versions_if_all_disks_are_short(make_cluster, directory):
+    cluster = make_cluster(start=False)
+    check_that_a_backup_drops_no_versions(cluster, cluster.nodes, directory)
+
+
 def test_deleting_frees_a_disk_that_the_values_have_filled(make_cluster):
     cluster = unstarted(make_cluster)
     node = cluster.nodes[0]

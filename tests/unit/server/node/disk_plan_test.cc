@@ -52,6 +52,14 @@ TEST_CASE("disk plan: after a failed snapshot, the next one fits into the availa
     CHECK(past_mib_max(30, 1000, {store_of(10, 100, true)}) < 20);
 }
 
+TEST_CASE("disk plan: a failed snapshot costs versions only if a write is blocked") {
+    const std::vector<StoreOnDisk> stores{store_of(10, 100, true)};
+    DiskUse disk{.available_bytes = 30 * mib, .replaceable_bytes = 1000 * mib};
+    CHECK(plan_short_disk(disk, stores, 16 * mib).versions_bytes_max >= 100 * mib);
+    disk.has_blocked_write = true;
+    CHECK(plan_short_disk(disk, stores, 16 * mib).versions_bytes_max < 20 * mib);
+}
+
 TEST_CASE("disk plan: the past gives way only as fast as the stores write") {
     CHECK(past_mib_max(110, 200, {store_of(75, 100)}, 0) == 100);
     CHECK(past_mib_max(110, 200, {store_of(75, 100)}, 1) == 98);
