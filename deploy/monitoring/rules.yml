@@ -3,11 +3,13 @@ groups:
   - name: cairn
     rules:
       - record: instance:cairn_raft_lag
-        # In the store where a node is furthest behind. The last term is the leaders' view, which any token gets.
+        # In the store where a node is furthest behind. Each term comes from one scrape, because a busy cluster commits
+        # thousands of entries between two. The second term is for older releases, which lack the first.
+        # The third is the leaders' view: only they know the entries that a node hasn't received.
         expr: |
-          max without (store, peer) (
-            (max by (job) (cairn_raft_commit_index) - on (job) group_right () cairn_raft_applied_index)
-            or (max by (job, store) (cairn_store_applied_index) - on (job, store) group_right () cairn_store_applied_index)
+          max without (peer) (
+            cairn_raft_lag_entries
+            or (cairn_raft_commit_index - cairn_raft_applied_index)
             or (max by (job, peer) (cairn_peer_lag_entries) * on (job, peer) group_right () count_values without () ("peer", cairn_node_id)))
       - record: instance:cairn_disk_append_duration_seconds:p99
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(cairn_disk_append_duration_seconds_bucket[5m])))
@@ -31,10 +33,13 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} and member {{ $labels.peer }} can't reach each other"}
       - alert: CairnCertificateExpires
-        expr: cairn_certificate_expiry_timestamp_seconds > 0 < time() + 21 * 86400
+        # The second line is for a certificate that isn't valid yet.
+        expr: |
+          cairn_certificate_expiry_timestamp_seconds > 0 < time() + 21 * 86400
+          or max without (kind) (cairn_problem{kind="certificate_expired"} == 1)
         for: 1m
         labels: {severity: warning}
-        annotations: {summary: "A certificate or CA of {{ $labels.instance }} expires in less than 3 weeks"}
+        annotations: {summary: "A certificate or CA of {{ $labels.instance }} expires in less than 3 weeks, or isn't valid now"}
       - alert: CairnNodeBehind
         expr: instance:cairn_raft_lag > 10000
         for: 1m
@@ -79,10 +84,19 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} found missing or corrupt files in its data directory"}
       - alert: CairnDiskSlow
-        expr: instance:cairn_disk_append_duration_seconds:p99 > 0.1
+        # On a quiet node, a single write decides the percentile. So several writes must have been slow.
+        expr: |
+          instance:cairn_disk_append_duration_seconds:p99 > 0.1
+          and on (job, instance) (increase(cairn_disk_append_duration_seconds_bucket{le="+Inf"}[15m])
+            - ignoring (le) increase(cairn_disk_append_duration_seconds_bucket{le="0.1"}[15m])) >= 5
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} needs {{ $value | humanizeDuration }} for a log write (99th percentile)"}
+      - alert: CairnAuditLogFailed
+        expr: cairn_problem{kind="audit_log_failed"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} can't write its audit log, and refuses writes"}
       - alert: CairnSnapshotsFail
         expr: increase(cairn_snapshots_failed_total[1h]) > 0
         for: 1m
@@ -134,8 +148,9 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} gets requests with invalid access tokens"}
       - alert: CairnStreamsInterrupted
+        # A snapshot interrupts streams once, which is harmless. That keeps the rate above 0 for 5 minutes.
         expr: rate(cairn_stream_overflows_total[5m]) > 0
-        for: 1m
+        for: 10m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has streams that clients read too slowly"}
 
@@ -187,6 +202,18 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "The newest backup of the store {{ $labels.store }} of {{ $labels.job }} is more than 5 minutes old"}
+
+      - alert: CairnNodeProblem
+        # Kinds that later releases add fire it too. The first two lines leave out the kinds that have an alert above,
+        # and the third those that need no operator.
+        expr: |
+          cairn_problem{
+            kind!~"no_leader|member_unreachable|certificate_expired|certificate_expiring|behind|audit_log_failed",
+            kind!~"disk_full|disk_stalled|disk_failing|store_no_leader|store_damaged|history_short",
+            kind!~"catching_up|store_suspended"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} has the problem {{ $labels.kind }}; cairn status says what to do"}
 
       # The nodes record nothing about an unfinished upgrade, so this series carries its start forward; 0: there is none.
       # Unlike "for", it survives gaps in scraping. The last line is for a rollback to a release without these metrics.

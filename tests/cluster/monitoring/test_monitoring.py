@@ -19,7 +19,8 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 FILES = os.path.join(harness.ROOT, "deploy", "monitoring")
 MANUAL = os.path.dirname(documented_metrics.PAGE)
 PAGES = ("metrics.md", "troubleshooting.md", "logs.md")
-RULES_TESTS = [os.path.join(HERE, name) for name in ("test_monitoring.yml", "test_upgrade_alert.yml")]
+RULES_TESTS = [os.path.join(HERE, name) for name in (
+    "test_monitoring.yml", "test_upgrade_alert.yml", "test_problem_alerts.yml", "test_false_alarms.yml")]
 
 
 def read(*path):

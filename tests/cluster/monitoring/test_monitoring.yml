@@ -72,7 +72,7 @@ tests:
       - {series: 'cairn_peer_heard{job="cairn", instance="a", peer="2"}', values: "0x80"}
       - {series: 'cairn_peer_reached{job="cairn", instance="a", peer="3"}', values: "0x80"}
       - {series: 'cairn_certificate_expiry_timestamp_seconds{job="cairn", instance="a"}', values: "1000000x80"}
-      - {series: 'cairn_raft_commit_index{job="cairn", instance="b"}', values: "20000x80"}
+      - {series: 'cairn_raft_commit_index{job="cairn", instance="a"}', values: "20000x80"}
       - {series: 'cairn_raft_applied_index{job="cairn", instance="a"}', values: "9000x80"}
       - {series: 'cairn_raft_leader_changes_total{job="cairn", instance="a"}', values: "0+1x80"}
       - {series: 'cairn_data_bytes{job="cairn", instance="a"}', values: "800x80"}
@@ -85,6 +85,8 @@ tests:
       - {series: 'cairn_disk_append_duration_seconds_bucket{job="cairn", instance="a", le="0.1"}', values: "0+90x80"}
       - {series: 'cairn_disk_append_duration_seconds_bucket{job="cairn", instance="a", le="1"}', values: "0+100x80"}
       - {series: 'cairn_disk_append_duration_seconds_bucket{job="cairn", instance="a", le="+Inf"}', values: "0+100x80"}
+      - {series: 'cairn_problem{job="cairn", instance="a", kind="audit_log_failed"}', values: "1x80"}
+      - {series: 'cairn_problem{job="cairn", instance="a", kind="only_in_memory"}', values: "1x80"}
       - {series: 'cairn_snapshots_failed_total{job="cairn", instance="a"}', values: "0x60 1x19"}
       - {series: 'cairn_backup_age_seconds{job="cairn", instance="a"}', values: "0+15x80"}
       - {series: 'cairn_missing_backups{job="cairn", instance="a"}', values: "1x80"}
@@ -140,6 +142,7 @@ tests:
           - {labels: '{alertname="CairnDiskFailing"}', value: 1}
           - {labels: '{alertname="CairnDiskDamaged"}', value: 1}
           - {labels: '{alertname="CairnDiskSlow"}', value: 1}
+          - {labels: '{alertname="CairnAuditLogFailed"}', value: 1}
           - {labels: '{alertname="CairnSnapshotsFail"}', value: 1}
           - {labels: '{alertname="CairnBackupOld"}', value: 2}
           - {labels: '{alertname="CairnBackupMissing"}', value: 1}
@@ -157,11 +160,15 @@ tests:
           - {labels: '{alertname="CairnStoreNearQuota"}', value: 1}
           - {labels: '{alertname="CairnAllStoresAlmostFull"}', value: 1}
           - {labels: '{alertname="CairnStoreBackupOld"}', value: 2}
+          - {labels: '{alertname="CairnNodeProblem"}', value: 1}
   - name: only another store than default is behind and unstable
     interval: 15s
     input_series:
       - {series: 'cairn_store_applied_index{job="cairn", instance="a", store="red"}', values: "5x20"}
       - {series: 'cairn_store_applied_index{job="cairn", instance="b", store="red"}', values: "20000x20"}
+      # Both nodes have an older release, and node b leads the store.
+      - {series: 'cairn_node_id{job="cairn", instance="a"}', values: "1x20"}
+      - {series: 'cairn_peer_lag_entries{job="cairn", instance="b", peer="1"}', values: "19995x20"}
       - {series: 'cairn_store_leader_changes_total{job="cairn", instance="a", store="red"}', values: "0+1x20"}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
