@@ -2,7 +2,8 @@
 //
 //   empty   -> member     it has data; or all initial members are empty (with --wait-for-init,
 //                         after `cairn init`)
-//   empty   -> joining    any sign of a cluster; or it was replaced, or removed before its start
+//   empty   -> joining    any sign of a cluster; or it was replaced, or removed before its start;
+//                         or it has taken part in nothing, and a peer has another cluster id
 //   empty   -> removed    it was removed while it ran
 //   joining -> member     the cluster has committed that it is a learner
 //   member  -> repairing  its files are damaged, and a majority of others can replace them
@@ -40,6 +41,7 @@ struct LifeSettings {
     std::string join;                // an HTTP address; empty: none
     bool rejoins = false;
     bool waits_for_init = false;
+    bool stays_learner = false;   // asks to be admitted as a member that never votes
     bool trusts_callers = false;  // the node may send its token to an address that a caller names
     std::uint64_t disk_id = 0;    // random, for a new identity
 };

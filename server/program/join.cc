@@ -164,6 +164,9 @@ AdmissionReply request_admission(HttpClient& client, const Endpoint& member, con
     if (settings.rejoins) {
         request["disk_id"] = hexadecimal(settings.disk_id);
     }
+    if (settings.stays_learner) {
+        request["learner"] = true;
+    }
     const HttpReply reply =
         client.ask(member,
                    {.method = "POST",

@@ -30,6 +30,7 @@ LifeSettings life_settings(const ServeOptions& options) {
             .join = options.join ? options.join->text() : "",
             .rejoins = options.rejoin,
             .waits_for_init = options.waits_for_init,
+            .stays_learner = options.stays_learner,
             // Without TLS, anybody can connect and name an address to get the token.
             .trusts_callers =
                 options.admin_token_file.empty() || (!options.peer_ca.empty() && !options.insecure),

@@ -38,6 +38,9 @@ struct ServeOptions {
     std::optional<Address> advertise_etcd;          // none: see advertised_etcd()
     bool rejoin = false;
     bool waits_for_init = false;
+    // No option sets these two; see join_request.h.
+    bool stays_learner = false;
+    bool rejoins_only_at_start = false;  // once it is a member, the node acts as without `rejoin`
     InitialCluster seeds;  // with `rejoin` or `join`: --initial-cluster, also if it lacks this node
 
     // PEM files. Either all of a group are set or none.

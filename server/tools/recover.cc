@@ -14,6 +14,7 @@
 #include "server/base/expected.h"
 #include "server/base/printable.h"
 #include "server/store/snapshot/new_cluster.h"
+#include "server/tools/restore_differences.h"
 #include "server/tools/verify.h"
 
 namespace cairn::server {
@@ -258,6 +259,10 @@ std::string Recovery::plan() const {
     } else if (!old_.configuration.voters.empty() &&
                !old_.configuration.is_voter(identity_.node_id)) {
         text += "Warning: this node was a learner, not a voter, and may lack writes.\n";
+    }
+    for (const std::string& line :
+         learner_differences(old_.configuration, {{identity_.node_id, {}}})) {
+        text += "Warning: " + line + ".\n";
     }
     return text + stores_plan() + "The old data is kept in " + printable(aside_) + ".\n";
 }

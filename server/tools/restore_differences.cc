@@ -87,4 +87,23 @@ std::vector<std::string> cluster_differences(const RestoreSource& source) {
     return lines;
 }
 
+// The new cluster doesn't keep them as members: it would connect to their old addresses, where the
+// original cluster may still run, and it would wait for learners that never return.
+std::vector<std::string> learner_differences(const raft::Configuration& old,
+                                             const InitialCluster& founders) {
+    std::vector<std::string> lines;
+    for (const raft::Member& member : old.details) {
+        if (!member.stays_learner) {
+            continue;
+        }
+        lines.push_back(fmt::format(
+            "node {} was a learner, but {}", member.id,
+            has_member(founders, member.id)
+                ? "is a voter of the new cluster, like every node that starts it"
+                : "becomes a voter if it joins the new cluster; to keep it a learner, first run "
+                  "cairn restore --join URL --learner for its empty data directory"));
+    }
+    return lines;
+}
+
 }  // namespace cairn::server

@@ -8,12 +8,19 @@
 #include <string>
 #include <vector>
 
+#include "raft/core/configuration.h"
+#include "server/settings/initial_cluster.h"
 #include "server/tools/restore_source.h"
 
 namespace cairn::server {
 
 // For `cairn restore`, before it changes the source. A snapshot of etcd has its own warnings.
 std::vector<std::string> cluster_differences(const RestoreSource& source);
+
+// For the members of `old` that never vote, in a new cluster that `founders` start. Also for
+// `cairn recover`.
+std::vector<std::string> learner_differences(const raft::Configuration& old,
+                                             const InitialCluster& founders);
 
 // What `cairn store restore` remembers of a backup during the upload.
 struct SavedStore {

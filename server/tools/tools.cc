@@ -1,9 +1,11 @@
 #include "server/tools/tools.h"
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
+#include <iterator>
 #include <memory>
 #include <optional>
 #include <set>
@@ -111,9 +113,11 @@ Expected<int> verify_continuous_backup(const std::string& path, const VerifyOpti
 std::string other_nodes_text(const RestoreOptions& options, const RestoreSource& source) {
     const std::optional<Moment> to =
         source.has_one_history ? Moment{source.backup.state.applied_index()} : options.to;
+    // A continuous backup doesn't know the learners that were added after its last full backup.
     if (options.readmits_members) {
         return "The data directory is " + printable(options.data_dir) +
-               ". On the other nodes, run cairn restore --join with this one's URL.\n";
+               ". On the other nodes, run cairn restore --join with this one's URL.\n"
+               "They become voters. For a learner that must never vote, add --learner.\n";
     }
     if (source.has_all_stores && options.founders.size() == 1) {
         return "Start this node, and let the others join it with empty data directories.\n";
@@ -209,11 +213,14 @@ std::vector<raft::NodeId> rejoining_ids(const RestoreOptions& options,
     return {ids.begin(), ids.end()};
 }
 
-Expected<int> request_join(const raft::DataDirectory& directory, const Endpoint& member) {
+Expected<int> request_join(const raft::DataDirectory& directory, const Endpoint& member,
+                           bool stays_learner) {
     RAFT_RETURN_IF_FAILED(with_path(
-        directory.path(), raft::write_file_atomically(directory.files(), directory.path(),
-                                                      join_request_name, member.url() + "\n")));
-    print_output("When this node starts, it joins the cluster at " + member.url() + ".\n");
+        directory.path(),
+        raft::write_file_atomically(directory.files(), directory.path(), join_request_name,
+                                    join_request_text(member, stays_learner))));
+    print_output(fmt::format("When this node starts, it joins the cluster at {}{}.\n", member.url(),
+                             stays_learner ? " as a learner" : ""));
     return finish_output(0);
 }
 
@@ -340,7 +347,7 @@ Expected<int> run_restore(const RestoreOptions& options) {
     const auto directory = open_restore_target(files, options.data_dir);
     RAFT_RETURN_IF_FAILED(directory);
     if (options.join) {
-        return request_join(**directory, *options.join);
+        return request_join(**directory, *options.join, options.stays_learner);
     }
     Expected<RestoreSource> read =
         read_restore_source({options.file, options.to, "", options.skipped_stores, options.prefix,
@@ -359,7 +366,9 @@ Expected<int> run_restore(const RestoreOptions& options) {
     if (source.is_continuous || options.readmits_members) {
         text += other_nodes_text(options, source);
     }
-    const std::vector<std::string> differences = cluster_differences(source);
+    std::vector<std::string> differences = cluster_differences(source);
+    std::ranges::move(learner_differences(backup.meta.configuration, options.founders),
+                      std::back_inserter(differences));
     const std::string access_text = restore_access(source, options.keep_tokens);
     text += fmt::format(
         "Restored as node {} of the new cluster {:016x} ({}). New writes get higher indexes than "

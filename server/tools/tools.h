@@ -44,6 +44,7 @@ struct RestoreOptions {
     bool readmits_members = false;  // the members of the backup's cluster also count as `rejoining`
     std::vector<std::string> skipped_stores = {};
     std::optional<Endpoint> join = {};  // restores nothing; see server/settings/join_request.h
+    bool stays_learner = false;         // with `join`
 };
 
 struct ConvertOptions {

@@ -200,6 +200,9 @@ class RestoreCommand final : public OfflineCommand<server::RestoreOptions> {
                    "this URL under its old id, and never creates a cluster")
             .excludes("FILE", "--to", "--skip-store", "--prefix", "--initial-cluster",
                       "--keep-tokens");
+        app.add_flag("--learner", options_.stays_learner,
+                     "With --join: the node never becomes a voter of the restored cluster")
+            ->needs("--join");
     }
 
     int execute() override { return server::exit_status_of(server::run_restore(options_)); }
