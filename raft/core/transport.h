@@ -97,7 +97,8 @@ class TransportReceiver {
     virtual void on_peer_disconnected(NodeId peer) = 0;
     // A member says that this node was removed from the group.
     virtual void on_removed(NodeId by) = 0;
-    // The leader says that another data directory has this node's id and address now.
+    // The leader says that another data directory has this node's id and address now. Or this node
+    // has no term and no log, and a peer belongs to a cluster with another id.
     virtual void on_replaced(NodeId by) { on_removed(by); }
     // For handshakes: this node's record, and whether it can vouch that its members are committed
     // and come after this entry of the same history.

@@ -438,8 +438,17 @@ std::string DataDirectory::rejoin(const Identity& identity) {
     }
     // With its identity, the old data stays a data directory that the tools can read.
     std::string error = write_identity(files_, aside, *identity_);
-    error = error.empty() ? write(identity) : error;
-    return error.empty() ? move_data_to(aside) : error;
+    if (identity.cluster_id == identity_->cluster_id) {
+        error = error.empty() ? write(identity) : error;
+        return error.empty() ? move_data_to(aside) : error;
+    }
+    // No node starts with the log of another cluster, so that log goes first. It is empty, and
+    // after a crash the old identity must not count it as lost.
+    Identity without_log = *identity_;
+    without_log.has_log = false;
+    error = error.empty() ? write(without_log) : error;
+    error = error.empty() ? move_data_to(aside) : error;
+    return error.empty() ? write(identity) : error;
 }
 
 std::string DataDirectory::move_data_to(const std::string& aside) {

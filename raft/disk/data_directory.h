@@ -104,7 +104,8 @@ class DataDirectory {
     // be interrupted and begun again.
     std::string start_afresh(std::uint64_t disk_id);
     // Takes the identity with which the cluster has admitted this node. Old data replaces that in
-    // DIR/before-rejoin. Returns an empty string, or why not.
+    // DIR/before-rejoin. The cluster id may only change if the log has no term and no entry.
+    // Returns an empty string, or why not.
     std::string rejoin(const Identity& identity);
 
     // While the node runs: creates the directory, the lock and the identity again if they are

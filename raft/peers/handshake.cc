@@ -66,6 +66,25 @@ bool is_given_up(const Hello& hello, const HandshakeExpectation& expected) {
            (is_listed || !hello.disk.would_be_listed);
 }
 
+// A side without a founding id has never had a leader.
+std::string wrong_cluster_advice(const Hello& hello, const HandshakeExpectation& expected) {
+    const bool is_founded_here = expected.standing.founding_id != 0;
+    const bool is_founded_there = hello.founding_id != 0;
+    if (is_founded_here && is_founded_there) {
+        return "decide which data to keep, and start the nodes of the other cluster with --rejoin "
+               "--wait-for-init and empty data directories";
+    }
+    constexpr const char* same_start =
+        "the same --initial-cluster and, in a restore, the same backup";
+    if (!is_founded_here && !is_founded_there) {
+        return fmt::format("the nodes of a new cluster need {}", same_start);
+    }
+    return fmt::format(
+        "if node {} has lost its disk, start it with --rejoin --wait-for-init; otherwise set it up "
+        "again with {}",
+        is_founded_here ? hello.from : expected.node_id, same_start);
+}
+
 }  // namespace
 
 bool is_handshake_address(std::string_view address) {
@@ -247,10 +266,8 @@ std::string refusal_text(HandshakeReason reason, const Hello& hello,
         case HandshakeReason::unsupported_version:
             return too_old_text(hello.from, hello.supported_version, expected.cluster_version);
         case HandshakeReason::wrong_cluster:
-            return fmt::format(
-                "{} belongs to a different cluster ({:016x}) than {}; the nodes of a new "
-                "cluster need the same --initial-cluster and, in a restore, the same backup",
-                there, hello.cluster_id, here);
+            return fmt::format("{} belongs to a different cluster ({:016x}) than {}; {}", there,
+                               hello.cluster_id, here, wrong_cluster_advice(hello, expected));
         case HandshakeReason::other_founding:
             return there + " and " + here +
                    " belong to different clusters with the same options, because one was set up or "
@@ -263,8 +280,8 @@ std::string refusal_text(HandshakeReason reason, const Hello& hello,
             return there + " was removed from the cluster";
         case HandshakeReason::other_disk:
             return "the cluster knows " + there +
-                   " with a different data directory; if that one is lost, remove the member and "
-                   "add a node with a new id";
+                   " with a different data directory; if that one is lost, start the node with "
+                   "--rejoin --wait-for-init, or remove the member and add a node with a new id";
         case HandshakeReason::readmission:
             return there +
                    " lost its data and must wait until the leader has added it again as a learner";

@@ -414,6 +414,12 @@ net::awaitable<bool> PeerAcceptor::shake_hands(ConnectionPointer connection) {
     HelloReply reply = judge(*connection);
     if (means_other_data(reply.reason)) {
         note_other_data(connection->hello, reply.reason);
+    } else if (reply.reason == HandshakeReason::wrong_cluster) {
+        // As in PeerLink::shake_hands(), for a cluster whose initial members are gone.
+        if (options_.may_rejoin && options_.is_empty() && connection->hello.founding_id != 0 &&
+            connection->hello.to == options_.node_id) {
+            receiver_.on_replaced(connection->hello.from);
+        }
     } else if (reply.reason == HandshakeReason::accepted ||
                reply.reason == HandshakeReason::readmission) {
         if (std::string fault = copy_fault(connection->hello); !fault.empty()) {

@@ -342,9 +342,13 @@ net::awaitable<PeerLink::DialOutcome> PeerLink::shake_hands() {
         if (reply.reason == HandshakeReason::certificate) {
             co_return DialOutcome::failed;
         }
-        if (reply.reason == HandshakeReason::removed ||
-            (reply.is_replaced && options_.may_rejoin)) {
-            transport_.on_link_refused_as_removed(peer_.id, reply.is_replaced);
+        // A restored or recovered cluster has an id that the initial members don't give. It can't
+        // judge a directory that was made from them, but an empty one needs no verdict.
+        const bool is_replaced =
+            reply.is_replaced ||
+            (reply.reason == HandshakeReason::wrong_cluster && options_.is_empty());
+        if (reply.reason == HandshakeReason::removed || (is_replaced && options_.may_rejoin)) {
+            transport_.on_link_refused_as_removed(peer_.id, is_replaced);
         }
         co_return DialOutcome::refused;
     }

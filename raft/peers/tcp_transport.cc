@@ -201,7 +201,10 @@ void TcpTransport::on_link_up(NodeId node, const std::string& http_address,
 
 void TcpTransport::on_link_refused_as_removed(NodeId node, bool is_replaced) {
     const Peer* peer = find(node);
-    if (peer != nullptr && !peer->is_guest) {  // only members know who was removed
+    // Only members know who was removed. But a directory that was never admitted knows only the
+    // initial members, and those may all be gone.
+    const bool hears_guests = is_replaced && !receiver_->disk_record().was_admitted;
+    if (peer != nullptr && (!peer->is_guest || hears_guests)) {
         if (is_replaced) {
             receiver_->on_replaced(node);
         } else {

@@ -18,6 +18,7 @@ struct Retirement {
     bool had_leader = false;   // this run had a leader, so the node was removed while it ran
     std::uint64_t founding_id = 0;
     raft::DiskRecord disk;
+    bool is_blank = false;  // it has ended without a term and a log, so it has nothing to keep
 };
 
 struct PeerProbe {

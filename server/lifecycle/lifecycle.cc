@@ -120,6 +120,10 @@ LifeStep Lifecycle::start(const std::optional<Retirement>& retirement) {
     }
     if (retirement) {
         retirement_ = *retirement;
+        // No member could confirm a directory that was made for another cluster id.
+        if (retirement_.is_blank) {
+            disk_.reset();
+        }
         enter(NodePhase::joining);
         return {LifeStep::Action::survey};
     }
@@ -138,8 +142,10 @@ LifeStep Lifecycle::start(const std::optional<Retirement>& retirement) {
 }
 
 // The data directory takes precedence over the settings, unless they are for another node or
-// cluster. A node that joined later may have no member in common with its --initial-cluster any
-// more. It counts as a copy from another cluster only if its own address has changed, too.
+// cluster. A list may share only later members with the data: after a restore or a recovery, this
+// node is the only founder, and it can move. A node that joined later may have no member in common
+// with its --initial-cluster any more. It counts as a copy from another cluster only if its own
+// address has changed, too.
 std::optional<std::string> Lifecycle::objection_to_disk() const {
     RAFT_ASSERT(disk_.has_value());
     if (disk_->node_id != settings_.id) {
@@ -157,7 +163,8 @@ std::optional<std::string> Lifecycle::objection_to_disk() const {
         std::ranges::count(disk_->members, std::pair(settings_.id, settings_.raft_address)) == 0;
     const bool is_copy =
         is_other(members) && has_moved && settings_.cluster_id != disk_->cluster_id;
-    if (!is_other(founders) || (!is_copy && (founders.empty() || !is_initial_member()))) {
+    const bool is_other_founder = is_other(members) && !founders.empty() && is_initial_member();
+    if (!is_other(founders) || (!is_copy && !is_other_founder)) {
         return std::nullopt;
     }
     return " belongs to another cluster, " +

@@ -111,6 +111,7 @@ class App {
     Expected<> listen();
     void wait_for_signal();
     void feed_watchdog();
+    bool may_rejoin() const { return options_.rejoin && !options_.rejoins_only_at_start; }
     void end_as_removed(const Retirement& retirement);
     bool reloads() const;
     void defer_reloads() const;
@@ -183,7 +184,7 @@ RaftThreadOptions App::raft_options() {
     raft.transport.disk_id = identity.disk_id;
     raft.transport.replaced_disk_id = identity.replaced_disk_id;
     raft.transport.rejoins = raft.replica.records.rejoins = identity.rejoins;
-    raft.transport.may_rejoin = options_.rejoin;
+    raft.transport.may_rejoin = may_rejoin();
     raft.transport.supported_version = fsm::latest_version;
     raft.replica.upgrade_delay_ns = options_.upgrade_delay_ns;
     raft.transport.raft_address = node_data_.advertised_address(options_).text();
@@ -468,7 +469,7 @@ void App::feed_watchdog() {
 
 // After its removal this node can't serve current data.
 void App::end_as_removed(const Retirement& retirement) {
-    if (options_.rejoin) {
+    if (may_rejoin()) {
         retirement_ = retirement;
     } else {
         spdlog::warn("node {} was removed from the cluster: shutting down; its data stays in {}",
@@ -503,6 +504,9 @@ void App::gateway_drained() {
     }
     raft_->after_repair([this] {  // damage may have been found during the drain
         raft_->stop();
+        if (retirement_) {  // not earlier: the node can still vote and append while it drains
+            retirement_->is_blank = raft_->node().metadata().core().is_blank();
+        }
         signals_->cancel();
         raft_->context().stop();
     });

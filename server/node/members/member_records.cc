@@ -58,11 +58,16 @@ void MemberRecords::on_disk_replaced(raft::NodeId peer, std::uint64_t disk_id) {
 }
 
 void MemberRecords::on_removed(raft::NodeId by, bool is_replaced) {
-    if (!retirement_) {
+    if (retirement_) {
+        return;
+    }
+    if (is_replaced && node_.core().is_blank()) {
+        spdlog::warn("this node has no data, and node {} has a cluster; rejoining it", by);
+    } else {
         spdlog::error("node {} reports that this node was {}", by,
                       is_replaced ? "replaced" : "removed from the cluster");
-        retirement_.emplace().is_replaced = is_replaced;
     }
+    retirement_.emplace().is_replaced = is_replaced;
 }
 
 // After a restart the commit index can lag, but only an admitted learner is made a voter.

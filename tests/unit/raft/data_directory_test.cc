@@ -266,6 +266,32 @@ TEST_CASE("data directory: what can't be an identity is refused") {
     CHECK(identity_bytes(scratch.data()).empty());
 }
 
+TEST_CASE("data directory: a crash while it joins another cluster leaves one that can be started") {
+    using test::MemoryFileSystem;
+    const Identity blank{.cluster_id = 7, .node_id = 2, .disk_id = 111, .has_log = true};
+    bool is_done = false;
+    for (std::uint64_t operation = 1; !is_done; ++operation) {
+        for (const auto crash : {MemoryFileSystem::Crash::drop, MemoryFileSystem::Crash::keep}) {
+            MemoryFileSystem files;
+            files.set_content("/data/identity", encode_identity(blank));
+            files.set_content("/data/wal/segment", "of cluster 7");
+            std::string error;
+            std::unique_ptr<DataDirectory> directory = DataDirectory::open(files, "/data", error);
+            REQUIRE(directory != nullptr);
+            files.power_off_at(files.operations() + operation);
+            is_done = directory->rejoin(sample_identity()).empty();
+            files.crash(crash, operation);
+            directory = DataDirectory::open(files, "/data", error);
+            REQUIRE(directory != nullptr);
+            const Identity found = directory->identity().value_or(Identity());
+            const bool has_old_log = *files.exists("/data/wal/segment");
+            CHECK(found.node_id == 2);
+            CHECK((found == sample_identity() || !is_done));
+            CHECK((has_old_log ? found.cluster_id == blank.cluster_id : !found.has_log));
+        }
+    }
+}
+
 TEST_CASE("write_file_atomically: whatever the crash, the old content or the new, whole") {
     using test::MemoryFileSystem;
     for (std::uint64_t operation = 1; operation <= 6; ++operation) {
