@@ -1,6 +1,8 @@
 """The pages for operators, followed literally on the machines of lab.py, with the Debian package of the tested program."""
+import contextlib
 import json
 import ssl
+import uuid
 
 import websocket
 
@@ -11,6 +13,8 @@ from deployment import make_package
 from lab import BACKUPS, PROXY, READER, SERVERS, TOOLS, Lab, installed
 from manual_pages import GUIDES, NAME, REFERENCE, Proxy, install_client, signal_node, wait_for_output
 from program import needs
+
+SET_ASIDE = "membership.md#Set a node's data aside"
 
 
 def check_streams_through_proxy(lab):
@@ -85,7 +89,12 @@ def check_proxy_verifies_nodes(lab):
 
 
 def replace_lost_disk(lab):
-    lab.run("10.0.0.2", "systemctl stop cairn && find /var/lib/cairn -mindepth 1 -delete")
+    """The service starts once on the new disk, before the operator comes."""
+    lab.run("10.0.0.2", "systemctl stop cairn && find /var/lib/cairn -mindepth 1 -delete && systemctl start cairn")
+    replace_node(lab)
+
+
+def replace_node(lab):
     lab.follow("membership.md#Replace a node")
     wait_for_output(lab, "cairn get greeting --endpoint https://10.0.0.2:8080 --ca $CA --token-file certs/admin.token",
                     "hello")
@@ -107,9 +116,13 @@ def replace_lost_server(lab):
                "nginx uses the new node")
 
 
-def voters(lab):
+def members(lab, role):
     status = json.loads(lab.reader.run("cairn status --json"))
-    return [member["id"] for member in status["members"] if member["role"] == "voter"]
+    return [member["id"] for member in status["members"] if member["role"] == role]
+
+
+def voters(lab):
+    return members(lab, "voter")
 
 
 def renew_certificates(lab):
@@ -133,17 +146,19 @@ def schedule_backups(lab):
     lab.follow("backup.md#Schedule backups", slice(-1))
 
 
-def write_and_wait_for_backup(lab, value):
+def write_and_wait_for_backup(lab, occasion):
+    value = f"{occasion}, {uuid.uuid4()}"  # the backup may have this occasion already
     lab.reader.run(f"cairn set last '{value}'")
     wait_until(lambda: lab.run(TOOLS, f"grep -rls --exclude '*.tmp' '{value}' {BACKUPS} || true"), 20 * harness.slowness,
                f"the backup has the write {value}")
+    return value
 
 
 def restore_scheduled_backup(lab):
-    write_and_wait_for_backup(lab, "just before the restore")
+    last = write_and_wait_for_backup(lab, "just before the restore")
     before = voters(lab)
     lab.follow("backup.md#Restore a backup")
-    assert voters(lab) == before and lab.reader.run("cairn get last") == "just before the restore"
+    assert voters(lab) == before and lab.reader.run("cairn get last") == last
     lab.run("10.0.0.1", "systemctl restart cairn")  # its settings must suit its data
     write_and_wait_for_backup(lab, "after the restore")
 
@@ -193,6 +208,8 @@ def test_production_cluster(directory):
         check_failover_of_proxy(lab, "GET", "DELETE")
         schedule_backups(lab)
         replace_lost_disk(lab)
+        lab.follow(SET_ASIDE)
+        replace_node(lab)
         replace_lost_server(lab)
         lab.follow("membership.md#Move leadership")
         replace_ca(lab)
@@ -268,10 +285,115 @@ def test_archive_instead_of_the_package(directory):
             lab.run(machine, f"ln -s '{archive}' .")
             with lab.shell(machine) as shell:
                 manual.follow(manual.runnable("install.md#Install without the package"), shell)
+        lab.follow("install.md#Install without the package")  # a second time
         lab.follow("install.md#Set up a cluster",
                    edit=lambda script: "".join(line for line in script.splitlines(True) if ".deb" not in line))
 
 
+@contextlib.contextmanager
+def restored(directory, *others):
+    """A lab whose cluster has been restored from its scheduled backup."""
+    with installed(directory, TOOLS, *others) as lab:
+        schedule_backups(lab)
+        restore_scheduled_backup(lab)
+        yield lab
+
+
+@harness.long
+def test_membership_twice_on_a_restored_cluster(directory):
+    needs("nginx", "prometheus")
+    with restored(directory, PROXY) as lab:
+        lab.follow("monitoring.md#Set up Prometheus", slice(-1))
+        lab.follow("proxy.md#Set up nginx")
+        for _ in range(2):
+            replace_lost_disk(lab)
+            lab.follow("membership.md#Move leadership")
+        replace_node(lab)  # it has its data
+        for section in ("Remove a node", "Add a node", "Update the addresses"):
+            for _ in range(2):
+                lab.follow(f"membership.md#{section}")
+        assert voters(lab) == [1, 2, 4]
+        # Without --rejoin, a node that has joined exits on a new disk.
+        lab.run("10.0.0.4", "systemctl stop cairn; rm -r /var/lib/cairn; systemctl start cairn 2>&1 | grep 'with --rejoin'")
+        with lab.shell("10.0.0.4") as shell:
+            manual.follow(manual.runnable("membership.md#Replace a node"), shell)
+        wait_for_output(lab, "curl -s --cacert $CA https://10.0.0.4:8080/readyz", '"ok"')
+        wait_until(lambda: voters(lab) == [1, 2, 4], 20 * harness.slowness, "three nodes vote")
+        restore_scheduled_backup(lab)
+
+
+@harness.long
+def test_a_learner_stays_one_in_two_restores(directory):
+    """The learner is newer than the last full backup, which therefore doesn't know it."""
+    with installed(directory, TOOLS) as lab:
+        schedule_backups(lab)
+        write_and_wait_for_backup(lab, "before the learner")
+        lab.reader.run("cairn members add 4 10.0.0.4:7080 --learner; SERVERS+=' 10.0.0.4' LEARNERS=10.0.0.4")
+        lab.follow("membership.md#Add a node", slice(2))
+        for _ in range(2):
+            restore_scheduled_backup(lab)
+            wait_for_output(lab, "curl -s --cacert $CA https://10.0.0.4:8080/readyz", '"ok"')
+            lab.follow("configuration.md#Restart the nodes")
+            assert (voters(lab), members(lab, "learner")) == ([1, 2, 3], [4])
+
+
+@harness.long
+def test_recovery_twice_on_a_restored_cluster(directory):
+    """Node 2 survives too, and node 3 comes back with a new disk."""
+    with restored(directory) as lab:
+        for _ in range(2):
+            lab.follow("recovery.md#Check a data directory")
+            wait_for_output(lab, "curl -s --cacert $CA https://10.0.0.1:8080/readyz", '"ok"')
+            lab.run("10.0.0.2", "systemctl stop cairn")
+            lab.run("10.0.0.3", "systemctl stop cairn && rm -r /var/lib/cairn")
+            lab.follow("backup.md#Back up without a majority")
+            lab.follow("recovery.md#Recover when most nodes are lost")
+            lab.run("10.0.0.3", "systemctl start cairn")
+            with lab.shell("10.0.0.3") as shell:
+                manual.follow(manual.runnable("membership.md#Replace a node"), shell)
+            lab.follow(SET_ASIDE)
+            lab.follow(SET_ASIDE)
+            replace_node(lab)
+            lab.follow("backup.md#Take a backup")
+
+
+@harness.long
+def test_maintenance_twice_on_a_restored_cluster(directory):
+    needs("nginx", "prometheus")
+    with restored(directory, PROXY) as lab:
+        lab.follow("monitoring.md#Set up Prometheus", slice(-1))
+        for _ in range(2):
+            for place in ("proxy.md", "logs.md", "etcd.md#Turn it on", "configuration.md", "tokens.md",
+                          "troubleshooting.md"):
+                lab.follow(place)
+            wait_for_output(lab, "cairn token list", "admin")
+            replace_ca(lab)
+            lab.follow("upgrade.md", slice(3))
+            lab.follow("configuration.md#Restart the nodes")
+            lab.follow("upgrade.md", slice(3, None))
+            write_and_wait_for_backup(lab, "after the upgrade")
+
+
+@harness.long
+def test_installation_and_stores_twice_on_a_restored_cluster(directory):
+    set_up = "install.md#Set up a cluster"
+    with restored(directory) as lab:
+        lab.follow("install.md#Download the package")
+        keys = lab.run(READER, "cat certs/*.crt")
+        lab.follow(set_up, slice(2), lambda script: script.replace("cairn certs", "! cairn certs"))
+        assert lab.run(READER, "cat certs/*.crt") == keys
+        lab.follow(set_up, slice(2, None))
+        lab.follow("configuration.md#Restart the nodes")
+        lab.follow("examples.md#On a secure cluster")
+        for _ in range(2):
+            for section in ("Create and use a store", "Back up and restore a store", "Suspend a store", "Delete a store"):
+                lab.follow(f"stores.md#{section}")
+            lab.reader.run("cairn store delete shop --force")
+
+
 for slow in (test_from_the_package_to_a_restore, test_production_cluster, test_maintenance_and_recovery,
-             test_examples_on_the_secure_cluster, test_archive_instead_of_the_package):
+             test_examples_on_the_secure_cluster, test_archive_instead_of_the_package,
+             test_membership_twice_on_a_restored_cluster, test_a_learner_stays_one_in_two_restores,
+             test_recovery_twice_on_a_restored_cluster, test_maintenance_twice_on_a_restored_cluster,
+             test_installation_and_stores_twice_on_a_restored_cluster):
     slow.deadline_seconds = 240
