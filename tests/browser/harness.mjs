@@ -16,6 +16,7 @@ const answers = createInterface({ input: process.stdin })[Symbol.asyncIterator](
 /**
  * Asks the parent process: clusters, kill, start, pause, resume; `expect` gives the addresses of a node that will join;
  * `check` fails when a node has crashed. In a cluster with `relay`, `cut` cuts a node off from the others until `heal`.
+ * `start` takes more `options` for that node.
  */
 export async function ask(request) {
   process.stdout.write(`${JSON.stringify(request)}\n`);

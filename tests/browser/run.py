@@ -131,7 +131,7 @@ class Nodes:
         if verb == "wipe":
             shutil.rmtree(node.data_dir)
         else:
-            getattr(node, verb)()
+            getattr(node, verb)(*request.get("options", ()))
         return {}
 
     def end(self):

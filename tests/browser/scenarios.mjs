@@ -53,6 +53,7 @@ import "./scenarios_openfeature.mjs";
 import "./scenarios_orientation.mjs";
 import "./scenarios_package.mjs";
 import "./scenarios_pages.mjs";
+import "./scenarios_problems.mjs";
 import "./scenarios_quota.mjs";
 import "./scenarios_rules.mjs";
 import "./scenarios_readme.mjs";

@@ -401,7 +401,7 @@ longScenario("figures: those of dead nodes go with them, and all go when no node
   await ask({ do: "kill", node: 2 });
   await ask({ do: "kill", node: 3 });
   await page.getByText("Writes fail: nodes 2 and 3 are unreachable").first().waitFor();
-  await page.getByText("Has no leader", { exact: true }).waitFor();
+  await page.getByText("No leader", { exact: true }).waitFor();
   same(await legends(page, "Lag"), ["–", "–", "–"], "lag");
   same(await legends(page, "Write latency"), ["–", "–"], "write latency");
   same((await legends(page, "Memory")).slice(1), ["–", "–"], "memory");

@@ -304,8 +304,8 @@ scenario("a tenant of a suspended store learns why, and gets in after a resume",
 });
 
 scenario("a suspended store hides no fault of a node", async () => {
-  const { isNodeReady } = await load("connection/api.ts");
-  const cluster = { ready: false, suspended: true, leader: 1, not_ready_reason: "The store is suspended." };
+  const { isNodeReady } = await load("connection/problems.ts");
+  const cluster = { ready: false, suspended: true, leader: 1, members: [], not_ready_reason: "The store is suspended." };
   const faults = [{}, { leader: 0 }, { not_ready_reason: "The disk is stalled." }];
   same(faults.map((fault) => isNodeReady({ ...cluster, ...fault })), [true, false, false], "ready");
 });

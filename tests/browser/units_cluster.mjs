@@ -18,14 +18,14 @@ function situation(members, more = {}, others = {}) {
   return { status: "connected", refusal: "", cluster, answered_at_ms: now_ms, nodes: new Map(), with_token: false, now_ms, ...others, views };
 }
 
-const figures = {
-  applied_index: 20_000,
-  failed_writes_per_s: {},
-  failed_reads_per_s: 0,
-  disk_full: false,
-  disk_stalled: false,
-  certificate_expires_ms: Infinity,
-};
+const figures = { failed_writes_per_s: {}, failed_reads_per_s: 0 };
+
+const problem = (kind, detail = `It is ${kind}.`) => ({ kind, detail, advice: `Mend ${kind}.` });
+
+/** Node 1 answers, and passes on the lists of the others. */
+function withProblems([own, ...lists], more = {}, others = {}) {
+  return situation([member(1), ...lists.map((problems, i) => member(i + 2, { problems }))], { problems: own, ...more }, others);
+}
 
 scenario("unit: a cluster that is well has no incidents", async () => {
   const { findIncidents } = await load("cluster/incidents.ts");
@@ -90,25 +90,78 @@ scenario("unit: a member that never started is waited for", async () => {
   good(missing.steps[0].command.includes("--initial-cluster 1=10.0.0.1:7080,2=10.0.0.2:7080,3=10.0.0.3:7080"), "a founder");
 });
 
-scenario("unit: full and stalled disks, certificates and requests that fail", async () => {
+scenario("unit: problems: each kind is one incident, with the nodes' own words", async () => {
   const { findIncidents } = await load("cluster/incidents.ts");
-  const three = [member(1), member(2), member(3)];
-  const found = (node, more) => findIncidents(situation(three, {}, { nodes: new Map([[1, figures], [2, figures], [node, { ...figures, ...more }]]) }));
-  const full = { ...figures, disk_full: true };
-  const [most] = findIncidents(situation(three, {}, { nodes: new Map([[1, figures], [2, full], [3, full]]) }));
-  equal(most.severity, "outage", "the disks of a majority");
-  equal(found(1, { disk_full: true })[0].severity, "warning", "the leader's disk");
-  equal(found(2, { disk_full: true })[0].severity, "warning", "a follower's disk");
-  equal(found(2, { disk_stalled: true })[0].title, "The disk of node 2 doesn't respond", "stalled");
-  const [soon] = found(3, { certificate_expires_ms: now_ms + 5 * 86_400_000 });
-  equal(soon.title, "The certificate or CA of node 3 expires in 5 d 0 h", "a certificate");
-  const ending = { ...figures, certificate_expires_ms: now_ms + 1000 };
-  const [ca, ...others] = findIncidents(situation(three, {}, { nodes: new Map([[1, ending], [2, ending], [3, ending]]) }));
-  good(others.length === 0 && ca.steps.some(({ text }) => text.includes("Replace the CA")), "a CA is one incident, with its own advice");
-  equal(found(3, { certificate_expires_ms: now_ms - 1 })[0].severity, "outage", "an expired one");
-  equal(found(3, { applied_index: 5000 })[0].title, "Node 3 lags behind", "a slow node");
-  const [failing] = found(1, { failed_writes_per_s: { overloaded: 2 } });
-  equal(failing.effect, "2 writes per second (overloaded) fail.", "no other cause");
+  const found = (...args) => findIncidents(withProblems(...args));
+  const titles = (...args) => found(...args).map(({ severity, title }) => `${severity}: ${title}`);
+  const [full, audit, soon] = ["disk_full", "audit_log_failed", "certificate_expiring"].map((kind) => problem(kind));
+  same(
+    found([[], [problem("fan_broken")], []]),
+    [{ severity: "warning", title: "Node 2: fan broken", effect: "It is fan_broken.", steps: [{ text: "Mend fan_broken." }] }],
+    "a kind of a later release",
+  );
+  same(
+    found([[soon], [soon], [soon]]),
+    [{ severity: "warning", title: "All nodes: certificate expiring", effect: soon.detail, steps: [{ text: soon.advice }] }],
+    "the same problem everywhere",
+  );
+  same(titles([[full], [], []]), ["warning: Node 1: disk full"], "the leader's disk");
+  same(titles([[soon], [full], [full]]), ["outage: Nodes 2 and 3: disk full", "warning: Node 1: certificate expiring"], "the disks of a majority");
+  same(titles([[], [audit], [audit]]), ["warning: Nodes 2 and 3: audit log failed"], "one node still takes writes");
+  same(titles([[audit], [audit], [audit]]), ["outage: All nodes: audit log failed"], "none does");
+  same(titles([[], [], [problem("certificate_expired")]]), ["outage: Node 3: certificate expired"], "an expired certificate");
+  same(titles([[problem("no_leader")], [], []], { leader: 0, ready: false }), ["outage: Node 1: no leader"], "an election");
+  const catching_up = { kind: "catching_up", detail: "It loads." };
+  same(titles([[], [catching_up], []]), ["waiting: Node 2: catching up"], "no operator is needed");
+  same(titles([[catching_up], [], []], { ready: false, not_ready_reason: "It loads." }), ["warning: Node 1: catching up"], "the node in use");
+  const views = [[2, { node: 2, members: [], problems: [problem("audit_log_failed", "No space."), full] }]];
+  const effects = found([[], [audit], [audit]], {}, { views }).map(({ effect }) => effect);
+  same(effects, [`Node 2: No space. Node 3: ${audit.detail}`], "a member's own response has the cause, but may be out of date");
+  const nodes = new Map([[1, { ...figures, failed_writes_per_s: { overloaded: 2 } }]]);
+  equal(found([[], [], []], {}, { nodes })[0].effect, "2 writes per second (overloaded) fail.", "requests fail without a problem");
+});
+
+scenario("unit: problems: none is shown twice, and older releases still show theirs", async () => {
+  const { findIncidents } = await load("cluster/incidents.ts");
+  const titles = (told) => findIncidents(told).map(({ title }) => title);
+  const problems = [problem("member_unreachable")];
+  same(titles(situation([member(1), member(2, dead), member(3, { problems })], { problems })), ["Node 2 is unreachable"], "a dead node");
+  same(titles(withProblems([[], problems, problems])), ["Nodes 2 and 3: member unreachable"], "a cut link, seen through a proxy");
+  const damaged = [[], [problem("store_damaged")], []];
+  const stores = [{ name: "red", leader: 1, bytes: 0, damagedOn: [2] }];
+  same(titles(withProblems(damaged, {}, { stores })), ["Store red: damaged"], "an administrator sees which store");
+  same(titles(withProblems(damaged)), ["Node 2: store damaged"], "others see which node");
+  same(titles(withProblems([[{ kind: "store_suspended", detail: "" }], [], []], { suspended: true })), [], "a suspended store");
+  const views = [[3, { node: 3, leader: 1, members: [], ready: false, not_ready_reason: "The disk is stalled." }]];
+  const older = situation([member(1), member(2, { disk_problem: "full" }), member(3)], { problems: [] }, { views });
+  same(titles(older), ["Node 2: disk full", "Node 3: not ready"], "older members");
+  same(titles(situation([member(1), member(2), member(3)], { leader: 0, ready: false })), ["Node 1: no leader"], "an older node in use");
+});
+
+scenario("unit: problems: a failed audit log stops writes, and hides no other fault", async () => {
+  const { isNodeReady, isFullyUsable } = await load("connection/problems.ts");
+  const serves = (ready, ...problems) => {
+    const { cluster } = withProblems([problems], { ready, not_ready_reason: ready ? undefined : problems[0].detail });
+    return [isNodeReady(cluster), isFullyUsable({ ...cluster, ready: isNodeReady(cluster) })];
+  };
+  const audit = problem("audit_log_failed");
+  same(serves(true, problem("certificate_expiring")), [true, true], "a warning");
+  same(serves(false, audit, problem("store_damaged")), [true, false], "another node is ready");
+  same(serves(true, audit), [true, false], "no other node is");
+  same(serves(false, problem("disk_full"), audit), [false, false], "its disk is full, too");
+});
+
+scenario("unit: lag comes from one moment of the leader", async () => {
+  const { lagOf } = await load("cluster/lag.ts");
+  // At 1,500 writes a second, follower 1 compares its log with what node 3 reported a second ago.
+  const { cluster } = situation([member(1, { lag: 2 }), member(2), member(3, { lag: 1500 })], { leader: 2 });
+  const lags = (views, own = cluster) => [1, 2, 3].map((id) => lagOf(id, own, new Map(views)) ?? "unknown");
+  const leader = (third) => [[2, { node: 2, leader: 2, members: [member(1, { lag: 4 }), member(2), member(3, third)] }]];
+  same(lags(leader({ lag: 7 })), [4, 0, 7], "a busy cluster");
+  same(lags(leader({ lag: 20_000 })), [4, 0, 20_000], "a slow node");
+  same(lags(leader({ lag: 20_000, match_index: 0 })), [4, 0, "unknown"], "a new leader");
+  same(lags([]), [2, 0, "unknown"], "the page can't reach the leader");
+  same(lags([], { ...cluster, leader: 0 }), ["unknown", "unknown", "unknown"], "no leader");
 });
 
 scenario("unit: while no node answers only that is told", async () => {
@@ -154,6 +207,10 @@ scenario("unit: a member's card leads with how it is", async () => {
   same(state(member(2, { lag: 2000, role: "learner" })).text, "Copies data: 2,000 entries behind", "a learner");
   same(state(member(2, dead), { silent: true }), { dot: "broken", text: "Unreachable for 12 s" }, "dead");
   same(state(member(2, { disk_id: undefined, match_index: 0 }), { silent: true }).text, "Waiting for its first start", "expected");
+  equal(state(member(2, { lag: 2000, problems: [problem("disk_full")] })).text, "Disk full", "the cause of a lag");
+  equal(state(member(2, { problems: [problem("certificate_expiring")] })).text, "In sync", "a warning");
+  equal(state(member(2, { problems: [{ kind: "catching_up" }] })).text, "Catching up", "after a start");
+  equal(state(member(2, { lag: 2000, problems: [{ kind: "catching_up" }] })).text, "2,000 entries behind", "its progress");
 });
 
 scenario("unit: no figure is older than its source, and a full store is an incident", async () => {

@@ -61,3 +61,7 @@ export function moment(time: string | number, now_ms: number): string {
   const day = at.toLocaleDateString("en-GB", { day: "numeric", month: "short" });
   return `${day}, ${at.toLocaleTimeString("en-GB", { hour: "2-digit", minute: "2-digit" })}`;
 }
+
+export function capitalized(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}

@@ -2,7 +2,8 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { withToken } from "cairn-client/attempt";
 import { inStore } from "cairn-client/requests";
-import { isNodeReady, type Cluster } from "../connection/api";
+import type { Cluster } from "../connection/api";
+import { isNodeReady, obstacleOf } from "../connection/problems";
 import { sizeText } from "../base/bytes";
 import { useFrozen, type Common } from "./cluster_actions";
 import { cairn, connection } from "../connection/connection";
@@ -29,6 +30,8 @@ export function BackupDialog({ base, cluster, onClose }: Common) {
     // A refusal would otherwise be a file, or stand where this page was.
     const answer = (await cairn.request({ method: "GET", path: "/v1/cluster" })) as Cluster;
     if (!isNodeReady(answer)) throw new Error(`Node ${answer.node} is not ready. Try again when it is.`);
+    const obstacle = obstacleOf({ ...answer, ready: true });
+    if (obstacle) throw new Error(`Node ${answer.node} refuses backups. ${obstacle.detail}`);
     clickLink(connection.get().base + inStore(path, store));
     return "The download has started.";
   };

@@ -4,18 +4,18 @@ import type { Cluster, Member } from "../connection/api";
 import { serverNow } from "../connection/clock";
 import { AddDialog, BackupDialog, LeadDialog, RemoveDialog, SnapshotDialog } from "./dialogs";
 import { connection } from "../connection/connection";
-import { lagOf } from "./figures";
 import { FirstValue } from "./first_value";
 import { clock, counted } from "../base/format";
 import { percentText, storeUsage } from "../folders/limits";
 import { changes } from "./history_log";
 import { Incidents } from "./incident_view";
+import { lagOf } from "./lag";
 import { LinksView } from "./links_view";
 import { MemberCard } from "./member_card";
 import { quorumOf, silentMembers } from "../connection/members";
 import { lazyView } from "../parts/lazy_view";
 import { Menu } from "../parts/menu";
-import { usePresent, type Present } from "./present";
+import { usePresent } from "./present";
 import { mayAdminister } from "../connection/rights";
 import { useGrants, useManagesCluster } from "../connection/session";
 import { StoragePanel } from "./storage_panel";
@@ -87,13 +87,6 @@ function Headline({ cluster, silent, old_since_ms, managed, onAsk }: HeadlinePro
   );
 }
 
-/** Without a leader there is nobody to be behind. */
-function lagNow(present: Present, member: Member): number | undefined {
-  if (present.leader === 0) return undefined;
-  // What a follower knows of the others is a second old.
-  return member.id === present.leader ? 0 : (lagOf(present, member.id) ?? member.lag);
-}
-
 export function ClusterView() {
   const { cluster, views, base, answered_at_ms } = useStore(connection);
   const present = usePresent();
@@ -118,7 +111,7 @@ export function ClusterView() {
             own={present.views.get(member.id)}
             silent={silent.includes(member)}
             is_old={is_old}
-            lag={lagNow(present, member)}
+            lag={present.leader === 0 ? undefined : lagOf(member.id, cluster, present.views)}
             figures={present.nodes.get(member.id)}
             now_ms={serverNow()}
             managed={manages_cluster}

@@ -4,6 +4,7 @@ import { memberBase, type Cluster } from "../connection/api";
 import { ageMs } from "../connection/clock";
 import { connection } from "../connection/connection";
 import { interval_s, pause_max_s, recordedPoints, withPoint, withRecorded, type ChartFigures, type ChartPoint, type Recent } from "./chart_points";
+import { lagOf } from "./lag";
 import { buckets, growth, parseMetrics, quantile, sum, type Samples } from "./metrics";
 import { fetchNode } from "../connection/session";
 import { Store } from "../base/store";
@@ -13,7 +14,8 @@ export interface NodeFigures {
   disk_p99_ms: number;
   commit_p50_ms: number;
   commit_p99_ms: number;
-  applied_index: number;
+  /** Log entries behind the leader; NaN: not known. */
+  lag: number;
   /** Those that succeeded. */
   writes_per_s: number;
   reads_per_s: number;
@@ -22,10 +24,6 @@ export interface NodeFigures {
   failed_reads_per_s: number;
   streams: number;
   memory_bytes: number;
-  disk_full: boolean;
-  disk_stalled: boolean;
-  /** Infinity: it has none. */
-  certificate_expires_ms: number;
 }
 
 export interface Point {
@@ -53,21 +51,16 @@ interface Look {
 const names = {
   disk: "cairn_disk_append_duration_seconds",
   commit: "cairn_commit_duration_seconds",
-  applied: "cairn_raft_applied_index",
   writes: "cairn_writes_total",
   reads: "cairn_reads_total",
   failed_reads: "cairn_failed_reads_total",
   streams: "cairn_streams",
   memory: "cairn_process_resident_memory_bytes",
-  disk_full: "cairn_disk_full",
-  disk_stalled: "cairn_disk_stalled",
-  certificate: "cairn_certificate_expiry_timestamp_seconds",
   started: "cairn_started_timestamp_seconds",
 };
 
 /** In a store other than the default one, these replace the series above. It has none for latency and failures. */
 const store_names: Record<string, string | null> = {
-  [names.applied]: "cairn_store_applied_index",
   [names.writes]: "cairn_store_writes_total",
   [names.reads]: "cairn_store_reads_total",
   [names.commit]: null,
@@ -84,7 +77,7 @@ function ofStore(samples: Samples, store: string): Samples {
 }
 
 /** What happened between two looks at one node. Pure. */
-export function compare(before: Look, after: Look): NodeFigures {
+export function compare(before: Look, after: Look): Omit<NodeFigures, "lag"> {
   const seconds = Math.max(0.001, (after.at_ms - before.at_ms) / 1000);
   const rate = (name: string, wanted?: (labels: Record<string, string>) => boolean) =>
     growth(sum(before.samples, name, wanted), sum(after.samples, name, wanted)) / seconds;
@@ -98,28 +91,18 @@ export function compare(before: Look, after: Look): NodeFigures {
     disk_p99_ms: milliseconds(names.disk, 0.99),
     commit_p50_ms: milliseconds(names.commit, 0.5),
     commit_p99_ms: milliseconds(names.commit, 0.99),
-    applied_index: now(names.applied),
     writes_per_s: writes.find(([result]) => result === "ok")?.[1] ?? 0,
     reads_per_s: rate(names.reads),
     failed_writes_per_s: Object.fromEntries(writes.filter(([result, per_s]) => result !== "ok" && per_s > 0)),
     failed_reads_per_s: rate(names.failed_reads),
     streams: now(names.streams),
     memory_bytes: now(names.memory),
-    disk_full: now(names.disk_full) > 0,
-    disk_stalled: now(names.disk_stalled) > 0,
-    certificate_expires_ms: now(names.certificate) * 1000 || Infinity,
   };
 }
 
 /** Requests that a node couldn't serve. Pure. */
 export function failuresPerSecond({ failed_writes_per_s, failed_reads_per_s }: NodeFigures): number {
   return Object.values(failed_writes_per_s).reduce((total, per_s) => total + per_s, failed_reads_per_s);
-}
-
-/** Log entries behind the node that is farthest; null: not known, as without the leader's figures. Pure. */
-export function lagOf({ nodes, leader }: Omit<Point, "at_s">, id: number): number | null {
-  const node = nodes.get(id);
-  return node && nodes.has(leader) ? Math.max(...[...nodes.values()].map((other) => other.applied_index)) - node.applied_index : null;
 }
 
 /** Returns the figures that the charts draw. Pure. */
@@ -130,7 +113,7 @@ export function chartPointOf(point: Point): ChartPoint {
     failures_per_s: failuresPerSecond(node),
     commit_p50_ms: id === point.leader ? node.commit_p50_ms : NaN,
     commit_p99_ms: id === point.leader ? node.commit_p99_ms : NaN,
-    lag: lagOf(point, id) ?? NaN,
+    lag: point.nodes.has(point.leader) ? node.lag : NaN,
     disk_p99_ms: node.disk_p99_ms,
     streams: node.streams,
     memory_bytes: node.memory_bytes,
@@ -196,7 +179,7 @@ export function startFigures(): () => void {
   const last = new Map<number, Look>();
   let collected_ms = 0;
   const collect = async () => {
-    const { cluster, status } = connection.get();
+    const { cluster, status, views } = connection.get();
     if (!cluster || status !== "connected" || document.visibilityState !== "visible") return;
     const nodes = new Map<number, NodeFigures>();
     const is_first = ageMs(collected_ms) > figure_age_max_ms;
@@ -213,7 +196,7 @@ export function startFigures(): () => void {
         if (!now) last.delete(id);
         else {
           last.set(id, now);
-          if (before && !hasRestarted(before.samples, now.samples)) nodes.set(id, compare(before, now));
+          if (before && !hasRestarted(before.samples, now.samples)) nodes.set(id, { ...compare(before, now), lag: lagOf(id, cluster, views) ?? NaN });
         }
       }),
     );

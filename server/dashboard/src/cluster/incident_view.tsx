@@ -18,10 +18,9 @@ function useIncidents(): Incident[] {
   const { status } = useStore(session);
   const list = useStore(all_stores);
   const stores = useManagesCluster() ? list.stores : [];
-  // Certificates expire by the cluster's clock, so all times of incidents go by it.
-  const now_ms = serverNow();
-  const answered_at_ms = now_ms - ageMs(state.answered_at_ms);
-  const found = findIncidents({ ...state, nodes, stores, with_token: status !== "open", now_ms, answered_at_ms });
+  // All times of incidents go by the cluster's clock.
+  const answered_at_ms = serverNow() - ageMs(state.answered_at_ms);
+  const found = findIncidents({ ...state, nodes, stores, with_token: status !== "open", answered_at_ms });
   noteSeen(found);
   return found;
 }
@@ -98,7 +97,7 @@ export function Incidents() {
 }
 
 export function IncidentLine() {
-  // What somebody has begun is shown where they began it.
+  // What is only unfinished is shown in the Cluster view alone.
   const [worst, ...others] = useIncidents().filter(({ severity }) => severity !== "waiting");
   return (
     <>

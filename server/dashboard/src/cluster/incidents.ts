@@ -1,15 +1,16 @@
 // What is wrong with the cluster, what users notice of it, and what to do: from what this page knows. Pure.
 import type { Cluster, Member } from "../connection/api";
-import { clientLine, dataDirectory, endpointOf, startStep } from "../connection/commands";
+import { dataDirectory, endpointOf, startStep } from "../connection/commands";
 import type { ConnectionState } from "../connection/connection";
-import { endpointOption, shellWord } from "../connection/curl";
+import { endpointOption } from "../connection/curl";
 import { sizeText } from "../base/bytes";
 import { nearly_full_share, percentText, storeUsage } from "../folders/limits";
-import { lagOf, type NodeFigures } from "./figures";
-import { count, counted, rate, span } from "../base/format";
+import type { NodeFigures } from "./figures";
+import { counted, rate } from "../base/format";
 import { lostWays, type LostWay } from "./links";
 import { neverStarted, nodesText, quorumOf, silentMembers, type Quorum } from "../connection/members";
-import { findStoreTroubles } from "../stores/troubles";
+import { findProblems } from "./problem_incidents";
+import { findStoreTroubles, kindsNamingStores } from "../stores/troubles";
 import type { ListedStore } from "../stores/all_stores";
 import type { Incident } from "../parts/incident";
 
@@ -20,14 +21,10 @@ export interface Situation extends Pick<ConnectionState, "status" | "refusal" | 
   stores?: readonly ListedStore[];
   /** Requests need an access token. */
   with_token: boolean;
-  now_ms: number;
 }
 
 /** The same, with a cluster that has answered. */
 type Told = Situation & { cluster: Cluster };
-
-const behind_max = 10_000;
-const certificate_warning_ms = 21 * 86_400_000;
 
 const severities: Incident["severity"][] = ["outage", "warning", "waiting"];
 
@@ -108,18 +105,6 @@ function findNoQuorum(told: Told, silent: Member[], quorum: Quorum): Incident {
   };
 }
 
-function findNoLeader({ cluster }: Told, quorum: Quorum): Incident[] {
-  if (cluster.leader !== 0) return [];
-  return [
-    {
-      severity: "outage",
-      title: `The ${cluster.store ? "store" : "cluster"} has no leader`,
-      effect: `Writes wait until the voters have elected one, usually for less than a second. ${upText(quorum)}.`,
-      steps: [{ text: "If this lasts longer, check that the nodes reach each other's Raft ports:", command: clientLine(cluster, "status") }],
-    },
-  ];
-}
-
 /** Members that have fallen silent while the others go on. */
 function findMissing({ cluster, answered_at_ms, with_token }: Told, silent: Member[], quorum: Quorum): Incident[] {
   const spare = quorum.up - quorum.needed;
@@ -150,36 +135,6 @@ function findExpected({ cluster, with_token }: Told, silent: Member[]): Incident
   }));
 }
 
-function findDisks({ cluster, nodes }: Told): Incident[] {
-  const voters = cluster.members.filter(({ role }) => role === "voter");
-  const with_space = voters.filter(({ id, state }) => state !== "unreachable" && !nodes.get(id)?.disk_full);
-  const stops_writes = 2 * with_space.length <= voters.length;
-  const directoryOf = (id: number) => {
-    const member = cluster.members.find((other) => other.id === id);
-    return member ? dataDirectory(member) : "DIR";
-  };
-  return [...nodes].flatMap(([id, node]): Incident[] => {
-    if (node.disk_stalled) {
-      const effect = "The node can't lead until its disk responds. If most disks are slow, writes are, too.";
-      const steps = [{ text: "Look for other programs that use this disk, and for I/O errors:", command: "dmesg --level err,warn" }];
-      return [{ severity: "warning", title: `The disk of node ${id} doesn't respond`, effect, steps }];
-    }
-    if (!node.disk_full) return [];
-    return [
-      {
-        severity: stops_writes ? "outage" : "warning",
-        title: `The disk of node ${id} is full`,
-        effect: stops_writes
-          ? "Writes fail, because no majority has space. Reads and deletes still work."
-          : "Writes continue. This node falls behind until its disk has space.",
-        steps: [
-          { text: `Free space on this disk. Node ${id} continues without a restart. See how full it is:`, command: `df -h ${directoryOf(id)}` },
-        ],
-      },
-    ];
-  });
-}
-
 function findCutLinks({ cluster, views }: Told): Incident[] {
   const raftOf = (id: number) => cluster.members.find((member) => member.id === id)?.raft ?? "";
   return lostWays(views).map(({ from, to, both }: LostWay) => {
@@ -191,44 +146,6 @@ function findCutLinks({ cluster, views }: Told): Incident[] {
       effect: "Both nodes run, so the network or a firewall between them drops their messages. One more failure can stop writes.",
       steps: [{ text: `On the server of node ${from}, check the way to node ${to}:`, command: `nc -vz ${host} ${port}` }],
     };
-  });
-}
-
-function findSlowFollowers({ cluster, nodes }: Told): Incident[] {
-  return cluster.members
-    .map(({ id, role }) => ({ id, lag: role === "voter" ? (lagOf({ nodes, leader: cluster.leader }, id) ?? 0) : 0 }))
-    .filter(({ lag }) => lag > behind_max)
-    .map(({ id, lag }) => ({
-      severity: "warning",
-      title: `Node ${id} lags behind`,
-      effect: `It is ${count(lag)} log entries behind. After a start this ends within minutes. Otherwise its disk, CPU or network is too slow.`,
-      steps: [],
-    }));
-}
-
-/** A node reports only the first expiry of its certificates and their CAs. A CA gives all nodes the same one. */
-function findCertificates({ cluster, nodes, now_ms }: Told): Incident[] {
-  const times_ms = new Set([...nodes.values()].map((node) => node.certificate_expires_ms));
-  return [...times_ms].flatMap((expires_ms): Incident[] => {
-    const left_ms = expires_ms - now_ms;
-    if (!(left_ms < certificate_warning_ms)) return [];
-    const members = cluster.members.filter(({ id }) => nodes.get(id)?.certificate_expires_ms === expires_ms);
-    const hosts = new Set(members.map(({ raft }) => shellWord(raft.replace(/:\d+$/, ""))));
-    const expired = left_ms <= 0;
-    return [
-      {
-        severity: expired ? "outage" : "warning",
-        title: `The certificate or CA of ${nodesText(members)} ${expired ? "has expired" : `expires in ${span(left_ms)}`}`,
-        since_ms: expired ? expires_ms : null,
-        effect: `${expired ? "Clients and other nodes" : "After that, clients and other nodes"} refuse to connect. The node's log says which one it is.`,
-        steps: [
-          { text: "Where you keep the certificates, see when the CA expires:", command: "openssl x509 -noout -enddate -in certs/ca.crt" },
-          { text: "If it is the CA, a new certificate doesn't help. Follow “Replace the CA” on the manual's page “Certificates”." },
-          { text: "Otherwise, renew the certificate:", command: `cairn certs certs --renew ${[...hosts].join(" ")}` },
-          { text: "Copy the certificate and its key to the server. The node reads them within seconds." },
-        ],
-      },
-    ];
   });
 }
 
@@ -251,18 +168,6 @@ function findFullStore({ cluster }: Told): Incident[] {
           ? { text: "Or have an administrator of the cluster raise the quota:", command: `cairn store update ${cluster.store} --max-bytes SIZE${endpointOption(endpointOf(cluster))}` }
           : { text: "Or give every voter more memory and restart it. If you have set --max-data-bytes, raise it too." },
       ],
-    },
-  ];
-}
-
-function findNotReady({ cluster }: Told): Incident[] {
-  if (cluster.ready || cluster.leader === 0) return [];
-  return [
-    {
-      severity: "warning",
-      title: `Node ${cluster.node} is not ready`,
-      effect: `${cluster.not_ready_reason ?? ""} Its data may be out of date, and no other node is ready.`.trim(),
-      steps: [],
     },
   ];
 }
@@ -298,12 +203,17 @@ export function findIncidents(situation: Situation): Incident[] {
   const told = { ...situation, cluster };
   const silent = silentMembers(cluster, views);
   const quorum = quorumOf(cluster.members, silent);
-  const found =
-    quorum.up < quorum.needed
-      ? [findNoQuorum(told, silent, quorum)]
-      : [...findNoLeader(told, quorum), ...findMissing(told, silent, quorum), ...findExpected(told, silent), ...findNotReady(told)];
-  found.push(...findDisks(told), ...findFullStore(told), ...findCutLinks(told), ...findSlowFollowers(told), ...findCertificates(told));
-  if (quorum.up >= quorum.needed) found.push(...findStoreTroubles(situation.stores ?? [], cluster));
+  const has_quorum = quorum.up >= quorum.needed;
+  const stores = has_quorum ? (situation.stores ?? []) : [];
+  const cut_links = findCutLinks(told);
+  // Other incidents name the member or the store, or the cause. A suspended store has a notice of its own.
+  const covered = [
+    "store_suspended",
+    ...(silent.length > 0 || cut_links.length > 0 ? ["member_unreachable"] : []),
+    ...(has_quorum ? kindsNamingStores(stores) : ["no_leader", "store_no_leader"]),
+  ];
+  const found = has_quorum ? [...findMissing(told, silent, quorum), ...findExpected(told, silent)] : [findNoQuorum(told, silent, quorum)];
+  found.push(...findProblems(cluster, views, silent, covered), ...findFullStore(told), ...cut_links, ...findStoreTroubles(stores, cluster));
   const failures = failuresText(nodes);
   const [worst] = found.sort((a, b) => severities.indexOf(a.severity) - severities.indexOf(b.severity));
   if (failures && worst && worst.severity !== "waiting") worst.effect = `${failures} ${worst.effect}`;

@@ -1,8 +1,10 @@
 // One member: whether it is well, what it does, how far it is behind. Everything else is small.
-import { memberBase, type Cluster, type Member } from "../connection/api";
+import { memberBase, type Cluster, type Member, type Problem } from "../connection/api";
 import type { NodeFigures } from "./figures";
-import { count, milliseconds, span } from "../base/format";
+import { capitalized, count, milliseconds, span } from "../base/format";
+import { in_sync_max } from "./lag";
 import { neverStarted } from "../connection/members";
+import { problemLabel, problemsOf, problemTooltip } from "../connection/problems";
 import { Menu } from "../parts/menu";
 
 interface Props {
@@ -28,10 +30,12 @@ interface Props {
 export interface MemberState {
   dot: "live" | "connecting" | "broken" | "unknown";
   text: string;
+  /** The problem that `text` names. */
+  problem?: Problem;
 }
 
-// While clients write, a follower is always a few entries behind.
-const in_sync_max = 1000;
+/** These kinds replace "Leads" and "In sync". The card lists the others below its figures. */
+const out_of_service = ["cluster_mismatch", "disk_full", "disk_stalled", "admin_token_revoked", "no_leader", "audit_log_failed", "not_ready"];
 
 /** Pure. */
 export function memberState({ member, cluster, own, silent, is_old, lag, now_ms }: Omit<Props, "figures" | "managed" | "onLead" | "onRemove">): MemberState {
@@ -41,16 +45,19 @@ export function memberState({ member, cluster, own, silent, is_old, lag, now_ms 
     const gone = member.last_contact_ms === undefined ? "" : ` for ${span(member.last_contact_ms)}`;
     return { dot: "broken", text: `Unreachable${gone}` };
   }
-  const self = member.id === cluster.node ? cluster : own;
-  if (self && !self.ready) {
-    return { dot: "connecting", text: self.leader === 0 ? "Has no leader" : (self.not_ready_reason ?? "Not ready") };
-  }
+  const problems = problemsOf(member.id, cluster, own);
+  const is_far_behind = lag !== undefined && lag > in_sync_max;
+  // For a node that is catching up, the number of entries says more than the problem does.
+  const problem =
+    problems.find(({ kind }) => out_of_service.includes(kind)) ??
+    problems.find(({ kind }) => !is_far_behind && (kind === "catching_up" || kind === "behind"));
+  if (problem) return { dot: "connecting", text: capitalized(problemLabel(problem)), problem };
   if (member.id === cluster.leader) {
     const since = cluster.leader_since ? ` for ${span(now_ms - Date.parse(cluster.leader_since))}` : "";
     return { dot: "live", text: `Leads${since}` };
   }
   if (lag === undefined) return { dot: "connecting", text: "Reachable" };
-  if (lag <= in_sync_max) return { dot: "live", text: "In sync" };
+  if (!is_far_behind) return { dot: "live", text: "In sync" };
   return { dot: "connecting", text: `${member.role === "learner" ? "Copies data: " : ""}${count(lag)} entries behind` };
 }
 
@@ -94,6 +101,9 @@ export function MemberCard(props: Props) {
   const { id, http, raft } = member;
   const role = roleOf(member, cluster, silent || props.is_old);
   const state = memberState(props);
+  const problems = silent || props.is_old ? [] : problemsOf(id, cluster, props.own);
+  // A member that is down has its own card, although all others report it.
+  const others = problems.filter(({ kind, advice }) => advice && kind !== state.problem?.kind && kind !== "member_unreachable");
   return (
     <article
       class={`card ${role === "leader" ? "leads" : ""} ${state.dot === "broken" ? "silent" : ""}`}
@@ -114,8 +124,15 @@ export function MemberCard(props: Props) {
           />
         )}
       </header>
-      <p class="member-state">{state.text}</p>
+      <p class="member-state" title={state.problem && problemTooltip(state.problem)}>
+        {state.text}
+      </p>
       <Facts {...props} />
+      {others.map((problem) => (
+        <p key={problem.kind} class="member-problem" title={problemTooltip(problem)}>
+          {capitalized(problemLabel(problem))}
+        </p>
+      ))}
       <p class="addresses" title={`Raft address: ${raft}`}>
         {http ? <a href={`${memberBase(http)}/`}>{http}</a> : raft}
         {id === cluster.node && " · you are connected here"}

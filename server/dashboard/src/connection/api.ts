@@ -4,6 +4,14 @@ import { CairnError } from "cairn-client/error";
 import { jsonRequest, type Request } from "cairn-client/requests";
 import type { Grant } from "./rights";
 
+/** Something that is wrong with a node, in its own words. */
+export interface Problem {
+  kind: string;
+  detail: string;
+  /** Present exactly if an operator must act. */
+  advice?: string;
+}
+
 export interface Member {
   id: number;
   raft: string;
@@ -21,6 +29,9 @@ export interface Member {
   hears?: boolean;
   /** What the answering node sends arrives there; left out while nobody can tell. */
   reaches?: boolean;
+  /** As it last reported them, with a generic `detail`. Missing if it is silent or has an older release. */
+  problems?: Problem[];
+  disk_problem?: "full" | "failing";
   [other: string]: unknown;
 }
 
@@ -37,8 +48,11 @@ export interface Cluster {
   commit_index: number;
   applied_index: number;
   last_index: number;
+  /** In this page's state, it means that the node serves current values: see isNodeReady(). */
   ready: boolean;
   not_ready_reason?: string;
+  /** The answering node's own. Missing if it has an older release. */
+  problems?: Problem[];
   /** The store serves no clients. */
   suspended?: boolean;
   leader_since?: string;
@@ -56,11 +70,6 @@ export interface Cluster {
   /** Ids of former members, which aren't used again. */
   removed: number[];
   [other: string]: unknown;
-}
-
-/** No node reports `ready` for a suspended store. It gives the suspension as the reason only if nothing else is wrong. */
-export function isNodeReady({ ready, suspended, leader, not_ready_reason }: Cluster): boolean {
-  return ready || (suspended === true && leader !== 0 && (not_ready_reason?.includes("suspended") ?? true));
 }
 
 /** An access token as the list has it, without its secret. */

@@ -9,9 +9,10 @@ import { CairnError, errorOf, hasReason, hasStatus } from "cairn-client/error";
 import { parseJson } from "cairn-client/names";
 import { Nodes } from "cairn-client/nodes";
 import { inStore, withQuery } from "cairn-client/requests";
-import { isNodeReady, memberBase, type Cluster } from "./api";
+import { memberBase, type Cluster } from "./api";
 import { ageMs, noteServerTime } from "./clock";
 import { isSilent } from "./members";
+import { isFullyUsable, isNodeReady } from "./problems";
 import { fetchThere, openSocket, watchPolicy } from "./reach";
 import { fetchNode, keepStore, renewOrStrand, session, sessionToken, signIn, updateRights, type Session } from "./session";
 import { Store } from "../base/store";
@@ -175,8 +176,8 @@ interface Answer {
 }
 
 /**
- * Goes over to the first of the known nodes that is ready, or to one that answers at least. `own`: what the present one
- * said; `failure`: why it didn't. `is_final`: if none answers, the page says that none is responding.
+ * Goes over to the first of the known nodes that serves writes, or else reads, or that answers at least. `own`: what the
+ * present one said; `failure`: why it didn't. `is_final`: if none answers, the page says that none is responding.
  */
 async function findNode(own: Answer | null, failure?: unknown, is_final = true): Promise<void> {
   const { base: present } = connection.get();
@@ -184,19 +185,18 @@ async function findNode(own: Answer | null, failure?: unknown, is_final = true):
     .filter((base) => base !== present && !isBarred(base))
     .map(async (base): Promise<Answer> => ({ base, cluster: await readCluster(fetchCluster(base)) }));
   const ready = asked.map(async (answer) => {
-    if (!(await answer).cluster.ready) throw new Error("not ready");
+    if (!isFullyUsable((await answer).cluster)) throw new Error("not ready");
     return answer;
   });
-  let found = own;
+  let found: Answer | null;
   const failures = [failure];
   try {
     found = await Promise.any(ready);
   } catch {
-    if (!found) {
-      const answers = await Promise.allSettled(asked);
-      found = answers.find((answer) => answer.status === "fulfilled")?.value ?? null;
-      failures.push(...answers.map((answer) => (answer.status === "rejected" ? answer.reason : null)));
-    }
+    const settled = await Promise.allSettled(asked);
+    const answers = [...(own ? [own] : []), ...settled.flatMap((answer) => (answer.status === "fulfilled" ? [answer.value] : []))];
+    found = answers.find(({ cluster }) => cluster.ready) ?? answers[0] ?? null;
+    failures.push(...settled.map((answer) => (answer.status === "rejected" ? answer.reason : null)));
   }
   const refused = failures.filter((error) => error instanceof CairnError);
   const of_store = chosen_store !== undefined && refused.find((error) => hasReason(error, "no_such_store", "not_permitted"));
@@ -220,9 +220,10 @@ function isReplaced(cluster: Cluster): boolean {
 let others_asked_ms = 0;
 let last_seen = "";
 
-/** Who is there and who leads, as the answering node sees it, isn't what it was. */
+/** Who is there, who leads and who has problems, as the answering node sees it, isn't what it was. */
 function isNews({ node, leader, term, ready, members }: Cluster): boolean {
-  const seen = JSON.stringify([node, leader, term, ready, members.map((member) => [member.id, member.http, isSilent(member)])]);
+  const each = members.map((member) => [member.id, member.http, isSilent(member), member.problems?.map(({ kind }) => kind)]);
+  const seen = JSON.stringify([node, leader, term, ready, each]);
   const is_news = seen !== last_seen;
   last_seen = seen;
   return is_news;
@@ -290,7 +291,7 @@ async function poll(): Promise<void> {
   try {
     const cluster = await readCluster(withToken(sessionToken, () => fetchCluster(base)));
     // A node that isn't ready can't say whether anybody else is.
-    if (cluster.ready) accept({ base, cluster });
+    if (isFullyUsable(cluster)) accept({ base, cluster });
     else await findNode({ base, cluster });
   } catch (error) {
     if (isSignedOut()) return;

@@ -156,7 +156,7 @@ export function FeedNote({ state, pace, children }: NoteProps) {
   // Then lists are what this node has itself.
   const cut_off = connected === "connected" && cluster?.ready === false;
   const usual = (status === "live" && pace) || status_texts[status];
-  const text = cut_off ? `No quorum · as node ${cluster.node} has it, maybe out of date` : usual;
+  const text = cut_off ? `${cluster.leader === 0 ? "No quorum" : "Not ready"} · as node ${cluster.node} has it, maybe out of date` : usual;
   return (
     <p class="note" role="status">
       <span class={`dot ${cut_off ? "connecting" : status}`} aria-hidden="true" /> {text}

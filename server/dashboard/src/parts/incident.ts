@@ -2,7 +2,7 @@
 import type { Step } from "../connection/commands";
 
 export interface Incident {
-  /** outage: requests fail. waiting: somebody has begun something that isn't finished. */
+  /** outage: requests fail. waiting: something has begun, and isn't finished. */
   severity: "outage" | "warning" | "waiting";
   title: string;
   /** Left out: not known. Null: it hasn't begun. */

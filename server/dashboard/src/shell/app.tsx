@@ -1,6 +1,7 @@
 // The page's frame: whether it is connected and to whom, the views, who is signed in, the theme.
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
-import type { Cluster } from "../connection/api";
+import type { Cluster, Problem } from "../connection/api";
+import { obstacleOf, problemLabel, problemTooltip } from "../connection/problems";
 import { ClusterView } from "../cluster/cluster_view";
 import { connection, startPolling } from "../connection/connection";
 import { startFigures } from "../cluster/figures";
@@ -67,28 +68,31 @@ function useTheme(): [string, () => void] {
 }
 
 /** A node is ready when it has caught up with a leader that reaches a majority. */
-function readyText(cluster: Cluster | null): string {
+function readyText(cluster: Cluster | null, obstacle: Problem | undefined): string {
+  if (cluster?.leader === 0) return "no leader";
+  if (obstacle) return problemLabel(obstacle);
   if (cluster?.ready) return cluster.suspended ? "store suspended" : "ready";
-  return cluster?.leader ? "not ready" : "no leader";
+  return "not ready";
 }
 
 function ConnectionBadge() {
   const state = useStore(connection);
   const node = state.cluster ? `node ${state.cluster.node}` : new URL(state.base).host;
+  const obstacle = state.status === "connected" && state.cluster ? obstacleOf(state.cluster) : undefined;
   const text = {
-    connected: `Connected to ${node} · ${readyText(state.cluster)}`,
+    connected: `Connected to ${node} · ${readyText(state.cluster, obstacle)}`,
     connecting: state.cluster ? `No response from ${node}` : "Connecting…",
     lost: "Disconnected",
     "signed-out": "Signed out",
   }[state.status];
   const dot = {
-    connected: state.cluster?.ready ? "live" : "connecting",
+    connected: state.cluster?.ready && !obstacle ? "live" : "connecting",
     connecting: "connecting",
     lost: "broken",
     "signed-out": "broken",
   }[state.status];
   return (
-    <span class="connection" role="status" title={state.base}>
+    <span class="connection" role="status" title={obstacle ? `${state.base}: ${problemTooltip(obstacle)}` : state.base}>
       <span class={`dot ${dot}`} aria-hidden="true" /> <span class="cut">{text}</span>
     </span>
   );

@@ -10,6 +10,8 @@ import type { ListedStore } from "./all_stores";
 
 interface Trouble extends Pick<Incident, "severity" | "effect"> {
   label: string;
+  /** The kind of problem that a node reports for it. */
+  kind?: string;
   applies(store: ListedStore): boolean;
   step(name: string, cluster: Cluster): Step;
 }
@@ -33,6 +35,7 @@ function statusStep(name: string, cluster: Cluster): Step {
 const troubles: Trouble[] = [
   {
     label: "no leader",
+    kind: "store_no_leader",
     severity: "outage",
     effect: "Reads and writes wait for an election, which usually takes less than a second.",
     applies: ({ leader }) => leader === 0,
@@ -47,6 +50,7 @@ const troubles: Trouble[] = [
   },
   {
     label: "damaged",
+    kind: "store_damaged",
     severity: "warning",
     effect: "A node has a damaged copy. The leader repairs it if a majority is intact. Otherwise, restore a backup.",
     applies: ({ damagedOn = [] }) => damagedOn.length > 0,
@@ -61,6 +65,7 @@ const troubles: Trouble[] = [
   },
   {
     label: "short history",
+    kind: "history_short",
     severity: "warning",
     effect: "The history lacks disk space, so older changes can't be undone.",
     applies: ({ short_history_seconds }) => short_history_seconds !== undefined,
@@ -70,6 +75,11 @@ const troubles: Trouble[] = [
 
 export function troublesOf(store: ListedStore): Trouble[] {
   return troubles.filter((trouble) => trouble.applies(store));
+}
+
+/** Returns the kinds of problems for which the list of stores shows which stores have them. */
+export function kindsNamingStores(stores: readonly ListedStore[]): string[] {
+  return stores.flatMap(troublesOf).flatMap(({ kind }) => kind ?? []);
 }
 
 /** The default store has no quota, so its limit is that of the cluster. */
