@@ -6,8 +6,9 @@ const card = (page, id) => page.locator(`[aria-label="Node ${id}"]`);
 async function breakAuditLog(cluster, node) {
   await ask({ do: "kill", node });
   await ask({ do: "start", node, options: ["--audit-log", "/dev/full"] });
+  const headers = cluster.token ? { Authorization: `Bearer ${cluster.token}` } : {};
   await until(`node ${node} has only this problem`, async () => {
-    const { problems } = await clusterOf(cluster.bases[node]);
+    const { problems } = await (await fetch(`${cluster.bases[node]}/v1/cluster`, { headers })).json();
     return problems.map(({ kind }) => kind).join() === "audit_log_failed";
   });
 }
@@ -50,5 +51,16 @@ scenario("problems: without any audit log, values stay live", async (browser) =>
   await page.getByRole("button", { name: "Download backup…" }).click();
   await page.getByRole("button", { name: "Download", exact: true }).click();
   await page.getByRole("dialog").getByText("Node 1 refuses backups. The audit log can't be written").waitFor();
+  await close();
+});
+
+scenario("problems: a token signs in at a node without its audit log", async (browser) => {
+  const cluster = await startCluster(3, true);
+  await breakAuditLog(cluster, 1);
+  const { page, close } = await open(browser, cluster);
+  await page.getByLabel("Access token").fill(cluster.token);
+  await page.keyboard.press("Enter");
+  await page.getByText(/Connected to node [23] · ready/).waitFor();
+  await card(page, 1).getByText("Audit log failed").waitFor();
   await close();
 });

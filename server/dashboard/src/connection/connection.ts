@@ -200,9 +200,11 @@ async function findNode(own: Answer | null, failure?: unknown, is_final = true):
   }
   const refused = failures.filter((error) => error instanceof CairnError);
   const of_store = chosen_store !== undefined && refused.find((error) => hasReason(error, "no_such_store", "not_permitted"));
+  // A node that can't audit a denial responds with 503 in place of 401.
+  const is_denied = refused.some((error) => hasStatus(error, 401) || hasReason(error, "audit_log_failed"));
   if (found) accept(found);
   else if (of_store) connection.update({ status: "lost", refusal: of_store.message, lacks_store: true });
-  else if (refused.some((error) => hasStatus(error, 401))) await renewOrStrand();
+  else if (is_denied) await renewOrStrand();
   else if (is_final) connection.update({ status: "lost", refusal: refused[0]?.message ?? "" });
 }
 

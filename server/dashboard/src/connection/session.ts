@@ -3,7 +3,7 @@
 // It is only in memory. A cookie that scripts can't read gets a new one from the node that this page is from. All tabs of
 // that node share the token.
 import { stopwatch } from "cairn-client/attempt";
-import { errorOf, hasStatus } from "cairn-client/error";
+import { errorOf, hasReason, hasStatus } from "cairn-client/error";
 import { parseJson } from "cairn-client/names";
 import { inStore, jsonRequest } from "cairn-client/requests";
 import { ageMs } from "./clock";
@@ -195,6 +195,8 @@ function renew(): Promise<boolean> {
   const refused = (error: unknown) => {
     if (hasStatus(error, 401)) return false;
     session.update({ failure: error });
+    // Without its audit log, the node gives no session, but signing in with an access token still works.
+    if (hasReason(error, "audit_log_failed")) return false;
     throw error;
   };
   const { session: last } = session.get();
