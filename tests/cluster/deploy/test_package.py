@@ -346,6 +346,15 @@ def test_npm_package(make_cluster, directory):
 test_npm_package.deadline_seconds = 300
 
 
+def test_the_backup_stops_before_the_node():
+    """At a shutdown, systemd stops units in the reverse order of their start."""
+    unit = configparser.ConfigParser(strict=False, interpolation=None)
+    unit.read(os.path.join(DEPLOY, "debian", "cairn-backup.service"))
+    assert os.path.basename(UNIT) in unit["Unit"]["After"].split()
+    # A server that only takes backups must not start a node.
+    assert [key for key, value in unit["Unit"].items() if os.path.basename(UNIT) in value.split()] == ["after"]
+
+
 def test_unit():
     needs("systemd-analyze")
     shown = subprocess.run(["systemd-analyze", "security", "--offline=true", "--threshold=20", UNIT], capture_output=True,
