@@ -240,6 +240,37 @@ std::optional<BackupFile> BackupDirectory::changes_after(const fsm::Cursor& plac
     return best;
 }
 
+std::optional<BackupFile> BackupDirectory::last_changes_at(const fsm::Cursor& place) const {
+    std::optional<BackupFile> last;
+    for (const BackupFile& file : changes_) {
+        if (file.last == place && (!last || file.time_ns > last->time_ns)) {
+            last = file;
+        }
+    }
+    return last;
+}
+
+fsm::Index BackupDirectory::forgotten_index(const BackupRange& range,
+                                            const BackupRange& next) const {
+    for (const v1::BackupInterruption& each : interruptions_ | std::views::values) {
+        if (history::decode_place(each.at()).place == range.end &&
+            each.resumed_index() == next.first_index) {
+            return each.forgotten_index();
+        }
+    }
+    return 0;
+}
+
+std::int64_t BackupDirectory::failed_stop_ns(const BackupRange& range) const {
+    for (const v1::BackupInterruption& each : interruptions_ | std::views::values) {
+        const fsm::TimedCursor at = history::decode_place(each.at());
+        if (each.stopped_ns() != 0 && at.place == range.end && at.time_ns >= range.last_ns) {
+            return each.stopped_ns();
+        }
+    }
+    return 0;
+}
+
 std::optional<LoadedSnapshot> BackupDirectory::read_base(BackupFile file) {
     const std::string path = path_of(file);
     Expected<LoadedSnapshot> base = read_backup(*files_, path);
@@ -271,7 +302,7 @@ std::optional<v1::HistoryPart> BackupDirectory::read_changes(BackupFile file) {
     } else if (BackupFile::of(part) != file) {
         reject(file, misnamed_backup_file);
     } else {
-        add_clock_steps(part);
+        learn_from(part);
         return part;
     }
     return std::nullopt;
@@ -298,7 +329,10 @@ bool BackupDirectory::is_unavailable(const BackupFile& file) const {
     return is_failed_download(*files_, path_of(file));
 }
 
-void BackupDirectory::add_clock_steps(const v1::HistoryPart& part) {
+void BackupDirectory::learn_from(const v1::HistoryPart& part) {
+    if (part.has_interruption()) {
+        interruptions_[BackupFile::of(part)] = part.interruption();
+    }
     std::string_view rest = part.records();
     while (const std::optional<history::Record> record = history::take_record(rest)) {
         if (record->end > last_record_.place) {

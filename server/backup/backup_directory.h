@@ -3,7 +3,8 @@
 //
 //   CLUSTER-INDEX-TIME.backup          a base: an ordinary backup
 //   CLUSTER-AFTER-LAST-TIME.changes    a CRC32C, and a HistoryPart with the records in between.
-//                                      Without records, it only shows that time has passed
+//                                      Without records, it only shows that time has passed,
+//                                      or why the next changes are missing (BackupInterruption)
 //
 // CLUSTER is the founding id, and TIME is in nanoseconds of UTC. Files may overlap. For one thread;
 // blocks. `cairn backup --follow` may add and delete files meanwhile.
@@ -98,6 +99,16 @@ class BackupDirectory {
     // Among the files that have the record after `place`, returns the one that ends last.
     std::optional<BackupFile> changes_after(const fsm::Cursor& place) const;
 
+    // Among the files that end at `place`, returns the one with the latest time.
+    std::optional<BackupFile> last_changes_at(const fsm::Cursor& place) const;
+
+    // These two know only the files that were read or added; see last_changes_at().
+    // If the backup has skipped from `range` to `next` because of `cairn forget`, it returns the
+    // last entry that was erased. Otherwise it returns 0.
+    fsm::Index forgotten_index(const BackupRange& range, const BackupRange& next) const;
+    // If the range ends with a stop that has failed, it returns the stop's time (UTC), else 0.
+    std::int64_t failed_stop_ns(const BackupRange& range) const;
+
     // These check the whole file. If they return none, they have called reject().
     std::optional<LoadedSnapshot> read_base(BackupFile file);
     std::optional<v1::HistoryPart> read_changes(BackupFile file);
@@ -114,7 +125,8 @@ class BackupDirectory {
     const history::Timeline& timeline() const { return timeline_; }
     // Whether any of those steps has changed a clock that was already set.
     bool has_clock_jump() const { return has_clock_jump_; }
-    void add_clock_steps(const v1::HistoryPart& part);
+    // Takes the clock steps, the last record and the interruption of a part.
+    void learn_from(const v1::HistoryPart& part);
     // The newest record of those changes.
     const fsm::TimedCursor& last_record() const { return last_record_; }
     // These are from the last base that was read or inspected. The store's name needs read_base().
@@ -146,6 +158,7 @@ class BackupDirectory {
     BackupOrigin origin_;
     fsm::StoreId store_id_ = 0;
     std::set<BackupFile> inspected_;
+    std::map<BackupFile, v1::BackupInterruption> interruptions_;
 };
 
 inline constexpr std::uint64_t whole_file_bytes_max = INT32_MAX;  // the limit of protobuf

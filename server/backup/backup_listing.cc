@@ -154,8 +154,10 @@ void BackupListing::read_checkpoints(std::size_t count) {
                 // The number is the time on the backup's machine, so one wrong clock does no harm.
                 const auto written_ms = static_cast<std::int64_t>(
                     std::min<std::uint64_t>(number, INT64_MAX / ns_per_ms));
-                std::int64_t& seen_ns = clusters_[generation.founding_id()].last_seen_ns;
-                seen_ns = std::max(seen_ns, std::min(mark.time_ns, written_ms * ns_per_ms));
+                SavedCluster& cluster = clusters_[generation.founding_id()];
+                cluster.last_seen_ns =
+                    std::max(cluster.last_seen_ns, std::min(mark.time_ns, written_ms * ns_per_ms));
+                cluster.last_checkpoint = std::max(cluster.last_checkpoint, number);
             }
         }
     }
@@ -183,11 +185,11 @@ void BackupListing::leave_out_forks() {
         }
         cluster.cluster_id = generation.read_cluster_id();
         fork_generations_.insert(number);
-        warnings_.push_back(
-            fmt::format("cluster {:016x} is ignored, because its backup began while the original "
-                        "cluster was still running; to restore it, copy the backup, and remove the "
-                        "default store's generations before {}",
-                        cluster.cluster_id, generation.path()));
+        warnings_.push_back(fmt::format(
+            "cluster {:016x} is ignored, because its backup began while the original "
+            "cluster was still running; to restore it, copy the backup, and remove the "
+            "default store's generations before {} and the checkpoints after {}",
+            cluster.cluster_id, generation.path(), std::max(cluster.last_checkpoint, number)));
     }
     std::erase_if(defaults,
                   [this](const auto& each) { return fork_generations_.contains(each.first); });
@@ -275,6 +277,7 @@ void BackupListing::choose_checkpoint(const std::vector<std::uint64_t>& numbers)
         if (newest_checkpoint_.empty()) {
             checkpoint_ = newest_checkpoint_ = read->marks;
             transitions_ = std::move(read->transitions);
+            was_running_ = read->is_running;
         }
         const auto missing = std::ranges::find_if(read->marks, lacks_files);
         if (missing == read->marks.end()) {
@@ -350,6 +353,16 @@ std::vector<std::string> BackupListing::warnings() const {
                            " can't be read; the newest moment doesn't need them");
     }
     return warnings;
+}
+
+std::optional<std::string> BackupListing::missing_stop_text() const {
+    if (!was_running_ || is_running_) {
+        return std::nullopt;
+    }
+    return fmt::format(
+        "the backup ends at {} without a stop, and lacks any later changes; its service is still "
+        "running, was killed, or couldn't save or copy the rest",
+        local_time_text(end_ns_));
 }
 
 }  // namespace cairn::server

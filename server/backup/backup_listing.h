@@ -5,6 +5,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -18,7 +19,8 @@ namespace cairn::server {
 // One of the clusters that a backup of all stores has followed.
 struct SavedCluster {
     std::uint64_t cluster_id = 0;
-    std::int64_t last_seen_ns = 0;  // UTC, according to the checkpoints
+    std::int64_t last_seen_ns = 0;      // UTC, according to the checkpoints
+    std::uint64_t last_checkpoint = 0;  // the highest number among those that were read; 0: none
     // Its backup began while that of an earlier cluster went on, as in a restore drill. Restores
     // ignore its files.
     bool is_fork = false;
@@ -101,6 +103,9 @@ class BackupListing {
                     std::vector<StoreFile>& unread) const;
 
     std::vector<std::string> warnings() const;
+    // Returns a line for the user if the newest checkpoint is that of a running backup, unless one
+    // is writing to this directory. That is normal for a copy, so it is not among the warnings.
+    std::optional<std::string> missing_stop_text() const;
 
  private:
     Expected<> note_unlistable(const std::map<std::string, Error>& folders);
@@ -116,6 +121,7 @@ class BackupListing {
     std::set<std::string> skipped_;
     bool has_all_stores_ = false;
     bool is_running_ = false;
+    bool was_running_ = false;  // according to the newest checkpoint
     std::map<std::string, Generations> stores_;
     std::map<std::string, Error> unlistable_;
     std::map<std::uint64_t, SavedCluster> clusters_;

@@ -7,6 +7,7 @@
 
 #include "fsm/snapshot/snapshot.h"
 #include "server/backup/cluster_periods.h"
+#include "server/backup/store_lifetimes.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/base/rfc3339.h"
@@ -49,7 +50,7 @@ nlohmann::ordered_json verify_generations(BackupListing& listing, const std::str
         one["store"] = directory.origin().store;
         if (!all.is_null()) {
             one["sound"] = one["sound"] == true && all["sound"] == true;
-            for (const char* const list : {"ranges", "holes", "damage"}) {
+            for (const char* const list : {"ranges", "erased", "holes", "damage"}) {
                 one[list].insert(one[list].begin(), all[list].begin(), all[list].end());
             }
         }
@@ -107,12 +108,17 @@ struct ClusterReport {
         for (const std::string& warning : warnings) {
             lines += "warning: " + printable(warning) + "\n";
         }
-        return lines;
+        return lines + (missing_stop ? "note: " + *missing_stop + "\n" : "");
     }
 
     nlohmann::ordered_json json(const std::string& path, bool is_sound) const {
-        return {{"directory", path}, {"sound", is_sound},    {"stores", stores},
-                {"ranges", ranges},  {"problems", problems}, {"warnings", warnings}};
+        return {{"directory", path},
+                {"sound", is_sound},
+                {"stores", stores},
+                {"ranges", ranges},
+                {"problems", problems},
+                {"warnings", warnings},
+                {"ends_without_stop", missing_stop.has_value()}};
     }
 
     nlohmann::ordered_json stores = nlohmann::ordered_json::array();
@@ -120,6 +126,7 @@ struct ClusterReport {
     std::string range_lines;
     std::vector<std::string> problems;
     std::vector<std::string> warnings;
+    std::optional<std::string> missing_stop;  // see BackupListing::missing_stop_text()
 };
 
 void report_periods(const BackupListing& listing, std::int64_t since_ns,
@@ -172,21 +179,12 @@ void report_plan(const BackupListing& listing, bool is_sound, ClusterReport& rep
     }
 }
 
-// Without reading the default store's past, a store counts as existing while it has files.
-StoreLifetimes lifetimes_by_names(const BackupListing& listing) {
-    // During a transition, some store existed that has no files for that time.
-    StoreLifetimes lifetimes{{"", listing.transitions()}};
-    for (const auto& [name, generations] : listing.stores()) {
-        BackupPeriod life{INT64_MAX, listing.checkpoint().contains(name) ? listing.end_ns() : 0};
-        for (const auto& [number, generation] : generations) {
-            for (const BackupRange& range : generation.ranges()) {
-                life = {std::min(life.first_ns, range.first_ns),
-                        std::max(life.last_ns, range.last_ns)};
-            }
-        }
-        lifetimes[name] = {life};
+// For the backup of one store.
+void report_stale_store(const BackupListing& listing, std::vector<std::string>& warnings) {
+    const StorePlan plan = plan_restore(listing, {.stores = {{"", std::nullopt}}}).stores.at("");
+    if (plan.verdict == StorePlan::Verdict::stale) {
+        warnings.insert(warnings.begin(), plan.reason.text);
     }
-    return lifetimes;
 }
 
 // Returns the line for people.
@@ -228,7 +226,8 @@ BackupReport verify_all_files(BackupListing& listing, ShowProgress progress) {
     std::erase_if(damaged, [&](const std::string& path) {
         return listing.complete_checkpoint() != 0 && is_failed_download(listing.files(), path);
     });
-    ClusterReport cluster{.warnings = listing.warnings()};
+    ClusterReport cluster{.warnings = listing.warnings(),
+                          .missing_stop = listing.missing_stop_text()};
     StoreLifetimes lifetimes;
     std::string text;
     bool is_sound = true;
@@ -250,6 +249,7 @@ BackupReport verify_all_files(BackupListing& listing, ShowProgress progress) {
         }
         const BackupOrigin& origin = generations.rbegin()->second.origin();
         if (!listing.has_all_stores()) {
+            report_stale_store(listing, cluster.warnings);
             report["directory"] = listing.path();
             report["warnings"] = cluster.warnings;
             text = backup_report_text(report) +
@@ -288,7 +288,8 @@ BackupReport verify_one_moment(BackupListing& listing, const std::optional<Momen
         return {};
     };
     const Expected<> result = check();
-    ClusterReport report{.warnings = reader.warnings()};
+    ClusterReport report{.warnings = reader.warnings(),
+                         .missing_stop = listing.missing_stop_text()};
     if (!result) {
         report.problems.push_back(result.error().text);
     }
@@ -302,7 +303,13 @@ BackupReport verify_one_moment(BackupListing& listing, const std::optional<Momen
         text += report_checked_store(listing, name, plan, report);
     }
     if (listing.has_all_stores()) {
-        report.add_ranges(find_cluster_periods(listing, lifetimes_by_names(listing)),
+        // A check of another moment in a remote downloads only the files of that moment.
+        const Expected<StoreLifetimes> lifetimes =
+            to && listing.is_remote() ? guess_lifetimes(listing) : read_lifetimes(listing);
+        if (!lifetimes) {
+            return {{}, "", lifetimes.error()};
+        }
+        report.add_ranges(find_cluster_periods(listing, *lifetimes),
                           "has files, not all of them checked,");
     } else {
         report.ranges = backup_ranges_json(listing.stores().at("").rbegin()->second);

@@ -18,7 +18,8 @@ struct BackupReport {
 
 // Checks all generations of all stores.
 BackupReport verify_all_files(BackupListing& listing, ShowProgress progress = nullptr);
-// Reads only what a restore of that moment does, which is the newest by default.
+// Checks only what a restore of that moment reads, which is the newest by default. To list the
+// periods, it may read more of the default store (store_lifetimes.h).
 BackupReport verify_one_moment(BackupListing& listing, const std::optional<Moment>& to,
                                ShowProgress progress = nullptr);
 

@@ -73,7 +73,7 @@ Expected<> BackupStore::add_changes(const v1::HistoryPart& part) {
         return {};
     }
     RAFT_RETURN_IF_FAILED(disk_.publish(directory_.path_of(file), encode_changes(part)));
-    directory_.add_clock_steps(part);
+    directory_.learn_from(part);
     directory_.accept(file);
     return {};
 }
@@ -82,16 +82,22 @@ Expected<> BackupStore::tidy() {
     RAFT_RETURN_IF_FAILED(directory_.list());
     // Deleting comes first, because the disk may be full.
     RAFT_RETURN_IF_FAILED(prune());
-    RAFT_RETURN_IF_FAILED(remove_merged());
+    RAFT_RETURN_IF_FAILED(remove_merged(copy_time_max_ns));
     RAFT_RETURN_IF_FAILED(merge(16));
     warn_of_damage();
     return {};
 }
 
-Expected<> BackupStore::remove_merged() {
+Expected<> BackupStore::free_space() {
+    RAFT_RETURN_IF_FAILED(prune());
+    return remove_merged(std::min(keep_ns_.value_or(copy_time_max_ns), copy_time_max_ns));
+}
+
+Expected<> BackupStore::remove_merged(std::int64_t age_ns_min) {
     std::vector<BackupFile> old = directory_.changes();
-    std::erase_if(old, [this](const BackupFile& file) {
-        return !disk_.is_seen_by_all_copies(directory_.path_of(file));
+    std::erase_if(old, [&](const BackupFile& file) {
+        return disk_.status(directory_.path_of(file)).value_or(BackupDisk::Status()).age_ns <=
+               age_ns_min;
     });
     for (const BackupFile& outer : outermost_files(old)) {
         std::vector<BackupFile> superseded;
@@ -164,6 +170,9 @@ Expected<> BackupStore::merge(std::size_t files_min) {
             RAFT_ASSERT(BackupFile::of(merged).last == file.after);
             merged.mutable_records()->append(part->records());
             *merged.mutable_last() = part->last();
+            if (part->has_interruption()) {
+                *merged.mutable_interruption() = part->interruption();
+            }
         }
     }
     return add_changes(merged);

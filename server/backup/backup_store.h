@@ -48,6 +48,9 @@ class BackupStore {
     // Notices files that are gone, merges small ones, and removes those that have
     // expired or were merged an hour ago. Its cost grows with the number of files.
     Expected<> tidy();
+    // Removes the files that have expired, and those that were merged an hour or a shorter
+    // `keep_ns` ago, which is as long as a copy may take. It needs no space on the disk.
+    Expected<> free_space();
     // Merges the newest small files, if there are at least `files_min` of them.
     Expected<> merge(std::size_t files_min);
     // Deletes the generation if `has_expired` accepts its last time. It needs no open().
@@ -62,7 +65,7 @@ class BackupStore {
     Expected<> remove(const std::vector<BackupFile>& files, const std::string& replacement);
     std::vector<BackupFile> files_to_merge() const;
     Expected<> prune();
-    Expected<> remove_merged();
+    Expected<> remove_merged(std::int64_t age_ns_min);
     std::int64_t age_ns(const BackupFile& base) const;
     std::uint64_t bytes_of(const BackupFile& file) const;
     void warn_of_damage();

@@ -16,6 +16,8 @@ constexpr int checksum_record = 1;
 constexpr int behind_record = 2;
 constexpr int unlisted_record = 3;
 constexpr int transition_record = 4;
+constexpr int failed_stop_record = 5;
+constexpr int running_record = 6;
 
 std::string encode_marks(const Checkpoint& marks) {
     std::string lines;
@@ -77,6 +79,10 @@ bool decode_records(const std::string& text, CheckpointFile& checkpoint) {
             mark->second.completeness = Completeness::unlisted;
         } else if (kind == transition_record && checkpoint.transitions.size() < transitions_max) {
             checkpoint.transitions.push_back({static_cast<std::int64_t>(first), second});
+        } else if (kind == failed_stop_record) {
+            mark->second.stopped_ns = static_cast<std::int64_t>(first);
+        } else if (kind == running_record) {
+            checkpoint.is_running = true;
         }
     }
     return true;
@@ -92,6 +98,12 @@ std::string encode_checkpoint(const CheckpointFile& checkpoint) {
             records += fmt::format(" {} {} {} 0", name, is_behind ? behind_record : unlisted_record,
                                    mark.listed_index);
         }
+        if (mark.stopped_ns > 0) {
+            records += fmt::format(" {} {} {} 0", name, failed_stop_record, mark.stopped_ns);
+        }
+    }
+    if (checkpoint.is_running) {
+        records += fmt::format(" {} {} 0 0", fsm::default_store_name, running_record);
     }
     for (const auto& [first_ns, last_ns] : checkpoint.transitions) {
         records += fmt::format(" {} {} {} {}", fsm::default_store_name, transition_record, first_ns,

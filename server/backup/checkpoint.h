@@ -13,6 +13,8 @@
 //   NAME 2 INDEX 0           the store was listed at this index, which the backup lacks
 //   NAME 3 0 0               the store was listed without a position
 //   default 4 FIRST LAST     a transition
+//   NAME 5 TIME 0            the backup was stopped then, and couldn't save the last changes
+//   default 6 0 0            the backup went on after this checkpoint
 //
 // Releases up to cluster version 23 take a record for that store's line, and replace it with the
 // real line that follows. So a record can only name a store that has a line.
@@ -50,6 +52,7 @@ struct StoreMark {
     std::int64_t time_ns = 0;      // UTC; no change had followed by then
     Completeness completeness = Completeness::unrecorded;
     fsm::Index listed_index = 0;  // 0 unless the store is behind
+    std::int64_t stopped_ns = 0;  // UTC of a stop that has failed for this store; 0: none
 
     friend bool operator==(const StoreMark&, const StoreMark&) = default;
 };
@@ -65,6 +68,7 @@ inline constexpr std::size_t transitions_max = 1000;
 struct CheckpointFile {
     Checkpoint marks;
     std::vector<BackupPeriod> transitions;  // oldest first, at most transitions_max
+    bool is_running = false;                // a backup with --follow wrote it before any stop
 };
 
 // The marks include the default store, and none is `unrecorded`.

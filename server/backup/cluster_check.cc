@@ -27,12 +27,7 @@ BackupAttempt ClusterCheck::admit(const ListedPosition& position) {
         }
         listing.read_clusters();
     }
-    std::string text;
-    const bool has_record = read_whole_file(state_.files(), record_path(), text).has_value();
-    std::istringstream record(text);
-    for (std::uint64_t cluster = 0; record >> cluster;) {
-        own_.insert(cluster);
-    }
+    const bool has_record = load_record();
     const std::size_t recorded = own_.size();
     if (std::exchange(state_.accepts_new_cluster, false)) {
         for (const std::uint64_t cluster : listing.clusters() | std::views::keys) {
@@ -55,11 +50,30 @@ BackupAttempt ClusterCheck::admit(const ListedPosition& position) {
     if (listing.clusters().contains(admitted_)) {
         foreign_cluster_ids_.erase(listing.clusters().at(admitted_).cluster_id);
     }
-    if (!options_.copy_to.empty() && (own_.size() > recorded || !has_record)) {
+    is_record_due_ = !options_.copy_to.empty() && (own_.size() > recorded || !has_record);
+    return {};
+}
+
+bool ClusterCheck::load_record() {
+    std::string text;
+    const bool has_record = read_whole_file(state_.files(), record_path(), text).has_value();
+    std::istringstream record(text);
+    for (std::uint64_t cluster = 0; record >> cluster;) {
+        own_.insert(cluster);
+    }
+    return has_record;
+}
+
+void ClusterCheck::save_record() {
+    if (std::exchange(is_record_due_, false)) {
         state_.record(
             state_.disk.publish(record_path(), fmt::format("{}\n", fmt::join(own_, "\n"))));
     }
-    return {};
+}
+
+bool ClusterCheck::has_followed(std::uint64_t cluster) {
+    load_record();
+    return is_own(cluster);
 }
 
 BackupAttempt ClusterCheck::check(const ListedPosition& position, const BackupListing& listing) {

@@ -25,11 +25,15 @@ class ClusterCheck {
 
     // `position` is that of the default store, which the source has chosen.
     BackupAttempt admit(const ListedPosition& position);
+    // Writes the record if admit() has added to it. Call it before saving the cluster's files.
+    void save_record();
     bool has_admitted() const { return admitted_ != 0; }
     // Whether the directory has files of a drill, which don't belong in the remote.
     bool has_refused_fork() const { return has_refused_fork_; }
     // Makes admit() look at the directory again, after files were fetched.
     void reset() { admitted_ = 0; }
+    // Whether this directory's own backup has followed the cluster. It needs no admit().
+    bool has_followed(std::uint64_t cluster);
     // Whether --keep applies to the generation at this path.
     bool may_expire(const std::string& generation_path) const;
 
@@ -42,12 +46,15 @@ class ClusterCheck {
     bool is_own(std::uint64_t cluster) const {
         return options_.copy_to.empty() || own_.contains(cluster);
     }
+    // Returns whether there is a record.
+    bool load_record();
     std::string record_path() const;
 
     const FollowOptions& options_;
     FollowerState& state_;
     std::uint64_t admitted_ = 0;
     bool has_refused_fork_ = false;
+    bool is_record_due_ = false;
     std::set<std::uint64_t> own_;
     std::set<std::uint64_t> foreign_cluster_ids_;  // the files of all stores have a cluster id
 };

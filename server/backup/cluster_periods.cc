@@ -22,21 +22,6 @@ BackupPeriods united_periods(BackupPeriods periods) {
     return united;
 }
 
-BackupPeriods periods_without(const BackupPeriods& periods, const BackupPeriods& removed) {
-    const BackupPeriods cuts = united_periods(removed);
-    BackupPeriods rest;
-    for (BackupPeriod period : united_periods(periods)) {
-        for (const BackupPeriod& cut : cuts) {
-            if (cut.first_ns <= period.last_ns && cut.last_ns >= period.first_ns) {
-                rest.push_back({period.first_ns, cut.first_ns - 1});
-                period.first_ns = std::min(cut.last_ns, INT64_MAX - 1) + 1;
-            }
-        }
-        rest.push_back(period);
-    }
-    return united_periods(std::move(rest));
-}
-
 BackupPeriods saved_periods(const BackupListing& listing, const std::string& store) {
     BackupPeriods periods;
     if (const auto found = listing.stores().find(store); found != listing.stores().end()) {
@@ -65,9 +50,27 @@ BackupPeriods cluster_lifetimes(const BackupListing::Generations& generations) {
     return lifetimes;
 }
 
-bool is_transition(const BackupListing& listing, const BackupPeriod& gap) {
+BackupPeriods erased_periods(const BackupListing& listing, const std::string& store) {
+    BackupPeriods periods;
+    if (const auto found = listing.stores().find(store); found != listing.stores().end()) {
+        for (const auto& [number, generation] : found->second) {
+            const std::vector<BackupRange> ranges = generation.ranges();
+            for (std::size_t next = 1; next < ranges.size(); ++next) {
+                if (generation.forgotten_index(ranges[next - 1], ranges[next]) != 0) {
+                    periods.push_back({ranges[next - 1].last_ns, ranges[next].first_ns});
+                }
+            }
+        }
+    }
+    return periods;
+}
+
+// Whether the gap is a transition, or `cairn forget` has caused it.
+bool is_unavoidable(const BackupListing& listing, const std::string& store,
+                    const BackupPeriod& gap) {
+    const BackupPeriods unerased = periods_without({gap}, erased_periods(listing, store));
     return std::ranges::all_of(
-        periods_without({gap}, listing.transitions()), [](const BackupPeriod& rest) {
+        periods_without(unerased, listing.transitions()), [](const BackupPeriod& rest) {
             return rest.last_ns - rest.first_ns <= unrecorded_transition_ns_max;
         });
 }
@@ -90,6 +93,21 @@ bool may_have_pruned(const BackupListing& listing, const std::string& store,
 
 }  // namespace
 
+BackupPeriods periods_without(const BackupPeriods& periods, const BackupPeriods& removed) {
+    const BackupPeriods cuts = united_periods(removed);
+    BackupPeriods rest;
+    for (BackupPeriod period : united_periods(periods)) {
+        for (const BackupPeriod& cut : cuts) {
+            if (cut.first_ns <= period.last_ns && cut.last_ns >= period.first_ns) {
+                rest.push_back({period.first_ns, cut.first_ns - 1});
+                period.first_ns = std::min(cut.last_ns, INT64_MAX - 1) + 1;
+            }
+        }
+        rest.push_back(period);
+    }
+    return united_periods(std::move(rest));
+}
+
 ClusterPeriods find_cluster_periods(const BackupListing& listing, const StoreLifetimes& lifetimes) {
     if (!listing.stores().contains(saved_default_store)) {
         return {};
@@ -109,7 +127,7 @@ ClusterPeriods find_cluster_periods(const BackupListing& listing, const StoreLif
                 return gap.first_ns == each.first_ns ? is_saved_next : gap.last_ns == each.last_ns;
             });
             gaps.push_back(gap);
-            if (!is_ragged_end && !is_transition(listing, gap)) {
+            if (!is_ragged_end && !is_unavoidable(listing, store, gap)) {
                 found.missing.push_back({store, gap,
                                          (saved.empty() || saved.front().first_ns > gap.last_ns) &&
                                              may_have_pruned(listing, store, gap)});

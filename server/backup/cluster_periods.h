@@ -19,12 +19,16 @@ struct MissingPeriod {
 
 struct ClusterPeriods {
     std::vector<BackupPeriod> restorable;
-    // This omits unavoidable gaps: those at the start and end of a cluster's backup, and
-    // transitions (checkpoint.h).
+    // This omits unavoidable gaps: those at the start and end of a cluster's backup,
+    // transitions (checkpoint.h), and those that `cairn forget` has caused.
     std::vector<MissingPeriod> missing;
 };
 
-// `lifetimes` come from verifying all generations of the default store.
+// The result is sorted, and has no overlaps.
+std::vector<BackupPeriod> periods_without(const std::vector<BackupPeriod>& periods,
+                                          const std::vector<BackupPeriod>& removed);
+
+// `lifetimes` come from verifying all generations of the default store, or from store_lifetimes.h.
 ClusterPeriods find_cluster_periods(const BackupListing& listing, const StoreLifetimes& lifetimes);
 
 }  // namespace cairn::server

@@ -10,7 +10,7 @@
 #include <spdlog/fmt/fmt.h>
 #include <spdlog/fmt/ranges.h>
 
-#include "raft/core/invariant.h"
+#include "server/backup/checkpoint_writer.h"
 #include "server/backup/cluster_check.h"
 #include "server/backup/copy_scheduler.h"
 #include "server/backup/retention.h"
@@ -60,7 +60,8 @@ class BackupFollower {
     bool visit(const std::string& name, const ListedPosition& position);
     BackupAttempt step(const std::string& name, const ListedPosition& position);
     void add_transition(std::int64_t last_ns);
-    void write_checkpoint(bool is_last);
+    void write_checkpoint(bool is_urgent);
+    void free_space(const ListedPositions& positions);
     void remove_expired();
     SavedTimes saved_times() const;
     void copy_directory();
@@ -72,30 +73,26 @@ class BackupFollower {
     FollowerState state_;
     ClusterCheck cluster_{options_, state_};
     CopyScheduler copies_{options_, state_};
+    CheckpointWriter checkpoints_{options_, state_};
     std::map<std::string, StoreFollower> stores_;
-    BackupPruner pruner_{options_, state_, cluster_, stores_};
+    BackupPruner pruner_{options_, state_, cluster_, checkpoints_, stores_};
     std::vector<std::string> failures_;  // the last round's errors
     bool is_list_failing_ = false;
     bool is_check_failing_ = false;
     std::size_t refusals_ = 0;  // nodes in a row that belong to another cluster
     bool has_warned_ = false;   // about stores that the backup leaves out
     bool shows_progress_ = true;
+    bool has_freed_space_ = false;
     BackupTime end_at_ = BackupTime::max();
     // A stop, or a single backup, needs only the changes from before it began. These stores have
     // them, however much is written since. It is nullopt while the backup follows.
     std::optional<std::set<std::string>> finished_;
     std::optional<BackupTime> stopped_at_;
     std::optional<BackupTime> last_changes_deadline_;
+    std::int64_t failed_stop_ns_ = 0;  // UTC of a stop that didn't save all last changes; 0: none
 
     std::int64_t listed_ns_ = 0;           // UTC of this round's list; 0: there is none
     std::int64_t previous_listed_ns_ = 0;  // the same for the round before
-    std::vector<BackupPeriod> transitions_;
-
-    Checkpoint checkpoint_;
-    std::uint64_t checkpoint_number_ = 0;
-    bool has_own_checkpoint_ = false;  // since the stores were loaded
-    BackupTime checkpoint_at_;
-    BackupTime changed_at_ = state_.now();
 
     SavedTimes confirmed_;
     BackupTime next_confirmation_at_;
@@ -160,18 +157,13 @@ void BackupFollower::load_stores() {
     if (is_cluster_backup(state_.files(), options_.directory)) {
         state_.record(listing.open(options_.directory));
     }
-    for (const std::uint64_t number : list_checkpoints(state_.files(), options_.directory)) {
-        state_.checkpoint_number = std::max(state_.checkpoint_number, number);
-    }
-    checkpoint_ = listing.checkpoint();
-    transitions_ = listing.transitions();
+    checkpoints_.load(listing);
     listed_ns_ = 0;
-    checkpoint_number_ = listing.complete_checkpoint();
-    has_own_checkpoint_ = false;
     cluster_.reset();
-    for (const auto& [name, mark] : checkpoint_) {
+    const Checkpoint& marks = checkpoints_.marks();
+    for (const auto& [name, mark] : marks) {
         const auto progress =
-            state_.show_progress("checking store", stores_.size() + 1, checkpoint_.size());
+            state_.show_progress("checking store", stores_.size() + 1, marks.size());
         stores_.try_emplace(name, options_, state_, name, mark);
     }
 }
@@ -205,6 +197,8 @@ void BackupFollower::follow() {
 
 // A planned stop must lose no change. It goes on while a store makes progress, up to the deadline.
 void BackupFollower::save_last_changes(BackupTime deadline) {
+    const std::int64_t began_ns = state_.clock.utc_ns();
+    failed_stop_ns_ = 0;
     finished_.emplace();
     last_changes_deadline_ = deadline;
     end_at_ = std::min(deadline, state_.now() + stop_stall_time_max);
@@ -235,6 +229,10 @@ void BackupFollower::save_last_changes(BackupTime deadline) {
                                      : fmt::format("the stores {}", fmt::join(names, ", ")),
                                  cause));
     failures_ = {"it stopped before it had saved the last changes"};
+    failed_stop_ns_ = began_ns;
+    if (!options_.all_stores && !stores_.empty()) {
+        stores_.begin()->second.record_failed_stop(began_ns);
+    }
 }
 
 std::vector<std::string> BackupFollower::unfinished_stores() const {
@@ -257,7 +255,7 @@ void BackupFollower::copy_last_changes() {
     if (!state_.result) {
         // If the nodes have lost their data, the directory has the only copy of their last changes.
         if (!options_.copy_to.empty() && !copies_.is_current() && !cluster_.has_refused_fork()) {
-            copies_.start(checkpoint_number_, {});
+            copies_.start(checkpoints_.number(), {});
             copies_.finish(deadline);
         }
         return;
@@ -314,9 +312,11 @@ bool BackupFollower::run_round() {
     if (!positions || !state_.result || (options_.all_stores && !admits(*positions))) {
         return false;
     }
-    if (!has_own_checkpoint_) {
+    if (!checkpoints_.has_own()) {
         state_.announce_round();
     }
+    free_space(*positions);
+    cluster_.save_record();
     listed_ns_ = options_.all_stores ? positions->at(saved_default_store).utc_ns : 0;
     for (auto store = stores_.begin(); store != stores_.end();) {
         if (positions->contains(store->first)) {
@@ -427,21 +427,9 @@ bool BackupFollower::visit(const std::string& name, const ListedPosition& positi
 
 // The backup couldn't have saved the time since the last list any sooner.
 void BackupFollower::add_transition(std::int64_t last_ns) {
-    if (previous_listed_ns_ == 0 || last_ns - previous_listed_ns_ <= unrecorded_transition_ns_max) {
-        return;
+    if (previous_listed_ns_ != 0) {
+        checkpoints_.add_transition({previous_listed_ns_, last_ns});
     }
-    if (!transitions_.empty() && transitions_.back().first_ns == previous_listed_ns_) {
-        transitions_.back().last_ns = std::max(transitions_.back().last_ns, last_ns);
-        return;
-    }
-    const std::vector<std::uint64_t> since = list_since_times(state_.files(), options_.directory);
-    std::erase_if(transitions_, [&since](const BackupPeriod& each) {
-        return !since.empty() && std::cmp_less(each.last_ns, since.back());
-    });
-    if (transitions_.size() >= transitions_max) {
-        transitions_.erase(transitions_.begin());
-    }
-    transitions_.push_back({previous_listed_ns_, last_ns});
 }
 
 // In the backup of all stores, one that fails stops no other.
@@ -467,37 +455,27 @@ BackupAttempt BackupFollower::step(const std::string& name, const ListedPosition
     return attempt;
 }
 
-// While no store changes, the pause between checkpoints doubles, up to a minute.
-void BackupFollower::write_checkpoint(bool is_last) {
-    if (!cluster_.has_admitted() || state_.needs_fetch || !state_.result) {
+void BackupFollower::write_checkpoint(bool is_urgent) {
+    if (!options_.all_stores || state_.needs_fetch || !state_.result) {
         return;
     }
-    Checkpoint next;
+    if (!cluster_.has_admitted()) {
+        if (failed_stop_ns_ != 0 && stores_.contains(saved_default_store) &&
+            cluster_.has_followed(stores_.at(saved_default_store).saved_founding_id())) {
+            checkpoints_.record_failed_stop(failed_stop_ns_);
+        }
+        return;
+    }
+    Checkpoint marks;
     for (const auto& [name, store] : stores_) {
-        next[name] = store.mark();
+        marks[name] = store.mark();
+        // If the store was listed during the stop, its completeness says what is missing.
+        if (stopped_at_ > BackupTime(std::chrono::nanoseconds(store.listed().steady_ns))) {
+            marks[name].stopped_ns = failed_stop_ns_;
+        }
     }
-    // Readers reject a checkpoint without the default store, but it would let older ones expire.
-    RAFT_ASSERT(next.contains(saved_default_store));
-    const bool is_idle = std::ranges::equal(next, checkpoint_, [](const auto& a, const auto& b) {
-        return a.first == b.first && a.second.generation == b.second.generation &&
-               a.second.index == b.second.index && a.second.completeness == b.second.completeness;
-    });
-    const BackupTime now = state_.now();
-    const auto pause =
-        std::min<BackupTime::duration>(checkpoint_at_ - changed_at_, std::chrono::minutes(1));
-    if (std::exchange(has_own_checkpoint_, true) &&
-        (next == checkpoint_ || (is_idle && !is_last && now < checkpoint_at_ + pause))) {
-        return;
-    }
-    changed_at_ = is_idle ? changed_at_ : now;
-    checkpoint_at_ = now;
-    checkpoint_ = std::move(next);
-    checkpoint_number_ = state_.checkpoint_number = state_.next_number(state_.checkpoint_number);
-    const std::string path = checkpoint_path(options_.directory, checkpoint_number_);
-    state_.record(state_.disk.create_folder(folder_of_path(path)));
-    state_.record(state_.disk.publish(path, encode_checkpoint({checkpoint_, transitions_})));
-    ++state_.written_files;
-    if (options_.follows && list_since_times(state_.files(), options_.directory).empty()) {
+    if (checkpoints_.write(std::move(marks), options_.follows && !stopped_at_, is_urgent) &&
+        options_.follows && list_since_times(state_.files(), options_.directory).empty()) {
         std::int64_t since_ns = 0;
         for (const auto& [name, store] : stores_) {
             since_ns = std::max(since_ns, store.oldest_ns());
@@ -506,9 +484,21 @@ void BackupFollower::write_checkpoint(bool is_last) {
     }
 }
 
+// The last run may have ended on a full disk, so all that has expired goes before the first write.
+// It waits for the cluster, which shows that the directory is the right one, and what is current.
+void BackupFollower::free_space(const ListedPositions& positions) {
+    if (!goes_on() || !state_.may_delete || std::exchange(has_freed_space_, true)) {
+        return;
+    }
+    if (!options_.all_stores) {
+        stores_.try_emplace("", options_, state_, "");
+    }
+    pruner_.free_space(positions);
+}
+
 void BackupFollower::remove_expired() {
-    if (goes_on() && state_.may_delete && (!options_.all_stores || has_own_checkpoint_)) {
-        pruner_.remove_expired(checkpoint_number_);
+    if (goes_on() && state_.may_delete && (!options_.all_stores || checkpoints_.has_own())) {
+        pruner_.remove_expired();
     }
 }
 
@@ -531,7 +521,7 @@ void BackupFollower::copy_directory() {
         }
         write_checkpoint(true);  // the confirmed time must be one that can be restored
     }
-    copies_.start(checkpoint_number_, saved_times());
+    copies_.start(checkpoints_.number(), saved_times());
 }
 
 // Confirmations are rate-limited, because each one is a write in the default store.

@@ -6,6 +6,7 @@ backup_sources = files(
   'backup_report.cc',
   'backup_store.cc',
   'checkpoint.cc',
+  'checkpoint_writer.cc',
   'cluster_check.cc',
   'cluster_periods.cc',
   'copy_scheduler.cc',
@@ -21,6 +22,7 @@ backup_sources = files(
   'restore_plan.cc',
   'retention.cc',
   'store_follower.cc',
+  'store_lifetimes.cc',
   'stores.cc',
   'upload_plan.cc',
 )

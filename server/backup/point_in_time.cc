@@ -250,12 +250,16 @@ nlohmann::ordered_json describe_backup_directory(const BackupDirectory& director
     using Report = nlohmann::ordered_json;
     const Report ranges = backup_ranges_json(directory);
     Report holes = Report::array();
+    Report erased = Report::array();
     Report damage = Report::array();
     const std::vector<BackupRange> found = directory.ranges();
     for (std::size_t next = 1; next < found.size(); ++next) {
-        if (found[next].first_ns > since_ns) {
-            holes.push_back(
-                {{"after", ranges[next - 1]["last"]}, {"before", ranges[next]["first"]}});
+        Report gap = {{"after", ranges[next - 1]["last"]}, {"before", ranges[next]["first"]}};
+        if (const fsm::Index index = directory.forgotten_index(found[next - 1], found[next])) {
+            gap["forgotten_index"] = index;
+            erased.push_back(std::move(gap));
+        } else if (found[next].first_ns > since_ns) {
+            holes.push_back(std::move(gap));
         }
     }
     const std::vector<BackupFile>& changes = directory.changes();
@@ -286,6 +290,7 @@ nlohmann::ordered_json describe_backup_directory(const BackupDirectory& director
             {"sound", (!ranges.empty() || has_expired) && holes.empty() && damage.empty()},
             {"founding_id", hexadecimal(directory.founding_id())},
             {"ranges", ranges},
+            {"erased", erased},
             {"holes", holes},
             {"damage", damage}};
 }
@@ -300,12 +305,17 @@ Error refuse_backup_moment(const BackupDirectory& directory, const std::optional
         ((!has_damaged_base && is_before_range(directory, *moment, ranges.front())) ||
          (is_after_range(directory, *moment, ranges.back()) &&
           ranges.back().end == directory.newest()));
-    std::string error = fmt::format(
-        "{}: can't restore {}: {}", directory.path(),
-        !moment          ? "the newest moment"
-        : moment->utc_ns ? local_time_text(*moment->utc_ns, !moment->is_whole_second)
-                         : "index " + moment->text(),
-        is_outside ? "the backup doesn't reach that far" : "the backup has a hole there");
+    const std::optional<BackupGap> gap = moment ? gap_with(directory, *moment) : std::nullopt;
+    const bool is_erased = gap && directory.forgotten_index(gap->before, gap->after) != 0;
+    std::string error =
+        fmt::format("{}: can't restore {}: {}", directory.path(),
+                    !moment          ? "the newest moment"
+                    : moment->utc_ns ? local_time_text(*moment->utc_ns, !moment->is_whole_second)
+                                     : "index " + moment->text(),
+                    is_outside  ? "the backup doesn't reach that far"
+                    : is_erased ? "the backup has a hole there, because cairn forget had erased "
+                                  "changes before they were saved"
+                                : "the backup has a hole there");
     if (!directory.damage().empty()) {
         const auto& [file, what] = *directory.damage().begin();
         error += fmt::format(" ({}: {})", file.name(), what);
@@ -316,6 +326,28 @@ Error refuse_backup_moment(const BackupDirectory& directory, const std::optional
     }
     return {is_outside ? Error::Kind::invalid : Error::Kind::damaged,
             error + (ranges.empty() ? "; it has no intact .backup file" : "")};
+}
+
+}  // namespace
+
+std::optional<BackupGap> gap_with(const BackupDirectory& directory, const Moment& moment) {
+    const std::vector<BackupRange> ranges = directory.ranges();
+    for (std::size_t next = 1; next < ranges.size(); ++next) {
+        if (is_after_range(directory, moment, ranges[next - 1]) &&
+            is_before_range(directory, moment, ranges[next])) {
+            return BackupGap{ranges[next - 1], ranges[next]};
+        }
+    }
+    return std::nullopt;
+}
+
+BaseSpan span_of_base(const BackupDirectory& directory, const BackupFile& base) {
+    const BackupRange range =
+        backup_range_with(directory, {base.last.index}).value_or(BackupRange());
+    const auto next = std::ranges::upper_bound(directory.bases(), base);
+    const bool is_last = next == directory.bases().end() || next->last > range.end;
+    return {{base.time_ns, is_last ? range.last_ns : next->time_ns},
+            changes_up_to(directory, base, {last_index_of_base(directory, base)})};
 }
 
 void verify_from_base(BackupDirectory& directory, const BackupFile& base,
@@ -332,14 +364,8 @@ void verify_from_base(BackupDirectory& directory, const BackupFile& base,
         }
     };
     replay_from_base(directory, base, last_index_of_base(directory, base), on_catalog);
-    const BackupRange range =
-        backup_range_with(directory, {base.last.index}).value_or(BackupRange());
-    const auto next = std::ranges::upper_bound(directory.bases(), base);
-    const bool is_last = next == directory.bases().end() || next->last > range.end;
-    on_catalog({}, is_last ? range.last_ns : next->time_ns);
+    on_catalog({}, span_of_base(directory, base).period.last_ns);
 }
-
-}  // namespace
 
 bool has_doubtful_times(const BackupDirectory& directory) {
     std::vector<BackupFile> files = directory.all_files();
@@ -433,6 +459,13 @@ std::string backup_report_text(const nlohmann::ordered_json& report, const std::
     }
     if (report["ranges"].empty() && report["sound"] == false) {
         text += indent + "problem: there is no intact .backup file, so nothing can be restored\n";
+    }
+    for (const nlohmann::ordered_json& gap : report["erased"]) {
+        text += fmt::format(
+            "{}erased: after {}, before {}; cairn forget had erased the changes up to index {} "
+            "before they were saved\n",
+            indent, backup_moment_text(gap["after"]), backup_moment_text(gap["before"]),
+            gap["forgotten_index"].dump());
     }
     for (const nlohmann::ordered_json& hole : report["holes"]) {
         text += indent + "problem: a hole after " + backup_moment_text(hole["after"]) +

@@ -28,6 +28,15 @@ struct MomentFiles {
 // and by what has been read so far. Damaged files are an error only if no others replace them.
 Expected<MomentFiles> plan_moment(const BackupDirectory& directory,
                                   const std::optional<Moment>& moment);
+// The ranges on both sides of a period that can't be restored.
+struct BackupGap {
+    BackupRange before;
+    BackupRange after;
+};
+
+// Returns nullopt unless the moment is between two ranges.
+std::optional<BackupGap> gap_with(const BackupDirectory& directory, const Moment& moment);
+
 // Whether the names, or the changes that were read, show that a clock may have been wrong.
 bool has_doubtful_times(const BackupDirectory& directory);
 // Refuses a moment that is in doubt (history::LocatedTime). Returns false if it has rejected a
@@ -40,10 +49,23 @@ std::optional<LoadedSnapshot> replay_moment(BackupDirectory& directory, const Mo
 // When each store was in the catalog, by name.
 using StoreLifetimes = std::map<std::string, std::vector<BackupPeriod>>;
 
+// The time for which a base is the newest, and the files that cover it.
+struct BaseSpan {
+    BackupPeriod period;
+    std::vector<BackupFile> changes;
+};
+
+// It judges by the names of the files.
+BaseSpan span_of_base(const BackupDirectory& directory, const BackupFile& base);
+// Replays the base's span, rejects damaged files, and adds to `lifetimes`.
+void verify_from_base(BackupDirectory& directory, const BackupFile& base,
+                      StoreLifetimes& lifetimes);
+
 // Reads all files and replays their changes. The result is what `cairn verify --json` prints;
-// "sound" is false if there are holes or damage. Holes before `since_ns` are left by an unfinished
-// deletion, and don't count; 0: that time is unknown. It adds to `lifetimes`. A file that has
-// expired or may be archived goes to `warnings`, if no moment since `since_ns` needs it.
+// "sound" is false if there are holes or damage. A gap that `cairn forget` has caused is "erased",
+// and no hole. Holes before `since_ns` are left by an unfinished deletion, and don't count; 0: that
+// time is unknown. It adds to `lifetimes`. A file that has expired or may be archived goes to
+// `warnings`, if no moment since `since_ns` needs it.
 nlohmann::ordered_json verify_backup_directory(BackupDirectory& directory, std::int64_t since_ns,
                                                StoreLifetimes& lifetimes,
                                                std::vector<std::string>& warnings);

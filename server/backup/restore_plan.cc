@@ -41,14 +41,18 @@ class StorePlanner {
             return {StorePlan::Verdict::unreadable, chosen.error()};
         }
         warn_of_lost_generation();
+        if (!to_ && !listing_.has_all_stores()) {
+            request_end(plan_.generation, plan_.files->range);
+        }
         plan_.time_ns = to_ && to_->utc_ns                ? *to_->utc_ns
                         : uses_mark && mark_.time_ns != 0 ? mark_.time_ns
                                                           : plan_.files->range.last_ns;
         if (const std::string cause = to_ ? "" : why_stale(uses_mark); !cause.empty()) {
             plan_.verdict = StorePlan::Verdict::stale;
             plan_.reason = Error::damaged(
-                fmt::format("the store {} is stale, with its data of {} (index {}): {}", name_,
-                            local_time_text(plan_.time_ns), plan_.files->moment.index, cause));
+                fmt::format("the store{} is stale, with its data of {} (index {}): {}",
+                            name_.empty() ? "" : " " + name_, local_time_text(plan_.time_ns),
+                            plan_.files->moment.index, cause));
         }
         return std::move(plan_);
     }
@@ -59,6 +63,13 @@ class StorePlanner {
             if (!listing_.find(name_, number)->is_inspected(file)) {
                 whole_.unread.push_back({name_, number, file});
             }
+        }
+    }
+
+    // The last file of a range may say why the range ends.
+    void request_end(std::uint64_t number, const BackupRange& range) {
+        if (const auto last = listing_.find(name_, number)->last_changes_at(range.end)) {
+            request(number, {*last});
         }
     }
 
@@ -92,6 +103,9 @@ class StorePlanner {
         } else if (const Expected<MomentFiles> newest = plan_moment(directory, std::nullopt);
                    to && newest && to->utc_ns > newest->range.last_ns) {
             request(number, newest->changes);  // the error says where the backup really ends
+        } else if (const std::optional<BackupGap> gap =
+                       to ? gap_with(directory, *to) : std::nullopt) {
+            request_end(number, gap->before);
         }
         return files;
     }
@@ -251,9 +265,22 @@ class StorePlanner {
                              "whether this one had changed",
                              local_time_text(listing_.end_ns()));
         }
-        const bool is_at_mark = mark_.generation == plan_.generation ||
+        const bool is_at_mark = !listing_.has_all_stores() ||
+                                mark_.generation == plan_.generation ||
                                 listing_.is_unconfirmed_renewal(name_, plan_.generation);
-        return is_at_mark ? why_incomplete(index) : "";
+        const std::string cause = is_at_mark ? why_incomplete(index) : "";
+        return cause.empty() && is_at_mark ? why_interrupted() : cause;
+    }
+
+    std::string why_interrupted() const {
+        const std::int64_t stopped_ns =
+            listing_.has_all_stores()
+                ? mark_.stopped_ns
+                : listing_.find(name_, plan_.generation)->failed_stop_ns(plan_.files->range);
+        return stopped_ns == 0
+                   ? ""
+                   : fmt::format("the backup was stopped at {}, and couldn't save the last changes",
+                                 local_time_text(stopped_ns));
     }
 
     bool has_files_after(fsm::Index index) const {

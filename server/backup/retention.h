@@ -7,6 +7,7 @@
 #include <map>
 #include <string>
 
+#include "server/backup/checkpoint_writer.h"
 #include "server/backup/cluster_check.h"
 
 namespace cairn::server {
@@ -14,20 +15,28 @@ namespace cairn::server {
 class BackupPruner {
  public:
     BackupPruner(const FollowOptions& options, FollowerState& state, const ClusterCheck& cluster,
-                 const std::map<std::string, StoreFollower>& stores)
-        : options_(options), state_(state), cluster_(cluster), stores_(stores) {}
+                 const CheckpointWriter& checkpoints, std::map<std::string, StoreFollower>& stores)
+        : options_(options),
+          state_(state),
+          cluster_(cluster),
+          checkpoints_(checkpoints),
+          stores_(stores) {}
 
     // It does its work once a minute, or more often with a shorter --keep.
-    void remove_expired(std::uint64_t newest_checkpoint);
+    void remove_expired();
+    // Also prunes the current generations, and works on a full disk. Call it before the stores'
+    // first step, once the cluster with these positions is admitted.
+    void free_space(const ListedPositions& positions);
 
  private:
-    void remove_checkpoints(std::uint64_t newest_number);
-    void remove_generations(const StoreFollower& reference);
+    void remove_checkpoints();
+    void remove_generations(const StoreFollower& reference, const ListedPositions& listed);
 
     const FollowOptions& options_;
     FollowerState& state_;
     const ClusterCheck& cluster_;
-    const std::map<std::string, StoreFollower>& stores_;
+    const CheckpointWriter& checkpoints_;
+    std::map<std::string, StoreFollower>& stores_;
     BackupTime next_removal_at_;
 };
 

@@ -88,7 +88,10 @@ void StoreFollower::open_generation(std::uint64_t number) {
 }
 
 // The newest generation can be that of a restore drill, which was fetched from the remote.
-void StoreFollower::choose_generation() {
+void StoreFollower::choose_generation(const ListedPosition& position) {
+    if (std::exchange(founding_id_, position.founding_id) == position.founding_id) {
+        return;
+    }
     std::uint64_t chosen = generation_;
     for (const std::uint64_t number : list_all_generations(state_, path_)) {
         BackupDirectory generation(state_.files(), generation_path(path_, number));
@@ -125,9 +128,7 @@ void StoreFollower::set_idle_until(std::int64_t utc_ns) {
 }
 
 BackupAttempt StoreFollower::step(const ListedPosition& position) {
-    if (std::exchange(founding_id_, position.founding_id) != position.founding_id) {
-        choose_generation();
-    }
+    choose_generation(position);
     tidy();
     if (state_.needs_fetch) {
         return {Kind::unavailable, ""};
@@ -148,6 +149,14 @@ BackupAttempt StoreFollower::step(const ListedPosition& position) {
     return {};
 }
 
+void StoreFollower::free_space() {
+    state_.record(state_.disk.remove(download_path()));  // a crash can leave it
+    if (store_ && state_.result) {
+        state_.record(store_->free_space());
+        follow_files();
+    }
+}
+
 void StoreFollower::tidy() {
     if (!has_current_store() || !state_.may_delete || state_.now() < next_tidy_at_) {
         return;
@@ -158,6 +167,11 @@ void StoreFollower::tidy() {
     next_tidy_at_ = state_.now() + std::chrono::nanoseconds(std::min(
                                        interval_ns, options_.keep_ns.value_or(INT64_MAX) / 8));
     state_.record(store_->tidy());
+    follow_files();
+}
+
+// Goes back to the end of the files if some of them have turned out to be missing or damaged.
+void StoreFollower::follow_files() {
     const std::optional<BackupRange> range = store_->newest_range();
     if (!range || !saved_ || range->end != saved_->place) {
         state_.needs_fetch = state_.needs_fetch || (saved_ && !options_.copy_to.empty());
@@ -298,6 +312,7 @@ BackupAttempt StoreFollower::fetch_base() {
     BackupAttempt attempt = check_cluster(base.time_ns > 0 ? base.founding_id : 0);
     if (attempt.kind == Kind::done) {
         unsaved_base_ = base;
+        forgotten_index_ = backup->state.forgotten_index();
     }
     return attempt;
 }
@@ -335,16 +350,25 @@ BackupAttempt StoreFollower::start_range(bool has_diverged) {
     if (saved_ && !has_diverged && base.last == seen_.place && options_.follows) {
         return {Kind::unavailable, "no node has the history after index " + seen_.place.format()};
     }
+    const bool is_erased =
+        !has_diverged && options_.follows && fsm::Cursor{forgotten_index_} > seen_.place;
     if (saved_ && (has_diverged || options_.follows)) {
         state_.log.write(fmt::format(
             "warning: {} {} after {}, because {}; it continues at {} with a full backup", subject_,
             has_diverged ? "begins a new generation" : "has a hole", backup_place_text(seen_),
             is_replaced    ? "the store or cluster is a different one now"
             : has_diverged ? "the cluster has gone back to an earlier state"
+            : is_erased    ? "cairn forget has erased those changes"
                            : "no node has those changes any more",
             backup_place_text({base.last, base.time_ns})));
     }
     flush();
+    if (is_erased) {  // before the base, so that no crash leaves the hole without its cause
+        v1::BackupInterruption erasure;
+        erasure.set_forgotten_index(forgotten_index_);
+        erasure.set_resumed_index(base.last.index);
+        save_interruption(std::move(erasure));
+    }
     // `cairn verify` reports a gap within a generation as a hole. Gaps between single backups are
     // expected, so each of those starts a new generation.
     if (has_diverged || (options_.all_stores && !(saved_ && options_.follows))) {
@@ -432,6 +456,27 @@ void StoreFollower::flush() {
         history::encode_place(seen_, *part.mutable_last());
         save_changes(std::move(part));
     }
+}
+
+void StoreFollower::record_failed_stop(std::int64_t utc_ns) {
+    v1::BackupInterruption stop;
+    stop.set_stopped_ns(utc_ns);
+    save_interruption(std::move(stop));
+}
+
+// The file gets a later time than all others at its place, so that none of them supersedes it.
+void StoreFollower::save_interruption(v1::BackupInterruption interruption) {
+    if (!saved_) {
+        return;
+    }
+    const BackupFile last = store_->directory().last_changes_at(seen_.place).value_or(BackupFile());
+    seen_.time_ns = std::max(seen_.time_ns, last.time_ns) + 1;
+    history::encode_place(seen_, *interruption.mutable_at());
+    v1::HistoryPart part;
+    part.set_founding_id(saved_founding_id());
+    *part.mutable_last() = interruption.at();
+    *part.mutable_interruption() = std::move(interruption);
+    save_changes(std::move(part));
 }
 
 void StoreFollower::save_changes(v1::HistoryPart part) {

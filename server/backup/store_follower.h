@@ -53,10 +53,16 @@ class StoreFollower {
     StoreFollower(const StoreFollower&) = delete;
     StoreFollower& operator=(const StoreFollower&) = delete;
 
+    // Continues the newest generation of the listed store, if there is one. step() does that too.
+    void choose_generation(const ListedPosition& position);
+    // See BackupStore::free_space().
+    void free_space();
     // Saves a full backup if that is needed, and the next changes.
     BackupAttempt step(const ListedPosition& position);
     // Writes a file that shows how long the store has been idle.
     void flush();
+    // For the backup of one store, which has no checkpoints to record that.
+    void record_failed_stop(std::int64_t utc_ns);
     // Merges the newest files, because each one is a step of the next upload.
     void prepare_upload();
     // Prints one line when an outage begins, and one when it ends.
@@ -70,6 +76,11 @@ class StoreFollower {
     bool has_files_of(const ListedPosition& position) const;
     bool is_behind() const { return is_behind_; }
     std::uint64_t generation() const { return generation_; }
+    std::string generation_folder() const { return generation_path(path_, generation_); }
+    // The founding id of the current generation; 0: there is none.
+    std::uint64_t saved_founding_id() const {
+        return store_ ? store_->directory().founding_id() : 0;
+    }
     StoreMark mark() const;
     // The first time of the current generation; 0: it has none.
     std::int64_t oldest_ns() const {
@@ -96,12 +107,13 @@ class StoreFollower {
     void renew_base();
     void save_base();
     void save_changes(v1::HistoryPart part);
+    void save_interruption(v1::BackupInterruption interruption);
     void open_generation(std::uint64_t number);
-    void choose_generation();
     bool has_current_store() const;
     void resume_at_files();
     void set_idle_until(std::int64_t utc_ns);
     void tidy();
+    void follow_files();
     std::string download_path() const { return path_ + "/download.tmp"; }
 
     const FollowOptions& options_;
@@ -123,6 +135,7 @@ class StoreFollower {
     BackupTime next_base_at_;
     BackupTime next_tidy_at_;
     std::optional<BackupFile> unsaved_base_;  // its file is at download_path()
+    fsm::Index forgotten_index_ = 0;          // of the last base that was downloaded
 };
 
 }  // namespace cairn::server

@@ -143,6 +143,9 @@ Expected<RestoreSource> read_continuous_backup(const SourceOptions& options, Rem
     source.has_one_history = list_generations(listing.files(), path).size() == 1;
     source.path = path;
     std::ranges::for_each(reader.warnings(), print_warning);
+    if (const std::optional<std::string> text = listing.missing_stop_text(); text && !to) {
+        print_warning(*text);
+    }
     if (to && to->utc_ns) {
         source.text = "--to is " + local_time_text(*to->utc_ns) + ".\n";
     }

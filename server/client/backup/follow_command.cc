@@ -4,6 +4,7 @@
 #include <cerrno>
 #include <csignal>
 #include <future>
+#include <system_error>
 #include <thread>
 
 #include <spdlog/fmt/fmt.h>
@@ -109,10 +110,17 @@ server::FollowResult run_real_follower(const FollowOptions& options, Session& se
     PrintedBackupLog log(options, session.json);
     server::Rclone remote(options.copy_to, server::copy_state_path(options.directory),
                           server::slow_copy_time(options));
-    return value_or_throw(server::run_follower(
-        options,
-        {disk, server::system_clock(), source, runner, log, remote, after_command_job(options),
-         server::show_progress_line, [&lock] { server::mark_backup_running(lock); }}));
+    server::Expected<server::FollowResult> result =
+        server::run_follower(options, {disk, server::system_clock(), source, runner, log, remote,
+                                       after_command_job(options), server::show_progress_line,
+                                       [&lock] { server::mark_backup_running(lock); }});
+    if (!result && options.follows &&
+        result.error().text.ends_with(std::generic_category().message(ENOSPC))) {
+        result = server::Error::unavailable(
+            result.error().text +
+            "; give the directory more space, or restart with a shorter --keep");
+    }
+    return value_or_throw(std::move(result));
 }
 
 }  // namespace

@@ -12,7 +12,7 @@ import time
 
 import cluster as harness
 from buckets import Bucket, counts
-from cluster_backups import cairn, new_store, try_restore, wait_saved
+from cluster_backups import cairn, following, new_store, try_restore, wait_saved
 from offsite import write_checkpoint
 from program import needs
 from stand_in import StandIn
@@ -112,11 +112,14 @@ def test_a_stop_names_the_stores_that_it_could_not_save(make_cluster, directory)
     assert set(verdicts(cluster, path).values()) == {"current"}
 
 
-def test_a_stop_that_reaches_no_node_fails_and_keeps_what_it_has(make_cluster, directory):
+def test_a_stop_that_reaches_no_node_is_recorded_until_the_backup_catches_up(make_cluster, directory):
     cluster = make_cluster(1)
     node, every, one = cluster.nodes[0], pathlib.Path(directory, "all"), pathlib.Path(directory, "one")
+    copy = pathlib.Path(directory, "copy")
+    options = ("--all-stores", "--copy-to", str(copy))
+    needs("rclone")
     new_store(cluster, "red")
-    with service(node.http_port, every, "--all-stores") as first, service(node.http_port, one) as second:
+    with service(node.http_port, every, *options) as first, service(node.http_port, one) as second:
         wait_saved(cluster)
         eventually(lambda: any(one.glob("*.backup")), "both backups run")
         node.kill()
@@ -124,6 +127,39 @@ def test_a_stop_that_reaches_no_node_fails_and_keeps_what_it_has(make_cluster, d
         assert "the last changes of the stores default, red may be missing" in stop(first, 5)
         assert "the last changes of the store may be missing" in stop(second, 5)
     assert counts(try_restore(cluster, every)) == {"default": 0, "red": 1}
+
+    def count_warnings(path):
+        outputs = (cairn(cluster, "verify", path).stdout, cairn(cluster, "verify", path, "--quick").stdout,
+                   try_restore(cluster, path).stderr)
+        assert not any("without a stop" in output for output in outputs), outputs
+        return [len(re.findall(r"is stale.*was stopped at .*couldn't save the last changes", each)) for each in outputs]
+
+    assert verdicts(cluster, copy, "--quick") == {"default": "stale", "red": "stale"}
+    assert [count_warnings(path) for path in (every, copy, one)] == [[2] * 3, [2] * 3, [1] * 3]
+    node.start()
+    cluster.wait_ready()
+    with following(cluster, every, *options), following(cluster, one):
+        pass
+    assert [count_warnings(path) for path in (every, copy, one)] == [[0] * 3] * 3
+
+
+def test_a_backup_that_was_killed_ends_without_a_stop(make_cluster, directory):
+    cluster, path = make_cluster(1), pathlib.Path(directory, "all")
+
+    def check(is_open):
+        for options in ((), ("--quick",)):
+            report = json.loads(cairn(cluster, "verify", path, "--json", *options).stdout)
+            assert report["ends_without_stop"] == is_open and (report["warnings"] == [] or is_open), report
+            assert ("note: the backup ends at" in cairn(cluster, "verify", path, *options).stdout) == is_open
+        assert ("without a stop" in try_restore(cluster, path).stderr) == is_open
+
+    with service(cluster.nodes[0].http_port, path, "--all-stores"):
+        wait_saved(cluster)
+        check(False)
+    check(True)
+    with following(cluster, path, "--all-stores"):
+        pass
+    check(False)
 
 
 def test_an_older_backup_says_what_it_has_not_recorded(make_cluster, directory):

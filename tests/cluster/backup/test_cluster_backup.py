@@ -242,7 +242,7 @@ def test_the_backup_goes_on_after_forget_replace_and_recovery(make_cluster, dire
         cluster.start()
         red.write("b", "1")
         wait_saved(cluster)
-    assert "problem: a hole after" in cairn(cluster, "verify", path, status=1).stdout
+    assert "erased: after" in cairn(cluster, "verify", path).stdout
     with following(cluster, path, "--all-stores", "--keep", "1s"):
         eventually(lambda: len(list(path.glob("stores/*/generation-*"))) == 2, "the old generations expire")
     assert "store red: 3 values" in try_restore(cluster, path).stdout

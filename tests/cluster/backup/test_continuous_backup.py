@@ -192,8 +192,8 @@ def test_holes_and_damage_are_reported(make_cluster, directory):
 
     lost = write(node, "a", "lost")
     last = write(node, "a", "last")
-    ok(node.client().request("POST", "/v1/cluster/forget", {"before": str(last)}))
-    with follower:
+    with proxy(node, refusing(410)) as trimmed, Follower(
+            directory, [types.SimpleNamespace(host="127.0.0.1", http_port=trimmed.port)], *UNCONFIRMED) as follower:
         follower.wait_for(last)
     assert re.search(r"the backup has a hole after .* \+0100 .* continues at .* \+0100 ", follower.log.read_text())
     [hole] = verify(follower.path, 1)["holes"]

@@ -179,6 +179,40 @@ def test_from_the_package_to_a_restore(directory):
         restore_scheduled_backup(lab)
 
 
+def remove_secret_from_backups(lab):
+    secret, bucket = "stored by mistake", f"{lab.shared}/bucket"
+    write_and_wait_for_backup(lab, secret)
+    lab.run(TOOLS, "systemctl restart cairn-backup")  # a stop uploads at once
+    assert lab.run(TOOLS, f"grep -rl '{secret}' {bucket}")
+    lab.reader.run("cairn delete last")
+    with lab.shell(READER) as shell:  # it erases the whole past of the store
+        for place in ("examples.md#On a secure cluster", "history.md#Erase a secret"):
+            manual.follow(manual.runnable(place), shell)
+    lab.run(TOOLS, f"systemctl restart cairn-backup && cairn verify {bucket}")
+    lab.follow("backup.md#Remove a secret from backups")
+    assert not lab.run(TOOLS, f"grep -rls '{secret}' {BACKUPS} {bucket} || true")
+    assert not lab.run(READER, f"grep -rls '{secret}' without-secret-* || true")
+
+
+@harness.long
+@manual.covers("backup.md#Remove a secret from backups")
+def test_the_procedures_for_backups_work_again_after_a_restore(directory):
+    with installed(directory, TOOLS) as lab:
+        tokens = set()
+        for _ in range(2):
+            schedule_backups(lab)
+            tokens.add(lab.run(READER, "sha256sum backup.token"))
+            for section in ("Take a backup", "Back up without a majority"):
+                lab.follow(f"backup.md#{section}")
+            lab.reader.run("cairn verify local.backup")
+            remove_secret_from_backups(lab)
+            restore_scheduled_backup(lab)
+        assert len(tokens) == 1, "the saved token is no longer the service's"
+
+
+test_the_procedures_for_backups_work_again_after_a_restore.deadline_seconds = 300
+
+
 def replace_ca(lab):
     steps = "certificates.md#Replace the CA"
     old = lab.run(READER, "cat certs/ca.crt")

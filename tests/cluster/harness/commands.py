@@ -27,6 +27,8 @@ def done(result, status=0):
     errors = result.stderr.partition(b"cairn: to take back what was applied: ")[0]
     if "restore" in result.args and status == 0:
         errors = re.sub(rb"(?m)^cairn: store \S+: .*\n", b"", errors)  # who has access
+    if "forget" in result.args and status == 0:
+        errors = re.sub(rb"^cairn: backups still have .*\n", b"", errors)
     assert (errors == b"") == (status == 0), result
     assert errors.count(b"\n") <= 1, result
     return result.stdout

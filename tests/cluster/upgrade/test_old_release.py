@@ -392,3 +392,32 @@ def test_users_wait_for_the_last_old_node(make_cluster):
         cairn(cluster, "upgrade", "finish")
         add_samples(client)
     check_samples(last)
+
+
+@harness.with_old_release
+def test_an_old_program_continues_a_backup_with_a_failed_stop_and_an_erased_period(make_cluster, directory):
+    old, cluster = old_program(22), make_cluster(1)
+    node, default = cluster.nodes[0], Store(cluster, "default")
+    for path, options in ((pathlib.Path(directory, "all"), ["--all-stores"]), (pathlib.Path(directory, "one"), [])):
+        with following(cluster, path, *options):
+            pass
+        default.write("a", "secret")
+        cairn(cluster, "forget", "--before", default.write("a", "replaced"))
+        command = harness.dying_with_parent([harness.binary, "backup", "--follow", str(path), *options])
+        with subprocess.Popen(command, env=environment_of(cluster), stdout=subprocess.DEVNULL,
+                              stderr=subprocess.DEVNULL) as service:
+            try:
+                eventually(lambda p=path: len(list(p.rglob("*.backup"))) == 2, "the backup continues after the forget")
+                node.kill()
+            finally:
+                service.terminate()
+        assert service.returncode == 5 and "was stopped at" in cairn(cluster, "verify", path).stdout
+        assert "can be restored" in cairn(cluster, "verify", path, "--quick", program=old).stdout
+        assert "CORRUPT" not in cairn(cluster, "verify", path, program=old, status=None).stdout
+        assert "1 value" in cairn(cluster, "restore", path, "--data-dir", f"{path}-data", program=old).stdout
+        node.start()
+        cluster.wait_ready()
+        with following(cluster, path, *options, program=old):
+            default.write("a", "later")
+        output = cairn(cluster, "verify", path).stdout
+        assert "erased: after" in output and "was stopped at" not in output, output

@@ -1,5 +1,6 @@
 // A stop of the continuous backup, for each size of a store's backlog and each state of the store.
 #include <cstdint>
+#include <set>
 #include <string>
 
 #include <doctest/doctest.h>
@@ -67,6 +68,62 @@ TEST_CASE("backup: a stop saves a backlog of any size, or else names its store")
         }
         CHECK_NOTHROW(check_stop_with_backlog("default", backlog, quiet));
     }
+}
+
+using Names = std::set<std::string>;
+
+void stop_without_cluster(BackupRun& run) {
+    run.unreachable_store = "default";  // it has the list of stores
+    CHECK(run.follow(0) == "");
+    CHECK(!run.has_stopped_cleanly);
+    run.unreachable_store = "";
+}
+
+TEST_CASE("backup: a stop that reaches no node makes all stores stale, until one succeeds") {
+    BackupRun run(1);
+    const Names all{"default", "idle", "red"};
+    for (int count = 0; count < 2; ++count) {
+        CHECK(run.follow(60 * second, [&run] { run.unreachable_store = "default"; }) == "");
+        CHECK(!run.has_stopped_cleanly);
+        CHECK(run.stale_stores() == all);
+        stop_without_cluster(run);
+        CHECK(run.stale_stores() == all);
+        CHECK(run.follow(0) == "");
+        CHECK(run.stale_stores().empty());
+
+        stop_without_cluster(run);  // it hasn't reached the cluster since its start
+        CHECK(run.stale_stores() == all);
+        CHECK(run.follow(0) == "");
+        CHECK(run.stale_stores().empty());
+        run.cluster.restore(run.restore(), true);
+    }
+}
+
+TEST_CASE("backup: a service that has never followed the cluster records no stop in its remote") {
+    BackupRun run(1);
+    REQUIRE(run.follow(0) == "");
+    const std::size_t objects = run.content.objects.size();
+    run.lose_disk();
+    stop_without_cluster(run);
+    CHECK(run.content.objects.size() == objects);
+    CHECK(run.stale_stores().empty());
+}
+
+TEST_CASE("backup: the remote shows whether the stop has been uploaded") {
+    BackupRun run(1);
+    const auto lacks_stop = [&run] {
+        return RemoteView(run.content, run.clock).open().missing_stop_text().has_value();
+    };
+    run.step_ns = 60 * second;
+    const std::int64_t outage_ns = run.clock.now_ns + 10 * run.step_ns;
+    const std::string error = run.follow(20 * run.step_ns, [&] {
+        run.bucket.down_until_ns = run.clock.now_ns >= outage_ns ? INT64_MAX : 0;
+    });
+    CHECK(error.starts_with("the last changes were not uploaded"));
+    CHECK(lacks_stop());
+    run.bucket.down_until_ns = 0;
+    CHECK(run.follow(0) == "");
+    CHECK(!lacks_stop());
 }
 
 }  // namespace
