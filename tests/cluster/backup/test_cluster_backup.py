@@ -292,6 +292,10 @@ def test_the_backup_of_one_store_is_not_mixed_with_others(make_cluster, director
     shutil.copy(base, path / f"{int(base.name[:16], 16) ^ 1:016x}{base.name[16:]}")
     result = try_restore(cluster, path, status=None)
     assert result.returncode != 0 and "has backups of two clusters" in result.stderr, result
+    foreign = next(pattern for pattern in re.findall(r"\w{16}-\*", result.stderr) if not base.match(pattern))
+    for file in path.glob(foreign):
+        file.rename(pathlib.Path(directory, file.name))
+    try_restore(cluster, path)
 
 
 def test_changes_under_a_wrong_name_are_not_restored(make_cluster, directory):

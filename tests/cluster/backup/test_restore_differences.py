@@ -40,6 +40,8 @@ def test_a_restore_says_only_what_differs(make_cluster, directory):
         result = cairn(cluster, "store", "restore", name, source, "--from", "shop")
         assert said(result) == usual | {"was suspended", "was limited"}, result
         assert f"cairn store update {name} --max-bytes 2000000\n" in result.stderr, result
+        cairn(cluster, "store", "update", name, "--max-bytes", "2000000")
+        assert listed(cluster.nodes[0], "max_bytes")[name] == 2_000_000
         assert "expire" in Store(cluster, name).client().get("brief").json
     assert "was limited" not in said(cairn(cluster, "store", "restore", "third", file, "--max-bytes", "5MB"))
     assert said(cairn(cluster, "store", "restore", "shop", file, "--replace")) == usual
