@@ -217,22 +217,28 @@ Expected<> OffsiteCopy::download(FileSizes& wanted) {
     return result;
 }
 
-// Tries the newest intact checkpoint, or else the smallest intact file.
+// Tries the newest checkpoint that is known to be intact, or else the smallest such file. If the
+// directory has pruned the later checkpoints, that one may be archived. So it also tries the
+// remote's newest checkpoint.
 bool OffsiteCopy::can_download() {
     std::string control;
+    std::string newest;
     for (const auto& [name, bytes] : remote_) {
         if (bytes > 0 && is_in_both(name) &&
             (control.empty() || name.ends_with(".checkpoint") ||
              (!control.ends_with(".checkpoint") && bytes < remote_.at(control)))) {
             control = name;
         }
+        newest = name.ends_with(".checkpoint") ? name : newest;
     }
-    const bool has_arrived =
-        !control.empty() &&
-        with_.remote.download({{control, remote_.at(control)}}, downloads_path()) &&
-        is_intact_backup_file(with_.disk, downloads_path(), control);
-    (void)with_.files().remove_tree(downloads_path());  // as in download()
-    return has_arrived;
+    const auto arrives = [this](const std::string& name) {
+        const bool has_arrived =
+            !name.empty() && with_.remote.download({{name, remote_.at(name)}}, downloads_path()) &&
+            is_intact_backup_file(with_.disk, downloads_path(), name);
+        (void)with_.files().remove_tree(downloads_path());  // as in download()
+        return has_arrived;
+    };
+    return arrives(control) || (newest != control && arrives(newest));
 }
 
 // An empty file takes the place of a store's file. Its name still shows which cluster the backup
