@@ -45,27 +45,21 @@ class PassingShortages {
     void back_up_from_short_disks(std::size_t count) {
         for (std::size_t i = 0; i < count; ++i) {
             std::ranges::rotate(cluster_.nodes, cluster_.nodes.begin() + 1);
-            node().leave_disk_space(2 * names * value_bytes);
+            node().leave_disk_space(4 * names * value_bytes);
             REQUIRE(cluster_.send(server::CreateBackup{}, store_)->failure ==
                     server::Failure::none);
         }
         cluster_.pass(30 * second);
     }
 
-    void write_until_refused_and_accepted() {
-        bool was_refused = false;
-        for (int attempt = 0; attempt < 500; ++attempt) {
+    // The log grows by far more than the space that was left.
+    void write_steadily() {
+        for (int number = 0; number < 200; ++number) {
             server::Write write;
             fsm::encode_set("other", std::string(value_bytes, '.'), {}, false, write.command);
-            const bool is_done =
-                cluster_.send(std::move(write), store_)->failure == server::Failure::none;
-            was_refused = was_refused || !is_done;
-            cluster_.pass(is_done ? 0 : 1 * second);
-            if (was_refused && is_done) {
-                return;
-            }
+            REQUIRE(cluster_.send(std::move(write), store_)->failure == server::Failure::none);
+            cluster_.pass(1 * second);
         }
-        CHECK_FALSE(was_refused);
     }
 
     std::size_t versions() {
@@ -140,7 +134,7 @@ TEST_CASE("short disk: a backup drops no versions, and writes only for a majorit
             run.overwrite(10, false);
             run.back_up_from_short_disks(short_disks);
             CHECK(run.versions() == run.written());
-            run.write_until_refused_and_accepted();
+            run.write_steadily();
             run.end_shortage();
             CHECK((run.versions() == run.written()) == (short_disks == 1));
         }

@@ -84,7 +84,11 @@ class ShortDiskRun {
         }
         cluster_.pass(25 * second);
         for (const auto& node : cluster_.nodes) {
-            require(node->status().problems.all().empty(), "node ", node->id(), " doesn't recover");
+            const server::NodeProblems problems = node->status().problems;
+            for (const server::NodeProblem& problem : problems.all()) {
+                require(problem.kind == server::ProblemKind::history_short, "node ", node->id(),
+                        " doesn't recover: ", problem.detail);
+            }
         }
     }
 

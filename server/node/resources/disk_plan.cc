@@ -32,6 +32,15 @@ std::uint64_t past_bytes_for_retry(std::span<const StoreOnDisk> stores,
     return level >= level_min ? level : UINT64_MAX;
 }
 
+// By the time that a write is refused, the log may have taken the space for a snapshot without the
+// past. So a growing log counts too, if it can still get another segment.
+bool do_writes_need_snapshot(const DiskUse& disk, std::uint64_t past_bytes_max,
+                             std::uint64_t segment_bytes) {
+    return disk.has_blocked_write ||
+           (disk.available_bytes >= segment_bytes &&
+            disk.changed_while_failing_bytes > std::max(past_bytes_max / 8, segment_bytes / 16));
+}
+
 }  // namespace
 
 bool is_disk_short(std::uint64_t free_bytes, std::uint64_t snapshot_bytes,
@@ -91,7 +100,7 @@ DiskPlan plan_short_disk(const DiskUse& disk, std::span<const StoreOnDisk> store
     plan.past_bytes_max =
         std::min(plan.versions_bytes_max,
                  past_bytes_for_retry(stores, disk.available_bytes, segment_bytes / 2));
-    if (disk.has_blocked_write) {
+    if (do_writes_need_snapshot(disk, plan.past_bytes_max, segment_bytes)) {
         plan.versions_bytes_max = plan.past_bytes_max;
     }
     return plan;

@@ -6,7 +6,7 @@
 //
 // All nodes have the same old versions, and dropping them can't be undone. So a plan only says how
 // many this disk has space for, and a leader keeps as many as a quorum has space for. They give way
-// only to writes: as fast as those come, or at once if a write can't go through.
+// only to writes: as fast as those come, or at once if a snapshot fails and the writes need it.
 //
 // Pure functions, for any thread.
 #pragma once
@@ -29,7 +29,8 @@ struct DiskUse {
     std::uint64_t available_bytes = 0;
     std::uint64_t replaceable_bytes = 0;  // the log and the newest snapshots, which it frees
     std::uint64_t changed_bytes = 0;  // what the stores have written or deleted since the last plan
-    bool has_blocked_write = false;   // some member has recently held back or refused a write
+    std::uint64_t changed_while_failing_bytes = 0;  // the same since snapshots began to fail
+    bool has_blocked_write = false;  // some member has recently held back or refused a write
 };
 
 // `log_bytes_max` is the size of a long log.

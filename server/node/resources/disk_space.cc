@@ -95,6 +95,9 @@ void DiskSpace::make_plan(DiskUse disk) {
     std::vector<StoreOnDisk> stores = stores_on_disk(node_.stores);
     const std::int64_t now_ns = node_.clock.steady_ns();
     const std::int64_t since_ns = failing_since_ns_.value_or(now_ns);
+    changed_while_failing_bytes_ =
+        failing_since_ns_ ? changed_while_failing_bytes_ + disk.changed_bytes : 0;
+    disk.changed_while_failing_bytes = changed_while_failing_bytes_;
     failing_since_ns_ = std::ranges::any_of(stores, &StoreOnDisk::has_failed)
                             ? std::optional(since_ns)
                             : std::nullopt;

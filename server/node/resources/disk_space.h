@@ -32,6 +32,7 @@ class DiskSpace {
     bool is_measuring_ = false;
     std::uint64_t changed_bytes_ = UINT64_MAX;      // MemoryUse::changed_bytes at the last plan
     std::optional<std::int64_t> failing_since_ns_;  // steady; set while snapshots fail
+    std::uint64_t changed_while_failing_bytes_ = 0;
 };
 
 }  // namespace cairn::server

@@ -52,12 +52,20 @@ TEST_CASE("disk plan: after a failed snapshot, the next one fits into the availa
     CHECK(past_mib_max(30, 1000, {store_of(10, 100, true)}) < 20);
 }
 
-TEST_CASE("disk plan: a failed snapshot costs versions only if a write is blocked") {
+TEST_CASE("disk plan: a failed snapshot costs versions only if writes need it") {
     const std::vector<StoreOnDisk> stores{store_of(10, 100, true)};
     DiskUse disk{.available_bytes = 30 * mib, .replaceable_bytes = 1000 * mib};
-    CHECK(plan_short_disk(disk, stores, 16 * mib).versions_bytes_max >= 100 * mib);
+    const auto keeps_versions = [&] {
+        return plan_short_disk(disk, stores, 16 * mib).versions_bytes_max >= 100 * mib;
+    };
+    disk.changed_while_failing_bytes = 1 * mib;
+    CHECK(keeps_versions());
+    disk.changed_while_failing_bytes = 4 * mib;
+    CHECK_FALSE(keeps_versions());
+    disk.available_bytes = 15 * mib;  // the log can't take any of that
+    CHECK(keeps_versions());
     disk.has_blocked_write = true;
-    CHECK(plan_short_disk(disk, stores, 16 * mib).versions_bytes_max < 20 * mib);
+    CHECK_FALSE(keeps_versions());
 }
 
 TEST_CASE("disk plan: the past gives way only as fast as the stores write") {
