@@ -324,7 +324,7 @@ TEST_CASE("cluster json") {
     CHECK(Json(cluster_json(status)) ==
           Json::parse(
               std::string(R"({"cluster_id":"000000000000ab12","node":1,"state":"leader","leader":1,
-            "term":3,"commit_index":9,"applied_index":8,"last_index":10,"ready":true,
+            "term":3,"commit_index":9,"applied_index":8,"last_index":10,"ready":true,"problems":[],
             "version":")") +
               program_version + R"(","snapshot_index":7,"disk_ms":1.234,
             "started_at":"2023-11-14T22:13:20.000Z","leader_since":"2023-11-14T22:13:20.250Z",
