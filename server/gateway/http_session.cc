@@ -257,8 +257,8 @@ void HttpSession::complete(const ApiRequest& request, std::int64_t received_ns,
     }
     if (response.problem && response.body.empty()) {  // OFREP has its own bodies for errors
         explain_problem(request, response.problem->status, response.problem->problem);
-        if (is_proxy_to_fail_over(request.http, *response.problem, gateway_->service->view())) {
-            response.status = response.problem->status = 502;
+        if (is_refusal_by_sick_node(response.problem->problem, gateway_->service->view())) {
+            set_refusal_status(request.http, response);
         }
         response.render_problem();
         if (is_ofrep(request.http)) {

@@ -37,6 +37,9 @@ void NodeHealth::tick(std::int64_t now_ns) {
     has_ready_peer_ =
         std::ranges::any_of(peers, [this](raft::NodeId id) { return may_be_ready(id); });
     node_.view.has_ready_peer.store(has_ready_peer_, std::memory_order_relaxed);
+    has_unheard_link_ =
+        std::ranges::any_of(peers, [this](raft::NodeId id) { return is_unheard_by(id); });
+    node_.view.has_unheard_link.store(has_unheard_link_, std::memory_order_relaxed);
     // If no other node is better, a read may as well wait here.
     NodeProblems disk;
     add_disk_faults(disk);
@@ -49,6 +52,11 @@ bool NodeHealth::may_be_ready(raft::NodeId member) const {
     return report == nullptr
                ? has_just_started()
                : !report->is_unready && members_.disks.state_of(member) != v1::DiskReport::FULL;
+}
+
+bool NodeHealth::is_unheard_by(raft::NodeId member) const {
+    const LinkProbe::Link* const link = links_.link(member);
+    return link != nullptr && LinkProbe::is_unheard(*link);
 }
 
 // The node first becomes ready when all stores have caught up, so that a rolling upgrade waits for
@@ -109,6 +117,9 @@ void NodeHealth::add_own_faults(const Replica& store, NodeProblems& problems) co
         problems.add_unready(ProblemKind::catching_up, "This node is loading a snapshot.");
     }
     add_disk_faults(problems);
+    if (is_unheard(store)) {
+        problems.add_unready(ProblemKind::no_leader);
+    }
 }
 
 // A write that waits for space also counts as stalled, but space is what the operator must provide.

@@ -27,6 +27,10 @@ class NodeHealth {
     NodeProblems problems(const Replica& store, Failure confirmation = Failure::none) const;
     // Whether the node isn't ready for `store`, whatever the leader would say.
     bool is_surely_unready(const Replica& store) const;
+    // Whether the store's leader doesn't hear this node, so that asking it is useless.
+    bool is_unheard(const Replica& store) const {
+        return has_unheard_link_ && is_unheard_by(store.core().leader_id());
+    }
     // Call this when a confirmed read has found the whole node ready.
     void on_ready() { has_been_ready_ = true; }
     // Fills in what the other members learn of the problems.
@@ -48,6 +52,7 @@ class NodeHealth {
     bool is_about_to_begin() const;
     bool has_just_started() const { return now_ns_ - started_ns_ <= LinkProbe::silence_ns; }
     bool may_be_ready(raft::NodeId member) const;
+    bool is_unheard_by(raft::NodeId member) const;
 
     const NodeContext& node_;
     const StoreHealth& stores_;
@@ -60,6 +65,7 @@ class NodeHealth {
     bool has_been_ready_ = false;
     bool has_peers_ = false;
     bool has_ready_peer_ = false;
+    bool has_unheard_link_ = false;
 };
 
 }  // namespace cairn::server

@@ -33,6 +33,12 @@ bool is_linearizable(const StreamOpen& open) {
     return open.is_first && !open.is_local && !open.after;
 }
 
+// A replica says itself why it can't confirm the tokens.
+template <class SomeRequest>
+bool needs_leader(const SomeRequest& request) {
+    return is_linearizable(request) && !std::is_same_v<SomeRequest, Asked<ConfirmTokens>>;
+}
+
 // The metadata's ReadIndex doesn't count: it also confirms administrators in other stores.
 bool serves_client(const raft::Message& message, const ClusterMetadata& metadata) {
     if (const auto* const append = std::get_if<raft::AppendEntries>(&message)) {
@@ -111,12 +117,15 @@ void NodeHost::dispatch(std::shared_ptr<SomeRequest> request, ReplyChannel& chan
     } else if constexpr (requires { start(request); } || requires { catalog_.start(request); }) {
         is_for_store = false;
     }
-    if (Replica* const replica = is_for_store ? stores_.replica_of(request->store) : nullptr) {
+    Replica* const replica = is_for_store ? stores_.replica_of(request->store) : nullptr;
+    if (replica != nullptr && !(node_health_.is_unheard(*replica) && needs_leader(*request))) {
         return replica->submit(std::move(request), channel);
     }
     node_.request_turn();
     request->accept(channel, steady_ns_);
-    if (stopped_ || is_for_store) {  // the store was deleted, or this node is still opening it
+    if (stopped_ || is_for_store) {
+        // The store was deleted, this node is still opening it, or its leader doesn't hear this
+        // node.
         answer(request, stopped_ ? Failure::draining : Failure::no_leader);
     } else if constexpr (requires { start(request); }) {
         start(std::move(request));

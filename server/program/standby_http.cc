@@ -8,6 +8,7 @@
 #include "server/connections/http/allowed_origins.h"
 #include "server/connections/http/credentials.h"
 #include "server/connections/http/request_gate.h"
+#include "server/gateway/routes/router.h"
 
 namespace cairn::server {
 
@@ -87,6 +88,7 @@ std::optional<std::string> standby_response(std::span<char> received, const Stan
         if (response.problem->status == 503 || response.problem->status == 421) {
             response.add_header("Cairn-Member", "false");
         }
+        set_refusal_status(head.request, response);
     }
     response.add_lines("Cairn-Index: 0\r\nCairn-Node: ", presence.node_id, "\r\nCairn-Leader: 0");
     add_cors_headers(head.request, {options.allowed_origins}, response);

@@ -151,8 +151,9 @@ struct NodeView : StoreView {
     std::atomic<std::uint64_t> all_data_bytes{0};  // of all stores
     std::atomic<std::uint64_t> freed_bytes{0};     // what the data has shrunk by in the last minute
     std::atomic<bool> draining{false};
-    std::atomic<bool> has_ready_peer{false};  // another member can serve what this one refuses
-    MemberAddresses http_addresses;           // of the members, as far as known
+    std::atomic<bool> has_unheard_link{false};  // a member says that it doesn't hear this node
+    std::atomic<bool> has_ready_peer{false};    // another member can serve what this one refuses
+    MemberAddresses http_addresses;             // of the members, as far as known
     TokenView tokens{unowned<StoreView>(*this)};
 };
 

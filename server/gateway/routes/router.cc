@@ -336,14 +336,17 @@ void explain_problem(const ApiRequest& request, int status, Problem& problem) {
     }
 }
 
-// A proxy avoids the node afterwards, so the trouble of a single store doesn't count.
-bool is_proxy_to_fail_over(const HttpRequest& request, const HttpProblem& refusal,
-                           const NodeView& node) {
-    const Problem& problem = refusal.problem;
-    const bool is_of_node = problem.has_ready_peer || problem.failure == Failure::draining ||
-                            (problem.failure == Failure::no_leader && node.leader == 0);
-    return refusal.status == 503 && problem.outcome == Outcome::not_applied && is_of_node &&
-           request.header("Cairn-Refusal-Status") == "502";
+bool is_refusal_by_sick_node(const Problem& problem, const NodeView& node) {
+    return problem.outcome == Outcome::not_applied &&
+           (problem.has_ready_peer || problem.failure == Failure::draining ||
+            (problem.failure == Failure::no_leader && (node.leader == 0 || node.has_unheard_link)));
+}
+
+void set_refusal_status(const HttpRequest& request, HttpResponse& refusal) {
+    if (refusal.problem && refusal.status == 503 &&
+        request.header("Cairn-Refusal-Status") == "502") {
+        refusal.status = refusal.problem->status = 502;
+    }
 }
 
 bool is_event_source(const HttpRequest& request) {

@@ -22,10 +22,12 @@ HttpResponse refuse_stranger(ApiRequest& request);
 // Adds what only the HTTP request can say about a problem.
 void explain_problem(const ApiRequest& request, int status, Problem& problem);
 
-// Whether the response should have the status 502 instead of 503. A proxy asks for that with the
-// header Cairn-Refusal-Status, because it can't see in a 503 whether it may repeat a write.
-bool is_proxy_to_fail_over(const HttpRequest& request, const HttpProblem& refusal,
-                           const NodeView& node);
+// Whether the node has refused a write because of a problem of its own. A proxy avoids the node
+// afterwards, so the trouble of a single store doesn't count.
+bool is_refusal_by_sick_node(const Problem& problem, const NodeView& node);
+// Call this for such a refusal, before it is rendered. A proxy can't see in a 503 whether it may
+// repeat a write, so it can ask for 502 instead, with the header Cairn-Refusal-Status.
+void set_refusal_status(const HttpRequest& request, HttpResponse& refusal);
 
 // Whether it asks for a stream of server-sent events.
 bool is_event_source(const HttpRequest& request);

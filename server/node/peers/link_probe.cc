@@ -52,6 +52,7 @@ void LinkProbe::tick(const std::vector<raft::NodeId>& members, raft::Index stabl
         }
         Link& link = links_[member];
         link.added_ns = link.added_ns == 0 ? now_ns : link.added_ns;
+        link.unheard_rounds = reaches(link, now_ns) == false ? link.unheard_rounds + 1 : 0;
         link.pinged_ns = now_ns;
         link.number = ++next_number_;
         note_.Clear();
@@ -90,6 +91,7 @@ void LinkProbe::on_pong(raft::NodeId from, const v1::Pong& pong, std::int64_t no
     if (link.number != 0 && pong.number() == link.number) {  // else it is late or unexpected
         link.number = 0;
         link.answered_ns = now_ns;
+        link.unheard_rounds = 0;
         link.rtt_ns = now_ns - link.pinged_ns;
     }
 }

@@ -33,6 +33,8 @@ class LinkProbe {
         std::int64_t answered_ns = 0;  // time of the last pong; 0: never
         std::int64_t told_ns = 0;      // time of the last ping, which had `hears_us`; 0: never
         bool hears_us = false;
+        int unheard_rounds =
+            0;  // in a row, in which the member said that it doesn't hear this node
         std::int64_t pinged_ns = 0;  // when the ping without an answer was sent
         std::uint64_t number = 0;    // of that ping; 0: none
         std::optional<std::int64_t> rtt_ns;
@@ -65,6 +67,9 @@ class LinkProbe {
     std::uint64_t quorum_versions_bytes_max(const raft::Configuration& members,
                                             std::uint64_t own_bytes_max, std::int64_t now_ns) const;
     bool has_any_blocked_write(std::int64_t now_ns) const;
+    // Whether the member keeps saying that this node's messages don't arrive. It also says that
+    // once after a restart or a pause.
+    static bool is_unheard(const Link& link) { return link.unheard_rounds >= 3; }
     // Whether messages fail to arrive in at least one direction.
     static bool is_broken(const Link& link, std::int64_t now_ns);
     static bool hears(const Link& link, std::int64_t now_ns);

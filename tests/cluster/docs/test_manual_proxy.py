@@ -134,12 +134,8 @@ def test_failed_node_behind_nginx(directory):
                          r"printf '%s = true\n' rejoin wait-for-init >> /etc/cairn/cairn.toml && systemctl start cairn")
         client = Proxy(lab)
 
-        def is_write_refused():
-            client.send("PUT", "/v1/raw/greeting", "hello", **BROWSER)
-            response = client.receive()
-            return response.status == 503 and b"not_ready" in response.body
-
-        wait_until(is_write_refused, 30 * harness.slowness, "a write gets the node's own 503")
+        wait_for_output(lab, f"curl -s --cacert $CA https://{address}:8080/readyz", "not_ready")
+        check_writes(lab)
         readers.check("loading node")
         client.ask("GET", "/v1/usage", **BROWSER)
         client.send("POST", "//ofrep/v1/evaluate/flags/kill", CONTEXT, **BROWSER)

@@ -41,9 +41,9 @@ def nginx(nodes, directory):
 
 def through_nginx(nodes, directory, method, name):
     """Each request may go to any node, and nothing retries it but nginx. The body is too large for nginx's memory."""
-    with nginx(nodes, directory) as port:
-        responses = [Client(port, 30 * harness.slowness).request(method, f"/v1/raw/{name}", b"x" * 100_000 if method == "PUT" else None)
-                     for _ in range(2 * len(nodes))]
+    body = b"x" * 100_000 if method == "PUT" else None
+    with nginx(nodes, directory) as port, contextlib.closing(Client(port, 30 * harness.slowness)) as client:
+        responses = [client.request(method, f"/v1/raw/{name}", body) for _ in range(2 * len(nodes))]
     return [response for response in responses if response.status not in (200, 201)]
 
 
@@ -77,8 +77,9 @@ def through_etcdctl(nodes, _directory, method, name):
     for first in range(2 * len(nodes)):
         endpoints = ",".join(nodes[(first + step) % len(nodes)].etcd_address for step in range(len(nodes)))
         ends.append(subprocess.run(
-            [etcd.program("etcdctl"), f"--endpoints={endpoints}", "--dial-timeout=30s", f"--command-timeout={5 * harness.slowness}s",
-             *(("put", name, "x") if method == "PUT" else ("get", name))], capture_output=True, text=True, check=False, env={}))
+            [etcd.program("etcdctl"), f"--endpoints={endpoints}", "--dial-timeout=30s",
+             f"--command-timeout={5 * harness.slowness}s", *(("put", name, "x") if method == "PUT" else ("get", name))],
+            capture_output=True, text=True, check=False, env={}))
     return [ended for ended in ends if ended.returncode != 0]
 
 

@@ -139,6 +139,18 @@ def cut_off(cluster, sick):
 
 
 @contextlib.contextmanager
+def unheard(cluster, sick):
+    """These nodes still hear the leader."""
+    with Relay(cluster) as relay:
+        start(cluster)
+        expect(cluster.nodes[-1].client().request("POST", "/v1/cluster/leader", {"id": cluster.nodes[-1].id}), 200)
+        for node in sick:
+            for other in cluster.nodes:
+                relay.cut(node.id, other.id)
+        yield
+
+
+@contextlib.contextmanager
 def wiped_data(cluster, sick):
     start(cluster)
     eventually(lambda: all("disk_id" in member for member in cluster.leader().status()["members"]), "disks are recorded")
@@ -147,6 +159,7 @@ def wiped_data(cluster, sick):
         node.terminate()
         shutil.rmtree(node.data_dir)
         node.start()
+        eventually(lambda n=node: "no_leader" in kinds_of(n), "it knows that no leader hears it")
     yield
 
 

@@ -11,6 +11,7 @@ import etcd
 import metrics
 import sicknesses
 import stores
+from all_clients import through_nginx
 from audit_log import AuditLog
 from disks import SmallDisk
 from etcd_grpc import Grpc
@@ -62,8 +63,8 @@ def test_a_full_audit_disk_fails_no_write_halfway_and_recovers_without_requests(
         disk.fill()
         client = node.client()
         responses = [client.put(f"a/{number}", "x") for number in range(100)]
-        refused = [response for response in responses if response.status != 201]
-        assert refused and {(each.json["reason"], each.json["outcome"]) for each in refused} == {("audit_log_failed", "not_applied")}
+        refusals = {(each.json["reason"], each.json["outcome"]) for each in responses if each.status != 201}
+        assert refusals == {("audit_log_failed", "not_applied")}
         assert "No space left" in expect(client.request("GET", "/readyz"), 503).json["detail"]
         expect(client.delete("a/0"), 503, "audit_log_failed")
         expect(client.request("GET", "/v1/cluster/backup"), 503, "audit_log_failed")
@@ -106,7 +107,8 @@ def test_the_last_nodes_that_serve_reads_stay_ready(make_cluster):
     client, failover = sick[0].client(), {"Cairn-Refusal-Status": "502"}
     eventually(lambda: not sick[0].ready(), "another node is better")
     expect(client.put("a", "x"), 503, "audit_log_failed")
-    assert expect(client.request("PUT", "/v1/raw/a", b"x", failover), 502, "audit_log_failed").json["outcome"] == "not_applied"
+    refused = expect(client.request("PUT", "/v1/raw/a", b"x", failover), 502, "audit_log_failed")
+    assert refused.json["outcome"] == "not_applied"
 
     healthy.kill()
     cluster.wait_ready(sick)
@@ -114,6 +116,14 @@ def test_the_last_nodes_that_serve_reads_stay_ready(make_cluster):
     expect(client.request("PUT", "/v1/raw/a", b"x", failover), 503, "audit_log_failed")
     with etcd.client(sick[0], Grpc) as other:
         assert "audit log" in etcd.error_of(other.put, "a", "x").message
+
+
+def test_nginx_sends_writes_past_a_node_that_is_no_member(make_cluster, directory):
+    cluster = make_cluster()
+    outsider = make_cluster(start=False).nodes[0]
+    outsider.start("--rejoin", "--wait-for-init")
+    eventually(lambda: outsider.client().put("a", "x").headers["Cairn-Member"] == "false", "it waits for its cluster")
+    assert not through_nginx([outsider, *cluster.nodes[:2]], directory, "PUT", "a")
 
 
 def test_status_says_that_a_node_does_not_respond(make_cluster, directory):
@@ -129,7 +139,8 @@ def test_status_says_that_a_node_does_not_respond(make_cluster, directory):
         eventually(lambda: "Node 3 doesn't respond." in status().stdout, "it misses the node")
         plain, as_json = status(), status("--check", "--json")
         assert len(problem_lines(plain)) == 1 and plain.returncode == 0 and "not an endpoint" not in plain.stderr, plain
-        assert as_json.returncode == 1 and "Node 3 doesn't respond." in as_json.stderr and json.loads(as_json.stdout), as_json
+        assert as_json.returncode == 1 and "Node 3 doesn't respond." in as_json.stderr, as_json
+        assert json.loads(as_json.stdout)["members"]
     cluster.node(3).wait_end(-signal.SIGKILL)
 
 
@@ -139,7 +150,8 @@ def test_status_notices_endpoints_of_two_clusters(make_cluster, directory):
     assert run("backup", backup, *at(restored)).returncode == 0
     restored.terminate()
     restored.data_dir += "-restored"
-    done = run("restore", backup, "--data-dir", restored.data_dir, "--id", "1", "--initial-cluster", f"1={restored.raft_address}")
+    done = run("restore", backup, "--data-dir", restored.data_dir, "--id", "1",
+               "--initial-cluster", f"1={restored.raft_address}")
     assert done.returncode == 0, done
     restored.start("--raft", restored.raft_address, told_the_cluster=False)
     cluster.wait_ready()

@@ -116,8 +116,8 @@ def check_that_a_backup_drops_no_versions(cluster, short_nodes, directory):
             assert run("backup", f"{directory}/{node.id}", "--endpoint", f"127.0.0.1:{node.http_port}").returncode == 0
         for node in short_nodes:
             node.wait_for_log("making a backup from memory")
-            eventually(lambda n=node: n.log_tail(1000).count("can't take a snapshot") > 1 or "took a snapshot" in n.log_tail(1000),
-                       "it has tried the snapshot again")
+            eventually(lambda n=node: n.log_tail(1000).count("can't take a snapshot") > 1
+                       or "took a snapshot" in n.log_tail(1000), "it has tried the snapshot again")
         assert sum(versions(cluster.leader(), f"v/{number}") for number in range(100)) == 1000
 
 
