@@ -1,6 +1,8 @@
 #include "server/backup/backup_report.h"
 
 #include <algorithm>
+#include <iterator>
+#include <set>
 #include <vector>
 
 #include <spdlog/fmt/fmt.h>
@@ -187,6 +189,42 @@ void report_stale_store(const BackupListing& listing, std::vector<std::string>& 
     }
 }
 
+// The paths of the default store's files that were found to be damaged, with what is wrong.
+std::set<std::string> damage_of_default(const BackupListing& listing) {
+    std::set<std::string> lines;
+    if (const auto found = listing.stores().find(saved_default_store);
+        found != listing.stores().end()) {
+        for (const auto& [number, directory] : found->second) {
+            for (const auto& [file, what] : directory.damage()) {
+                // A running backup deletes files, and a bucket archives them.
+                const std::string path = directory.path_of(file);
+                const raft::IoResult<bool> exists = listing.files().exists(path);
+                if ((!exists || *exists) && !directory.is_unavailable(file)) {
+                    lines.insert(fmt::format("{}: {}", path, what));
+                }
+            }
+        }
+    }
+    return lines;
+}
+
+// Returns false if the remote has failed only now, so that the periods are an estimate.
+bool report_quick_periods(BackupListing& listing, bool reads_catalog, ClusterReport& report) {
+    const std::set<std::string> known = damage_of_default(listing);
+    const bool has_failed_before = !listing.inspect({});
+    const Expected<StoreLifetimes> lifetimes =
+        reads_catalog ? read_lifetimes(listing) : guess_lifetimes(listing);
+    if (!lifetimes) {
+        report.warnings.push_back("the periods are only estimated: " + lifetimes.error().text);
+    }
+    std::ranges::set_difference(damage_of_default(listing), known,
+                                std::back_inserter(report.warnings));
+    report.add_ranges(
+        find_cluster_periods(listing, lifetimes ? *lifetimes : guess_lifetimes(listing)),
+        "has files, not all of them checked,");
+    return lifetimes || has_failed_before;
+}
+
 // Returns the line for people.
 std::string report_checked_store(const BackupListing& listing, const std::string& name,
                                  const StorePlan& plan, ClusterReport& report) {
@@ -302,15 +340,10 @@ BackupReport verify_one_moment(BackupListing& listing, const std::optional<Momen
     for (const auto& [name, plan] : reader.plans()) {
         text += report_checked_store(listing, name, plan, report);
     }
+    bool has_estimated_periods = false;
     if (listing.has_all_stores()) {
         // A check of another moment in a remote downloads only the files of that moment.
-        const Expected<StoreLifetimes> lifetimes =
-            to && listing.is_remote() ? guess_lifetimes(listing) : read_lifetimes(listing);
-        if (!lifetimes) {
-            return {{}, "", lifetimes.error()};
-        }
-        report.add_ranges(find_cluster_periods(listing, *lifetimes),
-                          "has files, not all of them checked,");
+        has_estimated_periods = !report_quick_periods(listing, !to || !listing.is_remote(), report);
     } else {
         report.ranges = backup_ranges_json(listing.stores().at("").rbegin()->second);
         for (const nlohmann::ordered_json& range : report.ranges) {
@@ -326,7 +359,7 @@ BackupReport verify_one_moment(BackupListing& listing, const std::optional<Momen
             fmt::format("{}{}{}: {} {}; the files of other moments were not checked\n", text,
                         report.text(), printable(listing.path()), moment,
                         result ? "can be restored" : "CAN'T BE RESTORED"),
-            result};
+            result, has_estimated_periods};
 }
 
 }  // namespace cairn::server

@@ -14,6 +14,8 @@ struct BackupReport {
     nlohmann::ordered_json json;  // what --json prints
     std::string text;             // the same for people
     Expected<> result;            // its text is already in the report
+    // The remote failed only after the check of the moment, so the result holds.
+    bool has_estimated_periods = false;
 };
 
 // Checks all generations of all stores.

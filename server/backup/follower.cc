@@ -164,7 +164,11 @@ void BackupFollower::load_stores() {
     for (const auto& [name, mark] : marks) {
         const auto progress =
             state_.show_progress("checking store", stores_.size() + 1, marks.size());
-        stores_.try_emplace(name, options_, state_, name, mark);
+        StoreFollower& store =
+            stores_.try_emplace(name, options_, state_, name, mark).first->second;
+        if (listing.newest_checkpoint().contains(name)) {
+            store.remember_saved(listing.newest_checkpoint().at(name));
+        }
     }
 }
 

@@ -175,8 +175,21 @@ void StoreFollower::follow_files() {
     const std::optional<BackupRange> range = store_->newest_range();
     if (!range || !saved_ || range->end != saved_->place) {
         state_.needs_fetch = state_.needs_fetch || (saved_ && !options_.copy_to.empty());
+        remember_saved(mark());
         resume_at_files();
     }
+}
+
+void StoreFollower::remember_saved(const StoreMark& mark) {
+    if (std::pair(mark.generation, mark.index) > std::pair(furthest_.generation, furthest_.index)) {
+        furthest_ = mark;
+    }
+}
+
+// Whether changes after the end of the intact files had been saved.
+bool StoreFollower::has_lost_files() const {
+    return (store_ && store_->directory().newest() > seen_.place) ||
+           (furthest_.generation == generation_ && fsm::Cursor{furthest_.index} > seen_.place);
 }
 
 BackupAttempt StoreFollower::advance() {
@@ -350,8 +363,11 @@ BackupAttempt StoreFollower::start_range(bool has_diverged) {
     if (saved_ && !has_diverged && base.last == seen_.place && options_.follows) {
         return {Kind::unavailable, "no node has the history after index " + seen_.place.format()};
     }
-    const bool is_erased =
-        !has_diverged && options_.follows && fsm::Cursor{forgotten_index_} > seen_.place;
+    // Once a directory has a .since file, `cairn verify` also rejects a gap before a single backup.
+    const bool forbids_gaps =
+        options_.follows || !list_since_times(state_.files(), options_.directory).empty();
+    const bool is_erased = !has_diverged && forbids_gaps && !has_lost_files() &&
+                           fsm::Cursor{forgotten_index_} > seen_.place;
     if (saved_ && (has_diverged || options_.follows)) {
         state_.log.write(fmt::format(
             "warning: {} {} after {}, because {}; it continues at {} with a full backup", subject_,
@@ -371,7 +387,7 @@ BackupAttempt StoreFollower::start_range(bool has_diverged) {
     }
     // `cairn verify` reports a gap within a generation as a hole. Gaps between single backups are
     // expected, so each of those starts a new generation.
-    if (has_diverged || (options_.all_stores && !(saved_ && options_.follows))) {
+    if (has_diverged || (options_.all_stores && !(saved_ && (options_.follows || is_erased)))) {
         begin_generation();
     } else if (!store_) {
         store_ = std::make_unique<BackupStore>(path_, options_.keep_ns, state_, state_.remover);

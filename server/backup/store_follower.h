@@ -55,6 +55,8 @@ class StoreFollower {
 
     // Continues the newest generation of the listed store, if there is one. step() does that too.
     void choose_generation(const ListedPosition& position);
+    // The backup has once reached this mark, although its files may be missing now.
+    void remember_saved(const StoreMark& mark);
     // See BackupStore::free_space().
     void free_space();
     // Saves a full backup if that is needed, and the next changes.
@@ -114,6 +116,7 @@ class StoreFollower {
     void set_idle_until(std::int64_t utc_ns);
     void tidy();
     void follow_files();
+    bool has_lost_files() const;
     std::string download_path() const { return path_ + "/download.tmp"; }
 
     const FollowOptions& options_;
@@ -136,6 +139,7 @@ class StoreFollower {
     BackupTime next_tidy_at_;
     std::optional<BackupFile> unsaved_base_;  // its file is at download_path()
     fsm::Index forgotten_index_ = 0;          // of the last base that was downloaded
+    StoreMark furthest_;                      // see remember_saved()
 };
 
 }  // namespace cairn::server

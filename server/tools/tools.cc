@@ -102,7 +102,7 @@ Expected<int> verify_continuous_backup(const std::string& path, const VerifyOpti
     const BackupReport report = is_quick
                                     ? verify_one_moment(listing, options.to, show_progress_line)
                                     : verify_all_files(listing, show_progress_line);
-    if (remote != nullptr && !remote->status()) {
+    if (remote != nullptr && !remote->status() && !report.has_estimated_periods) {
         return remote->status().error();
     }
     print_output(options.json ? json_text(report.json) + "\n" : report.text);

@@ -201,7 +201,8 @@ class RestoreCommand final : public OfflineCommand<server::RestoreOptions> {
             .excludes("FILE", "--to", "--skip-store", "--prefix", "--initial-cluster",
                       "--keep-tokens");
         app.add_flag("--learner", options_.stays_learner,
-                     "With --join: the node never becomes a voter of the restored cluster")
+                     "With --join: the node never becomes a voter of the restored cluster.\n"
+                     "If it is a voter already, remove that member first")
             ->needs("--join");
     }
 

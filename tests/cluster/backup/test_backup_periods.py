@@ -3,10 +3,13 @@ import json
 import pathlib
 import shutil
 import time
+import types
 
 from buckets import Bucket, counts
 from cluster_backups import cairn, following, new_store, now, restore, try_restore, wait_saved
+from disks import BIG, overwrite, small_disk
 from offsite import files_in
+from program import needs
 from stores import Store, eventually
 
 SECRET = "a-secret-by-mistake"
@@ -139,3 +142,67 @@ def test_a_quick_check_lists_the_periods_of_the_full_one(make_cluster, directory
 
     assert is_listed(between, ranges) and is_listed(between, other_moment) and not is_listed(unsaved, ranges)
     assert counts(try_restore(cluster, path, "--to", between)) == {"default": 1}
+
+
+def test_saved_changes_that_are_lost_after_a_forget_are_a_hole(make_cluster, directory):
+    cluster = make_cluster(1)
+    default = Store(cluster, "default")
+    for name, harm in ("missing", pathlib.Path.unlink), ("damaged", lambda file: file.write_text("garbage")):
+        path = pathlib.Path(directory, name)
+        with following(cluster, path, "--all-stores"):
+            eventually(lambda p=path: any(p.glob("checkpoints/*")), "the backup has begun")
+        with following(cluster, path, "--all-stores"):
+            index = default.write("password", SECRET)
+        cairn(cluster, "forget", "--before", index)
+        for file in path.glob("stores/default/*/*.changes"):
+            if int(file.name.split("-")[2]) >= index:
+                harm(file)
+        with following(cluster, path, "--all-stores"):
+            eventually(lambda p=path: len(list(p.rglob("*.backup"))) == 2, "there is a new base")
+        found = store_report(cluster, path, "default", status=1)
+        assert (len(found["holes"]), found["erased"]) == (1, []), found
+
+
+def backup_with_an_eventful_day(cluster, directory):
+    """Returns the backup, and the older base of `default`, in whose span a store was created."""
+    path, single, default = pathlib.Path(directory, "all"), pathlib.Path(directory, "single"), Store(cluster, "default")
+    for number in range(5):
+        default.write(f"large-{number}", BIG)
+    with following(cluster, path, "--all-stores"):
+        wait_saved(cluster)
+        new_store(cluster, "red")
+        wait_saved(cluster)
+    cairn(cluster, "backup", "--all-stores", single)
+    default.write("later", "1")
+    with following(cluster, path, "--all-stores"):
+        pass
+    older, = path.glob("stores/default/*/*.backup")
+    shutil.copy(next(single.glob("stores/default/*/*.backup")), older.parent)  # the service takes one each day
+    return path, older
+
+
+def test_a_quick_check_needs_no_more_space_than_a_restore(make_cluster, directory):
+    needs("rclone")
+    cluster = make_cluster(1)
+    path, _ = backup_with_an_eventful_day(cluster, directory)
+    with small_disk(types.SimpleNamespace(data_dir=f"{directory}/small", running=False), "tmpfs", 8) as disk:
+        output = cairn(cluster, "verify", f":local:{path}", "--quick", wrapper=("env", f"TMPDIR={disk.path}")).stdout
+    assert "only estimated" in output and "the newest moment can be restored" in output, output
+
+
+def test_a_quick_check_names_the_damage_that_it_has_found(make_cluster, directory):
+    cluster = make_cluster(1)
+    path, older = backup_with_an_eventful_day(cluster, directory)
+    overwrite(older, 5000)
+    assert any(older.name in warning for warning in report(cluster, path, "--quick")["warnings"])
+
+
+def test_a_single_backup_records_an_erased_period_in_the_directory_of_a_service(make_cluster, directory):
+    cluster, path = make_cluster(1), pathlib.Path(directory, "all")
+    red = new_store(cluster, "red")
+    with following(cluster, path, "--all-stores"):
+        wait_saved(cluster)
+    outlast_a_transition(red)
+    _, index, _ = erase(cluster, "red")
+    cairn(cluster, "backup", "--all-stores", path)
+    assert [gap["forgotten_index"] for gap in store_report(cluster, path, "red")["erased"]] == [index]
