@@ -342,8 +342,9 @@ net::awaitable<PeerLink::DialOutcome> PeerLink::shake_hands() {
         if (reply.reason == HandshakeReason::certificate) {
             co_return DialOutcome::failed;
         }
-        // A restored or recovered cluster has an id that the initial members don't give. It can't
-        // judge a directory that was made from them, but an empty one needs no verdict.
+        // A restored or recovered cluster has an id that the initial members don't give. So it
+        // says wrong_cluster to a directory that was made from them. An empty one loses nothing if
+        // it rejoins.
         const bool is_replaced =
             reply.is_replaced ||
             (reply.reason == HandshakeReason::wrong_cluster && options_.is_empty());

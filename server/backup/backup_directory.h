@@ -102,9 +102,9 @@ class BackupDirectory {
     // Among the files that end at `place`, returns the one with the latest time.
     std::optional<BackupFile> last_changes_at(const fsm::Cursor& place) const;
 
-    // These two know only the files that were read or added; see last_changes_at().
-    // If the backup has skipped from `range` to `next` because of `cairn forget`, it returns the
-    // last entry that was erased. Otherwise it returns 0.
+    // The next two functions use only files that were read or added, so read last_changes_at()
+    // first. If the backup has skipped from `range` to `next` because of `cairn forget`, it returns
+    // the last entry that was erased. Otherwise it returns 0.
     fsm::Index forgotten_index(const BackupRange& range, const BackupRange& next) const;
     // If the range ends with a stop that has failed, it returns the stop's time (UTC), else 0.
     std::int64_t failed_stop_ns(const BackupRange& range) const;

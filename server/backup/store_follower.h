@@ -63,7 +63,7 @@ class StoreFollower {
     BackupAttempt step(const ListedPosition& position);
     // Writes a file that shows how long the store has been idle.
     void flush();
-    // For the backup of one store, which has no checkpoints to record that.
+    // Only the backup of one store calls this. That of all stores records it in a checkpoint.
     void record_failed_stop(std::int64_t utc_ns);
     // Merges the newest files, because each one is a step of the next upload.
     void prepare_upload();

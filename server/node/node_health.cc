@@ -31,11 +31,13 @@ NodeHealth::NodeHealth(const NodeContext& node, const StoreHealth& stores, const
 void NodeHealth::tick(std::int64_t now_ns) {
     now_ns_ = now_ns;
     have_stores_caught_up_ = have_stores_caught_up_ || stores_.have_all_caught_up();
-    std::vector<raft::NodeId> peers = node_.metadata.core().configuration().members();
+    const raft::Configuration& configuration = node_.metadata.core().configuration();
+    std::vector<raft::NodeId> peers = configuration.members();
     std::erase(peers, node_.metadata.self());
     has_peers_ = !peers.empty();
-    has_ready_peer_ =
-        std::ranges::any_of(peers, [this](raft::NodeId id) { return may_be_ready(id); });
+    // Load balancers and endpoint lists rarely include a learner.
+    has_ready_peer_ = std::ranges::any_of(
+        peers, [&](raft::NodeId id) { return configuration.is_voter(id) && may_be_ready(id); });
     node_.view.has_ready_peer.store(has_ready_peer_, std::memory_order_relaxed);
     has_unheard_link_ =
         std::ranges::any_of(peers, [this](raft::NodeId id) { return is_unheard_by(id); });

@@ -1,7 +1,8 @@
 // Makes the one list of this node's problems (server/store/node_problem.h), and decides from it
 // whether clients are better off with another node.
 //
-// Owned by the node, on the Raft thread; it is told the time. Raft's safety doesn't depend on it.
+// Owned by the node, on the Raft thread; the caller passes the time. Raft's safety doesn't depend
+// on it.
 #pragma once
 
 #include <cstdint>
@@ -19,7 +20,7 @@ class NodeHealth {
     NodeHealth(const NodeContext& node, const StoreHealth& stores, const DiskMonitor& disk,
                const LinkProbe& links, const NodeMembers& members, std::int64_t now_ns);
 
-    // Call this with each heartbeat. It tells admission what the problems mean for it.
+    // Call this with each heartbeat. It updates what admission reads of the problems.
     void tick(std::int64_t now_ns);
 
     // Returns the problems for a client of `store`, the gravest first. For `default`, they include

@@ -194,8 +194,16 @@ void NodeHost::ping_members() {
                              .has_blocked_write = resources_.blocked_writes.has_any()};
     node_health_.describe(report);
     peers_.links.tick(core.configuration().members(), core.log().stable_index(), steady_ns_, report,
-                      peers_.links.quorum_versions_bytes_max(
-                          core.configuration(), report.versions_bytes_max, steady_ns_));
+                      quorum_versions_bytes_max());
+}
+
+std::uint64_t NodeHost::quorum_versions_bytes_max() const {
+    std::vector<raft::NodeId> full = members_.disks.unhealthy();
+    std::erase_if(full, [this](raft::NodeId member) {
+        return members_.disks.state_of(member) != v1::DiskReport::FULL;
+    });
+    return peers_.links.quorum_versions_bytes_max(metadata_.core().configuration(), full,
+                                                  state_.disk_plan.versions_bytes_max, steady_ns_);
 }
 
 // The write may have come to one store, while the leader of another has to drop versions.
@@ -203,8 +211,7 @@ void NodeHost::share_disk_space() {
     resources_.blocked_writes.tick(state_, steady_ns_);
     state_.has_blocked_write =
         resources_.blocked_writes.has_any() || peers_.links.has_any_blocked_write(steady_ns_);
-    resources_.memory.limit_past(peers_.links.quorum_versions_bytes_max(
-        metadata_.core().configuration(), state_.disk_plan.versions_bytes_max, steady_ns_));
+    resources_.memory.limit_past(quorum_versions_bytes_max());
 }
 
 // The messages of all stores wait behind a large one.

@@ -100,6 +100,7 @@ class NodeHost final : public raft::TransportReceiver {
     void watch_disks();
     void ping_members();
     void share_disk_space();
+    std::uint64_t quorum_versions_bytes_max() const;
     void report_receiving();
     void tend_stores();
     void report_lineages();

@@ -193,11 +193,14 @@ void AuditLog::add_omitted(std::vector<Entry>& entries) {
 }
 
 void AuditLog::write_entries(std::vector<Entry>& entries) {
-    // Load balancers avoid a node without its audit log, so no request may come to try it again.
+    // Load balancers avoid a node without its audit log, so it can't wait for a request to try the
+    // log again. Only a new line proves it, because the kernel reports a failed sync just once.
+    if (entries.empty() && has_write_failed_) {
+        entries.push_back({audit_text({.utc_ns = system_clock().utc_ns()}), false, nullptr});
+    }
     if (entries.empty()) {
         if (error_number_ != 0) {
-            const int error_number = sync();
-            set_error(error_number != 0 ? error_number : probe());
+            set_error(probe());
         }
         return;
     }
@@ -209,6 +212,7 @@ void AuditLog::write_entries(std::vector<Entry>& entries) {
     const std::size_t written = write_out(text);
     const int error_number = written == text.size() ? sync() : errno;
     const bool is_good = error_number == 0;
+    has_write_failed_ = !is_good;
     set_error(is_good ? reserve_space() : error_number);
     std::vector<Entry> left;
     for (Entry& entry : entries) {
@@ -216,8 +220,7 @@ void AuditLog::write_entries(std::vector<Entry>& entries) {
             std::exchange(entry.done, nullptr)(is_good);
         }
         end += entry.line.size();
-        // One line stays in any case, because only writing it shows that the log works again.
-        if ((entry.is_kept || left.empty()) && end > written) {
+        if (entry.is_kept && end > written) {
             left.push_back(std::move(entry));
         }
     }

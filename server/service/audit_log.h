@@ -101,8 +101,9 @@ class AuditLog {
     void open_again();
 
     const std::string path_;
-    int file_;                           // belongs to the thread, as does is_torn_
+    int file_;                           // belongs to the thread, as do the next two
     bool is_torn_ = false;               // the file ends in the middle of a line
+    bool has_write_failed_ = false;      // the last lines weren't written, or weren't synced
     std::atomic<int> error_number_ = 0;  // of the last attempt; 0: it succeeded
     RateLimit strangers_of_address_{100, 1};
     RateLimit all_strangers_{1000, 10};

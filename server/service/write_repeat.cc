@@ -13,10 +13,11 @@ namespace {
 constexpr std::int64_t renewal_patience_ns = 7 * ns_per_s;  // as in etcd
 // With less time left, an attempt would only turn a refusal into an unknown outcome.
 constexpr std::int64_t attempt_ns_min = 200 * ns_per_ms;
-constexpr std::chrono::milliseconds repeat_pause{20};
+constexpr std::chrono::milliseconds repeat_pause_min{20};
+constexpr std::chrono::milliseconds repeat_pause_max{250};
 
 bool is_worth_repeating(const Asked<Write>& write) {
-    // The leader's log takes the memory of a large command.
+    // A large command was moved into the log, so it can't be sent again.
     if (write.query.command.empty()) {
         return false;
     }
@@ -45,8 +46,9 @@ Awaitable<std::optional<Problem>> Service::repeat_write(Context& context, const 
         (is_renewal ? std::max<std::int64_t>(renewal_patience_ns - asked->timeout_ms * ns_per_ms, 0)
                     : 0);
     Timer pause(executor_);
-    while (is_worth_repeating(*asked)) {
-        pause.expires_after(repeat_pause);
+    for (auto length = repeat_pause_min; is_worth_repeating(*asked);
+         length = std::min(2 * length, repeat_pause_max)) {
+        pause.expires_after(length);
         co_await pause.async_wait(as_value);
         const std::int64_t left_ns = until_ns - system_clock().steady_ns();
         if (left_ns < attempt_ns_min || is_draining() || context.is_client_gone) {

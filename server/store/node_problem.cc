@@ -56,7 +56,7 @@ constexpr ProblemTexts problem_texts[] = {
     {ProblemKind::history_short, "history_short",
      "This node keeps less than half of --history for a store.",
      "Enlarge its disk or raise --history-bytes."},
-    {ProblemKind::behind, "behind", "This node is over 10,000 log entries behind.", ""},
+    {ProblemKind::behind, "behind", "This node lags behind the leader.", ""},
 };
 static_assert(is_indexed_by(problem_texts, &ProblemTexts::kind, problem_kind_count));
 

@@ -234,7 +234,7 @@ void Replica::turn() {
     if (steady_ns_ - last_sweep_ns_ >= sweep_interval_ns) {
         last_sweep_ns_ = steady_ns_;
         writes_.sweep(steady_ns_, leadership_.leaderless_ns(steady_ns_));
-        reads_.sweep(steady_ns_, leadership_.leaderless_ns(steady_ns_), host_.disk_fault);
+        reads_.sweep(steady_ns_, leadership_.leaderless_ns(steady_ns_), host_);
     }
     show_state();
     writes_.send_held_replies();

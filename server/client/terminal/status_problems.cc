@@ -19,14 +19,19 @@ bool is_silent(const Json& member) {
     return member_of(member, "silent") == true;
 }
 
-// Whether another line says the same, and names the node or the store.
-bool is_said_better(const Json& cluster, const std::string& kind) {
+// Whether another line says the same, and names the cause, the node or the store.
+bool is_said_better(const Json& cluster, const Json& member, const std::string& kind) {
+    const Json& own = member_of(member, "problems");
+    const bool is_full = std::any_of(own.begin(), own.end(), [](const Json& problem) {
+        return string_of(problem, "kind") == "disk_full";
+    });
     const Json& stores = member_of(cluster, "stores");
     const auto has_store = [&](const auto& has_trouble) {
         return std::any_of(stores.begin(), stores.end(), has_trouble);
     };
     const Json& members = member_of(cluster, "members");
-    return (kind == "member_unreachable" &&
+    return (kind == "disk_failing" && is_full) ||
+           (kind == "member_unreachable" &&
             std::any_of(members.begin(), members.end(), is_silent)) ||
            (kind == "store_no_leader" &&
             has_store([](const Json& store) { return number_of(store, "leader") == 0; }));
@@ -63,7 +68,7 @@ StatusProblems problems_of_member(const Json& cluster, const Json& member) {
         if (member.contains("http")) {
             boost::replace_all(advice, "THIS_NODE", shown(member, "http"));
         }
-        if (!is_said_better(cluster, string_of(problem, "kind"))) {
+        if (!is_said_better(cluster, member, string_of(problem, "kind"))) {
             problems.push_back(
                 {shown(problem, "detail") + (advice.empty() ? "" : " " + advice), !advice.empty()});
         }

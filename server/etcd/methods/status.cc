@@ -179,7 +179,7 @@ constexpr auto hints = std::to_array<Hint>({
 }  // namespace
 
 Status status_for(const Problem& problem) {
-    // etcd's clients send a write to another endpoint only after this text, which tells them that
+    // etcd's clients send a write to another endpoint only after this text, which means that
     // no server has carried it out.
     if (problem.has_ready_peer) {
         return {GrpcCode::unavailable, "there is no connection available"};

@@ -51,6 +51,9 @@ Procedure<Failure> ClusterAccess::confirm(fsm::TokenId administrator, std::int64
             renewal_failure_ == Failure::no_leader) {
             co_return Failure::no_leader;
         }
+        if (renewal_failure_ == Failure::stuck) {
+            co_return Failure::stuck;
+        }
     }
     // After `draining` the service checks the token again, and finds the cause.
     co_return node_.metadata.tokens().allows(administrator, fsm::Access::backup_all_stores)

@@ -104,9 +104,18 @@ const LinkProbe::Report* LinkProbe::report_of(raft::NodeId peer, std::int64_t no
 }
 
 std::uint64_t LinkProbe::quorum_versions_bytes_max(const raft::Configuration& members,
+                                                   const std::vector<raft::NodeId>& full,
                                                    std::uint64_t own_bytes_max,
                                                    std::int64_t now_ns) const {
-    return raft::quorum_value(members, [&](raft::NodeId voter) {
+    const auto has_space = [&](raft::NodeId voter) -> std::uint64_t {
+        return std::ranges::find(full, voter) == full.end() ? 1 : 0;
+    };
+    // If every quorum has a full disk, the rule would drop all versions and let no write through.
+    const bool skips_full = raft::quorum_value(members, has_space) != 0;
+    return raft::quorum_value(members, [&](raft::NodeId voter) -> std::uint64_t {
+        if (skips_full && has_space(voter) == 0) {
+            return 0;
+        }
         const Report* const report = report_of(voter, now_ns);
         return voter == self_      ? own_bytes_max
                : report != nullptr ? report->versions_bytes_max

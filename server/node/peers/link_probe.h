@@ -63,8 +63,10 @@ class LinkProbe {
     // Returns null if the member hasn't sent a ping lately.
     const Report* report_of(raft::NodeId peer, std::int64_t now_ns) const;
     // Returns the largest DiskPlan::versions_bytes_max that a quorum has space for. A silent voter
-    // is presumed to have space, because dropping versions can't be undone.
+    // is presumed to have space, because dropping versions can't be undone. The `full` members have
+    // none, whatever they report.
     std::uint64_t quorum_versions_bytes_max(const raft::Configuration& members,
+                                            const std::vector<raft::NodeId>& full,
                                             std::uint64_t own_bytes_max, std::int64_t now_ns) const;
     bool has_any_blocked_write(std::int64_t now_ns) const;
     // Whether the member keeps saying that this node's messages don't arrive. It also says that

@@ -1,7 +1,7 @@
 // Remembers that a write has lacked space on this node, which lets old versions give way
 // (disk_plan.h).
 //
-// Owned by the node, on the Raft thread; it is told the steady time.
+// Owned by the node, on the Raft thread; all times are steady.
 #pragma once
 
 #include <cstdint>

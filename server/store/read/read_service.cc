@@ -518,9 +518,12 @@ std::uint64_t ReadService::lag_entries() const {
     return committed - std::min(committed, state_.summary().applied_index());
 }
 
-// A node that only catches up lets its reads wait. With a bad disk, they would wait in vain.
-void ReadService::sweep_stuck(std::int64_t now_ns, const std::string& disk_fault) {
-    if (disk_fault.empty()) {
+// Reads wait for an election, or while the node catches up. They would wait in vain only if a bad
+// disk holds the node back.
+void ReadService::sweep_stuck(std::int64_t now_ns, const NodeState& host) {
+    const std::string& disk_fault = host.disk_fault;
+    const bool is_held_back = host.is_disk_stalled || leader_commit_ > node_.core().commit_index();
+    if (disk_fault.empty() || !is_held_back) {
         progress_.reset();
     } else {
         progress_.advance(queue_.has_linearizable(), now_ns);
@@ -537,9 +540,8 @@ void ReadService::sweep_stuck(std::int64_t now_ns, const std::string& disk_fault
     }
 }
 
-void ReadService::sweep(std::int64_t now_ns, std::int64_t leaderless_ns,
-                        const std::string& disk_fault) {
-    sweep_stuck(now_ns, disk_fault);
+void ReadService::sweep(std::int64_t now_ns, std::int64_t leaderless_ns, const NodeState& host) {
+    sweep_stuck(now_ns, host);
     freshness_.advance(now_ns, is_probed(), leaderless_ns, state_.summary().applied_index());
     show_freshness();
     std::vector<Read> expired;

@@ -28,6 +28,7 @@
 #include "server/base/clock.h"
 #include "server/store/backend.h"
 #include "server/store/history/history_reads.h"
+#include "server/store/node_state.h"
 #include "server/store/read/etcd_reads.h"
 #include "server/store/read/event_publisher.h"
 #include "server/store/read/freshness.h"
@@ -89,8 +90,7 @@ class ReadService {
     void serve(std::int64_t now_ns);
     // While the state is lent; see ReadQueue::take_without_values().
     void serve_without_values(raft::Index same_tokens_index);
-    // `disk_fault` is NodeState::disk_fault.
-    void sweep(std::int64_t now_ns, std::int64_t leaderless_ns, const std::string& disk_fault);
+    void sweep(std::int64_t now_ns, std::int64_t leaderless_ns, const NodeState& host);
     void stop();
 
     struct Statistics {
@@ -150,7 +150,7 @@ class ReadService {
     bool is_probed() const;
     bool is_current() const { return now_ns_ < freshness_.current_until_ns(); }
     void show_freshness();
-    void sweep_stuck(std::int64_t now_ns, const std::string& disk_fault);
+    void sweep_stuck(std::int64_t now_ns, const NodeState& host);
     void sweep_polls();
     void serve(const fsm::StateMachine& data, Read& read);
     void serve(const fsm::StateMachine& data, Probe probe);

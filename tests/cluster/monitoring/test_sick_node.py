@@ -11,9 +11,10 @@ import etcd
 import metrics
 import sicknesses
 import stores
-from all_clients import through_nginx
+from all_clients import nginx, through_nginx
 from audit_log import AuditLog
-from disks import SmallDisk
+from client import Client
+from disks import SmallDisk, small_disk
 from etcd_grpc import Grpc
 from program import at, run
 from sicknesses import PROBE, kinds_of
@@ -118,12 +119,58 @@ def test_the_last_nodes_that_serve_reads_stay_ready(make_cluster):
         assert "audit log" in etcd.error_of(other.put, "a", "x").message
 
 
+def test_a_learner_is_no_reason_for_the_last_voter_to_leave_its_load_balancer(make_cluster):
+    cluster = make_cluster(1, start=False)
+    voter = cluster.nodes[0]
+    log = AuditLog(voter)
+    cluster.start()
+    learner = harness.Node(cluster, 2)
+    learner.joins = voter
+    eventually(lambda: run("members", "add", "2", learner.raft_address, "--learner", *at(voter)).returncode == 0,
+               "it is added")
+    cluster.nodes.append(learner)
+    learner.start()
+    cluster.wait_ready()
+    eventually(lambda: voter.status()["members"][1].get("problems") == [], "the voter knows that the learner is ready")
+    log.fail()
+    eventually(lambda: "audit_log_failed" in kinds_of(voter), "it notices its audit log")
+    assert voter.ready()
+
+
 def test_nginx_sends_writes_past_a_node_that_is_no_member(make_cluster, directory):
     cluster = make_cluster()
     outsider = make_cluster(start=False).nodes[0]
     outsider.start("--rejoin", "--wait-for-init")
     eventually(lambda: outsider.client().put("a", "x").headers["Cairn-Member"] == "false", "it waits for its cluster")
     assert not through_nginx([outsider, *cluster.nodes[:2]], directory, "PUT", "a")
+
+
+def test_nginx_says_that_a_write_without_a_quorum_is_not_applied(make_cluster, directory):
+    cluster = make_cluster()
+    with nginx(cluster.nodes, directory) as port:
+        for node in cluster.nodes[1:]:
+            node.kill()
+        eventually(lambda: cluster.nodes[0].status()["leader"] in (0, None), "the last node knows no leader")
+        for _ in range(4):
+            assert Client(port, 60).put("a", "x").json["outcome"] == "not_applied"
+        assert run("set", "a", "x", "--timeout", "1s", "--endpoint", f"127.0.0.1:{port}").returncode == 5
+
+
+def test_an_administrator_is_refused_at_once_in_another_store_of_a_full_node(make_cluster):
+    cluster = make_cluster(start=False)
+    sick, healthy = cluster.nodes[0], cluster.nodes[2]
+    with small_disk(sick, "tmpfs", 100) as disk:
+        sicknesses.start(cluster)
+        cluster.require_tokens()
+        shop = stores.create(cluster, "shop")
+        cluster.wait_caught_up()
+        disk.fill()
+        for _ in range(40):
+            sicknesses.write_large(healthy)
+        for number in range(100):
+            expect(healthy.client().put(f"small/{number}", "x"), 201)
+        eventually(lambda: sick.client().get(PROBE).status == 503, "it refuses reads of `default`")
+        eventually(lambda: "disk is full" in shop.on(sick).client().get("a").json["detail"], "it names the cause")
 
 
 def test_status_says_that_a_node_does_not_respond(make_cluster, directory):

@@ -240,8 +240,10 @@ def test_the_audit_log_has_everything_and_no_secrets(make_cluster, directory, na
 
 
 def test_without_an_audit_log_nothing_is_written(make_cluster, name):
-    cluster = make_cluster(1, ("--audit-log", "/dev/full"))
-    node = cluster.nodes[0]
+    node = make_cluster(1, ("--audit-log", "/dev/full"), start=False).nodes[0]
+    node.start()
+    wait_until(lambda: node.client().get(name).status == 404, 30 * harness.slowness, "the node serves reads")
+    assert not node.ready()
     assert node.client().put(name, "x").status == 503
     answer = node.client().put(name, "y")
     assert answer.status == 503 and "audit log" in answer.json["detail"], answer

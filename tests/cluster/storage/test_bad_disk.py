@@ -89,7 +89,7 @@ def test_a_leader_that_can_take_no_snapshots_hands_over(make_cluster, name):
     writers.stop().check(cluster)
     assert figure(node, "cairn_disk_failing") == 1
     status = run("status", "--endpoint", f"{others[0].host}:{others[0].http_port}")
-    assert f"The disk of node {node.id} is failing" in status.stdout, status
+    assert f"Node {node.id}: The disk is failing" in status.stdout, status
     assert others[0].client().request("POST", "/v1/cluster/leader", {"id": node.id}).status == 409
     os.unlink(directory)
     take_snapshot(node)

@@ -21,6 +21,17 @@ using namespace std::string_literals;
 
 constexpr std::string_view put_x = R"({"value":"x"})";
 
+TEST_CASE("router: a proxy may repeat only a write that is not applied") {
+    const NodeView without_leader;
+    for (const Failure failure : {Failure::no_leader, Failure::draining, Failure::stuck}) {
+        Problem problem = problem_of(failure, "", 0, true);
+        problem.outcome = Outcome::not_applied;
+        CHECK(is_refusal_by_sick_node(problem, without_leader));
+        problem.outcome = Outcome::unknown;
+        CHECK_FALSE(is_refusal_by_sick_node(problem, without_leader));
+    }
+}
+
 TEST_CASE("router: openapi.json describes every route, and no others") {
     ApiHarness api;
     REQUIRE(api.status("GET", "/openapi.json") == 200);

@@ -122,8 +122,8 @@ TEST_CASE_FIXTURE(Fixture, "link probe: who is a member no more is forgotten") {
 TEST_CASE_FIXTURE(Fixture, "link probe: versions stay as far as a quorum has space for them") {
     raft::Configuration members;
     members.voters = {1, 2, 3};
-    const auto level = [&](std::uint64_t own) {
-        return probe.quorum_versions_bytes_max(members, own, now);
+    const auto level = [&](std::uint64_t own, const std::vector<raft::NodeId>& full = {}) {
+        return probe.quorum_versions_bytes_max(members, full, own, now);
     };
     round();
     CHECK(level(10) == UINT64_MAX);  // the others are silent
@@ -132,6 +132,9 @@ TEST_CASE_FIXTURE(Fixture, "link probe: versions stay as far as a quorum has spa
     probe.on_ping(2, of_earlier_release, now);
     CHECK(level(UINT64_MAX) == UINT64_MAX);
     CHECK(level(10) == 20);
+    CHECK(level(UINT64_MAX, {2}) == UINT64_MAX);  // one full disk costs no versions
+    CHECK(level(UINT64_MAX, {3}) == 20);          // writes now need the short disk
+    CHECK(level(UINT64_MAX, {2, 3}) == UINT64_MAX);
     v1::Ping current = ping(1, true);
     current.set_own_versions_bytes_max(15);
     current.set_past_bytes_max(30);

@@ -87,6 +87,17 @@ TEST_CASE_FIXTURE(SickFollower, "problems: a read waits if no other node is bett
     CHECK_FALSE(sick.view.has_ready_peer);
 }
 
+TEST_CASE_FIXTURE(SickFollower,
+                  "problems: a read waits for an election if the disk isn't to blame") {
+    sick.storage.full = true;
+    group.pass(1100 * ms);
+    lead.cut_off = third.cut_off = true;
+    const auto get = sick.submit(Get{.name = "a"});
+    group.pass(ReadProgress::stuck_ns + 40 * ms);
+    CHECK(get->failure != Failure::stuck);
+    CHECK_FALSE(sick.replica.reads().is_refusing());
+}
+
 TEST_CASE_FIXTURE(SickFollower, "problems: a read waits on a healthy node that is behind") {
     leave_behind();
     sick.submit(Get{.name = "a"});

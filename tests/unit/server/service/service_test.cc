@@ -153,6 +153,33 @@ TEST_CASE("service: the line of an applied write is kept until the audit log wor
     CHECK(bench.node.requests.size() == 2);
 }
 
+TEST_CASE("service: after a lost line, only a new line shows that the audit log works again") {
+    PipedLog audit;
+    net::io_context context{1};
+    audit.fail();
+    audit.log->write("{}\n", false, [](bool /*is_written*/) {});
+    run_until(context, [&] { return !audit.log->is_ready(); });
+    audit.repair();
+    run_until(context, [&] { return audit.log->is_ready(); });
+    REQUIRE(audit.lines().size() == 1);
+    CHECK(audit.lines()[0].at("status") == 0);
+}
+
+TEST_CASE("service: a refusal of the repetition doesn't hide that a write may be applied") {
+    for (const fsm::Status status : {fsm::Status::unauthorized, fsm::Status::store_full}) {
+        ServiceBench bench;
+        const auto put = bench.begin(Put{.name = "a", .guard = {.idempotency_key = "key"}});
+        Asked<Write>& first = as<Write>(bench.node.requests.at(0));
+        first.failure = Failure::interrupted;
+        deliver(first);
+        run_until(bench.context, [&] { return bench.node.requests.size() == 2; });
+        Asked<Write>& second = as<Write>(bench.node.requests[1]);
+        second.answer.output.status = status;
+        deliver(second);
+        CHECK(bench.wait_for_problem(put).outcome == Outcome::unknown);
+    }
+}
+
 TEST_CASE("service: a write gets into the audit log even if its client disconnects first") {
     PipedLog audit;
     SocketFixture fixture(quick_options(), {.audit_log = audit.log});
