@@ -1,5 +1,6 @@
 """What one sick node refuses, how it recovers, and what `cairn status` says about nodes and endpoints."""
 import contextlib
+import http.client
 import json
 import os
 import signal
@@ -13,7 +14,6 @@ import sicknesses
 import stores
 from all_clients import nginx, through_nginx
 from audit_log import AuditLog
-from client import Client
 from disks import SmallDisk, small_disk
 from etcd_grpc import Grpc
 from program import at, run
@@ -152,7 +152,10 @@ def test_nginx_says_that_a_write_without_a_quorum_is_not_applied(make_cluster, d
             node.kill()
         eventually(lambda: cluster.nodes[0].status()["leader"] in (0, None), "the last node knows no leader")
         for _ in range(4):
-            assert Client(port, 60).put("a", "x").json["outcome"] == "not_applied"
+            # The harness's client would expect the headers of a node.
+            with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=60)) as connection:
+                connection.request("PUT", "/v1/raw/a", b"x")
+                assert json.load(connection.getresponse())["outcome"] == "not_applied"
         assert run("set", "a", "x", "--timeout", "1s", "--endpoint", f"127.0.0.1:{port}").returncode == 5
 
 

@@ -170,6 +170,7 @@ TEST_CASE("service: a refusal of the repetition doesn't hide that a write may be
         ServiceBench bench;
         const auto put = bench.begin(Put{.name = "a", .guard = {.idempotency_key = "key"}});
         Asked<Write>& first = as<Write>(bench.node.requests.at(0));
+        first.deadline_ns = system_clock().steady_ns() + 60 * ns_per_s;
         first.failure = Failure::interrupted;
         deliver(first);
         run_until(bench.context, [&] { return bench.node.requests.size() == 2; });
