@@ -159,7 +159,8 @@ def wiped_data(cluster, sick):
         node.terminate()
         shutil.rmtree(node.data_dir)
         node.start()
-        eventually(lambda n=node: "no_leader" in kinds_of(n), "it knows that no leader hears it")
+        eventually(lambda n=node: n.status()["leader"], "it hears the leader")
+        eventually(lambda n=node: "no_leader" in kinds_of(n), "it knows that the leader doesn't hear it")
     yield
 
 
