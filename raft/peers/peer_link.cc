@@ -10,6 +10,7 @@
 #include <sys/socket.h>
 
 #include "raft/core/invariant.h"
+#include "raft/peers/peer_acceptor.h"
 #include "raft/peers/peer_socket.h"
 
 namespace cairn::raft {
