@@ -97,7 +97,7 @@ export function Incidents() {
 }
 
 export function IncidentLine() {
-  // What is only unfinished is shown in the Cluster view alone.
+  // Incidents that pass without an operator appear only in the Cluster view.
   const [worst, ...others] = useIncidents().filter(({ severity }) => severity !== "waiting");
   return (
     <>
