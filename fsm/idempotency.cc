@@ -89,6 +89,25 @@ const KeptOutcome* IdempotencyTable::find(std::string_view key, std::int64_t tim
     return &found->second;
 }
 
+// The same request is a retry with any token, because tokens get replaced. But whoever guesses a
+// key must not be able to make the write with that key fail.
+const KeptOutcome* IdempotencyTable::find_for(std::uint64_t owner, std::uint64_t fingerprint,
+                                              std::string& key, std::int64_t time_ns) const {
+    const KeptOutcome* const kept = find(key, time_ns);
+    if (owner == 0) {
+        return kept;
+    }
+    std::string own_key = private_key(owner, key);
+    const KeptOutcome* const own = find(own_key, time_ns);
+    const bool is_taken = kept != nullptr && kept->owner != 0 && kept->owner != owner &&
+                          kept->fingerprint != fingerprint;
+    if (own == nullptr && !is_taken) {
+        return kept;
+    }
+    key = std::move(own_key);
+    return own;
+}
+
 void IdempotencyTable::keep(Index index, std::int64_t time_ns, std::string key,
                             std::uint64_t fingerprint, const Output& output, PinnedOutcomes* pinned,
                             std::uint64_t owner) {

@@ -65,6 +65,10 @@ class IdempotencyTable {
 
     // Null when the key isn't known. Valid until the next change.
     const KeptOutcome* find(std::string_view key, std::int64_t time_ns) const;
+    // Like find(), for a command of the token `owner`, which may be 0. If another token has used
+    // `key` for another request, it replaces `key` by the owner's private key.
+    const KeptOutcome* find_for(std::uint64_t owner, std::uint64_t fingerprint, std::string& key,
+                                std::int64_t time_ns) const;
 
     // Keeps the outcome of the entry at `index`, which is later than all before, for a key that
     // isn't known. `pinned` is null when no snapshot is taken.

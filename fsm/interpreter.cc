@@ -383,19 +383,8 @@ Output StateMachine::Interpreter::carry_out_once(const Write& write) {
     const TokenId owner =
         machine_.version_ >= strict_access_version ? machine_.tokens_->owner_of(sender_) : 0;
     std::string key(idempotency.key);
-    const KeptOutcome* kept = machine_.kept_.find(key, machine_.time_ns_);
-    // The same request is a retry with any token, because tokens get replaced. But whoever guesses
-    // a key must not be able to make the write with that key fail.
-    if (owner != 0) {
-        std::string own_key = private_key(owner, key);
-        const KeptOutcome* const own = machine_.kept_.find(own_key, machine_.time_ns_);
-        const bool is_taken = kept != nullptr && kept->owner != 0 && kept->owner != owner &&
-                              kept->fingerprint != idempotency.fingerprint;
-        if (own != nullptr || is_taken) {
-            kept = own;
-            key = std::move(own_key);
-        }
-    }
+    const KeptOutcome* const kept =
+        machine_.kept_.find_for(owner, idempotency.fingerprint, key, machine_.time_ns_);
     if (kept != nullptr) {
         return kept->fingerprint == idempotency.fingerprint
                    ? kept->output

@@ -7,6 +7,7 @@ fsm_sources = files(
   'access/users.cc',
   'command.cc',
   'command_cost.cc',
+  'create_command.cc',
   'etcd/commands.cc',
   'etcd/leases.cc',
   'etcd/range_scan.cc',

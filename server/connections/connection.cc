@@ -126,7 +126,9 @@ void take_first_slot(GatewayState& gateway, ClientSocket& socket) {
 void log_request(Connection& connection, const Context& context, AccessLine line,
                  std::optional<Code> problem) {
     GatewayState& gateway = connection.gateway();
-    gateway.statistics->count_request(context.route, context.method, line.status, line.duration_ns);
+    const std::int64_t waited_ns = context.receipt.timing ? context.receipt.timing->waited_ns : 0;
+    gateway.statistics->count_request(context.route, context.method, line.status,
+                                      line.duration_ns - std::min(line.duration_ns, waited_ns));
     if (problem) {
         gateway.statistics->count_problem(*problem);
     }

@@ -255,8 +255,7 @@ void RequestReader::end_request() {
     refusal_.reset();
     is_first_ = has_skipped_line_ = false;
     waited_ = {};
-    write_charge_.set(0);
-    body_charge_.set(0);
+    release_body_charges();
 }
 
 Task RequestReader::linger() {

@@ -56,6 +56,12 @@ class RequestReader {
     // Whether the client has sent more than this request.
     bool has_more() const { return input_.size() > used_bytes_; }
 
+    // For a request that may wait for long, so that it doesn't keep other large ones out.
+    void release_body_charges() {
+        body_charge_.set(0);
+        write_charge_.set(0);
+    }
+
     // The connection's deadline has passed: ends the read in progress with a refusal. False if the
     // connection has to be closed instead.
     bool expire();

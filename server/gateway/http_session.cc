@@ -164,8 +164,12 @@ Awaitable<std::optional<HttpResponse>> HttpSession::respond() {
         response = check_request(request);
     }
     if (!response) {
-        is_polling_ = request.parameters.known_index || request.route->watches_client;
+        is_polling_ = request.parameters.known_index || request.parameters.wait_ms != 0 ||
+                      request.route->watches_client;
         if (is_polling_) {
+            if (request.parameters.wait_ms != 0) {
+                reader_.release_body_charges();  // the service charges a wait itself
+            }
             spawn(gateway_->executor, watch_client(shared_from_this()), "long poll");
         }
         response.emplace(co_await request.route->handle(request));
@@ -230,8 +234,8 @@ bool HttpSession::may_send_body(const ApiRequest& request) const {
     return !head.has_body() || context_.caller.is_admitted() || may_be_new || is_sign_in;
 }
 
-// Notices that the client of a long poll has disconnected, since nothing is read meanwhile. If the
-// client has already sent another request, it is assumed to be there.
+// Notices that the client of a long poll or a waiting write has disconnected, since nothing is read
+// meanwhile. If the client has already sent another request, it is assumed to be there.
 Task HttpSession::watch_client(std::shared_ptr<HttpSession> self) {
     boost::system::error_code peeked = net::error::would_block;
     while (peeked == net::error::would_block) {

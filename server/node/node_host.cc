@@ -135,7 +135,7 @@ void NodeHost::dispatch(std::shared_ptr<SomeRequest> request, ReplyChannel& chan
 }
 
 void NodeHost::route(EndWait end, ReplyChannel& channel) {
-    if (Replica* const replica = stores_.replica_of(end.poll->store)) {
+    if (Replica* const replica = stores_.replica_of(end.request->store)) {
         replica->submit(std::move(end), channel);
     }
 }
@@ -348,7 +348,7 @@ void NodeHost::on_application(raft::NodeId from, std::string_view bytes) {
         return;
     }
     if (note_.has_ping()) {
-        peers_.links.on_ping(from, note_.ping(), node_.clock.steady_ns());
+        on_ping(from, note_.ping());
     } else if (note_.has_pong()) {
         peers_.links.on_pong(from, note_.pong(), node_.clock.steady_ns());
     } else if (note_.has_heartbeat()) {
@@ -375,6 +375,15 @@ void NodeHost::on_application(raft::NodeId from, std::string_view bytes) {
         }
         stores_.note_due(*store);
         store->replica()->on_note(from, note_);
+    }
+}
+
+void NodeHost::on_ping(raft::NodeId from, const v1::Ping& ping) {
+    peers_.links.on_ping(from, ping, node_.clock.steady_ns());
+    const bool has_changed = ping.has_wait_queue() ? state_.without_wait_queue.erase(from) != 0
+                                                   : state_.without_wait_queue.insert(from).second;
+    if (has_changed) {
+        stores_.for_each([](Replica& replica) { replica.request_turn(); });
     }
 }
 

@@ -99,6 +99,7 @@ class NodeHost final : public raft::TransportReceiver {
 
     void watch_disks();
     void ping_members();
+    void on_ping(raft::NodeId from, const v1::Ping& ping);
     void share_disk_space();
     std::uint64_t quorum_versions_bytes_max() const;
     void report_receiving();

@@ -40,6 +40,7 @@ struct StoreGauges {
         held_bytes.add(replica.writes().held_bytes());
         reply_bytes.add(replica.writes().reply_bytes());
         waiting_reads.add(replica.reads().waiting());
+        waiters.add(replica.waits().queued_waiter_count());
         history_events.add(sizes.events);
         history_bytes.add(sizes.event_bytes);
         history_disk_bytes.add(replica.disk_history().status().bytes);
@@ -56,7 +57,7 @@ struct StoreGauges {
     }
 
     StoreGauge log_bytes;
-    StoreGauge queued, committing, forwarded, held_bytes, reply_bytes, waiting_reads;
+    StoreGauge queued, committing, forwarded, held_bytes, reply_bytes, waiting_reads, waiters;
     StoreGauge history_events, history_bytes, history_disk_bytes;
     StoreGauge values, values_bytes, data_bytes, outcomes, outcome_bytes;
     StoreGauge snapshot_bytes;
@@ -139,13 +140,14 @@ void add_queue_metrics(const Replica& replica, const StoreGauges& gauges, Metric
     };
     // `sum` covers all stores, and `max` is the store with the longest queue. Queued writes wait
     // for the leader, and held replies are for followers.
-    const std::array<Queue, 6> queues{{
+    const std::array<Queue, 7> queues{{
         {"writes_queued", gauges.queued.sum, limits.held_max},
         {"writes_committing", gauges.committing.sum, {}},
         {"writes_forwarded", gauges.forwarded.max, limits.forwarded_max},
         {"writes_held_bytes", gauges.held_bytes.sum, limits.held_bytes_max},
         {"replies_held_bytes", gauges.reply_bytes.max, limits.reply_bytes_max},
         {"reads_waiting", gauges.waiting_reads.max, replica.reads().limits().waiting_max},
+        {"waiters", gauges.waiters.max, WaitQueue::waiters_max},
     }};
     out.gauge("cairn_queue_depth", "Requests or bytes waiting in an internal queue.");
     for (const Queue& queue : queues) {

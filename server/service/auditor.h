@@ -33,7 +33,7 @@ class Auditor {
         const bool is_privileged = claim.who == Claim::Who::cluster ||
                                    claim.who == Claim::Who::administrator ||
                                    claim.who == Claim::Who::backup;
-        return claim.is_change || (is_privileged && !claim.is_continuation);
+        return (claim.is_change || is_privileged) && !claim.is_continuation;
     }
 
     Problem unwritable() const;

@@ -109,14 +109,7 @@ Task Service::sweep(std::shared_ptr<Service> self) {
         }
         if (const std::uint64_t tokens = service.view_.tokens.version();
             std::exchange(reviewed_tokens, tokens) != tokens) {
-            service.end_polls(Failure::none, [&service](Caller& caller, const Get& poll) {
-                caller.refresh(service.view_.tokens);
-                // Ends the polls that have lost their right. conclude() then refuses them.
-                return !caller.allows(use_of(fsm::Access::read, poll.name, poll.is_prefix));
-            });
-            service.end_polls(Failure::suspended, [](Caller& caller, const Get& /*poll*/) {
-                return caller.store().is_suspended;
-            });
+            service.review_waits();
         }
         std::chrono::milliseconds beat_interval = Subscription::beat_interval_max;
         for (const auto& [store, hub] : service.hubs_) {
@@ -228,17 +221,6 @@ const SharedAccount& Service::open_account(Context& context) const {
         context.account->is_only_user = caller.is_tenant() && caller.store().tokens->size() == 1;
     }
     return context.account;
-}
-
-bool Service::begin_poll(const AskedPointer<Get>& poll, NodeWait& wait) const {
-    wait.poll_charge.set_account(wait.context.account);
-    if (!wait.poll_charge.try_set(long_poll_charge_bytes)) {
-        poll->failure = Failure::overloaded;
-        poll->on_done();
-        return false;
-    }
-    wait.poll = poll;
-    return true;
 }
 
 std::size_t Service::needed_for_answer(const Context& context) const {
@@ -493,34 +475,6 @@ Awaitable<Result<std::string>> Service::hash_password(std::string password, std:
     Result<std::string> hash = co_await hasher_.run(true, run);
     --waiting_hashes_;
     co_return hash;
-}
-
-void Service::end_poll(NodeWait& wait, Failure failure) {
-    if (wait.poll && wait.is_linked()) {
-        backend_.submit(EndWait{std::exchange(wait.poll, nullptr), failure});
-    }
-}
-
-void Service::end_polls(Failure failure, const std::function<bool(Caller&, const Get&)>& is_ended) {
-    for (auto next = waits_.begin(); next != waits_.end();) {
-        NodeWait& wait = *next++;  // the answer takes it out of the list, perhaps at once
-        if (wait.poll && is_ended(wait.context.caller, wait.poll->query)) {
-            end_poll(wait, failure);
-        }
-    }
-}
-
-void Service::cancel(Context& context) {
-    context.is_client_gone = true;
-    if (context.wait != nullptr) {
-        context.wait->request->is_abandoned = true;
-        end_poll(*context.wait, Failure::none);
-    }
-}
-
-void Service::drain() {
-    is_draining_ = true;
-    end_polls(Failure::draining, [](Caller& /*caller*/, const Get& /*poll*/) { return true; });
 }
 
 void Service::stop() {

@@ -72,8 +72,11 @@ class NodeWait : public AutoUnlinkHook {
 
     Context& context;
     const std::shared_ptr<Request> request;
-    AskedPointer<Get> poll;  // the request, while it is a long poll that may be ended
+    // The right that a long poll or a waiting write needs, until it is ended. It has views of the
+    // request.
+    std::optional<fsm::NameUse> awaited;
     Charge poll_charge{Use::long_poll};
+    Charge command_charge{Use::call};  // of a waiting write
     Event done;
     bool is_answered = false;  // otherwise the request still belongs to the node
 };
@@ -131,9 +134,10 @@ class Service : public std::enable_shared_from_this<Service> {
     // password is the same.
     Awaitable<Result<std::string>> hash_password(std::string password, std::string old_hash);
 
-    // The client is gone: ends its long poll, sign-in or waiting restore. Other calls go on.
+    // The client is gone: ends its long poll, sign-in, waiting write or waiting restore. Other
+    // calls go on.
     void cancel(Context& context);
-    // Ends long polls, now and from now on.
+    // Ends long polls and waiting writes, now and from now on.
     void drain();
     // Ends all calls and subscriptions. The outcome of changes in progress is unknown.
     void stop();
@@ -195,15 +199,17 @@ class Service : public std::enable_shared_from_this<Service> {
     // last attempt. Returns the problem, if one remains.
     Awaitable<std::optional<Problem>> repeat_write(Context& context, const Claim& claim,
                                                    AskedPointer<Write>& asked, Problem problem);
-    // False if it is one too many, and has got its answer.
-    bool begin_poll(const AskedPointer<Get>& poll, NodeWait& wait) const;
+    // These two return false if the request can't wait, and has got its answer.
+    static bool begin_wait(const Get& poll, NodeWait& wait);
+    bool begin_wait(const Write& write, NodeWait& wait) const;
     static Problem no_room(bool may_be_applied);
     // Returns the problem, if any, that prevents a result after the wait.
     std::optional<Problem> conclude(NodeWait& wait, const Claim& claim) const;
     // Completes the problem of fsm::Status::store_full, and leaves all others as they are.
     Problem with_reached_limit(Problem problem, const Context& context) const;
-    void end_poll(NodeWait& wait, Failure failure);
-    void end_polls(Failure failure, const std::function<bool(Caller&, const Get&)>& is_ended);
+    void end_wait(NodeWait& wait, Failure failure);
+    // Ends the waits that have lost their right, or whose store is suspended.
+    void review_waits();
 
     Executor executor_;
     Backend& backend_;
@@ -267,6 +273,7 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
                 problem = co_await repeat_write(context, claim, asked, std::move(*problem));
             }
             context.receipt.is_replayed = !problem && asked->answer.output.replayed;
+            claim.is_continuation = !problem && asked->answer.has_only_waited;
         }
     }
     if constexpr (requires { value_bytes(asked->answer); }) {
@@ -375,8 +382,9 @@ void Service::submit(const AskedPointer<Query>& asked, NodeWait& wait, int left_
         asked->timeout_ms =
             std::max(asked->timeout_ms - wait.context.waited_ms, std::min(asked->timeout_ms, 1000));
         asked->timeout_ms = std::min(asked->timeout_ms, left_ms);
-    } else if constexpr (std::is_same_v<Query, Get>) {
-        if (asked->query.wait_ms > 0 && !begin_poll(asked, wait)) {
+    }
+    if constexpr (requires { asked->query.wait_ms; }) {
+        if (asked->query.wait_ms > 0 && !begin_wait(asked->query, wait)) {
             return;
         }
     }

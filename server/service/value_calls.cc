@@ -7,6 +7,7 @@
 #include "fsm/transaction.h"
 #include "server/base/duration.h"
 #include "server/base/name_check.h"
+#include "server/base/random_number.h"
 #include "server/service/write_command.h"
 
 namespace cairn::server {
@@ -80,6 +81,13 @@ std::vector<std::string_view> put_names(const v1::Transaction& transaction) {
     return names;
 }
 
+// A waiting write is sent again after a change of the leader, which is safe only with a key.
+void add_key_for_wait(Guard& guard) {
+    if (!guard.idempotency_key) {
+        guard.idempotency_key = std::to_string(random_number()) + std::to_string(random_number());
+    }
+}
+
 // `command` is a set or an update.
 template <class Command>
 std::optional<Problem> check_input(const Command& command, const Terms& terms) {
@@ -117,6 +125,10 @@ Claim claim_of(const GetUsage& usage) {
     return read_claim(usage.prefix, true);
 }
 
+Claim claim_of(const ListWaiters& list) {
+    return read_claim(list.prefix, true);
+}
+
 // ---- Put
 
 void move_put(Put& put, v1::TransactionOperation::Put& operation) {
@@ -140,6 +152,14 @@ std::size_t bytes_of(const Put& put) {
 Result<Write> query_of(Put& put, const Terms& terms) {
     if (!is_name(put.name, false)) {
         return invalid(name_rule);
+    }
+    if (put.guard.wait_ms != 0) {
+        if (!put.create) {
+            return invalid(
+                "Only a write that creates the value can wait for its name; add If-None-Match: * "
+                "or \"create\":true.");
+        }
+        add_key_for_wait(put.guard);
     }
     if (needs_transaction(put)) {
         v1::Transaction transaction;
@@ -262,6 +282,13 @@ std::size_t bytes_of(const Transact& call) {
 }
 
 Result<Write> query_of(Transact& call, const Terms& terms) {
+    if (call.guard.wait_ms != 0) {
+        const auto& operations = call.transaction.operations();
+        if (operations.size() != 1 || !operations[0].put().create()) {
+            return invalid(only_creates_wait);
+        }
+        add_key_for_wait(call.guard);
+    }
     return encode_write(call.transaction, call.guard, terms);
 }
 

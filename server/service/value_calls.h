@@ -1,5 +1,5 @@
-// The calls that read and write values; see call.h. Get, List, ListVersions and GetUsage are in
-// server/store/queries.h.
+// The calls that read and write values; see call.h. Get, List, ListVersions, GetUsage and
+// ListWaiters are in server/store/queries.h.
 //
 // Conditions of writes become part of the command: the state machine decides them, in log order.
 #pragma once
@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "atomix/multiraft/atomic/value/v1/fsm.pb.h"
 #include "cairn/server/v1/transaction.pb.h"
@@ -25,12 +26,16 @@ Claim claim_of(const ListVersions& list);
 
 Claim claim_of(const GetUsage& usage);
 
+Claim claim_of(const ListWaiters& list);
+
 // What protects a write from being applied twice, or to something that the client hasn't seen.
 struct Guard {
     std::optional<std::string> idempotency_key;
     // The client made the whole request depend on the value, so a missing one is
     // Cause::missing_for_guard instead of Cause::not_found.
     bool is_conditional = false;
+    // How long it waits for its name. Only a Put or a Transact that creates one value can wait.
+    int wait_ms = 0;
 };
 
 // The calls that have a guard check it themselves.
@@ -103,6 +108,9 @@ Result<Write> query_of(DeletePrefix& remove, const Terms& terms);
 Claim claim_of(const DeletePrefix& remove);
 Result<Deleted> result_of(const DeletePrefix& remove, Write::Answer& answer,
                           const Context& context);
+
+inline constexpr std::string_view only_creates_wait =
+    R"("wait" requires "operations" with exactly one put, which has "create":true.)";
 
 // The transaction can be anything, but has no unknown fields: they would get into the log.
 struct Transact {

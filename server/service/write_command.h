@@ -32,7 +32,9 @@ Result<Write> encode_write(const Guard& guard, fsm::Version needed_version, cons
         const auto fingerprint = request_fingerprint(write.command, guard.is_conditional);
         write.command.clear();
         encode(write.command, fsm::Idempotency{*guard.idempotency_key, fingerprint});
-        write.repeat = WriteRepeat::after_leader_change;
+        // The node repeats a waiting write itself.
+        write.repeat = guard.wait_ms == 0 ? WriteRepeat::after_leader_change : WriteRepeat::never;
+        write.wait_ms = guard.wait_ms;
     }
     return write;
 }

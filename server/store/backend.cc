@@ -107,9 +107,12 @@ Request* data_access_of(const AnyRequest& request) {
     if (const auto* const get = std::get_if<AskedPointer<Get>>(&request)) {
         return (*get)->query.wait_ms > 0 ? nullptr : get->get();
     }
-    using Access = std::variant<AskedPointer<Write>, AskedPointer<List>, AskedPointer<ListVersions>,
-                                AskedPointer<ReadRanges>, AskedPointer<GetLease>,
-                                AskedPointer<ListLeases>, AskedPointer<ListChanges>>;
+    if (const auto* const write = std::get_if<AskedPointer<Write>>(&request)) {
+        return (*write)->query.wait_ms > 0 ? nullptr : write->get();
+    }
+    using Access =
+        std::variant<AskedPointer<List>, AskedPointer<ListVersions>, AskedPointer<ReadRanges>,
+                     AskedPointer<GetLease>, AskedPointer<ListLeases>, AskedPointer<ListChanges>>;
     return std::visit(
         [](const auto& some) -> Request* {
             if constexpr (requires { Access(some); }) {

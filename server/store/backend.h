@@ -219,9 +219,10 @@ struct StreamOpen final : Request {
     std::int64_t utc_offset_ns = 0;
 };
 
-// Makes the node answer a long poll now, with this failure. Has no answer itself.
+// Makes the node answer a long poll or a waiting write now, with this failure. Has no answer
+// itself.
 struct EndWait {
-    AskedPointer<Get> poll;
+    std::shared_ptr<Request> request;
     Failure failure = Failure::none;
 };
 
@@ -240,10 +241,10 @@ using AnyRequest =
                  AskedPointer<GetLease>, AskedPointer<ListLeases>, AskedPointer<ListChanges>,
                  AskedPointer<ReadHistory>, AskedPointer<ListStores>, AskedPointer<GetStore>,
                  AskedPointer<CreateStore>, AskedPointer<ChangeStore>, AskedPointer<UploadPiece>,
-                 std::shared_ptr<StreamOpen>, EndWait, EndStreams>;
+                 AskedPointer<ListWaiters>, std::shared_ptr<StreamOpen>, EndWait, EndStreams>;
 
-// Returns the request if it reads or writes a store's values, and isn't a long poll or a stream.
-// Otherwise returns null.
+// Returns the request if it reads or writes a store's values, and neither waits for a change nor
+// opens a stream. Otherwise returns null.
 Request* data_access_of(const AnyRequest& request);
 
 // The way back from the replica to one gateway. Called on the Raft thread.

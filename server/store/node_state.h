@@ -8,6 +8,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -99,6 +100,8 @@ struct NodeState {
     DiskPlan disk_plan;
     std::vector<raft::NodeId> unhealthy;
     std::vector<raft::NodeId> on_probation;  // see server/node/peers/leader_balancer.h
+
+    std::set<raft::NodeId> without_wait_queue;  // members that run an earlier release
 
     // For quiescent stores, see server/node/peers/quiescence.h.
     std::map<raft::NodeId, int> silent_ticks;  // since each member's last heartbeat

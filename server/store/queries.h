@@ -34,6 +34,7 @@ struct WriteTiming {
     std::int64_t started_ns = 0;  // when it was proposed or forwarded; 0: never
     std::int64_t commit_ns = 0;   // duration on the leader, from proposal to commit
     bool forwarded = false;
+    std::int64_t waited_ns = 0;  // for its name
 };
 
 // When the service submits a write again, because doing so is harmless.
@@ -57,11 +58,16 @@ struct Write {
     WriteRepeat repeat = WriteRepeat::never;
     std::string request_id;  // for the log of a node that it is forwarded to; may be empty
     std::string trace_id;
+    // How long it waits for its name before its timeout begins; see store/wait/wait_service.h. Only
+    // a create (fsm/create_command.h) with an idempotency key can wait.
+    int wait_ms = 0;
 
     struct Answer {
         fsm::Output output;
         WriteTiming timing;                        // also after a failure
         std::vector<fsm::Bytes> read_values = {};  // with only_reads: see fsm::Reading
+        // It has continued the wait of an earlier request, and has ended without an attempt.
+        bool has_only_waited = false;
     };
 };
 
@@ -150,6 +156,21 @@ struct GetUsage {
         // The size limit of the whole store. None until all members run a version of Cairn that has
         // a limit.
         std::optional<std::uint64_t> max_bytes;
+    };
+};
+
+// The names with a prefix that writes wait for, in their order.
+struct ListWaiters {
+    std::string prefix;
+    std::string after;
+
+    struct Count {
+        std::string name;
+        std::uint64_t waiters = 0;
+    };
+    struct Answer {
+        std::vector<Count> counts;
+        bool has_more = false;
     };
 };
 

@@ -16,10 +16,6 @@ namespace cairn::server {
 namespace {
 
 constexpr std::int64_t sweep_interval_ns = 20 * ns_per_ms;
-// An idle store gets a turn this often, unless it sends its own heartbeats.
-constexpr std::int64_t idle_turn_interval_ns = 1000 * ns_per_ms;
-// For a quiescent store, that interval grows up to this.
-constexpr std::int64_t quiescent_turn_interval_ns = 60 * ns_per_s;
 
 bool is_replaying(const raft::Core& core, const fsm::StateSummary& state) {
     const raft::Log& log = core.log();
@@ -50,6 +46,13 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
       admission_(node_.core(), transport_, state_, options.writes,
                  options.snapshots.log_memory_bytes_max),
       writes_(node_, transport_, state_, admission_, options.writes, options.random_seed >> 2U),
+      waits_(
+          {node_.core(), transport_, state_, host_, view_, clock_},
+          [this](AskedPointer<Write> write) {
+              start(std::move(write));
+              request_turn_();
+          },
+          options.random_seed >> 2U),
       history_keeper_(state_, options.disk_history, clock_, request_turn_,
                       history_start(node_.core(), summary())),
       history_reads_(state_, history_keeper_, procedures_, host_.permits),
@@ -118,12 +121,14 @@ void Replica::replay(raft::WalEntryReader& reader, std::span<const raft::EntryRa
 
 void Replica::submit(AnyRequest request, ReplyChannel& channel) {
     request_turn_();
-    active_ns_ = steady_ns_;
+    idle_turns_.on_activity(steady_ns_);
     std::visit([&](auto& some) { admit(std::move(some), channel); }, request);
 }
 
 void Replica::admit(const EndWait& end, ReplyChannel& /*channel*/) {
-    reads_.end_wait(end);
+    if (!waits_.end_wait(end)) {
+        reads_.end_wait(end);
+    }
 }
 
 void Replica::admit(const EndStreams& /*end*/, ReplyChannel& channel) {
@@ -159,6 +164,8 @@ void Replica::start(AskedPointer<Write> write) {
     const fsm::Version needed = write->query.needed_version;
     if (write->query.only_reads) {
         reads_.submit(write);
+    } else if (write->query.wait_ms != 0) {
+        waits_.submit(std::move(write));
     } else if (needed == 0) {
         writes_.submit(std::move(write), steady_ns_);
     } else if (!has_memory_for(write->query)) {
@@ -221,6 +228,8 @@ void Replica::turn() {
     // Not the turn's time: a lease is valid only for reads that came before.
     reads_.start_turn(clock_.steady_ns());
     const bool more = apply_committed();
+    waits_.turn();
+    reads_.set_has_waiters(waits_.own_waiter_count() != 0);
     history_keeper_.turn(steady_ns_, node_.core().configuration().inherited_index);
 
     snapshots_.turn(steady_ns_, !lender_.is_busy(), host_.disk_plan);
@@ -252,6 +261,7 @@ bool Replica::apply_committed() {
 
 void Replica::publish_events() {
     const std::size_t event_bytes = applier_.end_turn();
+    waits_.on_events(applier_.events());
     auto events = reads_.publish(applier_.events(), steady_ns_);
     if (events && !is_replaying(core(), summary()) && lender_.is_long(events->size())) {
         lender_.dispose(events);
@@ -342,15 +352,7 @@ std::int64_t Replica::quiescent_until_ns() {
         lacks_name) {
         return 0;
     }
-    // Rare turns keep the log time and the time of day from drifting. They are
-    // spread, because all stores become idle together after a start.
-    const std::int64_t idle_ns = steady_ns_ - active_ns_;
-    const std::int64_t pause_ns = quiescent_turn_interval_ns / (idle_ns < 10 * ns_per_s ? 3 : 1);
-    const auto spread_ns =
-        static_cast<std::int64_t>(options_.random_seed % 1024) * (pause_ns / 2048);
-    return std::min(
-        {next_turn_ns(), steady_ns_ + (idle_ns < idle_turn_interval_ns ? idle_turn_interval_ns
-                                                                       : pause_ns - spread_ns)});
+    return std::min(next_turn_ns(), idle_turns_.next_quiescent_turn_ns(steady_ns_));
 }
 
 void Replica::wake() {
@@ -376,10 +378,8 @@ void Replica::request_next_turn(bool has_more) {
     const std::int64_t until_ns =
         std::min(writes_.gathering().until_ns(), reads_.gathering().until_ns());
     const std::int64_t next_ns = next_turn_ns();
-    idle_until_ns_ =
-        core().options().shares_heartbeat
-            ? std::min({next_ns, reads_.next_probe_ns(), busy_tick_ns_ + idle_turn_interval_ns})
-            : 0;
+    idle_turns_.idle_until(
+        core().options().shares_heartbeat ? std::min(next_ns, reads_.next_probe_ns()) : 0);
     if (has_more || next_ns == next_turn::at_once) {
         request_turn_();
     } else if (until_ns != INT64_MAX) {
@@ -389,7 +389,7 @@ void Replica::request_next_turn(bool has_more) {
 
 void Replica::tick(std::int64_t steady_ns, std::int64_t utc_ns) {
     steady_ns_ = steady_ns;
-    if (!host_.unhealthy.empty() || steady_ns >= idle_until_ns_) {
+    if (!host_.unhealthy.empty() || !idle_turns_.is_idle(steady_ns)) {
         leadership_.watch_disk(steady_ns);
     }
     if (lineage_.tick(steady_ns, utc_ns)) {
@@ -398,11 +398,11 @@ void Replica::tick(std::int64_t steady_ns, std::int64_t utc_ns) {
         node_.on_tick(steady_ns);
     }
     const raft::Core& core = node_.core();
-    if (steady_ns < idle_until_ns_ && !core.has_output() &&
+    if (idle_turns_.is_idle(steady_ns) && !core.has_output() &&
         core.leader_id() == leadership_.leader()) {
         return;
     }
-    busy_tick_ns_ = steady_ns;
+    idle_turns_.on_busy_tick(steady_ns);
     if (may_propose()) {
         versions_.maybe_raise(host_.have_peers_had_time, host_.is_upgrade_due, steady_ns);
         versions_.maybe_change_limits(steady_ns);
@@ -480,7 +480,7 @@ bool Replica::on_committed(const raft::Entry& entry) {
     const fsm::Output output =
         applier_.apply(data_to_apply(), entry, writes_.awaits_outputs() || options_.on_applied);
     RAFT_ASSERT(summary().version() >= version_);
-    active_ns_ = steady_ns_;
+    idle_turns_.on_activity(steady_ns_);
     note_version();
     tokens_.on_applied(entry.payload.view());
     snapshots_.on_applied(replay_bytes_of(entry, applier_.last_events().size()));
@@ -488,6 +488,7 @@ bool Replica::on_committed(const raft::Entry& entry) {
         options_.on_applied(id(), entry, output, applier_.last_events());
     }
     writes_.on_committed(entry, output);
+    waits_.on_applied(entry, output);
     return applier_.may_continue(output);
 }
 
@@ -509,6 +510,7 @@ void Replica::install(std::optional<fsm::StateMachine> state, const std::string&
     history_keeper_.skip_to(summary().applied_index(), summary().utc_ns());
     reads_.on_installed(*state_.data(), last);
     writes_.on_installed(summary().applied_index());
+    waits_.on_installed();
 }
 
 std::shared_ptr<EventBatch> Replica::events_after(const fsm::Cursor& place,
@@ -537,12 +539,8 @@ void Replica::on_message(raft::Message message) {
 }
 
 void Replica::on_note(raft::NodeId from, v1::PeerNote& note) {
-    for (v1::ForwardRequest& request : *note.mutable_forward_requests()) {
-        writes_.on_forward_request(from, request, steady_ns_);
-    }
-    for (v1::ForwardReply& reply : *note.mutable_forward_replies()) {
-        writes_.on_forward_reply(from, reply, steady_ns_);
-    }
+    writes_.on_note(from, note, steady_ns_);
+    waits_.on_note(from, note);
     if (note.has_transfer_request() && tokens_.may_administrate(note.transfer_request().sender())) {
         leadership_.choose(note.transfer_request().target());
     } else if (note.has_leader_choice()) {
@@ -565,7 +563,7 @@ void Replica::on_receiving(raft::NodeId peer, bool entries, std::int64_t steady_
 
 void Replica::on_peer_connected(raft::NodeId peer) {
     request_turn_();
-    active_ns_ = steady_ns_;
+    idle_turns_.on_activity(steady_ns_);
     node_.on_peer_connected(peer);
     history_copier_.on_connected(peer);
 }
@@ -575,6 +573,7 @@ void Replica::on_peer_disconnected(raft::NodeId peer) {
     node_.on_peer_disconnected(peer);
     history_copier_.on_disconnected(peer);
     writes_.on_peer_disconnected(peer);
+    waits_.on_peer_disconnected(peer);
 }
 
 void Replica::stop() {

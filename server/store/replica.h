@@ -24,6 +24,7 @@
 #include "server/store/history/history_copier.h"
 #include "server/store/history/history_keeper.h"
 #include "server/store/history/history_reads.h"
+#include "server/store/idle_turns.h"
 #include "server/store/leadership.h"
 #include "server/store/lineage.h"
 #include "server/store/node_state.h"
@@ -34,6 +35,7 @@
 #include "server/store/snapshot/snapshot_service.h"
 #include "server/store/store_state.h"
 #include "server/store/token_keeper.h"
+#include "server/store/wait/wait_service.h"
 #include "server/store/write/admission.h"
 #include "server/store/write/clock_keeper.h"
 #include "server/store/write/version_keeper.h"
@@ -183,6 +185,7 @@ class Replica final : public raft::NodeHandler {
     const HistoryReads& history_reads() const { return history_reads_; }
     const WriteQueue& writes() const { return writes_; }
     WriteQueue& writes() { return writes_; }
+    const WaitService& waits() const { return waits_; }
     const ReadService& reads() const { return reads_; }
     const SnapshotService& snapshots() const { return snapshots_; }
     SnapshotService& snapshots() { return snapshots_; }
@@ -213,7 +216,7 @@ class Replica final : public raft::NodeHandler {
     template <class Use>
     void for_each_part(const Use& use) {
         [&use](auto&... part) { (use(part), ...); }(
-            lender_, clock_keeper_, writes_, versions_, history_keeper_, history_copier_,
+            lender_, clock_keeper_, writes_, versions_, waits_, history_keeper_, history_copier_,
             history_reads_, reads_, snapshots_, log_sender_, lineage_, leadership_, tokens_,
             procedures_, backups_);
     }
@@ -228,6 +231,7 @@ class Replica final : public raft::NodeHandler {
     void start(AskedPointer<ConfirmTokens> asked);
     void start(AskedPointer<TransferLeadership> asked) { leadership_.submit(std::move(asked)); }
     void start(const AskedPointer<TakeSnapshot>& asked) { backups_.take_snapshot(asked); }
+    void start(AskedPointer<ListWaiters> asked) { waits_.submit(std::move(asked)); }
     void start(AskedPointer<ReadPiece> asked);
     void start(const AskedPointer<ReadRanges>& asked);
     // All other requests are reads.
@@ -266,6 +270,7 @@ class Replica final : public raft::NodeHandler {
     raft::Node node_;
     Admission admission_;
     WriteQueue writes_;
+    WaitService waits_;
     HistoryKeeper history_keeper_;
     HistoryReads history_reads_;
     HistoryCopier history_copier_;
@@ -286,11 +291,9 @@ class Replica final : public raft::NodeHandler {
 
     std::int64_t steady_ns_;  // when the current event or turn began
     std::int64_t last_sweep_ns_ = 0;
-    std::int64_t idle_until_ns_ = 0;       // ticks before it need no turn
-    std::int64_t busy_tick_ns_ = 0;        // the last tick that had one
-    std::int64_t active_ns_ = steady_ns_;  // the last entry, request or change of a connection
-    fsm::Version version_ = 0;             // the state machine's, as it was logged
-    MemoryUse reported_;                   // its part of NodeState::used
+    IdleTurns idle_turns_{options_.random_seed, steady_ns_};
+    fsm::Version version_ = 0;  // the state machine's, as it was logged
+    MemoryUse reported_;        // its part of NodeState::used
     bool is_damaged_ = node_.core().lacks_lost_entries();
     bool has_configuration_changed_ = false;
     bool has_caught_up_ = false;

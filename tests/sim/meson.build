@@ -32,6 +32,8 @@ sim_library = static_library(
     'history_files.cc',
     'judge.cc',
     'lives.cc',
+    'lock_workers.cc',
+    'locks.cc',
     'mistakes.cc',
     'network.cc',
     'node.cc',

@@ -19,6 +19,7 @@
 #include "tests/sim/acts.h"
 #include "tests/sim/clocks.h"
 #include "tests/sim/lives.h"
+#include "tests/sim/locks.h"
 #include "tests/sim/mistakes.h"
 #include "tests/sim/pace.h"
 #include "tests/sim/short_disk.h"
@@ -168,6 +169,9 @@ bool run_one(std::uint64_t seed, const Options& options, Totals& totals) {
     }
     if (report.violation.empty()) {
         report.violation = run_lives(seed);
+    }
+    if (report.violation.empty()) {
+        report.violation = run_locks(seed);
     }
     if (report.violation.empty()) {
         report.violation = seed % 2 == 0 ? run_expiry(seed / 2) : run_moments(seed / 2);

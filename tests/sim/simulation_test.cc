@@ -13,6 +13,7 @@
 #include <spdlog/spdlog.h>
 
 #include "tests/sim/lives.h"
+#include "tests/sim/locks.h"
 #include "tests/sim/mistakes.h"
 #include "tests/sim/pace.h"
 #include "tests/sim/world.h"
@@ -327,6 +328,13 @@ TEST_CASE("sim: the majority keeps its pace beside a sick member") {
     for (std::uint64_t seed = 0; seed < 5; ++seed) {
         CAPTURE(seed);
         REQUIRE(run_sick_member(seed) == "");
+    }
+}
+
+TEST_CASE("sim: a lock has one holder, and isn't free while somebody waits") {
+    for (std::uint64_t seed = 0; seed < 20; ++seed) {
+        CAPTURE(seed);
+        REQUIRE(run_locks(seed) == "");
     }
 }
 

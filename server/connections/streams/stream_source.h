@@ -59,6 +59,8 @@ class StreamSource {
     virtual bool is_busy() const { return false; }
     // Whether too many answers are unread. Nothing should be received then.
     virtual bool is_full() const { return false; }
+    // The connection is closing, so commands that wait for a name must not get it any more.
+    virtual void end_waits() {}
     // Ends its subscriptions, and drops the answers to its commands. It may be called again.
     virtual void detach() = 0;
 

@@ -306,6 +306,7 @@ void WebSocketSession::end(std::string frame, bool is_last) {
     close_is_last_ = close_is_last_ || is_last;
     if (close_frame_.empty()) {
         close_frame_ = std::move(frame);
+        source_->end_waits();
     }
     room_.notify();
     wake();

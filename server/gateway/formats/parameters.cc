@@ -229,7 +229,7 @@ constexpr KnownParameter known_parameters[] = {
     {"only", Input::selection, parse_only},
     {"lease", Input::selection, parse_lease},
     {"limit", Input::limit, parse_limit},
-    {"after", Input::after_name,
+    {"after", Input::after_name | Input::only_after_name,
      [](const auto& given, auto& out) { return parse_name_part(given, out.after); }},
     {"after", Input::after_index,
      [](const auto& given, auto& out) { return parse_number(given, out.known_index.emplace()); }},
@@ -265,6 +265,9 @@ constexpr KnownParameter known_parameters[] = {
 const char* advice_for(std::string_view name, std::uint64_t inputs) {
     if (name == "prev_index" && (inputs & Input::if_match) != 0) {
         return " Send the index in the header If-Match.";
+    }
+    if (name == "wait" && (inputs & Input::idempotency_key) != 0) {
+        return " Only a PUT that creates a value can wait for its name.";
     }
     return name == "prefix" && (inputs & Input::if_match) != 0
                ? " Requests for a prefix go to /v1/values?prefix=PREFIX."
@@ -318,7 +321,8 @@ std::optional<std::string> parse_parameters(std::string_view query, std::uint64_
         return is_list ? "at and at_index can't be used with after_index: the past doesn't change."
                        : "at can't be used with after: the past doesn't change.";
     }
-    if (parameters.wait_ms != 0 && !parameters.known_index) {
+    const bool is_write = (inputs & Input::idempotency_key) != 0;
+    if (parameters.wait_ms != 0 && !parameters.known_index && !is_write) {
         return is_list ? "wait requires after_index: the index of the list that you have, or 0."
                        : "wait requires after: the index that you know, or 0 if the value doesn't "
                          "exist.";

@@ -53,8 +53,9 @@ struct Input {
     static constexpr std::uint64_t after_cursor = 1U << 29;  // after=CURSOR
     static constexpr std::uint64_t force = 1U << 30;
     static constexpr std::uint64_t offset = 1U << 31;
-    static constexpr std::uint64_t flag_config = 1ULL << 32;  // two of OFREP, which are ignored
-    static constexpr std::uint64_t only_json = 1ULL << 33;    // other media types get 415
+    static constexpr std::uint64_t flag_config = 1ULL << 32;      // two of OFREP, which are ignored
+    static constexpr std::uint64_t only_json = 1ULL << 33;        // other media types get 415
+    static constexpr std::uint64_t only_after_name = 1ULL << 34;  // after=NAME
 
     static constexpr std::uint64_t json_body = body | only_json;
     static constexpr std::uint64_t read = timeout | consistency | min_index;
@@ -93,7 +94,7 @@ struct Parameters {
     std::optional<fsm::Cursor> cursor;
     StreamParameters stream;
     std::optional<std::uint64_t> known_index;  // set for a long poll
-    int wait_ms = 0;                           // of a long poll; 0: not set
+    int wait_ms = 0;                           // of a long poll or a create; 0: not set
     std::string metric_names;                  // separated by commas; empty: all
 };
 

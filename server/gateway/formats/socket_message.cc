@@ -12,6 +12,7 @@
 #include "server/gateway/formats/atomic_value.h"
 #include "server/gateway/formats/transaction_json.h"
 #include "server/gateway/formats/value_json.h"
+#include "server/service/value_calls.h"
 
 namespace cairn::server {
 namespace {
@@ -37,7 +38,7 @@ std::optional<Problem> decode_plain_transaction(nlohmann::json& json, v1::Client
     if (message.request_case() != v1::ClientMessage::REQUEST_NOT_SET ||
         !fsm::any_name(message).empty()) {
         return invalid(
-            "Beside \"operations\", the message can have only \"id\", \"timeout\" and "
+            "Beside \"operations\", the message can have only \"id\", \"timeout\", \"wait\" and "
             "\"idempotency_key\".");
     }
     return operations.is_array() ? take_operations(operations, *message.mutable_txn())
@@ -115,6 +116,9 @@ ParsedMessage parse_client_message(std::string_view bytes, StreamEncoding encodi
         parsed.error = invalid(
             "The message must have one of \"subscribe\", \"unsubscribe\", \"operations\", "
             "\"input\" and \"txn\".");
+    } else if (!parsed.message.wait().empty() && !parsed.message.has_txn()) {
+        parsed.error = invalid(only_creates_wait);
+        parsed.error->outcome = Outcome::not_applied;
     } else if (has_two_names(parsed.message) || has_two_names(parsed.message.subscribe())) {
         parsed.error =
             invalid("The message has the name both as text and as bytes; send only one of them.");

@@ -61,6 +61,7 @@ struct Route {
 
 // Each source file lists its routes. Those of the same path are neighbors.
 std::span<const Route> value_routes();
+std::span<const Route> waiter_routes();
 std::span<const Route> transaction_routes();
 std::span<const Route> flag_routes();
 std::span<const Route> history_routes();

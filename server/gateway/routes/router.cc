@@ -225,9 +225,9 @@ std::span<const Route> all_routes() {
     static const std::vector<Route> all = [] {
         std::vector<Route> routes;
         for (const std::span<const Route> some :
-             {value_routes(), transaction_routes(), flag_routes(), history_routes(),
-              stream_routes(), cluster_routes(), store_routes(), client_routes(), token_routes(),
-              user_routes(), dashboard_routes()}) {
+             {value_routes(), waiter_routes(), transaction_routes(), flag_routes(),
+              history_routes(), stream_routes(), cluster_routes(), store_routes(), client_routes(),
+              token_routes(), user_routes(), dashboard_routes()}) {
             routes.insert(routes.end(), some.begin(), some.end());
         }
         // The gate accepts only OPTIONS *, which no function handles.

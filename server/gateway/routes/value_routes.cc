@@ -26,7 +26,8 @@ constexpr std::size_t list_bytes_max = std::size_t{2} << 20;
 constexpr std::size_t usual_members_bytes = 48;
 
 Guard guard_of(const ApiRequest& request) {
-    return {request.idempotency_key, request.if_match.kind != Precondition::Kind::absent};
+    return {request.idempotency_key, request.if_match.kind != Precondition::Kind::absent,
+            request.parameters.wait_ms};
 }
 
 void add_name_header(std::string_view field, const fsm::Bytes& name, HttpResponse& response) {
@@ -406,7 +407,8 @@ std::span<const Route> value_routes() {
                                    Input::delimiter | Input::search | Input::details |
                                    Input::selection | Input::at | Input::wait;
     constexpr std::uint64_t write = Input::name | Input::write;
-    constexpr std::uint64_t put = write | Input::if_match | Input::if_none_match | Input::body;
+    constexpr std::uint64_t put =
+        write | Input::if_match | Input::if_none_match | Input::body | Input::wait;
     static constexpr Route routes[] = {
         {"/v1/values/{name}", "GET, HEAD", get, serve_call<parse_get, found_response>},
         {"/v1/values/{name}", "PUT", put, serve_call<parse_put, written_response>},

@@ -67,6 +67,14 @@ void StreamMultiplexer::detach() {
     answers_.clear();
     answer_bytes_ = 0;
     answers_charge_.set(0);
+    end_waits();
+}
+
+void StreamMultiplexer::end_waits() {
+    has_ended_waits_ = true;
+    while (!waiting_.empty()) {
+        service_.cancel(*waiting_.extract(waiting_.begin()).mapped());
+    }
 }
 
 Awaitable<std::optional<CloseReason>> StreamMultiplexer::receive(std::shared_ptr<void> owner,
@@ -186,9 +194,12 @@ Awaitable<Result<StreamMultiplexer::Command>> StreamMultiplexer::admit_command(
                                                  " unfinished commands; wait for responses."};
     }
     Parameters parameters;
-    if (!message.timeout().empty()) {
+    for (const auto& [name, value] :
+         {std::pair("timeout", &message.timeout()), std::pair("wait", &message.wait())}) {
         if (const auto error =
-                parse_parameter({"timeout", message.timeout()}, Input::timeout, parameters)) {
+                value->empty()
+                    ? std::nullopt
+                    : parse_parameter({name, *value}, Input::timeout | Input::wait, parameters)) {
             co_return invalid(*error);
         }
     }
@@ -205,7 +216,7 @@ Awaitable<Result<StreamMultiplexer::Command>> StreamMultiplexer::admit_command(
             co_return passing(Cause::overloaded, too_much_buffered);
         }
     }
-    co_return Command{message.id(), parameters.timeout_ms, std::move(call),
+    co_return Command{message.id(), parameters.timeout_ms, parameters.wait_ms, std::move(call),
                       Charge(std::move(static_cast<Charge&>(write)))};
 }
 
@@ -220,9 +231,16 @@ Task StreamMultiplexer::execute(std::shared_ptr<void> /*owner*/, Command command
     if (!message.idempotency_key().empty()) {
         guard.idempotency_key = message.idempotency_key();
     }
+    if (command.wait_ms != 0) {
+        guard.wait_ms = command.wait_ms;
+        command.write.set(0);  // the service charges a wait itself
+        context.is_client_gone = has_ended_waits_;
+        waiting_.emplace(id, &context);
+    }
     if (message.has_txn()) {
         Transact transaction{std::move(*message.mutable_txn()), std::move(guard)};
         const auto output = co_await service_.call(context, std::move(transaction));
+        waiting_.erase(id);
         co_await reply(id, output, context.receipt);
         co_return;
     }

@@ -10,6 +10,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -44,6 +45,7 @@ class StreamMultiplexer : public StreamSource {
         return !is_detached_ && (is_receiving_ || !commands_.empty() || !answers_.empty());
     }
     bool is_full() const override;
+    void end_waits() override;
     void detach() override;
 
  private:
@@ -56,6 +58,7 @@ class StreamMultiplexer : public StreamSource {
     struct Command {
         std::uint64_t id = 0;
         int timeout_ms = 0;
+        int wait_ms = 0;
         Charge call;
         Charge write;  // for the values of a large one, and the command for the log
     };
@@ -86,12 +89,14 @@ class StreamMultiplexer : public StreamSource {
     // order-free: neither is iterated.
     std::unordered_map<std::uint64_t, Channel> channels_;
     std::unordered_set<std::uint64_t> commands_;  // unfinished
+    std::map<std::uint64_t, Context*> waiting_;   // the commands with "wait"
     std::deque<std::uint64_t> ready_;             // channels that may have a message, each once
     std::deque<SharedMessage> answers_;
     std::size_t answer_bytes_ = 0;
     std::size_t formatting_bytes_ = 0;  // of the results that the worker formats
     Charge answers_charge_;             // of the small ones
     bool is_receiving_ = false;
+    bool has_ended_waits_ = false;
     std::atomic<bool> is_detached_ = false;  // the worker reads it
 };
 

@@ -23,6 +23,7 @@ void encode_report(const LinkProbe::Report& report, std::uint64_t quorum_version
     }
     ping.set_has_blocked_write(report.has_blocked_write);
     ping.set_is_unready(report.is_unready);
+    ping.set_has_wait_queue(true);
 }
 
 LinkProbe::Report decode_report(const v1::Ping& ping) {

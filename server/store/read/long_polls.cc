@@ -99,11 +99,15 @@ void ReadService::end_poll(Poll poll, Failure failure) {
 }
 
 void ReadService::end_wait(const EndWait& end) {
+    const Poll poll = std::dynamic_pointer_cast<Asked<Get>>(end.request);
+    if (!poll) {  // a write that has had its answer
+        return;
+    }
     auto& polls = polls_.get<by_poll>();
-    if (const auto found = polls.find(end.poll); found != polls.end()) {
+    if (const auto found = polls.find(poll); found != polls.end()) {
         polls.erase(found);
-        end_poll(end.poll, end.failure);
-    } else if (Read* const read = queue_.find(end.poll)) {
+        end_poll(poll, end.failure);
+    } else if (Read* const read = queue_.find(poll)) {
         read->wait_until_ns = 0;
         read->deadline_ns = read->doubt_from_ns ? 0 : read->deadline_ns;
     }

@@ -225,8 +225,8 @@ void ReadService::queue_for_next_turn(Read read) {
 }
 
 bool ReadService::is_probed() const {
-    return publisher_.has_listeners() || !polls_.empty() || now_ns_ < doubts_until_ns_ ||
-           is_refusing();
+    return publisher_.has_listeners() || !polls_.empty() || has_waiters_ ||
+           now_ns_ < doubts_until_ns_ || is_refusing();
 }
 
 void ReadService::on_confirmed(std::int64_t at_ns, std::int64_t now_ns) {

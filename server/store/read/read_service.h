@@ -75,6 +75,8 @@ class ReadService {
     void end_wait(const EndWait& end);
     void end_streams(ReplyChannel& channel) { publisher_.remove(channel); }
 
+    // Waiting writes must learn that the node is cut off, as long polls do.
+    void set_has_waiters(bool has_waiters) { has_waiters_ = has_waiters; }
     void start_turn(std::int64_t steady_ns);
     Gathering& gathering() { return queue_.gathering(); }
     void on_read(const raft::ReadState& read);
@@ -199,6 +201,7 @@ class ReadService {
     std::int64_t probe_at_ns_ = 0;
     std::int64_t doubts_until_ns_ = 0;  // no read is in doubt after it
     bool has_cut_polls_ = false;        // since the node was cut off
+    bool has_waiters_ = false;
     LongPolls polls_;
     EventPublisher publisher_{view_.id};
     std::vector<Read> ready_;

@@ -83,6 +83,15 @@ bool WriteQueue::propose_internal(std::string_view command, std::int64_t now_ns)
     return true;
 }
 
+void WriteQueue::on_note(raft::NodeId from, v1::PeerNote& note, std::int64_t now_ns) {
+    for (v1::ForwardRequest& request : *note.mutable_forward_requests()) {
+        on_forward_request(from, request, now_ns);
+    }
+    for (v1::ForwardReply& reply : *note.mutable_forward_replies()) {
+        on_forward_reply(from, reply, now_ns);
+    }
+}
+
 void WriteQueue::on_forward_request(raft::NodeId from, v1::ForwardRequest& request,
                                     std::int64_t now_ns) {
     Pending write;

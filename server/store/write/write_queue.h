@@ -46,6 +46,8 @@ class WriteQueue {
     // Proposes a command of the replica itself now, ahead of the queued writes. It has no answer.
     // False if the core doesn't take it.
     [[nodiscard]] bool propose_internal(std::string_view command, std::int64_t now_ns);
+    // Passes the note's forwarded writes and replies to the next two functions.
+    void on_note(raft::NodeId from, v1::PeerNote& note, std::int64_t now_ns);
     void on_forward_request(raft::NodeId from, v1::ForwardRequest& request, std::int64_t now_ns);
     void on_forward_reply(raft::NodeId from, v1::ForwardReply& reply, std::int64_t now_ns);
     void on_peer_disconnected(raft::NodeId peer);

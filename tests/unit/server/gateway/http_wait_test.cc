@@ -23,8 +23,8 @@ void answer_unchanged(const AnyRequest& request) {
 // The node ends what it is told to.
 void play_ends(const AnyRequest& request) {
     if (const auto* end = std::get_if<EndWait>(&request)) {
-        end->poll->failure = end->failure;
-        answer_unchanged(end->poll);
+        end->request->failure = end->failure;
+        answer_unchanged(std::dynamic_pointer_cast<Asked<Get>>(end->request));
     }
 }
 
@@ -77,7 +77,7 @@ TEST_CASE("long poll: a client that goes away ends it") {
     }
     fixture.wait_for_nobody();
     REQUIRE(fixture.node.requests.size() == 2);
-    CHECK(std::get<EndWait>(fixture.node.requests[1]).poll.get() ==
+    CHECK(std::get<EndWait>(fixture.node.requests[1]).request.get() ==
           &as<Get>(fixture.node.requests[0]));
 }
 
@@ -124,7 +124,7 @@ TEST_CASE("long poll: a client that goes away as it begins ends it, too") {
     client.send(get_a + poll_a);
     fixture.wait_for_requests(3);
     fixture.wait_for_nobody();
-    CHECK(std::get<EndWait>(fixture.node.requests[2]).poll.get() ==
+    CHECK(std::get<EndWait>(fixture.node.requests[2]).request.get() ==
           &as<Get>(fixture.node.requests[1]));
 }
 

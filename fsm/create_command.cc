@@ -1,0 +1,149 @@
+#include "fsm/create_command.h"
+
+#include <algorithm>
+#include <tuple>
+
+#include <google/protobuf/io/coded_stream.h>
+
+#include "cairn/server/v1/command.pb.h"
+#include "fsm/command_cost.h"
+#include "fsm/invariant.h"
+#include "fsm/transaction.h"
+#include "fsm/values/name_hash.h"
+#include "fsm/wire_format.h"
+
+namespace cairn::fsm {
+
+namespace {
+
+// `Message` is a ValueCommand or a TransactionCommand.
+template <class Message>
+Idempotency idempotency_in(std::string_view message) {
+    Idempotency found{find_field(message, Message::kIdempotencyKeyFieldNumber).bytes};
+    const std::string_view bytes =
+        find_field(message, Message::kIdempotencyFingerprintFieldNumber).bytes;
+    if (bytes.size() == sizeof found.fingerprint) {
+        std::ignore = google::protobuf::io::CodedInputStream::ReadLittleEndian64FromArray(
+            reinterpret_cast<const std::uint8_t*>(bytes.data()), &found.fingerprint);
+    }
+    return found;
+}
+
+std::optional<CreateCommand> read_create_set(std::string_view value_command) {
+    using Message = server::v1::ValueCommand;
+    if (find_field(value_command, Message::kCreateOnlyFieldNumber).varint == 0) {
+        return std::nullopt;
+    }
+    return CreateCommand{.name = find_field(value_command, Message::kNameFieldNumber).bytes,
+                         .idempotency = idempotency_in<Message>(value_command)};
+}
+
+std::optional<CreateCommand> read_create_transaction(std::string_view transaction_command) {
+    using Message = server::v1::TransactionCommand;
+    using Put = server::v1::TransactionOperation::Put;
+    std::string_view operations =
+        find_field(transaction_command, Message::kTransactionFieldNumber).bytes;
+    const Field put = first_field(take_field(operations).bytes);
+    if (!operations.empty() || put.number != server::v1::TransactionOperation::kPutFieldNumber ||
+        find_field(put.bytes, Put::kCreateFieldNumber).varint == 0) {
+        return std::nullopt;
+    }
+    const Field name_bytes = find_field(put.bytes, Put::kNameBytesFieldNumber);
+    return CreateCommand{.name = name_bytes.number != 0
+                                     ? name_bytes.bytes
+                                     : find_field(put.bytes, Put::kNameFieldNumber).bytes,
+                         .idempotency = idempotency_in<Message>(transaction_command),
+                         .is_transaction = true};
+}
+
+// Clients can't send a key with spaces, and only the same request has the same fingerprint. So no
+// other request can use a derived key. Nodes of all releases must derive the same keys.
+std::string derived_key_prefix(const Idempotency& idempotency) {
+    return std::to_string(siphash({0, idempotency.fingerprint}, idempotency.key)) + ' ' +
+           std::to_string(siphash({1, idempotency.fingerprint}, idempotency.key)) + ' ';
+}
+
+}  // namespace
+
+std::optional<CreateCommand> read_create(std::string_view command) {
+    using server::v1::Command;
+    const Field set = find_field(command, Command::kValueFieldNumber);
+    std::optional<CreateCommand> create =
+        set.number != 0
+            ? read_create_set(set.bytes)
+            : read_create_transaction(find_field(command, Command::kTransactionFieldNumber).bytes);
+    if (create) {
+        create->sender = sender_of(command);
+    }
+    return create;
+}
+
+std::string with_key_number(std::string_view command, std::uint64_t number) {
+    if (number == 0) {
+        return std::string(command);
+    }
+    const std::optional<CreateCommand> create = read_create(command);
+    server::v1::Command message;
+    const bool is_parsed = message.ParseFromArray(command.data(), static_cast<int>(command.size()));
+    FSM_INVARIANT(create && is_parsed);
+    *(create->is_transaction ? message.mutable_transaction()->mutable_idempotency_key()
+                             : message.mutable_value()->mutable_idempotency_key()) =
+        derived_key_prefix(create->idempotency) + std::to_string(number);
+    // Readers that don't parse a command expect its body first.
+    message.clear_sender();
+    std::string changed = message.SerializeAsString();
+    if (create->sender != 0) {
+        append_sender(create->sender, changed);
+    }
+    return changed;
+}
+
+// An unused number doesn't end the search, because the refusal before a success expires first.
+FoundKey find_key(const StateMachine& machine, const Idempotency& idempotency, TokenId sender) {
+    const TokenId owner =
+        machine.version() >= strict_access_version ? machine.tokens()->owner_of(sender) : 0;
+    const std::string prefix = derived_key_prefix(idempotency);
+    FoundKey found;
+    for (std::uint64_t number = 0; number < key_numbers_max; ++number) {
+        std::string key =
+            number == 0 ? std::string(idempotency.key) : prefix + std::to_string(number);
+        const KeptOutcome* const kept = machine.kept().find_for(
+            number == 0 ? owner : 0, idempotency.fingerprint, key, machine.time_ns());
+        if (kept == nullptr) {
+            found.number = found.number.value_or(number);
+        } else if (kept->output.status == Status::ok ||
+                   kept->fingerprint != idempotency.fingerprint) {
+            return {.is_final = true, .number = number};
+        }
+    }
+    return found;
+}
+
+bool is_name_taken(const Output& output) {
+    if (output.kind != Output::Kind::transaction) {
+        return output.status == Status::already_exists;
+    }
+    const auto is_condition = [](const server::v1::TransactionFailure& failure) {
+        return failure.reason() == server::v1::TransactionFailure::CONDITION;
+    };
+    server::v1::TransactionOutput message;
+    return output.status == Status::conflict && output.value &&
+           message.ParseFromArray(output.value->bytes.data(),
+                                  static_cast<int>(output.value->bytes.size())) &&
+           std::ranges::all_of(message.failed(), is_condition);
+}
+
+Output name_taken_output(const CreateCommand& create, Index holder_index) {
+    if (!create.is_transaction) {
+        return {.status = Status::already_exists, .kind = Output::Kind::set, .index = holder_index};
+    }
+    server::v1::TransactionOutput message;
+    server::v1::TransactionFailure& failure = *message.add_failed();
+    set_any_name(create.name, failure);
+    failure.set_current_index(holder_index);
+    return {.status = Status::conflict,
+            .kind = Output::Kind::transaction,
+            .value = Value{Bytes(message.SerializeAsString())}};
+}
+
+}  // namespace cairn::fsm

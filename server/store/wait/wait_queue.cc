@@ -1,0 +1,383 @@
+#include "server/store/wait/wait_queue.h"
+
+#include <algorithm>
+
+#include "fsm/text.h"
+#include "server/store/next_turn.h"
+
+namespace cairn::server {
+
+namespace {
+
+using WaitReply = v1::WaitNote::Reply;
+
+// A duration from another node is unchecked input, and must not overflow a deadline.
+std::int64_t bounded_wait_ns(std::int64_t duration_ns) {
+    return std::clamp<std::int64_t>(duration_ns, 0, fsm::ttl_ns_max / 100);
+}
+
+}  // namespace
+
+// ---- other nodes
+
+void WaitQueue::on_note(raft::NodeId from, const v1::WaitNote& note, std::int64_t now_ns) {
+    if (note.cancels_all()) {
+        cancel_all(from, now_ns);
+    }
+    for (const std::uint64_t id : note.cancels()) {
+        if (const auto found = waiters_.find(Id(from, id)); found != waiters_.end()) {
+            cancel(*found, now_ns);
+        }
+    }
+    for (const v1::WaitNote::Enqueue& request : note.enqueues()) {
+        enqueue(from, request, now_ns);
+    }
+    for (const v1::WaitNote::CountRequest& request : note.count_requests()) {
+        count(from, request);
+    }
+    // A node that sends but doesn't receive must not fill the memory.
+    const auto outbox = outboxes_.find(from);
+    if (outbox != outboxes_.end() && outbox->second.replies.size() > 4 * waiters_max) {
+        drop(from, now_ns);
+    }
+}
+
+void WaitQueue::on_heard(raft::NodeId from, std::int64_t now_ns) {
+    if (!waiters_.empty()) {
+        heard_ns_[from] = now_ns;
+    }
+}
+
+void WaitQueue::enqueue(raft::NodeId from, const v1::WaitNote::Enqueue& request,
+                        std::int64_t now_ns) {
+    const Id id(from, request.id());
+    if (waiters_.count(id) != 0) {
+        return;
+    }
+    if (!has_capacity(request.sender()) || new_waiters_.size() >= 4 * waiters_max ||
+        !fsm::is_storable_prefix(request.name()) ||
+        request.idempotency_key().size() > fsm::idempotency_key_bytes_max) {
+        add_reply(id, WaitReply::OVERLOADED);
+        return;
+    }
+    Waiter waiter{.id = id,
+                  .queue = queues_.try_emplace(request.name()).first,
+                  .idempotency_key = request.idempotency_key(),
+                  .fingerprint = request.idempotency_fingerprint(),
+                  .sender = request.sender(),
+                  .arrived_ns = now_ns - bounded_wait_ns(request.waited_ns()),
+                  .sequence = ++last_sequence_,
+                  .deadline_ns = now_ns + bounded_wait_ns(request.left_ns())};
+    const auto same_key = waiters_.get<by_key>().find(waiter.key());
+    const std::optional<std::int64_t> earlier_ns =
+        same_key != waiters_.get<by_key>().end()
+            ? same_key->arrived_ns
+            : saved_positions_.take(waiter.idempotency(), now_ns);
+    if (earlier_ns && *earlier_ns < waiter.arrived_ns) {
+        waiter.arrived_ns = *earlier_ns;
+        // The node needs this to keep the position under the next leader.
+        add_reply(id, WaitReply::RESUMED).set_waited_ns(now_ns - *earlier_ns);
+    }
+    ++waiter.queue->second.waiter_count;
+    ++counts_by_sender_[waiter.sender];
+    trim(waiter.queue);
+    changed_.insert(request.name());
+    new_waiters_.push_back(id);
+    waiters_.insert(std::move(waiter));
+}
+
+// A token may have as many waiters as still fit.
+bool WaitQueue::has_capacity(fsm::TokenId sender) const {
+    const auto own = counts_by_sender_.find(sender);
+    return waiters_.size() + (own == counts_by_sender_.end() ? 0 : own->second) < 2 * waiters_max;
+}
+
+void WaitQueue::count(raft::NodeId from, const v1::WaitNote::CountRequest& request) {
+    constexpr std::size_t unsent_max = 64;
+    constexpr std::size_t name_bytes_max = std::size_t{48} << 10U;
+    std::deque<v1::WaitNote::CountReply>& unsent = outboxes_[from].count_replies;
+    if (unsent.size() == unsent_max) {
+        unsent.pop_front();  // its request times out
+    }
+    v1::WaitNote::CountReply& reply = unsent.emplace_back();
+    reply.set_id(request.id());
+    std::size_t name_bytes = 0;
+    for (auto next = request.after() < request.prefix() ? queues_.lower_bound(request.prefix())
+                                                        : queues_.upper_bound(request.after());
+         next != queues_.end() && next->first.starts_with(request.prefix()); ++next) {
+        if (next->second.waiter_count == 0) {
+            continue;
+        }
+        if (reply.counts_size() == counts_max || name_bytes > name_bytes_max) {
+            reply.set_has_more(true);
+            return;
+        }
+        name_bytes += next->first.size();
+        v1::WaitNote::CountReply::Count& added = *reply.add_counts();
+        added.set_name(next->first);
+        added.set_waiters(next->second.waiter_count);
+    }
+}
+
+void WaitQueue::drop(raft::NodeId node, std::int64_t now_ns) {
+    cancel_all(node, now_ns);
+    outboxes_[node] = {.has_dropped_all = true};
+}
+
+void WaitQueue::cancel_all(raft::NodeId node, std::int64_t now_ns) {
+    for (auto next = waiters_.lower_bound(Id(node, 0));
+         next != waiters_.end() && next->id.first == node;) {
+        cancel(*next++, now_ns);
+    }
+}
+
+void WaitQueue::clear(std::int64_t now_ns) {
+    while (!waiters_.empty()) {
+        cancel(*waiters_.begin(), now_ns);
+    }
+    idle_queues_.clear();
+    queues_.clear();
+    changed_.clear();
+    new_waiters_.clear();
+    slot_ends_.clear();
+    heard_ns_.clear();
+    outboxes_.clear();
+}
+
+void WaitQueue::cancel(const Waiter& waiter, std::int64_t now_ns) {
+    saved_positions_.save(waiter.idempotency(), waiter.arrived_ns, now_ns);
+    remove(waiter);
+}
+
+// The queue stays until advance_changed(), so callers may go on using it.
+void WaitQueue::remove(const Waiter& waiter) {
+    auto& [name, queue] = *waiter.queue;
+    --queue.waiter_count;
+    queue.granted_count -= waiter.is_granted ? 1 : 0;
+    changed_.insert(name);
+    if (--counts_by_sender_[waiter.sender] == 0) {
+        counts_by_sender_.erase(waiter.sender);
+    }
+    waiters_.erase(waiters_.iterator_to(waiter));
+}
+
+WaitReply& WaitQueue::add_reply(const Id& id, WaitReply::Kind kind) {
+    WaitReply& reply = outboxes_[id.first].replies.emplace_back();
+    reply.set_id(id.second);
+    reply.set_kind(kind);
+    return reply;
+}
+
+// ---- the state
+
+void WaitQueue::on_refused(std::string_view command, std::int64_t now_ns) {
+    // A store in which nobody has ever waited pays nothing.
+    const auto create = last_sequence_ == 0 ? std::nullopt : fsm::read_create(command);
+    if (!create) {
+        return;
+    }
+    const auto named = queues_.try_emplace(std::string(create->name)).first;
+    if (Queue& queue = named->second; !queue.slot_arrived_ns) {
+        queue.slot_arrived_ns = now_ns;
+        queue.missed_slots = now_ns < queue.miss_until_ns ? queue.missed_slots + 1 : 0;
+    }
+    changed_.insert(named->first);
+    trim(named);
+}
+
+void WaitQueue::on_events(std::span<const fsm::Event> events) {
+    constexpr std::size_t events_looked_up_min = 4096;
+    if (queues_.empty()) {
+        return;
+    }
+    if (events.size() > std::max(events_looked_up_min, queues_.size())) {
+        return on_state_replaced();
+    }
+    for (const fsm::Event& event : events) {
+        const auto named = queues_.find(event.name);
+        if (named == queues_.end()) {
+            continue;
+        }
+        named->second.holder_index = event.value.index;
+        named->second.was_created |= event.kind == fsm::Event::Kind::created;
+        changed_.insert(event.name);
+    }
+}
+
+void WaitQueue::on_state_replaced() {
+    for (const auto& [name, queue] : queues_) {
+        changed_.insert(changed_.end(), name);
+    }
+}
+
+// ---- grants
+
+void WaitQueue::serve(const fsm::StateMachine& data, std::int64_t now_ns) {
+    while (!slot_ends_.empty() && slot_ends_.begin()->first <= now_ns) {
+        changed_.insert(std::move(slot_ends_.extract(slot_ends_.begin()).value().second));
+    }
+    for (const Id& id : std::exchange(new_waiters_, {})) {
+        const auto found = waiters_.find(id);
+        if (found == waiters_.end() || found->is_granted || replay(*found, data)) {
+            continue;
+        }
+        const Waiter* const first = first_of(found->queue->first);
+        if (first->is_granted && first->key() == found->key()) {
+            grant(*found, now_ns);
+        }
+    }
+    // Even the shortest wait gets a free name, so the queues advance before waits end.
+    advance_changed(data, now_ns);
+    const auto& deadlines = waiters_.get<by_deadline>();
+    while (!deadlines.empty() && deadlines.begin()->deadline_ns <= now_ns) {
+        expire(*deadlines.begin(), data, now_ns);
+    }
+    advance_changed(data, now_ns);
+    saved_positions_.expire(now_ns);
+}
+
+bool WaitQueue::replay(const Waiter& waiter, const fsm::StateMachine& data) {
+    const fsm::FoundKey key = fsm::find_key(data, waiter.idempotency(), waiter.sender);
+    if (key.is_final) {
+        add_reply(waiter.id, WaitReply::GRANTED).set_key_number(key.number.value_or(0));
+        remove(waiter);
+    }
+    return key.is_final;
+}
+
+void WaitQueue::advance_changed(const fsm::StateMachine& data, std::int64_t now_ns) {
+    while (!changed_.empty()) {
+        const auto name = changed_.begin();
+        if (const auto named = queues_.find(*name); named != queues_.end()) {
+            advance(named, data, now_ns);  // it changes no other name
+            trim(named);
+        }
+        changed_.erase(name);
+    }
+}
+
+void WaitQueue::advance(Queues::iterator named, const fsm::StateMachine& data,
+                        std::int64_t now_ns) {
+    auto& [name, queue] = *named;
+    const std::optional<fsm::Value> holder = data.get(name);
+    if (std::exchange(queue.was_created, false) || holder) {
+        // If somebody else was faster, the node enqueues its waiter again.
+        while (queue.granted_count > 0) {
+            remove(*first_of(name));
+        }
+        // A client has used the slot. Other clients that watch the name need another one.
+        if (std::exchange(queue.slot_ends_ns, 0) != 0) {
+            queue.slot_arrived_ns = now_ns;
+        }
+    }
+    if (holder) {
+        queue.holder_index = holder->index;
+        return;
+    }
+    if (queue.granted_count > 0 || (queue.slot_ends_ns != 0 && now_ns < queue.slot_ends_ns)) {
+        return;
+    }
+    if (std::exchange(queue.slot_ends_ns, 0) != 0) {
+        queue.slot_arrived_ns.reset();
+        queue.miss_until_ns = now_ns + long_slot_ns;
+    }
+    const Waiter* first = first_of(name);
+    while (first != nullptr && replay(*first, data)) {
+        first = first_of(name);
+    }
+    if (queue.slot_arrived_ns && (first == nullptr || *queue.slot_arrived_ns < first->arrived_ns)) {
+        const bool is_long = queue.missed_slots >= missed_slots_max;
+        queue.missed_slots = is_long ? 0 : queue.missed_slots;
+        queue.slot_ends_ns = now_ns + (is_long ? long_slot_ns : open_slot_ns);
+        slot_ends_.emplace(queue.slot_ends_ns, name);
+    } else if (first != nullptr) {
+        grant_first(*first, data, now_ns);
+    }
+}
+
+const WaitQueue::Waiter* WaitQueue::first_of(std::string_view name) const {
+    const auto& ordered = waiters_.get<by_order>();
+    const auto first = ordered.lower_bound(Waiter::Order(name, false, INT64_MIN, 0));
+    return first != ordered.end() && first->queue->first == name ? &*first : nullptr;
+}
+
+// All requests with its key may try, because the state machine applies only one of them.
+void WaitQueue::grant_first(const Waiter& first, const fsm::StateMachine& data,
+                            std::int64_t now_ns) {
+    // A waiter that has lost that many races goes on with keys that a repetition doesn't find.
+    first.queue->second.key_number =
+        fsm::find_key(data, first.idempotency(), first.sender)
+            .number.value_or(fsm::key_numbers_max + data.applied_index());
+    std::vector<const Waiter*> same_key;
+    for (auto [next, end] = waiters_.get<by_key>().equal_range(first.key()); next != end; ++next) {
+        same_key.push_back(&*next);
+    }
+    for (const Waiter* const waiter : same_key) {
+        grant(*waiter, now_ns);
+    }
+}
+
+void WaitQueue::grant(const Waiter& waiter, std::int64_t now_ns) {
+    Queue& queue = waiter.queue->second;
+    ++queue.granted_count;
+    add_reply(waiter.id, WaitReply::GRANTED).set_key_number(queue.key_number);
+    waiters_.modify(waiters_.iterator_to(waiter), [now_ns](Waiter& changed) {
+        changed.is_granted = true;
+        changed.deadline_ns = now_ns + grant_ns;
+    });
+}
+
+void WaitQueue::expire(const Waiter& waiter, const fsm::StateMachine& data, std::int64_t now_ns) {
+    const raft::NodeId node = waiter.id.first;
+    const fsm::Index holder_index = waiter.queue->second.holder_index;
+    if (waiter.is_granted) {
+        // Otherwise, each waiter of a frozen node would keep its name free for as long.
+        const bool is_silent = node != self_ && heard_ns_[node] <= waiter.deadline_ns - grant_ns;
+        return is_silent ? drop(node, now_ns) : cancel(waiter, now_ns);
+    }
+    // Nobody is ahead of this waiter, so it must not be refused a name that is free.
+    auto& [name, queue] = *waiter.queue;
+    const bool ends_slot = queue.slot_ends_ns != 0 && first_of(name) == &waiter;
+    if (ends_slot) {
+        queue.slot_ends_ns = now_ns;
+        changed_.insert(name);
+    }
+    if (ends_slot || holder_index == 0) {
+        // A refusal names a holder. Soon there is one, or the waiter gets its turn.
+        constexpr std::int64_t extension_ns = 10 * ns_per_ms;
+        waiters_.modify(waiters_.iterator_to(waiter),
+                        [now_ns](Waiter& changed) { changed.deadline_ns = now_ns + extension_ns; });
+    } else if (!replay(waiter, data)) {
+        add_reply(waiter.id, WaitReply::TIMED_OUT).set_holder_index(holder_index);
+        cancel(waiter, now_ns);
+    }
+}
+
+void WaitQueue::trim(Queues::iterator named) {
+    Queue& queue = named->second;
+    const bool is_idle = queue.waiter_count == 0 && queue.slot_arrived_ns;
+    if (!is_idle && queue.idle_position) {
+        idle_queues_.erase(*queue.idle_position);
+        queue.idle_position.reset();
+    } else if (is_idle && !queue.idle_position) {
+        queue.idle_position = idle_queues_.insert(idle_queues_.end(), named->first);
+    }
+    if (!is_idle && queue.waiter_count == 0) {
+        queues_.erase(named);
+    } else if (idle_queues_.size() > idle_queues_max) {
+        queues_.erase(queues_.find(idle_queues_.front()));
+        idle_queues_.pop_front();
+    }
+}
+
+std::int64_t WaitQueue::next_turn_ns() const {
+    if (!changed_.empty() || !new_waiters_.empty()) {
+        return next_turn::at_once;
+    }
+    return std::min(
+        {waiters_.empty() ? next_turn::never : waiters_.get<by_deadline>().begin()->deadline_ns,
+         slot_ends_.empty() ? next_turn::never : slot_ends_.begin()->first,
+         saved_positions_.next_expiry_ns()});
+}
+
+}  // namespace cairn::server
