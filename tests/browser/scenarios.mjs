@@ -46,6 +46,7 @@ import "./scenarios_history.mjs";
 import "./scenarios_leases.mjs";
 import "./scenarios_lists.mjs";
 import "./scenarios_live.mjs";
+import "./scenarios_locks.mjs";
 import "./scenarios_manual.mjs";
 import "./scenarios_merge.mjs";
 import "./scenarios_names.mjs";

@@ -102,10 +102,11 @@ longScenario("client calls: slow responses get more than five seconds", async ()
   await Promise.all([poll, cairn.createStore("k"), cairn.get("k", { timeout: "20s" })]);
 });
 
-scenario("client calls: work can release its lock by the index, but any other deletion is a loss", async () => {
-  const cairn = connect((await startCluster(1)).base);
+scenario("client calls: work can release its lock by the index, but a deletion by another client is a loss", async () => {
+  const { base } = await startCluster(1);
+  const cairn = connect(base);
   await cairn.lock("job", ({ index }) => cairn.delete("job", { index }));
-  await assert.rejects(cairn.lock("job", () => cairn.delete("job")), { code: "LOCK_LOST" });
+  await assert.rejects(cairn.lock("job", () => connect(base).delete("job")), { code: "LOCK_LOST" });
   await cairn.elect("job", "me", () => cairn.delete("job"));
   await cairn.lock("job", async ({ index }) => {
     await cairn.txn([{ check: { name: "job", index } }, { delete: { name: "job" } }]);
@@ -133,9 +134,10 @@ scenario("client calls: a leader that resigns ends its election, also if a succe
 });
 
 scenario("client calls: LOCK_LOST keeps the error of the work as its cause", async () => {
-  const cairn = connect((await startCluster(1)).base);
+  const { base } = await startCluster(1);
+  const cairn = connect(base);
   const cause = new Error("the work failed");
-  const work = () => cairn.delete("job").then(() => Promise.reject(cause));
+  const work = () => connect(base).delete("job").then(() => Promise.reject(cause));
   await assert.rejects(cairn.lock("job", work), { code: "LOCK_LOST", cause });
 });
 

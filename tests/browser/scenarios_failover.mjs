@@ -37,16 +37,12 @@ async function follow({ connect: open_client }, endpoints) {
   return done;
 }
 
-/** A wait for the lock "lock", once it watches the lock. */
-function waitForLock(endpoints) {
-  return new Promise((waiting) => {
-    const noting = async (url, init) => {
-      const response = await fetch(url, init);
-      if (url.includes("/v1/watch/")) waiting({ lock });
-      return response;
-    };
-    const lock = connect(endpoints, { fetch: noting }).lock("lock", () => {}, { wait: "2m" });
-  });
+/** A wait for the lock "lock", once it is in the queue. */
+async function waitForLock(endpoints) {
+  const cairn = connect(endpoints);
+  const lock = cairn.lock("lock", () => {}, { wait: "2m" });
+  await until("it waits", async () => (await cairn.request({ method: "GET", path: "/v1/waiters" })).waiters.length > 0);
+  return { lock };
 }
 
 for (const [fault, mend, title] of [["cut", "heal", "cut off"], ["pause", "resume", "paused"]]) {

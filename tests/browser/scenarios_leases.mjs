@@ -1,4 +1,5 @@
 // Scenarios: locks and leases, their countdowns, and what a deletion ends.
+import { connect } from "cairn-client";
 import {
   ask, checkAccess, choose, equal, good, longScenario, open, panel, put, remove, row, scenario, slowness, startCluster, toast, until,
 } from "./harness.mjs";
@@ -169,6 +170,68 @@ scenario("locks: holder and queue of etcd's Lock and Election services", async (
   for (const { acquired } of calls.slice(0, 2)) await etcd("lock/unlock", { key: (await acquired).key });
   await rowOf(page, "/jobs/a1").getByText("holds").waitFor();
   await Promise.all(calls.map(({ acquired }) => acquired));
+  await close();
+});
+
+/** Returns what ends the waits. */
+function startWaiters(cairn, names) {
+  const stop = new AbortController();
+  const waits = names.map((name) => cairn.lock(name, () => {}, { wait: "5m", signal: stop.signal }).catch(() => {}));
+  return () => {
+    stop.abort();
+    return Promise.all(waits);
+  };
+}
+
+scenario("locks: the view counts waiters, in another store and with a limited token", async (browser) => {
+  const cluster = await startCluster(1, true);
+  await connect(cluster.base, { token: cluster.token }).createStore("blue");
+  const [blue, standard] = ["blue", "default"].map((store) => connect(cluster.base, { token: cluster.token, store }));
+  const binary = "locks/id\udcff";
+  for (const name of ["locks/a", "locks/b", binary]) await blue.set(name, "host", { ttl: "1h" });
+  await standard.set("locks/b", "host", { ttl: "1h" });
+  const grants = ["locks/", "other/"].map((prefix) => ({ access: "read", prefix }));
+  const { token } = await send(cluster.base, "POST", "/v1/tokens?store=blue", { name: "team", grants }, cluster.token);
+  const stops = [startWaiters(blue, ["locks/a"]), startWaiters(blue, ["locks/a", "locks/a", binary]), startWaiters(standard, ["locks/b"])];
+  try {
+    const { page, close } = await open(browser, cluster, "#/locks", { bypassCSP: true });
+    await signIn(page, token);
+    await page.getByRole("link", { name: "locks/" }).click();
+    await row(page, "id\\xff").getByText("1 waiting").waitFor();
+    await rowOf(page, "locks/a").getByText("3 waiting").click();
+    await panel(page).locator("dt:text-is('Waiting') + dd").getByText("3", { exact: true }).waitFor();
+    equal(await rowOf(page, "locks/b").getByText("waiting").count(), 0, "waiters of another store");
+    await checkAccess(page, "the counts");
+    await stops[1]();
+    await rowOf(page, "locks/a").getByText("1 waiting").waitFor();
+    await stops[0]();
+    await page.getByText(/waiting/i).first().waitFor({ state: "detached" });
+    await close();
+  } finally {
+    for (const stop of stops) await stop();
+  }
+});
+
+scenario("locks: counts of waiters come in pages, and claim no more than older nodes allow", async (browser) => {
+  const cluster = await startCluster(3);
+  for (const name of ["a", "b"]) await put(cluster.base, name, "host", { ttl: "1h" });
+  const { page, close } = await open(browser, cluster, "#/locks");
+  let is_old = false;
+  await page.route(/\/v1\/waiters/, (route) => {
+    if (is_old) return route.fulfill({ status: 404, json: { status: 404, code: "NOT_FOUND", reason: "no_such_path" } });
+    const is_second = route.request().url().includes("after=a");
+    return route.fulfill({ json: is_second ? { waiters: [{ name: "b", count: 1200 }] } : { waiters: [{ name: "a", count: 2 }], next: "a" } });
+  });
+  await rowOf(page, "b").getByText("1,200 waiting").waitFor();
+  await page.route(`${cluster.base}/v1/cluster*`, async (route) => {
+    const response = await route.fetch();
+    await route.fulfill({ response, json: { ...(await response.json()), version: "another" } });
+  });
+  await rowOf(page, "a").getByText("2+ waiting").waitFor();
+  is_old = true;
+  await page.getByText("waiting").first().waitFor({ state: "detached" });
+  await page.getByText("· 2 values").waitFor();
+  await page.unrouteAll({ behavior: "ignoreErrors" });
   await close();
 });
 

@@ -106,6 +106,20 @@ scenario("client in a page: without WebSockets, 50 streams take turns until the 
   await allStreams("each change once, and no failure", ({ values, states }) => `${values} ${states}` === "1,2,3,4 open");
 });
 
+for (const [upgrade, add] of [[400, scenario], ["hang", longScenario]]) {
+  add(`client in a page: without WebSockets (${upgrade}), ten waiting locks block no call`, async (browser) => {
+    const { proxy, page, admin, spread } = await pageBehindProxy(browser, upgrade);
+    await admin.set("lock", "another");
+    await page.evaluate(() => {
+      window.locked = Promise.all(Array.from({ length: 10 }, () => window.cairn.lock("lock", () => "held", { wait: "5m" })));
+    });
+    await until("they watch the lock", () => proxy.streams.size === 4);
+    await spread("1");
+    await admin.delete("lock");
+    equal((await page.evaluate(() => window.locked)).join(), Array(10).fill("held").join(), "the locks");
+  });
+}
+
 scenario("client in a page: without WebSockets, slow loops and other tabs block nothing", async (browser) => {
   const { proxy, page, admin, spread } = await pageBehindProxy(browser, 400);
   await admin.txn(Array.from({ length: 100 }, (_, i) => ({ put: { name: `f/${i}`, value: "x".repeat(2000) } })));

@@ -21,6 +21,7 @@ constexpr std::size_t answer_bytes_max = std::size_t{1} << 31U;
 constexpr milliseconds attempt_max{5'000};
 constexpr milliseconds attempt_min{500};
 constexpr milliseconds write_attempt_min{400};
+constexpr milliseconds waiting_write_slack{1'000};
 
 // Every node has the same quotas, and only a delete makes room.
 bool may_succeed_later(unsigned status, const Json& problem) {
@@ -209,7 +210,11 @@ Asked Endpoints::ask(const std::function<server::HttpQuestion()>& question, Repe
     };
     while (true) {
         const auto left = std::chrono::duration_cast<milliseconds>(give_up_at_ - Clock::now());
-        const milliseconds patience = std::max(std::min(attempt() + extra, left), milliseconds(1));
+        // A node responds to a waiting write on time, so a late one is probably frozen.
+        const milliseconds slack = extra.count() != 0 && repeat == Repeat::keyed
+                                       ? std::min(attempt(), waiting_write_slack * (round() + 1))
+                                       : attempt();
+        const milliseconds patience = std::max(std::min(slack + extra, left), milliseconds(1));
         server::HttpQuestion sent = question();
         if (extra.count() == 0) {
             add_deadline(server_deadline(patience), sent);

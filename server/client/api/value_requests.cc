@@ -119,6 +119,9 @@ HttpQuestion PutValue::http() const {
                          std::string(bytes)};
     add_if_given("ttl", ttl, request.target);
     add_if_given("keep_expiry", keep_expiry ? "true" : "", request.target);
+    if (wait.count() != 0) {
+        add_duration("wait", wait, request.target);
+    }
     if (create) {
         request.headers.emplace_back("If-None-Match", "*");
     }

@@ -75,8 +75,9 @@ struct PutValue {
     std::string ttl = {};
     bool keep_expiry = false;
     bool create = false;
-    std::string if_match = {};         // "*", or an index
-    std::string idempotency_key = {};  // empty: a new one
+    std::string if_match = {};          // "*", or an index
+    std::string idempotency_key = {};   // empty: a new one
+    std::chrono::milliseconds wait{0};  // for the name, with `create`
 
     server::HttpQuestion http() const;
 };

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 #include <csignal>
-#include <cstdlib>
+#include <functional>
 #include <limits>
 #include <optional>
 #include <string>
@@ -22,7 +22,6 @@
 #include "server/client/api/stream.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/processes/child_process.h"
-#include "server/client/processes/lock_backoff.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {
@@ -35,6 +34,8 @@ using std::chrono::milliseconds;
 constexpr std::int64_t for_ever = std::numeric_limits<std::int64_t>::max();
 // Older nodes keep a stream open while they are cut off, so a wait begins anew after this time.
 constexpr milliseconds wait_per_stream{30'000};
+// A waiter notices a frozen node only when its response is late.
+constexpr milliseconds wait_per_request{3'000};
 constexpr milliseconds pause_after_failure{1'000};
 
 // Also advances while the machine sleeps.
@@ -76,15 +77,13 @@ bool is_lost(const Verdict& verdict) {
     return verdict.exit_status == exit_not_found || verdict.exit_status == exit_condition;
 }
 
-// Waits up to `limit`. True: the value is gone, or has another index or another `holder`. A cluster
-// that was set up anew can give the same index to somebody else.
-bool wait_for_change(const LockOptions& options, std::uint64_t index, milliseconds limit,
-                     Endpoints& endpoints, const std::string& holder) {
+// Watches the value for up to `limit`. Returns true once `has_ended` accepts a message about it, or
+// the store is gone.
+bool wait_until(const LockOptions& options, milliseconds limit, Endpoints& endpoints,
+                const std::function<bool(const Json&)>& has_ended) {
     bool has_changed = false;
     const auto take = [&](const Json& message, std::string_view) {
-        has_changed = string_of(message, "type") == "value" &&
-                      (!value_bytes(message) || number_of(message, "index") != index ||
-                       value_bytes(message) != holder);
+        has_changed = string_of(message, "type") == "value" && has_ended(message);
         return !has_changed;
     };
     const Asked asked =
@@ -99,86 +98,105 @@ bool wait_for_change(const LockOptions& options, std::uint64_t index, millisecon
     return has_changed;
 }
 
-double steady_seconds() {
-    return std::chrono::duration<double>(Endpoints::Clock::now().time_since_epoch()).count();
+std::uint64_t written_index(const Asked& asked) {
+    return number_of(parse_json(asked.reply.body), "index");
 }
 
-// Waits until the next write is due, or until `give_up_at_ns`.
-void wait_for_turn(const LockOptions& options, LockBackoff& backoff, std::int64_t give_up_at_ns,
-                   Endpoints& endpoints) {
-    const milliseconds limit =
-        std::min(milliseconds((give_up_at_ns - now_ns()) / ns_per_ms + 1), wait_per_stream);
-    const auto last = Endpoints::Clock::now() + limit;
-    auto end_at = last;
-    const auto take = [&](const Json& message, std::string_view) {
-        if (string_of(message, "type") == "value") {
-            const double now_s = steady_seconds();
-            const std::optional<double> due_s = backoff.on_update(
-                value_bytes(message) ? number_of(message, "index") : 0,
-                std::strtoull(string_of(message, "cursor").c_str(), nullptr, 10), now_s);
-            const std::chrono::duration<double> delay(due_s.value_or(now_s) - now_s);
-            end_at = due_s
-                         ? std::min(last, Endpoints::Clock::now() +
-                                              std::chrono::floor<std::chrono::microseconds>(delay))
-                         : last;
-        }
-        return Endpoints::Clock::now() < end_at;
+// Waits in the node's queue for a few seconds, or until `give_up_at_ns`. The key keeps the
+// position.
+Asked create_in_turn(PutValue create, std::int64_t give_up_at_ns, Endpoints& endpoints) {
+    const auto next_wait = [give_up_at_ns] {
+        const milliseconds left((give_up_at_ns - now_ns()) / ns_per_ms + 1);
+        return std::clamp(left, milliseconds(1), wait_per_request);
     };
-    if (read_stream({.name = options.name}, endpoints, take, end_at).verdict.exit_status !=
-        exit_done) {
-        endpoints.pause(std::min(pause_after_failure, limit));  // the next write finds out why
+    const auto request = [&] {
+        create.wait = next_wait();
+        return create.http();
+    };
+    Asked asked = endpoints.ask(request, PutValue::repeat, next_wait());
+    if (asked.verdict.exit_status == exit_done && written_index(asked) == 0) {
+        mark_malformed(asked);
     }
+    return asked;
 }
 
-// None, after complain(), if somebody else has the value for too long.
+// One idempotency key, for all attempts that may have created the lock.
+struct Candidacy {
+    std::string idempotency_key = new_idempotency_key();
+    Stopwatch age;
+};
+
+// Returns nullopt if too little of the lock's time is left. After a long wait or a slow node, only
+// a renewal shows how much that is.
+std::optional<HeldLock> confirm(const LockOptions& options, std::uint64_t index,
+                                Candidacy& candidacy, Endpoints& endpoints) {
+    const LockTimes times = lock_times(ttl_ns_of(options));
+    HeldLock held{index, candidacy.age};
+    const Verdict renewal =
+        held.age.at_most_ns() >= times.renew_ns ? renew(options, held, endpoints) : Verdict();
+    if (!is_lost(renewal) && held.age.at_most_ns() < times.terminate_ns) {
+        return held;
+    }
+    // With a new key, a lock that is still there would block its own holder.
+    if (is_lost(renewal) || renewal.exit_status == exit_refused) {
+        candidacy = {};
+    }
+    return std::nullopt;
+}
+
+void report_failure(const LockOptions& options, const Asked& asked, Session& session) {
+    const std::string_view state =
+        options.wait.count() == 0 ? " is locked; to wait for it, use --wait" : " is still locked";
+    fail(session, asked,
+         asked.verdict.exit_status == exit_condition
+             ? in_quotes(options.name) + std::string(state)
+             : asked.endpoint.text() + ": " + asked.verdict.reason);
+}
+
+// Returns nullopt, after complain(), if somebody else has the value for too long.
 std::optional<HeldLock> acquire(const LockOptions& options, std::int64_t give_up_at_ns,
                                 Session& session) {
     Endpoints& endpoints = session.endpoints;
-    const LockTimes times = lock_times(ttl_ns_of(options));
     const std::string holder = holder_text(options);
-    const PutValue create{
-        .name = options.name, .bytes = holder, .ttl = options.ttl, .create = true};
+    const bool waits = options.is_election || options.wait.count() != 0;
+    PutValue create{.name = options.name, .bytes = holder, .ttl = options.ttl, .create = true};
     bool was_full = false;
-    LockBackoff backoff;
-    while (true) {
-        HeldLock held;
-        const double sent_s = steady_seconds();
-        const auto [asked, created] = call(endpoints, create);
-        const Verdict& verdict = asked.verdict;
-        const Json answer = parse_json(asked.reply.body);
-        if (verdict.exit_status == exit_done) {
-            held.index = created.index;
-            // After a slow node, little of the value's time may be left, or none.
-            const bool is_late = held.age.at_most_ns() >= times.renew_ns;
-            if (!(is_late && is_lost(renew(options, held, endpoints))) &&
-                held.age.at_most_ns() < times.terminate_ns) {
+    for (Candidacy candidacy;;) {
+        create.idempotency_key = candidacy.idempotency_key;
+        Asked asked = waits ? create_in_turn(create, give_up_at_ns, endpoints) : Asked();
+        // Older nodes have no queue.
+        const bool was_queued = waits && problem_reason(asked.reply) != Reason::unknown_parameter;
+        if (!was_queued) {
+            asked = call(endpoints, create).asked;
+        }
+        if (asked.verdict.exit_status == exit_done) {
+            if (auto held = confirm(options, written_index(asked), candidacy, endpoints)) {
                 return held;
             }
             continue;
         }
+        const Json problem = parse_json(asked.reply.body);
         // If all candidates gave up, nobody would lead once there is room again.
-        if (options.is_election && string_of(answer, "code") == "QUOTA_EXCEEDED") {
+        if (options.is_election && string_of(problem, "code") == "QUOTA_EXCEEDED") {
             if (!std::exchange(was_full, true)) {
                 complain("waiting for room to store " + in_quotes(options.name) + ": " +
-                         verdict.reason);
+                         asked.verdict.reason);
             }
             endpoints.pause(pause_after_failure);
             continue;
         }
-        const bool is_taken = verdict.exit_status == exit_condition;
-        const std::int64_t left_ns = give_up_at_ns - now_ns();
-        if (left_ns <= 0 || verdict.exit_status == exit_refused) {
-            fail(session, asked,
-                 is_taken
-                     ? in_quotes(options.name) + (options.wait.count() == 0
-                                                      ? " is locked; to wait for it, use --wait"
-                                                      : " is still locked")
-                     : asked.endpoint.text() + ": " + verdict.reason);
+        const milliseconds left((give_up_at_ns - now_ns()) / ns_per_ms);
+        if (left.count() <= 0 || asked.verdict.exit_status == exit_refused) {
+            report_failure(options, asked, session);
             return std::nullopt;
         }
-        if (is_taken) {
-            backoff.on_refusal(number_of(answer, "current_index"), sent_s);
-            wait_for_turn(options, backoff, give_up_at_ns, endpoints);
+        if (asked.verdict.exit_status == exit_condition) {
+            endpoints.mark_served();
+            if (!was_queued) {
+                wait_until(options, std::min(left, wait_per_stream), endpoints,
+                           [](const Json& value) { return !value_bytes(value); });
+                candidacy = {};  // the node would repeat its refusal
+            }
         }
     }
 }
@@ -213,9 +231,12 @@ void keep_renewing(const LockOptions& options, HeldLock held, Endpoints endpoint
 // A deleted lock is free at once, so the next renewal would notice it too late.
 void watch_for_loss(const LockOptions& options, const HeldLock& held, Endpoints endpoints,
                     ChildProcess& child) {
+    // A cluster that was set up anew can give the same index to somebody else.
+    const auto is_gone = [&, holder = holder_text(options)](const Json& value) {
+        return value_bytes(value) != holder || number_of(value, "index") != held.index;
+    };
     while (!endpoints.stop().stop_requested()) {
-        if (wait_for_change(options, held.index, wait_per_stream, endpoints,
-                            holder_text(options))) {
+        if (wait_until(options, wait_per_stream, endpoints, is_gone)) {
             child.kill_all();
             return;
         }

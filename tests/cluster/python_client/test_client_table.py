@@ -439,14 +439,13 @@ def request_that_ends_during_a_short_outage(scene):
 def check_log_entries(scene, waiters):
     first = scene.node.client().put("job", "test").json["index"]
     program = scene.start("lock", "job", "1m", "5m", waiters)
-    eventually(lambda: scene.node.applied() >= first + waiters)
+    eventually(lambda: scene.node.client().request("GET", "/v1/waiters").json["waiters"] == [{"name": "job", "count": waiters}])
     began = time.monotonic()
     scene.node.client().delete("job")
     assert program.output() == ["held"] * waiters
     entries, seconds = scene.node.applied() - first, time.monotonic() - began
     print(f"    {waiters} waiters: {entries} log entries in {seconds:.1f} s")
-    # The command line also writes twice a minute, in case its node is cut off.
-    assert entries < waiters * (8 + seconds / 5)
+    assert entries < 4 * waiters  # each creates the lock, may renew it after a long wait, and deletes it
 
 
 @row()

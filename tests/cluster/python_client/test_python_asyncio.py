@@ -40,7 +40,7 @@ def test_tasks_take_turns_and_cancelled_ones_leave_nothing(cluster, name):
                 await work(cairn.lock(name))
         with raises(cairn_client.LockLostError):
             async with other:
-                cairn.delete(name)
+                connect(cluster.nodes).delete(name)
 
     with connect(cluster.nodes) as cairn:
         asyncio.run(main())
@@ -52,10 +52,10 @@ def test_only_its_holder_takes_a_lost_lock_again(cluster, name):
     async def lead_twice():
         for _ in range(2):
             await asyncio.to_thread(lock.acquire)
-            cairn.delete(name)
+            other.delete(name)
             await asyncio.to_thread(lock.wait_lost)
 
-    with connect(cluster.nodes) as cairn:
+    with connect(cluster.nodes) as cairn, connect(cluster.nodes) as other:
         lock = cairn.lock(name, ttl=3)
         asyncio.run(lead_twice())
         for other_caller in (lock.acquire, lambda: asyncio.run(asyncio.to_thread(lock.acquire))):
@@ -64,7 +64,7 @@ def test_only_its_holder_takes_a_lost_lock_again(cluster, name):
         with raises(cairn_client.LockLostError):
             lock.release()
         lock.acquire()
-        cairn.delete(name)
+        other.delete(name)
         harness.in_background(lock.wait_lost)()  # a worker that has been given the lock, and will release it
         with raises(cairn_client.ConflictError):
             lock.acquire()
@@ -174,7 +174,7 @@ def test_200_requests_wait_under_uvicorn(make_cluster):
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         first = node.client().put("job", "test").json["index"]
         responses = pool.map(lambda _: opener.open(base + "job", timeout=100).read(), range(200))
-        eventually(lambda: node.applied() >= first + 200)
+        eventually(lambda: node.client().request("GET", "/v1/waiters").json["waiters"] == [{"name": "job", "count": 200}])
         assert opener.open(base + "other").status == 200
         node.client().delete("job")
         assert len(set(responses)) == 200 and node.client().get("job").status == 404

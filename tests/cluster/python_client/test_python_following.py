@@ -129,7 +129,7 @@ def test_lock_excludes_renews_and_reports_loss(cluster, name):
     with raises(KeyError), cairn.lock(name):
         raise KeyError
     with raises(cairn_client.LockLostError), cairn.lock(name):
-        cairn.delete(name)
+        connect(cluster.nodes).delete(name)
     with logs("cairn_client"), raises(cairn_client.LockLostError), cairn.lock(name, ttl=4) as lock:
         cairn.set(name, "another holder")
         lock.wait_lost()

@@ -1,37 +1,52 @@
 // The whole client. The dashboard needs neither folders nor locks, so it loads only the base class.
 import { a_function, a_name, a_string, check, checkedOptions } from "./arguments.js";
-import { BaseClient } from "./client.js";
+import { BaseClient, type TransactionResult } from "./client.js";
 import { FollowedFolder, type Folder, type OnChange } from "./folder.js";
 import { elect, lock, type ElectOptions, type HeldLock, type LockOptions, type Work } from "./lock.js";
-import { Releases } from "./lock_backoff.js";
+import { binaryOf } from "./names.js";
 import type { CallOptions, ConnectOptions } from "./nodes.js";
-import { call_rules, elect_rules, lock_rules } from "./options.js";
+import { call_rules, checkedDeleteOptions, checkedOperations, elect_rules, lock_rules, type DeleteOptions } from "./options.js";
+import type { Operation } from "./requests.js";
+import type { Value } from "./values.js";
 
 export class Client extends BaseClient {
-  private readonly releases = new Releases();
   private readonly held = new Set<HeldLock>();
 
-  override async delete(...given: Parameters<BaseClient["delete"]>): ReturnType<BaseClient["delete"]> {
-    const deleted = await super.delete(...given);
-    if (deleted) this.recordRelease(given[0], given[1]?.index);
-    return deleted;
+  override async delete(name: string, given: DeleteOptions = {}): Promise<Value | null> {
+    const locks = [...this.held].filter((each) => each.name === name);
+    return this.releasing(locks, () => checkedDeleteOptions(name, given).index, given, () => super.delete(name, given));
   }
 
-  override async txn(...given: Parameters<BaseClient["txn"]>): ReturnType<BaseClient["txn"]> {
-    const result = await super.txn(...given);
-    const checks = given[0].flatMap((operation) => ("check" in operation && operation.check) || []);
-    for (const { name, index } of given[0].flatMap((operation) => ("delete" in operation && operation.delete) || [])) {
-      this.recordRelease(name, index ?? checks.find((each) => each.name === name)?.index);
-    }
-    return result;
+  override async deletePrefix(prefix: string, given: CallOptions = {}): Promise<number> {
+    check("deletePrefix()", "the prefix", prefix, a_name);
+    const locks = [...this.held].filter(({ name }) => binaryOf(name).startsWith(binaryOf(prefix)));
+    return this.releasing(locks, () => undefined, given, () => super.deletePrefix(prefix, given));
   }
 
-  /** Work that deletes its lock by its index, such as together with its last write, has released it. */
-  private recordRelease(name: string, index: number | undefined): void {
-    for (const each of this.held) {
-      each.is_deleted ||= each.name === name;
-      each.is_released ||= each.name === name && each.index === index;
-    }
+  override async txn(given_operations: readonly Operation[], given: CallOptions = {}): Promise<TransactionResult> {
+    const operations = checkedOperations(given_operations);
+    const deletes = operations.flatMap((each) => ("delete" in each && each.delete) || []);
+    const conditions = [...deletes, ...operations.flatMap((each) => ("check" in each && each.check) || [])];
+    const locks = [...this.held].filter(({ name }) => deletes.some((each) => each.name === name));
+    const requiredIndex = (name: string) => conditions.find((each) => each.name === name && each.index !== undefined)?.index;
+    return this.releasing(locks, requiredIndex, given, () => super.txn(operations, given));
+  }
+
+  /**
+   * Runs a deletion that covers these locks, and marks those as released that were still held. If the deletion requires no
+   * index, a read before it shows that.
+   */
+  private releasing<T>(locks: HeldLock[], requiredIndex: (name: string) => number | undefined, options: CallOptions, remove: () => Promise<T>): Promise<T> {
+    if (locks.length === 0) return remove();
+    const readIndex = (name: string) => this.get(name, { signal: options.signal, timeout: options.timeout }).then((found) => found?.index, () => 0);
+    const deletion = (async () => {
+      const indexes = await Promise.all(locks.map(({ name }) => requiredIndex(name) ?? readIndex(name)));
+      const result = await remove();
+      for (const [position, each] of locks.entries()) each.is_released ||= each.index === indexes[position] && each.isValid();
+      return result;
+    })();
+    for (const each of locks) each.deletions = Promise.allSettled([each.deletions, deletion]);
+    return deletion;
   }
 
   /**
@@ -51,7 +66,7 @@ export class Client extends BaseClient {
   async lock<T>(name: string, work: Work<T>, given: LockOptions = {}): Promise<T> {
     check("lock()", "the name", name, a_name);
     check("lock()", "the work", work, a_function);
-    return lock({ client: this, nodes: this.nodes, releases: this.releases, held: this.held }, name, work, checkedOptions("lock()", given, lock_rules));
+    return lock({ client: this, nodes: this.nodes, held: this.held }, name, work, checkedOptions("lock()", given, lock_rules));
   }
 
   /** Calls `work` while being the leader, again whenever leadership was lost, until it returns or `signal` aborts. */
@@ -59,7 +74,7 @@ export class Client extends BaseClient {
     check("elect()", "the name", name, a_name);
     check("elect()", "the candidate", candidate, a_string);
     check("elect()", "the work", work, a_function);
-    return elect({ client: this, nodes: this.nodes, releases: this.releases, held: this.held }, name, candidate, work, checkedOptions("elect()", given, elect_rules));
+    return elect({ client: this, nodes: this.nodes, held: this.held }, name, candidate, work, checkedOptions("elect()", given, elect_rules));
   }
 }
 

@@ -3,11 +3,9 @@ import { onAbort } from "./abort.js";
 import { a_text, check } from "./arguments.js";
 import { Attempt, pause, stopwatch } from "./attempt.js";
 import { CairnError, hasStatus, maySucceedLater } from "./error.js";
-import { Backoff, type Releases } from "./lock_backoff.js";
+import { Waiter, type Claim } from "./lock_queue.js";
 import type { CallOptions, Nodes } from "./nodes.js";
 import type { DeleteOptions } from "./options.js";
-import { setRequest } from "./requests.js";
-import { objectWith } from "./responses.js";
 import { follow } from "./stream.js";
 import { isTlsFault } from "./unreachable.js";
 import { decodeValue, parseDuration, type Value } from "./values.js";
@@ -22,17 +20,17 @@ interface Client {
 export interface HeldLock {
   name: string;
   index: number;
-  /** This client has deleted it by its index. */
+  isValid(): boolean;
+  /** This client has deleted it while it was valid. */
   is_released: boolean;
-  /** This client has deleted it in any way. */
-  is_deleted: boolean;
+  /** Settles when this client's deletions of it have ended. */
+  deletions?: Promise<unknown>;
 }
 
 interface ClientParts {
   held: Set<HeldLock>;
   client: Client;
   nodes: Nodes;
-  releases: Releases;
 }
 
 export interface Held {
@@ -78,15 +76,9 @@ interface Acquired {
   age: () => number;
 }
 
-interface Campaign extends ClientParts {
-  name: string;
-  holder: string;
-  ttl: string;
-  /** Of the caller. */
-  signal: AbortSignal | undefined;
-  timeout: string | undefined;
+interface Campaign extends ClientParts, Claim {
+  is_election?: boolean;
   has_reached_cluster?: boolean;
-  has_waited?: boolean;
 }
 
 function ttlOf(ttl = "15s"): string {
@@ -100,53 +92,21 @@ function defaultHolder(): string {
   return process?.pid ? `Node.js pid ${process.pid}` : `web page ${globalThis.location?.href ?? ""}`;
 }
 
-/** Waits until the next write is due, or the limit is over. */
-async function waitForTurn({ nodes, name, signal }: Campaign, backoff: Backoff, limit_ms: number): Promise<void> {
+/** Also ends with the limit, or the caller's abort. */
+async function watchUntilFree({ nodes, name, signal }: Campaign, limit_ms: number): Promise<void> {
   const waiting = new Attempt(signal);
-  // Timers can't be longer.
-  const limit = setTimeout(() => waiting.end(), Math.min(limit_ms, 2 ** 31 - 1));
-  let due: typeof limit | undefined;
-  try {
+  const watch = async () => {
     for await (const message of follow(nodes, "watch", name, { signal: waiting.signal })) {
-      if (message.type !== "value") continue;
-      const now_ms = performance.now();
-      const delay_ms = backoff.onUpdate(decodeValue(message) === null ? 0 : (message.index ?? 0), parseInt(message.cursor), now_ms) - now_ms;
-      clearTimeout(due);
-      if (delay_ms <= 0) return;
-      if (delay_ms < Infinity) due = setTimeout(() => waiting.end(), delay_ms);
+      if (message.type === "value" && decodeValue(message) === null) return;
     }
+  };
+  try {
+    await waiting.within(limit_ms, watch());
   } catch (error) {
     if (!waiting.signal.aborted) throw error;
   } finally {
-    clearTimeout(limit);
-    clearTimeout(due);
     waiting.end();
   }
-}
-
-/**
- * After an abort, the caller waits a moment for the response, because only its index can release the lock. A later
- * response releases the lock in the background.
- */
-async function create({ client, nodes, name, holder, ttl, signal, timeout }: Campaign): Promise<{ index: number }> {
-  signal?.throwIfAborted();
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  let stopListening = () => {};
-  const given_up = new Promise<null>((done) => (stopListening = onAbort(signal, () => (timer = setTimeout(done, cleanup_ms, null)))));
-  const sending = new Attempt();
-  const request = setRequest(name, holder, { create: true, ttl });
-  const options = { signal: sending.signal, timeout, unwanted: signal };
-  const created = nodes.ask(request, "keyed", options, objectWith("index", name)) as Promise<{ index: number }>;
-  try {
-    const response = await Promise.race([created, given_up]);
-    if (response) return response;
-  } finally {
-    stopListening();
-    clearTimeout(timer);
-  }
-  const released = created.then(({ index }) => client.delete(name, { index, signal: sending.signal, timeout }));
-  sending.within(background_cleanup_ms, released).catch(() => {});
-  throw signal?.reason;
 }
 
 /** Whether the value is gone, or somebody else's. A proxy's 404 says nothing about it. */
@@ -155,7 +115,7 @@ function isLost(error: unknown): boolean {
 }
 
 /** After a late response, little of the ttl may be left, or none. A renewal shows which. Null: the lock can't be used. */
-async function confirm({ client, name, ttl, signal, timeout }: Campaign, { index, age }: Acquired): Promise<Acquired | null> {
+async function confirm({ client, name, ttl, timeout }: Campaign, { index, age }: Acquired, signal: AbortSignal): Promise<Acquired | null> {
   const times = lockTimes(parseDuration(ttl));
   // A renewal can be late too.
   for (let tries = 0; tries < 3 && age() >= (tries === 0 ? times.renew : times.stop); tries += 1) {
@@ -171,47 +131,66 @@ async function confirm({ client, name, ttl, signal, timeout }: Campaign, { index
   return age() < times.stop ? { index, age } : null;
 }
 
-async function acquire(campaign: Campaign, wait_ms: number): Promise<Acquired> {
+/** `sending` ends it at once. After the caller's abort, it still returns a lock that a request has taken. */
+async function contend(campaign: Campaign, waiter: Waiter, sending: AbortSignal): Promise<Acquired> {
   const { name, signal } = campaign;
-  const waited = stopwatch();
-  const backoff = new Backoff();
-  const pause_ms = Math.min(campaign.releases.pauseMs(name), wait_ms);
-  if (pause_ms > 0) await pause(pause_ms, signal);
   while (true) {
-    const sent_ms = performance.now();
-    const age = stopwatch();
+    const was_aborted = signal?.aborted;
     try {
-      const { index } = await create(campaign);
+      const index = await waiter.create(sending);
       campaign.has_reached_cluster = true;
-      const acquired = await confirm(campaign, { index, age });
+      const acquired = await confirm(campaign, { index, age: waiter.age }, sending);
       if (acquired) return acquired;
+      waiter.changeKey();
     } catch (error) {
-      signal?.throwIfAborted();
-      const left_ms = wait_ms - waited();
+      if (was_aborted || !waiter.is_undecided) signal?.throwIfAborted();
+      const left_ms = waiter.leftMs();
       const is_taken = hasStatus(error, 412);
       // If all candidates gave up, nobody would lead once there is room again.
-      const needs_room = wait_ms === Infinity && error instanceof CairnError && error.code === "QUOTA_EXCEEDED";
+      const needs_room = campaign.is_election && error instanceof CairnError && error.code === "QUOTA_EXCEEDED";
       if (!is_taken && !needs_room && !maySucceedLater(error)) throw error;
       // A candidate that has reached the cluster before waits for the repair of its certificates.
       if (isTlsFault(error) && !campaign.has_reached_cluster) throw error;
       campaign.has_reached_cluster ||= is_taken;
       if (needs_room || isTlsFault(error)) await pause(full_pause_ms, signal);
       if (left_ms <= 0) throw is_taken ? new CairnError(`${JSON.stringify(name)} is locked.`, error) : error;
-      if (is_taken) {
-        campaign.has_waited = true;
-        backoff.onRefusal(error.currentIndex ?? 0, sent_ms);
-        await waitForTurn(campaign, backoff, left_ms);
-      }
+      if (is_taken && waiter.needs_watch) await watchUntilFree(campaign, left_ms);
     }
-    signal?.throwIfAborted();
   }
+}
+
+/**
+ * After an abort, the caller waits a moment for the outcome, because only the index can release the lock. A later
+ * response releases the lock in the background.
+ */
+async function acquire(campaign: Campaign, wait_ms: number): Promise<Acquired> {
+  const { client, name, signal, timeout } = campaign;
+  signal?.throwIfAborted();
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  let stopListening = () => {};
+  const given_up = new Promise<null>((done) => (stopListening = onAbort(signal, () => (timer = setTimeout(done, cleanup_ms, null)))));
+  const sending = new Attempt();
+  const waiter = new Waiter(campaign, wait_ms);
+  const acquiring = contend(campaign, waiter, sending.signal).finally(() => waiter.end());
+  try {
+    const acquired = await Promise.race([acquiring, given_up]);
+    if (acquired) return acquired;
+  } catch (error) {
+    throw signal?.aborted ? signal.reason : error;
+  } finally {
+    stopListening();
+    clearTimeout(timer);
+  }
+  const released = acquiring.then(({ index }) => client.delete(name, { index, signal: sending.signal, timeout }));
+  sending.within(background_cleanup_ms, released).catch(() => {});
+  throw signal?.reason;
 }
 
 interface Outcome<T> {
   result: PromiseSettledResult<T>;
   /** Why the lock was lost; null: it was released. */
   lost: CairnError | null;
-  /** The loss showed only at the end, and this client has deleted the value or nobody else has it. */
+  /** This client has deleted the value, or the loss showed only at the end and nobody else has it. */
   may_have_resigned?: boolean;
 }
 
@@ -227,6 +206,10 @@ async function release({ client, name, holder, timeout }: Campaign, index: numbe
   }
 }
 
+function lossOf(name: string, cause: unknown): CairnError {
+  return new CairnError(`The lock ${JSON.stringify(name)} was lost.`, { code: "LOCK_LOST", cause });
+}
+
 /** Calls `work` and renews the lock until it has ended. */
 async function hold<T>(campaign: Campaign, { index, age }: Acquired, work: Work<T>): Promise<Outcome<T>> {
   const { client, name, holder, ttl, signal } = campaign;
@@ -239,9 +222,12 @@ async function hold<T>(campaign: Campaign, { index, age }: Acquired, work: Work<
   let is_renewing = false;
   const lose = (cause?: unknown) => {
     clearInterval(timer);
-    lost ??= new CairnError(`The lock ${JSON.stringify(name)} was lost.`, { code: "LOCK_LOST", cause });
+    // Work goes on after releasing its lock, but a leader only stops by its signal.
+    if (own.is_released && !campaign.is_election) return;
+    lost ??= lossOf(name, cause);
     held.abort(lost);
   };
+  const loseUnlessDeleting = (cause?: unknown) => own.deletions?.then(() => lose(cause)) ?? lose(cause);
   const renew = async () => {
     is_renewing = true;
     since_attempt = stopwatch();
@@ -251,17 +237,18 @@ async function hold<T>(campaign: Campaign, { index, age }: Acquired, work: Work<
       await client.renew(name, ttl, index, options);
       since_success = sent;
       // A cluster that was set up anew can give the same index to somebody else.
-      if ((await client.get(name, options))?.value !== holder) lose();
+      if ((await client.get(name, options))?.value !== holder) await loseUnlessDeleting();
     } catch (error) {
-      if (isLost(error)) lose(error);
+      if (isLost(error)) await loseUnlessDeleting(error);
     }
     is_renewing = false;
   };
   const isValid = () => {
     if (ended.signal.aborted) return false;
-    if (since_success() >= times.stop) lose();
-    return !lost;
+    if (own.is_released || since_success() >= times.stop) lose();
+    return !lost && !own.is_released;
   };
+  const own: HeldLock = { name, index, isValid, is_released: false };
   // Often, because a timer stands still while the machine sleeps.
   const timer = setInterval(() => {
     if (isValid() && !is_renewing && since_attempt() >= times.renew) void renew();
@@ -271,21 +258,20 @@ async function hold<T>(campaign: Campaign, { index, age }: Acquired, work: Work<
     signal?.throwIfAborted();
     return work({ index, signal: held.signal, isValid });
   };
-  const own = { name, index, is_released: false, is_deleted: false };
   campaign.held.add(own);
   const [result] = await Promise.allSettled([begin()]);
+  await own.deletions;
   campaign.held.delete(own);
   clearInterval(timer);
   ended.abort();
   stopListening();
-  if (lost || own.is_released) return { result, lost };
+  if (lost || own.is_released) return { result, lost, may_have_resigned: own.is_released && result.status === "fulfilled" };
   // The work has kept the timer from running. Only a lock that is still there was held all the time.
   const is_in_doubt = since_success() >= times.stop;
   // Others needn't wait for the ttl. If this fails, they have to.
   const ending = await release(campaign, index);
-  campaign.releases.record(name, index, campaign.has_waited ?? false);
-  if (ending === "failed" ? is_in_doubt : ending !== "released") lose(result.status === "rejected" ? result.reason : undefined);
-  return { result, lost, may_have_resigned: (ending === "missing" || own.is_deleted) && !is_in_doubt };
+  if (ending === "failed" ? is_in_doubt : ending !== "released") lose();
+  return { result, lost, may_have_resigned: ending === "missing" && !is_in_doubt };
 }
 
 function settled<T>(result: PromiseSettledResult<T>): T {
@@ -298,7 +284,7 @@ export async function lock<T>(parts: ClientParts, name: string, work: Work<T>, o
   check("lock()", "the holder", holder, a_text);
   const campaign = { ...parts, name, holder, ttl: ttlOf(options.ttl), signal, timeout };
   const { result, lost } = await hold(campaign, await acquire(campaign, parseDuration(wait)), work);
-  if (lost) throw lost;
+  if (lost) throw result.status === "rejected" && result.reason !== lost ? lossOf(name, result.reason) : lost;
   return settled(result);
 }
 
@@ -311,7 +297,7 @@ export async function elect<T>(
 ): Promise<T> {
   const { signal, timeout } = options;
   check("elect()", "the candidate", candidate, a_text);
-  const campaign = { ...parts, name, holder: candidate, ttl: ttlOf(options.ttl), signal, timeout };
+  const campaign = { ...parts, name, holder: candidate, ttl: ttlOf(options.ttl), signal, timeout, is_election: true };
   while (true) {
     const { result, lost, may_have_resigned } = await hold(campaign, await acquire(campaign, Infinity), work);
     if (!lost || may_have_resigned) return settled(result);

@@ -36,9 +36,22 @@ export interface CallOptions {
 }
 
 interface AskOptions extends CallOptions {
-  /** Ends the retries, except those that find out whether a write was applied. */
-  unwanted?: AbortSignal;
+  sender?: Sender;
 }
+
+/** One attempt of a call. */
+export interface Exchange extends Patience {
+  base: string;
+  request: Request;
+  /** Of the whole call. */
+  left_ms: number;
+  signal: AbortSignal | undefined;
+  /** Gets the response in another way than by `request`. */
+  fetch?(token: string | undefined, signal: AbortSignal): Promise<Response>;
+}
+
+/** Makes each attempt of a call, and may change it. */
+export type Sender = (usual: Exchange, send: (exchange: Exchange) => Promise<Reply>) => Promise<Reply>;
 
 /** Whether a request may be sent more than once. keyed: it writes, with an Idempotency-Key. unsafe: without one. */
 export type Repeat = "harmless" | "keyed" | "unsafe";
@@ -105,7 +118,7 @@ export function spreadPause(round: number): number {
 }
 
 /** Unique, but not a secret. Node.js 18 has no global `crypto`. */
-function newKey(): string {
+export function newKey(): string {
   const random = () => Math.random().toString(36).slice(2);
   return `${Date.now().toString(36)}-${random()}${random()}`;
 }
@@ -134,12 +147,14 @@ function tokenSource(given: ConnectOptions["token"]): TokenSource {
   };
 }
 
-interface Reply {
+export interface Reply {
   /** 0: no complete response. */
   status: number;
   json?: unknown;
   error?: CairnError;
   was_not_sent?: boolean;
+  /** The caller has ended the attempt, so the node is not to blame. */
+  was_withdrawn?: boolean;
 }
 
 export class Nodes {
@@ -218,7 +233,7 @@ export class Nodes {
   }
 
   /** The JSON of a successful response; otherwise throws a CairnError, or the reason of the signal. */
-  async ask(request: Request, repeat: Repeat, { signal, timeout, unwanted }: AskOptions = {}, read: Reader = readJson): Promise<unknown> {
+  async ask(request: Request, repeat: Repeat, { signal, timeout, sender }: AskOptions = {}, read: Reader = readJson): Promise<unknown> {
     const timeout_ms = this.callTime(timeout);
     const give_up_at = performance.now() + timeout_ms;
     const recordAttempt = this.barrier.recorder();
@@ -234,16 +249,16 @@ export class Nodes {
     let age = stopwatch();
     const isTooLate = () => unknown && age() > Math.min(timeout_ms, retry_ms_max);
     for (let tried = 1; ; tried += 1) {
-      if (!unknown) {
-        unwanted?.throwIfAborted();
-        age = stopwatch();
-      }
+      if (!unknown) age = stopwatch();
       signal?.throwIfAborted();
       const base = this.current;
       const began = performance.now();
-      const patience = patienceFor(request, repeat, attempt_ms, Math.max(1, give_up_at - began));
+      const left_ms = Math.max(1, give_up_at - began);
+      const patience = patienceFor(request, repeat, attempt_ms, left_ms);
       recordAttempt();
-      const reply = await this.exchange(base, { ...request, headers }, read, patience, signal, unknown ? isTooLate : undefined);
+      const usual = { base, request: { ...request, headers }, left_ms, signal, ...patience };
+      const send = (exchange: Exchange) => this.exchange(exchange, read, unknown ? isTooLate : undefined);
+      const reply = await (sender ? sender(usual, send) : send(usual));
       const { error } = reply;
       if (!error) return reply.json;
       signal?.throwIfAborted();
@@ -254,7 +269,7 @@ export class Nodes {
       unknown = verdict.unknown;
       cause = verdict.again ? moreTelling(cause, error) : error;
       const again = verdict.again && this.endpoints.some((endpoint) => !untrusted.has(endpoint));
-      if (again) await this.leave(base, tried, signal, give_up_at - performance.now());
+      if (again && !reply.was_withdrawn) await this.leave(base, tried, signal, give_up_at - performance.now());
       if (!again || isTooLate() || performance.now() + least_left_ms >= give_up_at) {
         const outcome = unknown ? "unknown" : "not_applied";
         throw repeat === "harmless" ? cause : new CairnError(cause.message, { ...cause, cause: cause.cause, outcome });
@@ -262,14 +277,8 @@ export class Nodes {
     }
   }
 
-  private async exchange(
-    base: string,
-    request: Request,
-    read: Reader,
-    { node_ms, response_ms }: Patience,
-    signal?: AbortSignal,
-    isTooLate?: () => boolean,
-  ): Promise<Reply> {
+  private async exchange(exchange: Exchange, read: Reader, isTooLate?: () => boolean): Promise<Reply> {
+    const { base, request, node_ms, response_ms, signal } = exchange;
     const { method, path, headers, body } = request;
     const timeout = /^\/(v1|ofrep)\//.test(path) && !/[?&]timeout=/.test(path) ? `${node_ms}ms` : undefined;
     const url = base + withQuery(inStore(path, this.options.store), { timeout });
@@ -280,7 +289,7 @@ export class Nodes {
     const send = async (token: string | undefined): Promise<Reply> => {
       if (isTooLate?.()) throw new Error("It is too late for a safe retry.");
       has_begun = true;
-      const response = await this.fetch(url, { method, headers, body, signal: attempt.signal }, token);
+      const response = await (exchange.fetch?.(token, attempt.signal) ?? this.fetch(url, { method, headers, body, signal: attempt.signal }, token));
       const { status } = response;
       if (!response.ok) return { status, error: await errorOf(response) };
       return { status, json: await read(response) };

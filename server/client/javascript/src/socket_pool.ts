@@ -52,7 +52,8 @@ export class SocketPool {
     };
   }
 
-  private open(token: string | undefined): WebSocket | null {
+  /** A socket that no stream uses. Returns null if a WebSocket can't carry the token. */
+  open(token: string | undefined): WebSocket | null {
     // Other characters can't be in the name of a subprotocol.
     if (token !== undefined && !/^[\w!#$%&'*+.^`|~-]*$/.test(token)) return null;
     const { openSocket, store } = this.options;

@@ -46,7 +46,7 @@ async function* linesOf(response: Response, inTime: WithTimeout): AsyncGenerator
  * Browsers send only six requests to a node at a time, but allow many WebSockets. Node.js has no such limit, and its
  * WebSocket keeps the process alive until the node confirms the close, which a paused node doesn't.
  */
-function prefersSockets(): boolean {
+export function prefersSockets(): boolean {
   const { process } = globalThis as { process?: { versions?: { node?: string } } };
   return typeof WebSocket !== "undefined" && process?.versions?.node === undefined;
 }

@@ -6,7 +6,6 @@ from typing import Any
 
 from ._arguments import (DURATION, Consistency, Duration, Moment, Name, bytes_of, check_type, duration_text,
                          encode_operation, if_match, moment_text, name_path, put_body, seconds_of, with_query)
-from ._backoff import Releases
 from ._connection import stopwatch
 from ._errors import CairnError, is_missing
 from ._folder import Folder, Values
@@ -23,7 +22,7 @@ class Client:
     """The result of connect(). Threads and forked processes can share it. `timeout` limits a call with all its retries."""
 
     def __init__(self, nodes: Nodes) -> None:
-        self._nodes, self._releases = nodes, Releases()
+        self._nodes, self._held = nodes, set[Tenure]()
 
     def get(self, name: Name, *, at: Moment | None = None, consistency: Consistency | None = None,
             timeout: Duration | None = None) -> Value | None:
@@ -52,12 +51,21 @@ class Client:
 
     def delete(self, name: Name, *, index: int | None = None, timeout: Duration | None = None) -> Value | None:
         """Returns the deleted value, or None. Raises ConflictError if the value doesn't have `index`."""
-        return self._value(name, "DELETE", name_path("values", name), timeout, new_key() | if_match(index))
+        path, held = name_path("values", name), self._held.copy()
+        deleted = self._value(name, "DELETE", path, timeout, new_key() | if_match(index))
+        for tenure in held:
+            if deleted and tenure.raw_name == bytes_of("name", name):
+                tenure.on_deletion(deleted.index)
+        return deleted
 
     def delete_prefix(self, prefix: Name, *, timeout: Duration | None = None) -> int:
         """Deletes all values whose names start with the prefix, and returns their number."""
-        path = with_query("/v1/values", prefix=bytes_of("prefix", prefix))
-        return int(self._nodes.call("DELETE", path, timeout, None, new_key())["deleted"])
+        raw, held = bytes_of("prefix", prefix), self._held.copy()
+        response = self._nodes.call("DELETE", with_query("/v1/values", prefix=raw), timeout, None, new_key())
+        for tenure in held:
+            if response["deleted"] and tenure.raw_name.startswith(raw):
+                tenure.on_deletion(None, response["index"])
+        return int(response["deleted"])
 
     def list(self, prefix: Name = "", *, at: Moment | None = None, consistency: Consistency | None = None,
              timeout: Duration | None = None) -> Iterator[Value]:
@@ -74,7 +82,13 @@ class Client:
             timeout: Duration | None = None) -> TransactionResult:
         """Applies all operations at one index, or raises ConflictError with `failed`."""
         encoded = [encode_operation(operation) for operation in operations]
+        held = self._held.copy()
         response = self._nodes.call("POST", "/v1/txn", timeout, {"operations": encoded}, new_key())
+        deleted = {bytes_of("name", decode_name(operation["delete"])): operation["delete"].get("prev_index")
+                   for operation, result in zip(encoded, response["results"]) if held and result.get("deleted")}
+        for tenure in held:
+            if tenure.raw_name in deleted:
+                tenure.on_deletion(deleted[tenure.raw_name], response["index"])
         return TransactionResult(response["index"], [*map(result_of, encoded, response["results"])])
 
     def history(self, name: Name, *, timeout: Duration | None = None) -> Iterator[Change]:
@@ -123,7 +137,7 @@ class Client:
              timeout: Duration | None = None) -> Lock:
         """Returns a lock that isn't held yet. Acquiring it raises ConflictError after `wait`; None waits forever."""
         wait_seconds = math.inf if wait is None else seconds_of("wait", wait, 0)
-        return Lock(lambda: Tenure(self._nodes, self._releases, name, holder, ttl, timeout), wait_seconds)
+        return Lock(lambda: Tenure(self._nodes, self._held, name, holder, ttl, timeout), wait_seconds)
 
     def elect(self, name: Name, candidate: str, *, ttl: Duration = 15,
               timeout: Duration | None = None) -> Lock:

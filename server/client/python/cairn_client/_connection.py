@@ -154,8 +154,9 @@ class TimedSocket(io.RawIOBase):
                 raise _Interrupted() if error.errno is None else NetworkFailure(error)
             try:
                 wait_until_ready(self._socket, min(left, _POLL_SECONDS))
-            except Exception:
-                raise _Interrupted()
+            except BaseException as error:
+                self.disconnect()  # a traceback would keep the connection open, and the request in a lock's queue
+                raise _Interrupted() if isinstance(error, Exception) else error
         self.disconnect()
         raise NetworkFailure("the node did not respond in time")
 

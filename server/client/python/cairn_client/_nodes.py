@@ -133,8 +133,11 @@ class Nodes:
 
     def call(self, method: str, path: str, timeout: Duration | None, body: Json | bytes | None = None,
              headers: Mapping[str, str] | None = None, *, cancelled: Cancelled | None = None, raw: bool = False,
-             name: Name | None = None) -> Any:
-        """Returns the response's JSON, which must be about `name`. With `raw`, other responses are bytes or None."""
+             name: Name | None = None, wait_end: float | None = None) -> Any:
+        """Returns the response's JSON, which must be about `name`. With `raw`, other responses are bytes or None.
+
+        A create waits for its name until `wait_end`, on the clock of monotonic().
+        """
         fields, seconds = dict(headers or {}), self.call_seconds(timeout)
         is_cancelled, end = cancelled or (lambda: self.is_closed), monotonic() + seconds
         content = json.dumps(body, ensure_ascii=False).encode() if isinstance(body, dict) else body
@@ -154,11 +157,17 @@ class Nodes:
 
         def attempt(url: SplitResult, deadline: float, must_stop: Cancelled) -> Any:
             all_fields, response_deadline = self.authorization() | fields, end if is_unsafe or has_own_timeout else deadline
+            wait_text = None
+            if wait_end is not None:
+                # A node that is a second late is frozen. After the wait, it may be merely slow, and gets more time.
+                wait_seconds = wait_end - monotonic()
+                response_deadline = min(end, wait_end + 1 if wait_seconds > 0 else monotonic() + min(seconds * 2 / 3, 5))
+                wait_text = duration_text(max(wait_seconds, 0.001))
             left = min(response_deadline - monotonic(), 60)
             node_timeout = duration_text(max(left - 0.25, left / 2, 0.001))  # leaves time for the response
-            target = with_query(path, timeout=node_timeout) if is_api and not has_own_timeout else path
+            target = with_query(path, wait=wait_text, timeout=node_timeout) if is_api and not has_own_timeout else path
             with exchange(url, response_deadline, must_stop) as limits:
-                limits.connect_deadline = deadline
+                limits.connect_deadline = min(deadline, response_deadline)
                 response = self._send(url, method, target, content, all_fields)
                 data = response.data or b""
                 if response.status >= 300 and response.status != 304:

@@ -1,7 +1,6 @@
 """Watches and event streams, which continue on another node when theirs fails."""
 import contextlib
 import http.client
-import math
 import os
 import sys
 import threading
@@ -65,11 +64,11 @@ class Subscription:
             raise NetworkFailure("the node ended the stream")
         return parse_json(line)
 
-    def read(self, seconds: float = math.inf) -> Json:
-        """Raises UnavailableError when the connection fails, is cancelled, or is silent for `seconds`."""
+    def read(self) -> Json:
+        """Raises UnavailableError when the connection fails, is cancelled, or is silent for too long."""
         first, self._first = self._first, None
         try:
-            with exchange(self._url, 0, self._cancelled, min(self.silence_seconds, seconds)):
+            with exchange(self._url, 0, self._cancelled, self.silence_seconds):
                 return first or self._read_line()
         except UnavailableError as error:
             self.close()

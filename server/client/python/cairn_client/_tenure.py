@@ -5,15 +5,15 @@ import os
 import socket
 from collections.abc import Callable
 
-from ._arguments import Duration, Name, bytes_of, if_match, name_path, put_body, seconds_of
-from ._backoff import Backoff, Releases
+from ._arguments import Duration, Name, bytes_of, if_match, name_path, put_body, seconds_of, with_query
 from ._connection import Cancelled, monotonic, pause, start_thread, stopwatch
 from ._errors import CairnError, ConflictError, LockLostError, UnavailableError, log
 from ._nodes import Nodes, new_key
 from ._stream import Subscription, stream_path
-from ._values import cursor_index, decode, value_of
+from ._values import decode, value_of
 
 _CLEANUP_SECONDS = 0.5  # keeps Ctrl-C prompt
+_ROUND_SECONDS = 3  # the longest wait of one request, so that a frozen node is noticed
 
 
 def _is_lost(error: CairnError) -> bool:
@@ -24,9 +24,9 @@ def _is_lost(error: CairnError) -> bool:
 class Tenure:
     """One acquisition of a lock, which a background thread renews."""
 
-    def __init__(self, nodes: Nodes, releases: Releases, name: Name, holder: str | None, ttl: Duration,
+    def __init__(self, nodes: Nodes, held: set["Tenure"], name: Name, holder: str | None, ttl: Duration,
                  timeout: Duration | None) -> None:
-        self.name, self.index = name, 0
+        self.name, self.raw_name, self.index = name, bytes_of("name", name), 0
         self._nodes, self._path, self._seconds = nodes, name_path("values", name), nodes.call_seconds(timeout)
         self._ttl_seconds = seconds_of("ttl", ttl, 1)  # a shorter one would be lost with each change of the leader
         holder = f"{socket.gethostname()} pid {os.getpid()}" if holder is None else holder
@@ -34,9 +34,11 @@ class Tenure:
         self._body = put_body(holder, ttl, create=True)
         self._pid, self._has_ended = os.getpid(), False
         self._age = stopwatch(counts_jumps=False)  # since the last successful request was first sent
-        self._undecided_key: dict[str, str] | None = None  # of a request that may have taken the lock
+        self._key: dict[str, str] = {}  # it also identifies the position in the queue
+        self._uses_queue = False  # for this key
+        self._is_undecided = False  # a request may have taken the lock
         self._failure: Exception | None = None
-        self._releases, self._has_waited = releases, False
+        self._held, self._is_deleted_by_client = held, False
         self._is_abandoned: Cancelled = lambda: False
 
     def is_valid(self) -> bool:
@@ -49,6 +51,7 @@ class Tenure:
         self._is_abandoned = is_abandoned
         try:
             self._acquire(deadline)
+            self._held.add(self)
             start_thread("cairn-lock", self._keep, stopwatch(), on_abandoned)
         except BaseException:
             self._release(_CLEANUP_SECONDS, retries_later=is_abandoned())
@@ -61,80 +64,97 @@ class Tenure:
     def end(self, is_exiting: bool) -> None:
         was_valid = self.is_valid()
         seconds = min(self._seconds, self._ttl_seconds) if was_valid and not is_exiting else _CLEANUP_SECONDS
-        if self._pid != os.getpid():
+        if self._pid != os.getpid() or self._is_deleted_by_client:
             return
         if not (self._release(seconds, retries_later=was_valid and is_exiting) and was_valid) and not is_exiting:
             raise LockLostError(f"The lock {self.name!r} was lost. {self._failure or ''}".strip(), code="LOCK_LOST")
+
+    def on_deletion(self, deleted_index: int | None, index: int = 0) -> None:
+        """This client has deleted the name, at `index`. That is a release, unless the lock was already gone."""
+        self._has_ended = True
+        # A write can expire the lock at its own index, which the moment before it doesn't show.
+        if deleted_index is None and self._age() < self._ttl_seconds:
+            with contextlib.suppress(CairnError):
+                deleted_index = self._check_holder(self._seconds, at=str(index - 1))
+        self._is_deleted_by_client |= deleted_index == self.index
 
     def _must_stop(self) -> bool:
         return self._nodes.is_closed or self._is_abandoned()
 
     def _acquire(self, deadline: float) -> None:
-        backoff = Backoff()
-        pause(min(self._releases.pause_end(self._path), deadline) - monotonic(), self._must_stop)
-        while True:
-            sent_at = monotonic()
+        has_waited = False
+        while not self.index:
+            if not self._key:
+                self._key, self._age = new_key(), stopwatch(counts_jumps=False)
+                self._uses_queue = monotonic() < deadline
             try:
-                if self._take():
-                    return
-                continue
+                self._take(deadline)
             except ConflictError as error:
-                self._has_waited = True
-                backoff.on_refusal(error.current_index or 0, sent_at)
+                has_waited = True
                 if monotonic() >= deadline:
                     error.args = (f"{self.name!r} is locked. To wait longer, set `wait`.",)
                     raise
+                if not self._uses_queue:
+                    self._watch_until_free(deadline)
             except CairnError as error:
                 # If all candidates gave up, nobody would lead once the store has space again.
                 may_pass = isinstance(error, UnavailableError) or (error.code == "QUOTA_EXCEEDED" and deadline == math.inf)
-                is_misconfigured = error.reason == "tls_failed" and not self._has_waited
-                if not may_pass or is_misconfigured or monotonic() >= deadline:
+                if not may_pass or (error.reason == "tls_failed" and not has_waited) or monotonic() >= deadline:
                     raise
                 log.warning("Still trying to acquire %r: %s", self.name, error)
                 pause(min(1, deadline - monotonic()), self._must_stop)
-                continue
-            self._wait_for_turn(backoff, deadline)
 
-    def _take(self) -> bool:
-        """Returns False if the lock expired before the response arrived."""
-        # With a new key, the lock from an attempt with an unknown outcome would block its own holder.
-        if is_first := self._undecided_key is None:
-            self._undecided_key, self._age = new_key(), stopwatch(counts_jumps=False)
+    def _take(self, deadline: float) -> None:
+        """Leaves `index` at 0 if the lock expired before the response arrived."""
+        seconds, wait_end = self._seconds, min(deadline, monotonic() + _ROUND_SECONDS)
+        if self._uses_queue:  # retries may outlast the wait only a little
+            seconds = max(wait_end - monotonic(), 0) + min(seconds, max(seconds / 3, _ROUND_SECONDS))
+        self._create(seconds, wait_end, self._must_stop)
         try:
-            self.index = self._nodes.call("PUT", self._path, self._seconds, self._body, self._undecided_key,
-                                          cancelled=self._must_stop, name=self.name)["index"]
-            if self._age() >= self._ttl_seconds / 4:  # a failover has used up part of the TTL
+            if self._age() >= self._ttl_seconds / 4:  # the write may have happened at any time since the first request
                 self._age = self._renew(min(self._seconds, self._ttl_seconds / 4))
         except CairnError as error:
-            has_expired = self.index > 0 and _is_lost(error)
-            is_refused = error.status == 412 or error.code == "QUOTA_EXCEEDED"
-            if has_expired or is_refused or (is_first and not self.index and error.outcome == "not_applied"):
-                self._undecided_key, self.index = None, 0
-            if not has_expired:
+            self.index = 0  # the same key reveals it again
+            if not _is_lost(error):
                 raise
-        return self.index > 0
+            self._key, self._is_undecided = {}, False
 
-    def _wait_for_turn(self, backoff: Backoff, deadline: float) -> None:
+    def _create(self, seconds: float, wait_end: float, cancelled: Cancelled) -> None:
+        was_undecided, self._is_undecided = self._is_undecided, True
+        try:
+            self.index = self._nodes.call("PUT", self._path, seconds, self._body, self._key, cancelled=cancelled,
+                                          name=self.name, wait_end=wait_end if self._uses_queue else None)["index"]
+        except CairnError as error:
+            is_refused = error.status == 412 or error.code == "QUOTA_EXCEEDED"
+            self._is_undecided = not is_refused and (was_undecided or error.outcome != "not_applied")
+            if self._uses_queue and error.status == 400:  # an older node has no queue
+                self._uses_queue = False
+                return self._create(seconds, wait_end, cancelled)
+            if not self._uses_queue and error.status == 412:  # nodes replay it, unlike that of a wait
+                self._key = {}
+            raise
+
+    def _watch_until_free(self, deadline: float) -> None:
         def is_over() -> bool:
-            return self._must_stop() or monotonic() >= min(due, deadline)
+            return self._must_stop() or monotonic() >= deadline
 
-        path, due = stream_path("watch", self.name, False), math.inf
+        path = stream_path("watch", self.name, False)
         try:
             with contextlib.closing(Subscription(self._nodes, path, self._seconds, is_over)) as subscription:
-                while not is_over():
-                    if (message := subscription.read(due - monotonic()))["type"] == "value":
-                        holder_index = 0 if decode(message) is None else message["index"]
-                        due = backoff.on_update(holder_index, cursor_index(message), monotonic())
+                while (message := subscription.read())["type"] != "value" or decode(message) is not None:
+                    continue
         except CairnError as error:
             if not is_over() and not isinstance(error, UnavailableError):
                 raise
             pause(0.1, is_over)  # the next attempt to acquire the lock reports an outage
 
-    def _check_holder(self, seconds: float) -> None:
-        """A recreated cluster may have given the same index to another holder."""
-        found = self._nodes.call("GET", self._path, seconds, cancelled=lambda: False, name=self.name)
-        if value_of(found).data != self._holder:
+    def _check_holder(self, seconds: float, at: str | None = None) -> int:
+        """Returns the value's index. A recreated cluster may have given the same index to another holder."""
+        path = with_query(self._path, at=at)
+        found = value_of(self._nodes.call("GET", path, seconds, cancelled=lambda: False, name=self.name))
+        if found.data != self._holder:
             raise ConflictError("It has another holder.", 412, "CONFLICT")
+        return found.index
 
     def _renew(self, seconds: float) -> Callable[[], float]:
         age = stopwatch(counts_jumps=False)
@@ -158,22 +178,21 @@ class Tenure:
                     self._failure = error
                 if isinstance(error, CairnError) and _is_lost(error):
                     self._has_ended = True
+        self._held.discard(self)
         if self._is_abandoned():
             on_abandoned()
 
     def _release(self, seconds: float, retries_later: bool = False) -> bool:
         """Returns False if the lock was gone. It also works after the client was closed."""
         self._has_ended = True
+        self._held.discard(self)
         try:
-            if self._undecided_key and not self.index:
-                # Repeating the request reveals its result, and keeps a delayed copy from taking the lock later.
-                self.index = self._nodes.call("PUT", self._path, seconds, self._body, self._undecided_key,
-                                              cancelled=lambda: False)["index"]
+            if self._is_undecided and not self.index:
+                self._create(seconds, 0, lambda: False)  # repeating the request reveals its result
             if self.index:
                 self._check_holder(seconds)
                 self._nodes.call("DELETE", self._path, seconds, None, new_key() | if_match(self.index),
                                  cancelled=lambda: False)
-                self._releases.record(self._path, self.index, self._has_waited)
         except CairnError as error:
             if _is_lost(error):
                 return False

@@ -35,7 +35,8 @@ export interface Page {
 
 export type Query = Record<string, string | number | undefined>;
 
-const header_bytes = 600;
+/** About the size of the headers of a request and its response. */
+export const header_bytes = 600;
 const name_bytes_max = 4096;
 
 /** Without a quorum, it is what the node in use has. */

@@ -18,6 +18,7 @@ import { etcdLeaseId, etcdQueueOf, holderText, inQueueOrder, lockRowOf, timeMean
 import { readDetails, readPage, usePolled } from "../connection/lease_reads";
 import { Release } from "./release";
 import { SecretText } from "../parts/secret_text";
+import { readWaiters, WaiterCount } from "./waiters";
 
 const interval_ms = 2000;
 const names_max = 50;
@@ -48,6 +49,8 @@ interface PartProps {
 function Facts({ row, addressOf }: PartProps) {
   const { name, index, text, time, by, expire, lease } = row;
   const etcd_id = etcdLeaseId(name);
+  const { result } = usePolled(name, interval_ms, (signal) => readWaiters({ prefix: name, last: name }, signal));
+  const waiters = result?.counts.get(name);
   return (
     <dl class="details">
       {text && <Fact name={etcd_id ? "Kind" : "Value"}>{etcd_id ? holderText(row) : <code><SecretText name={name} text={text} masked={row.masked} is_tab_stop /></code>}</Fact>}
@@ -58,6 +61,7 @@ function Facts({ row, addressOf }: PartProps) {
         </Fact>
       )}
       {by && <Fact name="Token">{by}</Fact>}
+      {waiters !== undefined && <Fact name="Waiting"><WaiterCount waiters={waiters} /></Fact>}
       {expire && <Fact name="Expires in"><Countdown expire={expire} name={name} index={index} /></Fact>}
       {!expire && !lease && <Fact name="Expires">never</Fact>}
       {lease && <Fact name="Tied to"><LeaseName lease={lease} href={addressOf(lease)} /></Fact>}

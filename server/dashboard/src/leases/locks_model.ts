@@ -9,6 +9,7 @@ import { searchPage } from "../base/search_page";
 import { containsWords, nodeSearch } from "../base/value_rows";
 import { etcdPlaces, etcdQueueOf, lockRowOf, positionAfter, type LockRow } from "./lock_rows";
 import { Pace, readPage, repeat, retry_after_ms, type Page } from "../connection/lease_reads";
+import { readWaiters, type Waiters } from "./waiters";
 
 export interface LocksState {
   rows: readonly LockRow[];
@@ -26,6 +27,7 @@ const page_rows = 1000;
 /** Beyond those in sight, for new ones. */
 const spare_rows = 8;
 const interval_ms = 1000;
+const waiters_interval_ms = 2000;
 const tick_ms = 100;
 /** Rows that are larger on average are read again without their contents. */
 const row_bytes_max = 1000;
@@ -40,9 +42,13 @@ function inPlace(old: readonly LockRow[], read: readonly LockRow[]): LockRow[] {
 
 export class LocksModel {
   readonly state = new Store<LocksState>({ rows: [], next: "", status: "loading", failure: "", waiting: 0 });
+  /** For the rows in sight. */
+  readonly waiters = new Store<Waiters["counts"]>(new Map());
   private sight = { first: 0, room: 0 };
   private is_held = false;
   private readonly pace = new Pace(1_300_000);
+  private readonly waiters_pace = new Pace(500_000);
+  private waiters_due_at_ms = 0;
   private places = new Map<string, number>();
   private wants_more = true;
   private due_at_ms = 0;
@@ -60,6 +66,7 @@ export class LocksModel {
   start(): () => void {
     const left = new AbortController();
     void repeat(left.signal, () => this.step(left.signal));
+    void repeat(left.signal, () => this.pollWaiters(left.signal));
     return () => left.abort();
   }
 
@@ -96,6 +103,7 @@ export class LocksModel {
   hurry(): void {
     this.calm_rounds = -1;
     this.due_at_ms = Math.min(this.due_at_ms, performance.now() + 3 * tick_ms);
+    this.waiters_due_at_ms = Math.min(this.waiters_due_at_ms, performance.now() + 3 * tick_ms);
   }
 
   /** How many are ahead of a key of an etcd lock or election; null: it is none, or not all contenders are known. */
@@ -131,6 +139,21 @@ export class LocksModel {
       if (!signal.aborted) this.state.update({ status, failure: problemText(error) });
       return retry_after_ms;
     }
+  }
+
+  /** It has its own loop, because only the leader knows the counts, while the rows can be read without one. */
+  private async pollWaiters(signal: AbortSignal): Promise<number> {
+    const { rows } = this.state.get();
+    const { first, room } = this.sight;
+    const last = rows[Math.min(first + room + spare_rows, rows.length - 1)]?.name;
+    if (last === undefined || performance.now() < this.waiters_due_at_ms) return tick_ms;
+    this.waiters_due_at_ms = Infinity;
+    const after = rows[first - spare_rows - 1]?.name;
+    const { counts, bytes } = await readWaiters({ prefix: this.prefix, after, last }, signal);
+    const wait_ms = this.waiters_pace.waitAfter(bytes, waiters_interval_ms);
+    this.waiters_due_at_ms = Math.min(this.waiters_due_at_ms, performance.now() + wait_ms);
+    this.waiters.set(counts);
+    return tick_ms;
   }
 
   /** Returns the bytes that it took. */

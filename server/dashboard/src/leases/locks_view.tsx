@@ -20,6 +20,7 @@ import { etcdLeaseId, etcdQueueOf, holderText, timeMeaning, type LockRow } from 
 import { LocksModel, type LocksState } from "./locks_model";
 import { useDeadline } from "../connection/renewals";
 import { SecretText } from "../parts/secret_text";
+import { WaiterCount } from "./waiters";
 import "./leases.css";
 
 const columns: Column[] = [
@@ -53,6 +54,7 @@ function Cells({ row, model, marked, onMark }: { row: LockRow; model: LocksModel
   const { name, index, expire, lease, time, by, is_gone } = row;
   const meaning = timeMeaning(row);
   const ahead = model.aheadOf(row);
+  const waiters = useStore(model.waiters).get(name);
   return (
     <>
       <span class="cell-mark" role="gridcell">
@@ -61,6 +63,7 @@ function Cells({ row, model, marked, onMark }: { row: LockRow; model: LocksModel
       <NameCell name={name} sign={lease && !etcdQueueOf(row) ? "file" : "lock"} />
       <span class={is_gone ? "cell-value gone" : "cell-value"} role="gridcell">
         {ahead !== null && <QueueBadge ahead={ahead} />}
+        {waiters !== undefined && <span class="badge"><WaiterCount waiters={waiters} /> waiting</span>}
         {is_gone ? "no longer held" : <SecretText name={row.name} text={holderText(row)} masked={row.masked} />}
       </span>
       <span class="cell-ties" role="gridcell" title={tiesText(row)}>
