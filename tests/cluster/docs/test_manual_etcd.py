@@ -18,7 +18,7 @@ from lab import READER, installed
 from manual_pages import signal_node, wait_for_output
 from program import MissingTool, needs
 
-GO = ["etcd-libraries.md#Go", "guides/distributed-lock.md#Go"]
+GO = ["etcd-libraries.md#Go", "etcd-locks.md#Go"]
 PYTHON = ["etcd-libraries.md#Python"]  # test_manual_python.py has the others
 SECURE = ("etcd.md#Turn it on", "etcd.md#TLS, tokens and client certificates")
 TENANTS = "stores.md#A Kubernetes control plane for each tenant"

@@ -1,12 +1,12 @@
 """Reads the pages of the manual, and follows them in a shell as a reader does. The rules for a page:
 
-- Commands are in blocks of `sh`, `js`, `python` or `go`. `<!-- not run: REASON -->` in the line before a block exempts it.
+- Commands are in blocks of `sh`, `js`, `python`, `go` or `java`. `<!-- not run: REASON -->` before a block exempts it.
 - A block runs on the reader's machine, unless its first line is `# On ADDRESS, as root`. Every command must succeed.
 - Lines that begin with `#> ` must occur in the output of the commands before them, in their order. `…` matches any text.
   JSON must have the same members and values, but indexes and ids only need to be consistent within a page.
 - A command takes an index, ETag or cursor from a variable, because these differ between clusters. Only 0 is the same.
 - JavaScript prints what the comments after console.log() say. A block without `import` continues the one before it.
-- So do Python and Go, after print() and Println(). They are in sections of their own, and some need etcd-libraries.md.
+- So do Python, Go and Java, after their print calls. They are in sections of their own, and some need etcd-libraries.md.
 - A command that never ends, such as `curl -N`, is ended when it has printed its lines.
 - A command that shows progress, such as `cairn status`, is repeated until it succeeds and prints its lines.
 """
@@ -35,7 +35,7 @@ PIECE = re.compile(r"^#+ (?P<heading>[^\n]+)$|^(?: *<!-- not run: (?P<reason>[^\
                    r"(?P<indent> *)```(?P<language>\w*)\n(?P<text>.*?)^(?P=indent)```$", re.MULTILINE | re.DOTALL)
 ENDLESS = re.compile(r"^(curl -N|cairn watch|cairn serve|exec) ", re.MULTILINE)
 REPEATED = re.compile(r"^.*(cairn status|promtool query)", re.MULTILINE)
-LANGUAGES = ("sh", "js", "python", "go")
+LANGUAGES = ("sh", "js", "python", "go", "java")
 NUMBERED = {"index", "cursor", "current_index", "deleted_index", "id"}
 LITERAL_INDEX = re.compile(r"""(\bundo|--(to|from|before|restore)|\b(at|after|since|until|before|compact(ion)?)
                                |index|cursor|etag|rev(ision)?|-match|last-event-id)
@@ -69,10 +69,17 @@ class Block:
             start = "exec node" if is_endless else "node"
             printed = re.findall(r"console\.log\(.*\); +// (.*)", self.text)
             return [(f"printf %s {shlex.quote(self.text)} > example.mjs\n{start} example.mjs\n", printed)]
+        if self.language == "java" or (self.language == "go" and "go.etcd.io" not in self.text):
+            return [self._standalone_step()]
         if self.language in ("python", "go"):
             return [self._library_step()]
         found = re.findall(r"((?:^(?!#> ).*\n)+)((?:^#> .*\n)*)", self.text, re.MULTILINE)
         return [(script, [line[3:] for line in printed.splitlines()]) for script, printed in found]
+
+    def _standalone_step(self):
+        file, start = ("Example.java", "java") if self.language == "java" else ("example.go", "go run")
+        printed = re.findall(r"[Pp]rintln\(.*\);? +// (.*)", self.text)
+        return f"printf %s {shlex.quote(self.text)} > {file}\n{start} {file}\n", printed
 
     def _library_step(self):
         is_python = self.language == "python"
@@ -107,7 +114,7 @@ def blocks(page):
 
 
 def runnable(place):
-    """The blocks to run in "PAGE" or "PAGE#HEADING". Python and Go need the heading."""
+    """The blocks to run in "PAGE" or "PAGE#HEADING". Python, Go and Java need the heading."""
     page, _, heading = place.partition("#")
     languages = LANGUAGES if heading else ("sh", "js")
     found = [block for block in blocks(page)

@@ -106,6 +106,12 @@ def test_flags(directory):
 
 
 @benchmark
+def test_locks(directory):
+    output = run("locks", directory, "--rounds 1 --workers 2,5 --seconds 0.2 --waiters 50 --turns 20")
+    check_figures(output, "2 workers", "5 workers", "with 10 waiters", "with 50 waiters")
+
+
+@benchmark
 def test_log_costs(directory):
     needs("etcd")
     output = run("log_costs", directory, "overwrite --rounds 1 --megabytes 1")
