@@ -99,6 +99,23 @@ void encode_seed_value(const Value& value, seed::Value& message) {
 
 }  // namespace
 
+std::optional<Output> find_outcome(const StateMachine& machine, const Idempotency& idempotency,
+                                   TokenId sender) {
+    const TokenId owner =
+        machine.version() >= strict_access_version ? machine.tokens()->owner_of(sender) : 0;
+    std::string key(idempotency.key);
+    const KeptOutcome* const kept =
+        key.empty()
+            ? nullptr
+            : machine.kept().find_for(owner, idempotency.fingerprint, key, machine.time_ns());
+    if (kept == nullptr) {
+        return std::nullopt;
+    }
+    return kept->fingerprint == idempotency.fingerprint
+               ? kept->output
+               : Output{.status = Status::idempotency_mismatch};
+}
+
 void encode_set(std::string_view name, std::string_view value, std::optional<std::int64_t> ttl_ns,
                 bool create_only, std::string& out, const Idempotency& idempotency) {
     thread_local server::v1::Command command;
@@ -138,11 +155,14 @@ void encode_input(std::string_view name, std::string_view input, std::string& ou
 
 void encode_transaction(const server::v1::Transaction& transaction, std::string& out,
                         const Idempotency& idempotency) {
-    server::v1::Command command;
-    server::v1::TransactionCommand& message = *command.mutable_transaction();
-    *message.mutable_transaction() = transaction;
-    set_idempotency(idempotency, message);
-    append_serialized(command, out);
+    // A copy of a large transaction would take megabytes, so its envelope is written by hand.
+    server::v1::TransactionCommand after;
+    set_idempotency(idempotency, after);
+    std::string fields;
+    append_field(server::v1::TransactionCommand::kTransactionFieldNumber,
+                 transaction.SerializeAsString(), fields);
+    append_serialized(after, fields);
+    append_field(server::v1::Command::kTransactionFieldNumber, fields, out);
 }
 
 void encode_clock(std::optional<std::int64_t> utc_offset_ns, std::string& out,
@@ -244,6 +264,10 @@ std::optional<PlainSet> read_plain_set(std::string_view command) {
     return set;
 }
 
+void append_comment(std::string_view comment, std::string& command) {
+    append_field(server::v1::Command::kCommentFieldNumber, comment, command);
+}
+
 void append_sender(TokenId sender, std::string& command) {
     server::v1::Command last;
     last.set_sender(sender);
@@ -290,7 +314,7 @@ TokenId token_revoked_by(std::string_view command) {
 
 bool needs_room(std::string_view command) {
     // Enough to compare, delete and read the longest name, but not for much padding.
-    constexpr std::size_t plain_bytes_max = 3 * any_name_bytes_max + 1024;
+    constexpr std::size_t plain_bytes_max = 3 * any_name_bytes_max + 1024 + comment_bytes_max;
     server::v1::Command parsed;
     if (command.size() > plain_bytes_max ||
         !parsed.ParseFromArray(command.data(), static_cast<int>(command.size()))) {

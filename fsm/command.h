@@ -29,6 +29,7 @@ class Transaction;
 
 namespace cairn::fsm {
 
+class StateMachine;
 class StateSummary;
 
 // The key under which the outcome is kept, and a hash of the request that detects another one with
@@ -37,6 +38,11 @@ struct Idempotency {
     std::string_view key;
     std::uint64_t fingerprint = 0;
 };
+
+// Returns the replay or the mismatch that a command with this key would get now. Returns nullopt if
+// it would be carried out.
+std::optional<Output> find_outcome(const StateMachine& machine, const Idempotency& idempotency,
+                                   TokenId sender);
 
 // Without a ttl the value becomes permanent.
 void encode_set(std::string_view name, std::string_view value, std::optional<std::int64_t> ttl_ns,
@@ -95,6 +101,8 @@ struct PlainSet {
 // Reads a command without protobuf if it is one, written as encode_set() does.
 std::optional<PlainSet> read_plain_set(std::string_view command);
 
+// Adds a comment to a complete command that writes values. It needs comments_version.
+void append_comment(std::string_view comment, std::string& command);
 // Adds to a complete command which token sent it. The state machine decides whether it may.
 void append_sender(TokenId sender, std::string& command);
 // Instead of a sender, for a cluster administrator's command in another store than the default one.

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <tuple>
+#include <utility>
 
 #include <google/protobuf/io/coded_stream.h>
 
@@ -25,6 +26,9 @@ using server::v1::Command;
 using server::v1::TransactionCommand;
 using server::v1::ValueCommand;
 
+// A prefix or a range counts as at most this many operations.
+constexpr std::size_t range_operations_max = 128;
+
 // A get, and a ValueCommand, begins with its name.
 std::string_view name_in(std::string_view message) {
     return first_field(message).bytes;
@@ -44,7 +48,9 @@ template <class Use>
 void for_each_operation(std::string_view transaction, Use use) {
     std::string_view rest = first_field(transaction).bytes;
     for (Field field = take_field(rest); field.number != 0; field = take_field(rest)) {
-        use(first_field(field.bytes));
+        if (field.number == server::v1::Transaction::kOperationsFieldNumber) {
+            use(first_field(field.bytes));
+        }
     }
 }
 
@@ -79,6 +85,13 @@ std::string_view txn_in(std::string_view etcd_command) {
 Field body_of(std::string_view command) {
     const Field first = take_field(command);
     return first.number == Command::kSenderFieldNumber ? take_field(command) : first;
+}
+
+// An operation is also parsed and checked, and gets a result.
+std::size_t work_of_operation_count(std::size_t count) {
+    constexpr std::size_t work_per_operation = 2;
+    return std::cmp_greater(count, small_transaction_operations_max) ? work_per_operation * count
+                                                                     : 0;
 }
 
 struct WorkCounter {
@@ -208,6 +221,7 @@ std::size_t work_of_entry(const StateMachine& machine, std::int64_t stamp_ns,
             counter.add_operation(operation);
             ++more_expiring;
         });
+        counter.work += work_of_operation_count(more_expiring);
     } else if (body.number == Command::kClockFieldNumber) {
         more_expiring = backlog_values_per_clock;
     } else if (body.number == Command::kForgetFieldNumber) {
@@ -227,6 +241,17 @@ std::size_t work_of_compares(const StateMachine& machine, const etcdserverpb::Tx
     counter.add_compares(txn);
     counter.add_parts();
     return counter.work;
+}
+
+std::size_t work_of_operations(std::string_view command) {
+    constexpr std::size_t operation_bytes_min = 7;
+    const Field body = body_of(command);
+    std::size_t count = 0;
+    if (body.number == Command::kTransactionFieldNumber &&
+        body.bytes.size() > small_transaction_operations_max * operation_bytes_min) {
+        for_each_operation(body.bytes, [&count](const Field& /*operation*/) { ++count; });
+    }
+    return work_of_operation_count(count);
 }
 
 bool only_changes_data(std::string_view command) {
@@ -274,20 +299,24 @@ CommandCost CostEstimator::cost_of_transaction(const StateMachine* machine,
                                                std::string_view transaction) const {
     CommandCost cost{.operations = 0};
     std::size_t put_bytes = 0;  // the largest so far; a get may read it
+    std::size_t previous_bytes = 0;
     for_each_operation(transaction, [&](const Field& operation) {
         // A prefix can have any number of names.
-        cost.operations += operation.number == Operation::kDeletePrefixFieldNumber
-                               ? transaction_operations_max
-                               : 1;
+        cost.operations +=
+            operation.number == Operation::kDeletePrefixFieldNumber ? range_operations_max : 1;
         if (operation.number == Operation::kGetFieldNumber) {
             cost.returned_bytes += std::max(put_bytes, bytes_of(machine, name_in(operation.bytes)));
         } else if (operation.number == Operation::kPutFieldNumber) {
             put_bytes = std::max(put_bytes, operation.bytes.size());
             if (find_field(operation.bytes, Operation::Put::kPrevIndexFieldNumber).number != 0) {
-                cost.returned_bytes += bytes_of(machine, name_in_put(operation.bytes));
+                previous_bytes += bytes_of(machine, name_in_put(operation.bytes));
             }
         }
     });
+    constexpr int omits = server::v1::Transaction::kOmitsPrevValuesFieldNumber;
+    if (previous_bytes != 0 && find_field(first_field(transaction).bytes, omits).varint == 0) {
+        cost.returned_bytes += previous_bytes;
+    }
     cost.operations = std::max<std::size_t>(cost.operations, 1);
     return cost;
 }
@@ -309,7 +338,7 @@ void CostEstimator::add_cost_of_txn(const StateMachine* machine, std::string_vie
                    : find_field(request.bytes, DeleteRangeRequest::kRangeEndFieldNumber).bytes};
         const Usage usage =
             names.is_one() || machine == nullptr ? Usage() : usage_of(machine->values(), names);
-        operations += std::clamp<std::size_t>(usage.values, 1, transaction_operations_max);
+        operations += std::clamp<std::size_t>(usage.values, 1, range_operations_max);
         if (is_range || find_field(request.bytes, prev_kv).number != 0) {
             const std::size_t bytes =
                 names.is_one() || machine == nullptr ? bytes_of(machine, names.first) : usage.bytes;

@@ -28,6 +28,9 @@ std::size_t work_of_entry(const StateMachine& machine, std::int64_t stamp_ns,
 std::size_t work_of_compares(const StateMachine& machine, const etcdserverpb::TxnRequest& txn,
                              std::size_t limit);
 
+// What the operations of a large transaction add to that in any state. It is 0 for other commands.
+std::size_t work_of_operations(std::string_view command);
+
 // Whether the command can't change the tokens, the catalog, the freeze or the version.
 bool only_changes_data(std::string_view command);
 

@@ -113,18 +113,25 @@ Output StateMachine::Interpreter::run(std::string_view bytes, bool is_awaited) {
             single_write(Output::Kind::set,
                          {.action = Write::Action::put, .name = set->name, .value = set->value}));
     }
-    Output invalid{.status = Status::invalid};
     ArenaMessage<server::v1::Command, 2048> parsed;
     server::v1::Command& command = parsed.get();
     if (bytes.size() > static_cast<std::size_t>(std::numeric_limits<int>::max()) ||
         !command.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
-        return invalid;
+        return {.status = Status::invalid};
     }
     if (const Status status = check_freeze(machine_.freeze_, command); status != Status::ok) {
         return {.status = status};
     }
     set_sender(command.sender(), command.administrator());
+    if (!command.comment().empty() && !set_comment(command.comment())) {
+        return {.status = Status::invalid};
+    }
     machine_.is_cluster_full_ = command.is_cluster_full();
+    return run(command, is_awaited);
+}
+
+Output StateMachine::Interpreter::run(const server::v1::Command& command, bool is_awaited) {
+    Output invalid{.status = Status::invalid};
     switch (command.command_case()) {
         case server::v1::Command::kValue: {
             const auto write =
@@ -353,10 +360,22 @@ void StateMachine::Interpreter::set_sender(TokenId id, std::string_view administ
     const std::string_view name = sender_token_ != nullptr ? sender_token_->name
                                   : is_valid               ? administrator
                                                            : std::string_view();
-    if (!name.empty() && machine_.last_author_.or_empty() != name) {
-        machine_.last_author_ = Bytes(name);
+    if (!name.empty() && machine_.last_author_.author() != name) {
+        machine_.last_author_ = Attribution(name);
     }
-    machine_.author_ = name.empty() ? nullptr : machine_.last_author_;
+    machine_.attribution_ = name.empty() ? Attribution() : machine_.last_author_;
+}
+
+// Before its version, the comment is ignored, as earlier releases do.
+bool StateMachine::Interpreter::set_comment(std::string_view comment) {
+    if (machine_.version_ < comments_version) {
+        return true;
+    }
+    if (!is_valid_comment(comment)) {
+        return false;
+    }
+    machine_.attribution_ = Attribution(machine_.attribution_.author(), comment);
+    return true;
 }
 
 Output StateMachine::Interpreter::run(const Write& write) {

@@ -16,6 +16,9 @@ class StateMachine::Interpreter {
 
  private:
     void set_sender(TokenId id, std::string_view administrator);
+    // Call it after set_sender(). Returns false if the comment is invalid.
+    bool set_comment(std::string_view comment);
+    Output run(const server::v1::Command& command, bool is_awaited);
     Status check_administrator() const;
     void set_clock(const server::v1::ClockCommand& command);
     void raise_version(const server::v1::VersionCommand& command);

@@ -12,8 +12,8 @@ class Limits;
 
 namespace cairn::fsm {
 
-// What a value counts for besides its name, its bytes and the name of its lease. It is the same
-// with and without a deadline, so that a renewal never grows the data.
+// What a value counts for besides its name, its bytes, its comment and the name of its lease. It is
+// the same with and without a deadline, so that a renewal never grows the data.
 constexpr std::uint64_t value_overhead_bytes = 200;
 
 // Of some values, with their overhead.

@@ -30,6 +30,7 @@ fsm_sources = files(
   'quota.cc',
   'snapshot/pinned_state.cc',
   'snapshot/snapshot.cc',
+  'snapshot/snapshot_comments.cc',
   'snapshot/snapshot_downgrade.cc',
   'snapshot/snapshot_events.cc',
   'snapshot/snapshot_format.cc',

@@ -38,7 +38,8 @@ std::string_view StateMachine::Quota::lease_after(const Write::Operation& put) c
 }
 
 std::uint64_t StateMachine::Quota::bytes_after(const Write::Operation& put) const {
-    return value_overhead_bytes + put.name.size() + put.value.size() + lease_after(put).size();
+    return value_overhead_bytes + put.name.size() + put.value.size() + lease_after(put).size() +
+           machine_.attribution_.comment_bytes();
 }
 
 std::uint64_t StateMachine::Quota::freed_bytes(std::string_view prefix) const {

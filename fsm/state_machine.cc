@@ -52,7 +52,7 @@ Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view 
     time_ns_ = expires ? stamp_ns : std::clamp(deadlines_.begin()->at_ns - 1, time_ns_, stamp_ns);
 
     const std::size_t first_event = events.size();
-    author_ = nullptr;
+    attribution_ = {};
     is_cluster_full_ = false;
     if (expires) {
         expire_overdue(expiring, events);
@@ -75,7 +75,7 @@ Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view 
         events[i].at_position = static_cast<std::uint32_t>(i - first_event);
         events[i].last_of_index = i + 1 == events.size();
         events[i].time_ns = utc_of(time_ns_, utc_offset_ns_);
-        events[i].by = events[i].expired ? nullptr : author_;
+        events[i].attribution = events[i].expired ? Attribution() : attribution_;
     }
     history_.append(std::span(events).subspan(first_event));
     advance_history();
@@ -170,7 +170,7 @@ StateSizes StateMachine::sizes() const {
 
 ValueNotes StateMachine::notes() const {
     return {.time_ns = version_ >= attributes_version ? utc_of(time_ns_, utc_offset_ns_) : time_ns_,
-            .by = author_};
+            .attribution = attribution_};
 }
 
 void StateMachine::note_change(std::string_view name) {
@@ -308,7 +308,7 @@ Value StateMachine::remove(const Stored& stored, bool expired, std::vector<Event
         PastValue deletion{.index = applied_index_, .notes = notes()};
         deletion.notes.expired = expired;
         if (expired) {
-            deletion.notes.by = nullptr;
+            deletion.notes.attribution = {};
         }
         earlier_.keep_deletion(versions_context(), std::string(removed->name()), removed->take(),
                                std::move(deletion));

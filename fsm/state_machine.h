@@ -239,8 +239,8 @@ class StateMachine : public StateSummary {
     std::set<Deadline, DeadlineOrder> deadlines_;  // those of values_ that aren't permanent
     LeaseIndex leases_;
     EarlierVersions earlier_;
-    Bytes author_;                  // name of the token that sent the current command
-    Bytes last_author_;             // shared by the values that one token writes
+    Attribution attribution_;       // of the current command
+    Attribution last_author_;       // shared by the values that one token writes without a comment
     bool is_cluster_full_ = false;  // according to the current command
     History history_;
     IdempotencyTable kept_;

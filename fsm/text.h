@@ -28,6 +28,10 @@ inline bool is_valid_utf8(std::string_view bytes) {
     return valid_utf8_prefix(bytes) == bytes.size();
 }
 
+inline bool is_valid_comment(std::string_view text) {
+    return text.size() <= comment_bytes_max && is_valid_utf8(text);
+}
+
 constexpr std::size_t name_bytes_max = 512;
 constexpr std::size_t any_name_bytes_max = 4096;
 

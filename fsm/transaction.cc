@@ -58,6 +58,11 @@ Write decode_operations(const server::v1::Transaction& transaction) {
     Write write{.kind = Output::Kind::transaction};
     write.operations.resize(transaction.operations().size());
     std::ranges::transform(transaction.operations(), write.operations.begin(), decode_operation);
+    if (transaction.omits_prev_values()) {
+        for (Write::Operation& operation : write.operations) {
+            operation.copies_previous = false;
+        }
+    }
     return write;
 }
 
@@ -180,11 +185,10 @@ std::string_view operation_name(const OperationMessage& operation) {
     return decode_operation(operation).name;
 }
 
-std::string transaction_fault(const server::v1::Transaction& transaction) {
+std::string transaction_fault(const server::v1::Transaction& transaction, int operations_max) {
     const int count = transaction.operations_size();
-    if (count == 0 || count > transaction_operations_max) {
-        return "A transaction must have 1 to " + std::to_string(transaction_operations_max) +
-               " operations.";
+    if (count == 0 || count > operations_max) {
+        return "A transaction must have 1 to " + std::to_string(operations_max) + " operations.";
     }
     std::set<std::string_view> written;
     for (int number = 0; number < count; ++number) {
@@ -206,6 +210,11 @@ std::string transaction_fault(const server::v1::Transaction& transaction) {
 }
 
 Version version_needed(const server::v1::Transaction& transaction) {
+    if (transaction.operations_size() > small_transaction_operations_max ||
+        transaction.omits_prev_values()) {
+        static_assert(large_transactions_version > etcd_version, "no operation needs more");
+        return large_transactions_version;
+    }
     Version version = transactions_version;
     for (const OperationMessage& operation : transaction.operations()) {
         version = std::max(version, version_of_operation(operation));
@@ -225,7 +234,8 @@ std::vector<NameUse> uses_of(const server::v1::Transaction& transaction, Version
 std::optional<Write> decode_transaction(const server::v1::TransactionCommand& command,
                                         Version version) {
     const server::v1::Transaction& transaction = command.transaction();
-    if (version < version_needed(transaction) || !transaction_fault(transaction).empty() ||
+    if (version < version_needed(transaction) ||
+        !transaction_fault(transaction, planned_operations_max).empty() ||
         command.idempotency_key().size() > idempotency_key_bytes_max) {
         return std::nullopt;
     }

@@ -12,7 +12,15 @@
 
 namespace cairn::fsm {
 
-constexpr int transaction_operations_max = 128;
+constexpr int transaction_operations_max = 10'000;     // for clients
+constexpr int small_transaction_operations_max = 128;  // before large_transactions_version
+// The node's own plans have a check beside each change.
+constexpr int planned_operations_max = 2 * transaction_operations_max;
+
+constexpr int transaction_operations_max_of(Version version) {
+    return version >= large_transactions_version ? transaction_operations_max
+                                                 : small_transaction_operations_max;
+}
 
 // The messages of transactions and streams have two fields for each name: a string, and bytes for a
 // name that isn't UTF-8. These functions use the right one.
@@ -58,7 +66,8 @@ void set_any_prefix(std::string_view prefix, Message& message) {
 std::string_view operation_name(const server::v1::TransactionOperation& operation);
 
 // Why no state allows this transaction; empty: one may.
-std::string transaction_fault(const server::v1::Transaction& transaction);
+std::string transaction_fault(const server::v1::Transaction& transaction,
+                              int operations_max = transaction_operations_max);
 
 // The first cluster version that has all it uses.
 Version version_needed(const server::v1::Transaction& transaction);

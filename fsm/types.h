@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "fsm/attribution.h"
 #include "fsm/bytes.h"
 
 namespace cairn::fsm {
@@ -59,8 +60,9 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //      has checkpoints (server/store/snapshot/checkpointer.h); users and roles (users.h)
 //  23  the catalog records the certificate names that were bound to a token (catalog.h)
 //  24  binding a certificate name fails if a user owns it; administrators reserve and release names
+//  25  transactions of 10,000 operations, which can omit previous values; comments (attribution.h)
 using Version = std::uint32_t;
-constexpr Version latest_version = 24;
+constexpr Version latest_version = 25;
 constexpr Version tokens_version = 4;
 constexpr Version transactions_version = 5;
 constexpr Version short_turns_version = 6;
@@ -90,6 +92,8 @@ constexpr Version checkpoints_version = 22;
 constexpr Version users_version = 22;
 constexpr Version bound_certificates_version = 23;
 constexpr Version certificate_owners_version = 24;
+constexpr Version large_transactions_version = 25;
+constexpr Version comments_version = 25;
 // The versions up to this one rise as soon as all members support them.
 constexpr Version last_undelayed_version = 20;
 // The format of backups, unless a client asks for another. It stays behind latest_version, so that
@@ -117,8 +121,8 @@ struct Value {
 
 // Since cluster version 5, like everything below.
 struct ValueNotes {
-    std::int64_t time_ns = 0;   // of the write, see write_times.h; 0: not known
-    Bytes by = {};              // name of the token that wrote it; null: none
+    std::int64_t time_ns = 0;  // of the write, see write_times.h; 0: not known
+    Attribution attribution = {};
     bool expired = false;       // a deletion: by the deadline
     bool is_truncated = false;  // the oldest that is left: older versions were dropped
 };
@@ -271,8 +275,8 @@ struct Event {
     std::optional<Value> prev_value;  // updated: the one before
 
     // Events from a snapshot lack these three.
-    std::int64_t time_ns = 0;  // UTC
-    Bytes by = {};             // name of the token that caused it; null: none
+    std::int64_t time_ns = 0;      // UTC
+    Attribution attribution = {};  // an expiry has none
     // The ended value had been overdue, and so hidden from lists, since this entry. 0: it hadn't.
     Index overdue_index = 0;
 
@@ -290,7 +294,9 @@ struct Event {
         return value.bytes.or_empty().size() +
                (prev_value ? prev_value->bytes.or_empty().size() : 0);
     }
-    std::size_t memory_bytes() const { return sizeof(Event) + name.size() + value_bytes(); }
+    std::size_t memory_bytes() const {
+        return sizeof(Event) + name.size() + value_bytes() + attribution.comment_bytes();
+    }
 };
 
 struct ListItem {

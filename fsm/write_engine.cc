@@ -77,6 +77,9 @@ Write::Outcome StateMachine::WriteEngine::run(const Token* sender, const OnResul
         }
         if (&operation != &write_.operations.back()) {
             operation.add_removed(removed_);
+            if (!new_ties_.empty() && operation.writes() && new_ties_.contains(operation.name)) {
+                lease_writes_[operation.name] = &operation;
+            }
         }
     }
     if (outcome_.failures.empty()) {
@@ -121,21 +124,39 @@ std::vector<std::string_view> StateMachine::WriteEngine::names_with(std::string_
 
 // ---- conditions and limits
 
+// It assumes that each get reads the largest value before it, which needs no search.
+bool StateMachine::WriteEngine::may_return_too_much(const StateMachine& machine,
+                                                    const Write& write) {
+    std::size_t total = 0;
+    std::size_t put_bytes_max = 0;
+    for (const Operation& operation : write.operations) {
+        if (operation.action == Action::get || operation.copies_previous) {
+            const Stored* const stored = machine.values_.find(operation.name);
+            total += std::max(stored == nullptr ? 0 : stored->bytes().size(), put_bytes_max);
+        }
+        put_bytes_max = std::max(put_bytes_max, operation.value.size());
+    }
+    return total > returned_bytes_max;
+}
+
 bool StateMachine::WriteEngine::returns_too_much(const StateMachine& machine, const Write& write) {
+    const bool is_estimate = machine.version_ < short_turns_version;
+    if (!is_estimate && !may_return_too_much(machine, write)) {
+        return false;
+    }
     std::size_t total = 0;
     std::size_t largest = 0;
-    const bool is_estimate = machine.version_ < short_turns_version;
+    std::map<std::string_view, std::size_t> written_bytes;
     for (const Operation& operation : write.operations) {
         const bool is_get = operation.action == Action::get;
         const Stored* const stored =
             is_get || operation.copies_previous ? machine.find_readable(operation.name) : nullptr;
         std::size_t bytes = stored == nullptr ? 0 : stored->bytes().size();
-        if (is_get && !is_estimate) {
-            for (const Operation& earlier : std::span(write.operations.data(), &operation)) {
-                if (earlier.writes() && earlier.name == operation.name) {
-                    bytes = earlier.value.size();
-                }
-            }
+        if (operation.writes() && !is_estimate) {
+            written_bytes[operation.name] = operation.value.size();
+        } else if (const auto written = written_bytes.find(operation.name);
+                   is_get && written != written_bytes.end()) {
+            bytes = written->second;
         }
         total += bytes + (is_estimate ? operation.value.size() : 0);
         largest = std::max(largest, bytes);
@@ -171,19 +192,16 @@ void StateMachine::WriteEngine::count_new_ties() {
     }
 }
 
-// An earlier operation can create the lease. That isn't so in etcd's transactions, which are too
-// long to search for each put.
+// An earlier operation can create the lease, except in etcd's transactions.
 void StateMachine::WriteEngine::check_lease(const Operation& put) {
     const Stored* const lease = find(put.lease);
     bool exists = lease != nullptr;
     bool is_tied = exists && lease->lease() != nullptr;
-    if (write_.kind != Output::Kind::etcd) {
-        for (const Operation& earlier : before(put)) {
-            if (earlier.writes_to(put.lease)) {
-                exists = earlier.action == Action::put;
-                is_tied = earlier.keeps_expiry ? is_tied : !earlier.lease.empty();
-            }
-        }
+    if (const auto written = lease_writes_.find(put.lease);
+        written != lease_writes_.end() && write_.kind != Output::Kind::etcd) {
+        const Operation& earlier = *written->second;
+        exists = earlier.action == Action::put;
+        is_tied = earlier.keeps_expiry ? is_tied : !earlier.lease.empty();
     }
     const std::size_t count = machine_.leases().tied_count(put.lease) + new_ties_.at(put.lease);
     const bool is_lease =
@@ -202,6 +220,10 @@ void StateMachine::WriteEngine::check_kept_lease(const Operation& put) {
     const Stored* const value = find(put.name);
     if (value == nullptr || !value->lease() || !removed_.contains(*value->lease())) {
         return;
+    }
+    // Only etcd's transactions delete ranges, and they end at their first failure.
+    if (write_.kind != Output::Kind::etcd) {
+        return fail(put, *value->lease(), Reason::no_lease);
     }
     for (const Operation& earlier : before(put)) {
         if (earlier.removes(*value->lease())) {

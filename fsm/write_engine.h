@@ -142,6 +142,7 @@ class StateMachine::WriteEngine {
     using Reason = Write::Rejection::Reason;
 
     static bool returns_too_much(const StateMachine& machine, const Write& write);
+    static bool may_return_too_much(const StateMachine& machine, const Write& write);
     // `operation` is always an element of write_.operations.
     std::span<const Operation> before(const Operation& operation) const {
         return {write_.operations.data(), &operation};
@@ -171,7 +172,9 @@ class StateMachine::WriteEngine {
     Write::Outcome outcome_;
     // For each lease that the write names, the number of values that it adds to that lease.
     std::map<std::string_view, std::size_t> new_ties_;
-    NameSet removed_;  // by the checked operations
+    // Of the checked operations: those that write such a lease, and the names that they remove.
+    std::map<std::string_view, const Operation*> lease_writes_;
+    NameSet removed_;
     // Values that are tied to the names that the checked operations delete, and those of them whose
     // lease is a named one.
     std::size_t ending_values_ = 0;

@@ -81,6 +81,7 @@ store_sources = files(
   'store/snapshot/snapshot_sender.cc',
   'store/snapshot/snapshot_service.cc',
   'store/snapshot/state_loader.cc',
+  'store/read/transaction_reads.cc',
   'store/wait/wait_queue.cc',
   'store/wait/wait_service.cc',
   'store/wait/waiting_writes.cc',
@@ -171,6 +172,7 @@ service_sources = files(
   'service/etcd_calls.cc',
   'service/gateway_port.cc',
   'service/history_calls.cc',
+  'service/large_transactions.cc',
   'service/passwords/bcrypt.cc',
   'service/passwords/password_queue.cc',
   'service/problem.cc',
@@ -189,6 +191,18 @@ service_sources = files(
   'service/waits.cc',
   'service/write_command.cc',
   'service/write_repeat.cc',
+)
+
+# undo, revert, copy and rename: the planner, and the call that runs it on a node
+plan_sources = files(
+  'plan/copy.cc',
+  'plan/plan_call.cc',
+  'plan/planner.cc',
+  'plan/revert.cc',
+  'plan/rules.cc',
+  'plan/searches.cc',
+  'plan/service_reads.cc',
+  'plan/undo.cc',
 )
 
 # the methods of the etcd API
@@ -251,6 +265,7 @@ gateway_sources = files(
   'gateway/formats/flag_json.cc',
   'gateway/formats/grant_json.cc',
   'gateway/formats/parameters.cc',
+  'gateway/formats/plan_json.cc',
   'gateway/formats/socket_message.cc',
   'gateway/formats/stream_message.cc',
   'gateway/formats/transaction_json.cc',
@@ -262,6 +277,7 @@ gateway_sources = files(
   'gateway/routes/dashboard_routes.cc',
   'gateway/routes/flag_routes.cc',
   'gateway/routes/history_routes.cc',
+  'gateway/routes/plan_routes.cc',
   'gateway/routes/router.cc',
   'gateway/routes/store_routes.cc',
   'gateway/routes/stream_routes.cc',
@@ -387,7 +403,7 @@ parts = {
     'split_size': 16,
   },
   'node': {
-    'sources': [node_sources, observe_sources, budget_sources, service_sources, base_sources, busy_sources, openapi_source],
+    'sources': [node_sources, observe_sources, budget_sources, service_sources, plan_sources, base_sources, busy_sources, openapi_source],
     'split_size': 24,
   },
   'commands': {'sources': [command_sources, completion_source], 'split_size': 40},

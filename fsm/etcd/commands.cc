@@ -157,7 +157,7 @@ Status StateMachine::EtcdCommands::grant_lease(LeaseId id, std::int64_t ttl_s) {
     }
     // A lease's author is its owner. As in etcd, a lease that a user grants has no owner.
     if (sender_ != nullptr && sender_->user) {
-        machine_.author_ = nullptr;
+        machine_.attribution_ = {};
     }
     output_.set_ttl_s(std::max(ttl_s, lease_ttl_s_min));
     const std::string text = std::to_string(output_.ttl_s());

@@ -59,14 +59,14 @@ bool may_use_lease(const Token* token, const Stored& lease) {
     if (token == nullptr || token->allows({Access::write, lease.name()})) {
         return true;
     }
-    const Bytes owner = lease.notes().by;
-    return may_grant_leases(token) && (!owner || (!token->user && *owner == token->name));
+    const std::string_view owner = lease.attribution().author();
+    return may_grant_leases(token) && (owner.empty() || (!token->user && owner == token->name));
 }
 
 bool may_change_lease(const Token* token, const Stored& lease, bool revokes,
                       const StateMachine& machine) {
     const bool needs_keys = token != nullptr && machine.version() >= etcd_leases_version &&
-                            (revokes || !lease.notes().by);
+                            (revokes || lease.attribution().author().empty());
     return may_use_lease(token, lease) &&
            (!needs_keys || machine.leases().may_write_tied(*token, lease.name()));
 }

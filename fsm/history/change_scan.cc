@@ -56,7 +56,7 @@ ScanProgress ChangeScan::step(const History& history, std::size_t& work_left) {
                 break;
             }
             work_left -= std::min<std::size_t>(work_left, 1);
-            if (!wants(event->by.or_empty(), event->time_ns)) {
+            if (!wants(event->attribution.author(), event->time_ns)) {
                 place = Cursor::before(*event);
             } else if (event->value.bytes || keys_only) {
                 add(*event);

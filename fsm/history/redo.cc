@@ -90,10 +90,9 @@ bool Redo::add(const Event& event) {
 bool Redo::carry_out(const Event& event) {
     caused_.clear();
     matched_ = 0;
-    if (event.by) {
-        machine_.author_ = machine_.author_.or_empty() == *event.by ? machine_.author_ : event.by;
-    } else {
-        machine_.author_ = nullptr;
+    machine_.attribution_.assign(event.attribution.author(), event.attribution.comment());
+    if (event.attribution.comment_bytes() != 0) {
+        require(comments_version);
     }
     Stored* const stored = machine_.values_.find(event.name);
     if ((stored == nullptr) != (event.kind == Event::Kind::created) ||

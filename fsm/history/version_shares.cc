@@ -11,8 +11,8 @@ namespace {
 std::uint32_t share_of(const Past& past, bool is_deleted) {
     const PastValue* const last = past.size() == 0 ? nullptr : &past.at(0);
     const bool is_large = last != nullptr && last->bytes.or_empty().size() >= large_item_bytes_min;
-    const std::uint64_t author =
-        last == nullptr || !last->notes.by ? 0 : siphash({0, 0}, *last->notes.by);
+    const std::string_view name = last == nullptr ? "" : last->notes.attribution.author();
+    const std::uint64_t author = name.empty() ? 0 : siphash({0, 0}, name);
     return static_cast<std::uint32_t>(author << 2U) | (is_large ? 2U : 0U) | (is_deleted ? 1U : 0U);
 }
 
@@ -26,7 +26,8 @@ Index oldest_ended_at(const Stored& stored) {
 
 std::uint64_t budget_bytes(const PastValue& version) {
     constexpr std::uint64_t overhead_bytes = 150;
-    return overhead_bytes + version.bytes.or_empty().size() + version.lease.or_empty().size();
+    return overhead_bytes + version.bytes.or_empty().size() + version.lease.or_empty().size() +
+           version.notes.attribution.comment_bytes();
 }
 
 std::uint64_t budget_bytes(const Past& past) {
@@ -39,7 +40,8 @@ std::uint64_t budget_bytes(const Past& past) {
 
 std::uint64_t budget_bytes(const DeletedValue& deleted) {
     constexpr std::uint64_t overhead_bytes = 300;
-    return overhead_bytes + deleted.name.size();
+    return overhead_bytes + deleted.name.size() +
+           deleted.deletion.notes.attribution.comment_bytes();
 }
 
 void VersionShares::update(Stored& stored, std::int64_t grown_bytes) {

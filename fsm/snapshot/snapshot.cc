@@ -81,7 +81,8 @@ void SnapshotLoader::on_header() {
         return;
     }
     // Each outcome has an entry of its own, and so had each value before there were transactions.
-    const int writes_max = header_.version >= transactions_version ? transaction_operations_max : 1;
+    const int writes_max =
+        header_.version >= transactions_version ? small_transaction_operations_max : 1;
     const bool has_too_many_values =
         header_.version < etcd_version &&
         header_.values / static_cast<std::uint64_t>(writes_max) > header_.applied_index;
@@ -241,6 +242,9 @@ void SnapshotLoader::on_tag() {
         record_[0] == snapshot::notes_tag) {
         return expect(snapshot::notes_head_bytes - 1, &SnapshotLoader::on_notes_head);
     }
+    if (next_.has_notes && !has_comment_ && record_[0] == snapshot::comment_tag) {
+        return expect(snapshot::comment_head_bytes - 1, &SnapshotLoader::on_comment_head);
+    }
     if (has_notes && (next_.has_notes || values_left || past_.exists())) {
         return next_.has_notes && record_[0] == snapshot::value_tag
                    ? expect(snapshot::value_head_bytes - 1, &SnapshotLoader::on_value_head)
@@ -326,15 +330,13 @@ void SnapshotLoader::on_notes_head() {
 
 void SnapshotLoader::on_notes() {
     const std::string_view texts = record_.substr(snapshot::notes_head_bytes);
-    if (!last_author_ || *last_author_ != texts.substr(0, by_bytes_)) {
-        last_author_ = Bytes::or_null(texts.substr(0, by_bytes_));
-    }
-    next_.notes.by = last_author_;
+    const std::string_view author = texts.substr(0, by_bytes_);
     next_.lease = Bytes::or_null(texts.substr(by_bytes_));
-    if ((next_.lease && !is_name(*next_.lease)) ||
-        (next_.notes.by && !valid_name(*next_.notes.by))) {
+    if ((next_.lease && !is_name(*next_.lease)) || (!author.empty() && !valid_name(author))) {
         return fail("invalid name of a lease or token");
     }
+    last_author_.assign(author, {});
+    next_.notes.attribution = last_author_;
     wait_for_tag();
 }
 
@@ -421,7 +423,7 @@ void SnapshotLoader::on_tokens() {
     }
     digest_.add(bytes);
     if (only_scans_) {
-        Scanned& scanned = scanned_.emplace(bytes_taken_, digest_);
+        Scanned& scanned = scanned_.emplace(bytes_taken_ - omitted_bytes_, digest_);
         scanned.tokens_version = tokens->users().empty() ? 0 : users_version;
         for (const Token* const token : tokens->tokens()) {
             scanned.tokens_version = std::max(scanned.tokens_version, version_of_grants(*token));
@@ -459,6 +461,9 @@ void SnapshotLoader::on_value() {
     }
     if (record.is_older && value_.deadline_ns != 0) {
         return fail("an earlier version that expires");
+    }
+    if (std::exchange(has_comment_, false) && header_.version >= comments_version) {
+        share_comment(record.notes.attribution, value_.index);
     }
     record.index = value_.index;
     record.deadline_ns = value_.deadline_ns;

@@ -1,9 +1,32 @@
 #include "fsm/snapshot/snapshot_downgrade.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 namespace cairn::fsm {
+
+std::uint64_t SnapshotDowngrade::Result::original_offset(std::uint64_t offset) const {
+    const auto later = std::ranges::upper_bound(omissions, head.size() + offset, {},
+                                                &SnapshotLoader::Omission::offset);
+    return body_offset + offset + (later == omissions.begin() ? 0 : std::prev(later)->total_bytes);
+}
+
+void SnapshotDowngrade::Result::cut_comments(std::uint64_t offset, std::string& bytes) const {
+    const std::uint64_t first = head.size() + offset;
+    auto next = std::ranges::upper_bound(omissions, first, {}, &SnapshotLoader::Omission::offset);
+    if (next == omissions.end()) {
+        return;
+    }
+    const std::uint64_t earlier_bytes = original_offset(offset) - body_offset - offset;
+    std::string kept;
+    std::size_t read_bytes = 0;
+    for (; next != omissions.end() && read_bytes < bytes.size(); ++next) {
+        kept.append(bytes, read_bytes, next->offset - first - kept.size());
+        read_bytes = next->offset - first + next->total_bytes - earlier_bytes;
+    }
+    bytes = kept.append(bytes, std::min(read_bytes, bytes.size()));
+}
 
 bool SnapshotDowngrade::feed(std::string_view piece) {
     const bool is_first = std::exchange(offset_, offset_ + piece.size()) == 0;
@@ -16,7 +39,13 @@ bool SnapshotDowngrade::feed(std::string_view piece) {
         scanner_.feed(result_.head);
         piece.remove_prefix(result_.body_offset);
     }
-    if (!piece.empty() && scanner_.feed(piece)) {
+    const bool needs_more = !piece.empty() && scanner_.feed(piece);
+    if (keeps_comments_ && !scanner_.omitted_comments().empty()) {
+        version_ = comments_version;
+        offset_ = 0;
+        return true;
+    }
+    if (needs_more) {
         return true;
     }
     if (const std::optional<SnapshotLoader::Scanned>& scanned = scanner_.scanned()) {
@@ -61,6 +90,7 @@ bool SnapshotDowngrade::finish(const SnapshotLoader::Scanned& scanned) {
         return false;
     }
     result_.body_bytes = scanned.bytes - result_.head.size();
+    result_.omissions = std::move(scanner_.omitted_comments());
     snapshot::append_oldest({header_.applied_index}, result_.tail);
     Digest digest = scanned.digest;
     digest.add(result_.tail);

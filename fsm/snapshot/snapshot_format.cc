@@ -169,12 +169,16 @@ void take_apart(const DeletedValue& deleted, std::vector<Record>& records) {
 void append_record(std::string_view name, const Record& record, std::string& out) {
     out += record.fields;
     if (record.has_notes) {
-        const std::string_view by = record.notes.by.or_empty();
+        const std::string_view by = record.notes.attribution.author();
         const std::string_view lease = record.lease.or_empty();
         append<1, 1, 8, 1, 2>(out, notes_tag, flags_of(record), record.notes.time_ns, by.size(),
                               lease.size());
         out += by;
         out += lease;
+        if (const std::string_view comment = record.notes.attribution.comment(); !comment.empty()) {
+            append<1, 2>(out, comment_tag, comment.size());
+            out += comment;
+        }
     }
     append<1, 2, 4, 8, 8>(out, value_tag, name.size(), record.bytes.or_empty().size(), record.index,
                           record.deadline_ns);
@@ -282,8 +286,11 @@ void add_record(std::string_view name, const Record& record, Digest& digest) {
     if (record.has_notes) {
         digest.add(flags_of(record));
         digest.add(static_cast<std::uint64_t>(record.notes.time_ns));
-        digest.add(record.notes.by.or_empty());
+        digest.add(record.notes.attribution.author());
         digest.add(record.lease.or_empty());
+        if (const std::string_view comment = record.notes.attribution.comment(); !comment.empty()) {
+            digest.add(comment);
+        }
     }
     digest.add(name);
     digest.add(record.index);

@@ -15,6 +15,7 @@
 //            that has any. A SnapshotFields message of command.proto: new fields go there.
 //   catalog  'c' bytes:4 bytes[]   from version 14, after the fields of the state
 //   notes    'n' flags:1 time_ns:8 by_bytes:1 lease_bytes:2 by[] lease[]   before each value
+//   comment  'm' bytes:2 bytes[]   from version 25, between the notes and a value that has one
 //   value    'v' name_bytes:2 bytes:4 index:8 deadline_ns:8 name[] bytes[]
 //   extras   'x' owner:8 lease_bytes:2 prev_lease_bytes:2 lease[] prev_lease[]   from version 7,
 //            before each outcome or event that has one of these
@@ -112,6 +113,7 @@ constexpr char fields_tag = 'f';
 constexpr char catalog_tag = 'c';
 constexpr char extras_tag = 'x';
 constexpr char notes_tag = 'n';
+constexpr char comment_tag = 'm';
 constexpr char value_tag = 'v';
 constexpr char outcome_tag = 'k';
 constexpr char tokens_tag = 't';
@@ -129,6 +131,7 @@ constexpr std::size_t fields_head_bytes = 3;
 constexpr std::size_t catalog_head_bytes = 5;
 constexpr std::size_t extras_head_bytes = 13;
 constexpr std::size_t notes_head_bytes = 13;
+constexpr std::size_t comment_head_bytes = 3;
 constexpr std::size_t value_head_bytes = 23;
 constexpr std::size_t outcome_head_bytes = 57;
 constexpr std::size_t tokens_head_bytes = 5;

@@ -42,7 +42,7 @@ void LeaseIndex::count_lease(const Stored& stored, int change) {
         return;
     }
     const auto held =
-        leases_by_author_.try_emplace(std::string(stored.notes().by.or_empty())).first;
+        leases_by_author_.try_emplace(std::string(stored.attribution().author())).first;
     held->second += static_cast<std::uint64_t>(change);
     if (held->second == 0) {
         leases_by_author_.erase(held);

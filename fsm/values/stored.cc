@@ -26,7 +26,7 @@ Stored::~Stored() {
     if (has_details_) {
         delete details_;
     } else {
-        by_.~Bytes();
+        attribution_.~Attribution();
     }
 }
 
@@ -43,7 +43,8 @@ bool Stored::is_worth_moving(const RelocationFilter& filter) const {
 
 StoredValue Stored::take() {
     StoredValue value{{std::move(bytes_), index_, deadline_ns()}};
-    value.notes = {.time_ns = time_ns_, .by = std::move(has_details_ ? details_->by : by_)};
+    value.notes = {.time_ns = time_ns_,
+                   .attribution = std::move(has_details_ ? details_->attribution : attribution_)};
     if (has_details_) {
         value.lease = std::move(details_->lease);
         value.past = std::move(details_->past);
@@ -58,17 +59,17 @@ void Stored::put(StoredValue&& value) {
     index_ = value.index;
     time_ns_ = value.notes.time_ns;
     if (!has_details_ && value.deadline_ns == 0 && !value.lease && !value.past.exists() &&
-        value.overwrites == 0) {
-        by_ = std::move(value.notes.by);
+        value.overwrites == 0 && value.notes.attribution.comment_bytes() == 0) {
+        attribution_ = std::move(value.notes.attribution);
         return;
     }
     if (!has_details_) {
         auto* const details = new Details;
-        by_.~Bytes();
+        attribution_.~Attribution();
         details_ = details;
         has_details_ = true;
     }
-    *details_ = {value.deadline_ns,     std::move(value.lease), std::move(value.notes.by),
+    *details_ = {value.deadline_ns,     std::move(value.lease), std::move(value.notes.attribution),
                  std::move(value.past), value.first_index,      value.overwrites};
 }
 

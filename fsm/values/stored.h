@@ -1,7 +1,8 @@
 // A name with its current value, in as little memory as possible: a state can have millions.
 //
-// One allocation holds the name and what every value has. A deadline, a lease and what is known of
-// earlier versions are in a second one, which most small values don't need. Owned by StoredValues.
+// One allocation holds the name and what every value has. A deadline, a lease, a comment and what
+// is known of earlier versions are in a second one, which most small values don't need. Owned by
+// StoredValues.
 #pragma once
 
 #include <cstdint>
@@ -33,11 +34,15 @@ class Stored {
     Past* past_to_change() { return has_details_ ? &details_->past : nullptr; }
     // What it counts for in Usage::bytes.
     std::uint64_t data_bytes() const {
-        return value_overhead_bytes + name_bytes_ + bytes_.size() + lease().or_empty().size();
+        const std::uint64_t bytes = value_overhead_bytes + name_bytes_ + bytes_.size();
+        return has_details_ ? bytes + details_->lease.or_empty().size() +
+                                  details_->attribution.comment_bytes()
+                            : bytes;
     }
-    ValueNotes notes() const {
-        return {.time_ns = time_ns_, .by = has_details_ ? details_->by : by_};
+    const Attribution& attribution() const {
+        return has_details_ ? details_->attribution : attribution_;
     }
+    ValueNotes notes() const { return {.time_ns = time_ns_, .attribution = attribution()}; }
     // What readers get.
     Value value() const {
         const Details& more = details();
@@ -61,21 +66,21 @@ class Stored {
     struct Details {
         std::int64_t deadline_ns = 0;
         Bytes lease;
-        Bytes by;
+        Attribution attribution;
         Past past;
         Index first_index = 0;
         std::uint64_t overwrites = 0;
     };
     static const Details no_details;
 
-    Stored() : by_() {}
+    Stored() : attribution_() {}
     const Details& details() const { return has_details_ ? *details_ : no_details; }
 
     Bytes bytes_;
     Index index_ = 0;
     std::int64_t time_ns_ = 0;
     union {  // std::variant would add 8 bytes
-        Bytes by_;
+        Attribution attribution_;
         Details* details_;  // owned
     };
     std::uint16_t name_bytes_ = 0;

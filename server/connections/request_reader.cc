@@ -10,12 +10,6 @@
 namespace cairn::server {
 namespace {
 
-// The largest body that is read: any value of the allowed size fits, even escaped in JSON, where a
-// byte has up to six (\u0001).
-std::size_t body_bytes_max(const GatewayState& gateway) {
-    return gateway.service->options().max_value_bytes * 6 + (std::size_t{64} << 10);
-}
-
 HttpProblem body_too_large(const HttpRequest& request, const GatewayState& gateway,
                            std::size_t bytes_max) {
     HttpProblem problem = refusal(
@@ -38,7 +32,7 @@ HttpProblem no_room(std::string_view detail) {
 RequestReader::RequestReader(Connection& connection)
     : connection_(connection),
       gateway_(connection.gateway()),
-      body_bytes_max_(body_bytes_max(gateway_)),
+      body_bytes_max_(gateway_.service->options().body_bytes_max()),
       body_charge_(gateway_.service->charges(), Use::request),
       write_charge_(gateway_.service->charges(), Use::write) {}
 

@@ -70,6 +70,9 @@ std::string audit_text(const AuditLine& line) {
     if (!line.branch.empty()) {
         append_audit_member("branch", line.branch, text);
     }
+    if (!line.comment.empty()) {
+        append_audit_member("comment", line.comment, text);
+    }
     if (line.index != 0) {
         text += fmt::format(",\"index\":{}", line.index);
     }

@@ -40,6 +40,7 @@ struct AuditLine {
     std::string_view name;  // of the value, member or token
     std::span<const AuditedOperation> operations;
     std::string_view branch;  // "success" or "failure"; empty: the request has none
+    std::string_view comment = {};
     std::uint64_t index = 0;  // of the write; 0: nothing was changed, or it isn't known
     int status = 0;
     std::uint64_t omitted = 0;  // the line only counts this many lines of strangers

@@ -46,7 +46,7 @@ std::optional<Problem> Auditor::refusal(const Claim& claim) const {
 }
 
 Awaitable<std::optional<Problem>> Auditor::write(const Context& context, const Claim& claim,
-                                                 int status) {
+                                                 int status, Worker& worker) {
     const std::optional<Served>& served = context.receipt.served;
     const bool was_carried_out = served && is_audited(claim);
     const bool is_stranger = !context.caller.is_admitted() && !was_carried_out;
@@ -60,19 +60,23 @@ Awaitable<std::optional<Problem>> Auditor::write(const Context& context, const C
                    .name = claim.name,
                    .operations = {claim.operations.data(), claim.operations.size()},
                    .branch = claim.branch,
+                   .comment = fsm::is_valid_comment(claim.comment) ? claim.comment : "",
                    .index = served && claim.is_change ? served->index : 0,
                    .status = status};
     line.store = context.caller.store_name();
     if (is_stranger) {
         line.operations = {};
+        line.comment = {};
         line.name_bytes_max = strangers_name_bytes_max;
     }
     if (const fsm::Token* const token = context.caller.owner()) {
         line.token = token->id;
         line.token_name = token->name;
     }
-    const bool is_written =
-        co_await write_line(*log_, audit_text(line), was_carried_out, executor_);
+    constexpr std::size_t few_operations_max = 2'000;  // about a millisecond
+    std::string text = co_await worker.run(line.operations.size() > few_operations_max,
+                                           [&line] { return audit_text(line); });
+    const bool is_written = co_await write_line(*log_, std::move(text), was_carried_out, executor_);
     if (is_written) {
         co_return std::nullopt;
     }

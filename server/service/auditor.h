@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "server/base/coroutine.h"
+#include "server/base/worker.h"
 #include "server/service/audit_log.h"
 #include "server/service/call.h"
 
@@ -26,7 +27,8 @@ class Auditor {
         return log_ && (is_audited(claim) || end.kind == RequestEnd::Kind::denied);
     }
     // Returns a problem to answer with instead if the line can't be written now.
-    Awaitable<std::optional<Problem>> write(const Context& context, const Claim& claim, int status);
+    Awaitable<std::optional<Problem>> write(const Context& context, const Claim& claim, int status,
+                                            Worker& worker);
 
  private:
     static bool is_audited(const Claim& claim) {

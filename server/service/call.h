@@ -7,8 +7,8 @@
 //     Claim claim_of(const Call&)                      says who may make it, and what to audit
 //     Result<R> result_of(const Call&, Query::Answer&, const Context&)
 //
-// query_of() runs first, on the worker's thread if bytes_of() the call is large. The others run on
-// the gateway thread. None of them waits.
+// They run in this order, and none of them waits. The first two run on the worker's thread if
+// bytes_of() the call is large, and the last always on the gateway thread.
 #pragma once
 
 #include <algorithm>
@@ -107,7 +107,8 @@ struct Claim {
     std::string name = {};
     boost::container::small_vector<AuditedOperation, 1> operations = {};
     std::string_view branch = {};  // of an etcd transaction with comparisons, once it has run
-    bool is_continuation = false;  // of a call that has its line
+    std::string_view comment = {};
+    bool is_continuation = false;            // of a call that has its line
     std::optional<fsm::StoreId> store = {};  // none: the caller's
 };
 

@@ -81,7 +81,8 @@ Result<fsm::Index> result_of(const Forget& call, Write::Answer& answer,
 }
 
 Result<ReadHistory> query_of(FollowHistory& call, const Terms& /*terms*/) {
-    return ReadHistory{call.after, call.read, call.version_max, call.reads_users};
+    return ReadHistory{call.after, call.read, call.version_max, call.reads_users,
+                       call.reads_comments};
 }
 
 Claim claim_of(const FollowHistory& call) {

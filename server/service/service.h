@@ -29,6 +29,7 @@
 #include "server/service/passwords/password_queue.h"
 #include "server/service/rate_limit.h"
 #include "server/service/stream_hub.h"
+#include "server/service/value_calls.h"
 #include "server/store/backend.h"
 
 namespace cairn::server {
@@ -42,6 +43,9 @@ inline constexpr std::string_view bcrypt_is_missing =
     "Debian), and restart the node.";
 
 struct ServiceOptions {
+    // Any value of the allowed size fits, even escaped in JSON, where a byte has up to six.
+    std::size_t body_bytes_max() const { return 6 * max_value_bytes + (std::size_t{64} << 10); }
+
     std::size_t max_value_bytes = std::size_t{1} << 20;
     int default_timeout_ms = 5000;
     bool lease_reads = false;              // otherwise Consistency::lease is linearizable
@@ -101,6 +105,8 @@ class Service : public std::enable_shared_from_this<Service> {
     // cluster_calls.h, and fills in context.receipt.
     template <class Call>
     Awaitable<ResultOf<Call>> call(Context& context, Call call);
+    // A large transaction first needs the memory for its operations.
+    Awaitable<Result<v1::TransactionOutput>> call(Context& context, Transact&& transaction);
 
     // The subscription may still be opening. It fails when the caller's token is gone. Waits only
     // for the audit log, if it is refused.
@@ -165,6 +171,7 @@ class Service : public std::enable_shared_from_this<Service> {
     // Returns the hub of the caller's store. A sweep removes it once it is unused. Don't call this
     // after stop().
     StreamHub& hub_of(const Caller& caller);
+    Awaitable<Result<v1::TransactionOutput>> call_large(Context& context, Transact transaction);
     static Task sweep(std::shared_ptr<Service> self);
     static Task serve_charges(std::shared_ptr<Service> self);
 
@@ -239,15 +246,17 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
     if (needs_current_rights(call) && context.caller.as_user() != nullptr) {
         problem = co_await confirm_tokens(context, context.caller.store_id());
     }
-    const auto make_query = [&] {
-        return query_of(call, {context.caller, options_.max_value_bytes});
-    };
+    const Terms terms{context.caller, options_.max_value_bytes};
     const bool is_large = bytes_of(call) > Worker::small_request_bytes_max;
-    Result<Query> query = is_large ? Result<Query>(Problem()) : make_query();
+    Result<Query> query = is_large ? Result<Query>(Problem()) : query_of(call, terms);
+    Claim claim = is_large ? Claim() : claim_of(call);
     if (is_large) {
-        query = co_await worker_.run(true, make_query);
+        co_await worker_.run(true, [&] {
+            query = query_of(call, terms);
+            claim = claim_of(call);
+            return true;
+        });
     }
-    Claim claim = claim_of(call);
     if (!problem) {
         problem = query ? admit(context, claim) : query.error();
     }
@@ -296,7 +305,7 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
         if (result) {
             amend_claim(call, *result, claim);
         }
-        problem = co_await auditor_.write(context, claim, end.status);
+        problem = co_await auditor_.write(context, claim, end.status, worker_);
         if (problem) {
             result = std::move(*problem);
         }

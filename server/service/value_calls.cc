@@ -19,10 +19,11 @@ Claim read_claim(std::string_view name, bool is_prefix) {
     return {.uses = {use_of(fsm::Access::read, name, is_prefix)}, .name = std::string(name)};
 }
 
-Claim write_claim(std::string_view name, bool is_prefix = false) {
+Claim write_claim(std::string_view name, const Guard& guard, bool is_prefix = false) {
     return {.is_change = true,
             .uses = {use_of(fsm::Access::write, name, is_prefix)},
-            .name = std::string(name)};
+            .name = std::string(name),
+            .comment = guard.comment};
 }
 
 void set_ttl(std::int64_t ttl_ns, google::protobuf::Duration& message) {
@@ -129,6 +130,10 @@ Claim claim_of(const ListWaiters& list) {
     return read_claim(list.prefix, true);
 }
 
+Claim claim_of(const GetOutcome& /*get*/) {
+    return {};
+}
+
 // ---- Put
 
 void move_put(Put& put, v1::TransactionOperation::Put& operation) {
@@ -180,7 +185,7 @@ Result<Write> query_of(Put& put, const Terms& terms) {
 }
 
 Claim claim_of(const Put& put) {
-    Claim claim = write_claim(put.name);
+    Claim claim = write_claim(put.name, put.guard);
     if (!put.lease.empty()) {
         claim.uses.push_back({fsm::Access::write, put.lease});
     }
@@ -222,7 +227,7 @@ Result<Write> query_of(Touch& touch, const Terms& terms) {
 }
 
 Claim claim_of(const Touch& touch) {
-    return write_claim(touch.name);
+    return write_claim(touch.name, touch.guard);
 }
 
 Result<Written> result_of(const Touch& touch, Write::Answer& answer, const Context& /*context*/) {
@@ -243,7 +248,7 @@ Result<Write> query_of(Delete& remove, const Terms& /*terms*/) {
 }
 
 Claim claim_of(const Delete& remove) {
-    return write_claim(remove.name);
+    return write_claim(remove.name, remove.guard);
 }
 
 Result<RemovedValue> result_of(const Delete& remove, Write::Answer& answer,
@@ -263,7 +268,7 @@ Result<Write> query_of(DeletePrefix& remove, const Terms& terms) {
 }
 
 Claim claim_of(const DeletePrefix& remove) {
-    return write_claim(remove.prefix, true);
+    return write_claim(remove.prefix, remove.guard, true);
 }
 
 Result<Deleted> result_of(const DeletePrefix& remove, Write::Answer& answer,
@@ -278,7 +283,17 @@ Result<Deleted> result_of(const DeletePrefix& remove, Write::Answer& answer,
 // ---- Transact
 
 std::size_t bytes_of(const Transact& call) {
-    return call.transaction.ByteSizeLong();
+    const std::size_t working_bytes = working_bytes_of(call);
+    return working_bytes != 0 ? working_bytes : call.transaction.ByteSizeLong();
+}
+
+// Each operation and its result are several objects.
+std::size_t working_bytes_of(const Transact& call) {
+    constexpr std::size_t operation_bytes = 512;
+    const int count = call.transaction.operations_size();
+    return count > fsm::small_transaction_operations_max
+               ? operation_bytes * static_cast<std::size_t>(count)
+               : 0;
 }
 
 Result<Write> query_of(Transact& call, const Terms& terms) {
@@ -288,13 +303,14 @@ Result<Write> query_of(Transact& call, const Terms& terms) {
             return invalid(only_creates_wait);
         }
         add_key_for_wait(call.guard);
+        call.transaction.clear_omits_prev_values();  // a create has none
     }
-    return encode_write(call.transaction, call.guard, terms);
+    return encode_write(call.transaction, call.guard, terms, call.operations_max);
 }
 
 Claim claim_of(const Transact& call) {
-    Claim claim{.is_change = true};
-    if (call.transaction.operations_size() > fsm::transaction_operations_max) {
+    Claim claim{.is_change = true, .comment = call.guard.comment};
+    if (call.transaction.operations_size() > call.operations_max) {
         return claim;  // it is invalid
     }
     for (const fsm::NameUse& use : fsm::uses_of(call.transaction)) {
@@ -354,7 +370,7 @@ Result<Write> query_of(WriteInput& call, const Terms& terms) {
 
 Claim claim_of(const WriteInput& call) {
     const auto& input = call.input;
-    Claim claim = write_claim(call.name);
+    Claim claim = write_claim(call.name, call.guard);
     claim.operations = {{input.has_set()       ? "set"
                          : input.has_update()  ? "update"
                          : input.has_delete_() ? "delete"

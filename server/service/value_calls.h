@@ -1,5 +1,5 @@
-// The calls that read and write values; see call.h. Get, List, ListVersions, GetUsage and
-// ListWaiters are in server/store/queries.h.
+// The calls that read and write values; see call.h. Get, List, ListVersions, GetUsage,
+// ListWaiters and GetOutcome are in server/store/queries.h.
 //
 // Conditions of writes become part of the command: the state machine decides them, in log order.
 #pragma once
@@ -12,6 +12,7 @@
 
 #include "atomix/multiraft/atomic/value/v1/fsm.pb.h"
 #include "cairn/server/v1/transaction.pb.h"
+#include "fsm/transaction.h"
 #include "server/service/call.h"
 
 namespace cairn::server {
@@ -28,18 +29,25 @@ Claim claim_of(const GetUsage& usage);
 
 Claim claim_of(const ListWaiters& list);
 
-// What protects a write from being applied twice, or to something that the client hasn't seen.
+Claim claim_of(const GetOutcome& get);
+
+// What protects a write from being applied twice, or to something that the client hasn't seen, and
+// what else any write can have.
 struct Guard {
-    std::optional<std::string> idempotency_key;
+    std::optional<std::string> idempotency_key = {};
     // The client made the whole request depend on the value, so a missing one is
     // Cause::missing_for_guard instead of Cause::not_found.
     bool is_conditional = false;
     // How long it waits for its name. Only a Put or a Transact that creates one value can wait.
     int wait_ms = 0;
+    std::string comment = {};  // says why; empty: none
+    // It replaces the command's, for a request whose command depends on the state.
+    std::optional<std::uint64_t> fingerprint = {};
 };
 
 // The calls that have a guard check it themselves.
 std::optional<Problem> check_idempotency_key(const Guard& guard);
+std::optional<Problem> check_comment(std::string_view comment);
 
 struct Put {
     std::string name;
@@ -116,9 +124,12 @@ inline constexpr std::string_view only_creates_wait =
 struct Transact {
     v1::Transaction transaction;
     Guard guard;
+    int operations_max = fsm::transaction_operations_max;
 };
 
 std::size_t bytes_of(const Transact& call);
+// The memory that it needs beyond the charges for its body. It is 0 for a small one.
+std::size_t working_bytes_of(const Transact& call);
 Result<Write> query_of(Transact& call, const Terms& terms);
 Claim claim_of(const Transact& call);
 Result<v1::TransactionOutput> result_of(const Transact& call, Write::Answer& answer,

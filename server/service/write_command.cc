@@ -110,6 +110,25 @@ std::optional<Problem> check_idempotency_key(const Guard& guard) {
         "An idempotency key must have 1 to 255 visible ASCII characters, without spaces.");
 }
 
+std::optional<Problem> check_comment(std::string_view comment) {
+    if (fsm::is_valid_comment(comment)) {
+        return std::nullopt;
+    }
+    return invalid(comment.size() > fsm::comment_bytes_max
+                       ? "The comment has " + std::to_string(comment.size()) +
+                             " bytes; the limit is " + std::to_string(fsm::comment_bytes_max) + "."
+                       : "The comment must be text in UTF-8.");
+}
+
+std::optional<Problem> add_comment(const Guard& guard, Write& write) {
+    std::optional<Problem> problem = check_comment(guard.comment);
+    if (!problem) {
+        fsm::append_comment(guard.comment, write.command);
+        write.needed_version = std::max(write.needed_version, fsm::comments_version);
+    }
+    return problem;
+}
+
 // FNV-1a.
 std::uint64_t request_fingerprint(std::string_view command, bool is_conditional) {
     constexpr std::uint64_t prime = 0x100000001b3U;
@@ -121,13 +140,14 @@ std::uint64_t request_fingerprint(std::string_view command, bool is_conditional)
 }
 
 Result<Write> encode_write(const v1::Transaction& transaction, const Guard& guard,
-                           const Terms& terms) {
+                           const Terms& terms, int operations_max) {
     for (const v1::TransactionOperation& operation : transaction.operations()) {
         if (auto problem = check_value_size(operation.put().value().size(), terms)) {
             return std::move(*problem);
         }
     }
-    if (const std::string fault = fsm::transaction_fault(transaction); !fault.empty()) {
+    if (const std::string fault = fsm::transaction_fault(transaction, operations_max);
+        !fault.empty()) {
         return invalid(fault);
     }
     const fsm::Version version = fsm::version_needed(transaction);

@@ -20,6 +20,9 @@ std::optional<Problem> check_value_size(std::size_t value_bytes, const Terms& te
 // replicated state: it must be the same in all versions.
 std::uint64_t request_fingerprint(std::string_view command, bool is_conditional);
 
+// Adds the guard's comment to a complete command.
+std::optional<Problem> add_comment(const Guard& guard, Write& write);
+
 // `encode(out, idempotency)` appends the command. See Write::needed_version.
 template <class Encode>
 Result<Write> encode_write(const Guard& guard, fsm::Version needed_version, const Encode& encode) {
@@ -27,20 +30,27 @@ Result<Write> encode_write(const Guard& guard, fsm::Version needed_version, cons
         return std::move(*problem);
     }
     Write write{.needed_version = needed_version};
-    encode(write.command, fsm::Idempotency{});
+    if (!guard.fingerprint || !guard.idempotency_key) {
+        encode(write.command, fsm::Idempotency{});
+    }
     if (guard.idempotency_key) {
-        const auto fingerprint = request_fingerprint(write.command, guard.is_conditional);
+        const auto fingerprint = guard.fingerprint.value_or(
+            request_fingerprint(write.command.append(guard.comment), guard.is_conditional));
         write.command.clear();
         encode(write.command, fsm::Idempotency{*guard.idempotency_key, fingerprint});
         // The node repeats a waiting write itself.
         write.repeat = guard.wait_ms == 0 ? WriteRepeat::after_leader_change : WriteRepeat::never;
         write.wait_ms = guard.wait_ms;
     }
+    if (auto problem = guard.comment.empty() ? std::nullopt : add_comment(guard, write)) {
+        return std::move(*problem);
+    }
     return write;
 }
 
 Result<Write> encode_write(const v1::Transaction& transaction, const Guard& guard,
-                           const Terms& terms);
+                           const Terms& terms,
+                           int operations_max = fsm::transaction_operations_max);
 
 // What the problems of a write say about it.
 struct WriteSubject {

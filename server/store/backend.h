@@ -231,17 +231,16 @@ struct EndStreams {
     fsm::StoreId store = fsm::default_store_id;
 };
 
-using AnyRequest =
-    std::variant<AskedPointer<Write>, AskedPointer<Get>, AskedPointer<List>,
-                 AskedPointer<ListVersions>, AskedPointer<GetUsage>, AskedPointer<ConfirmTokens>,
-                 AskedPointer<GetStatus>, AskedPointer<GetMetrics>,
-                 AskedPointer<TransferLeadership>, AskedPointer<ChangeMember>,
-                 AskedPointer<FinishUpgrade>, AskedPointer<TakeSnapshot>,
-                 AskedPointer<CreateBackup>, AskedPointer<ReadPiece>, AskedPointer<ReadRanges>,
-                 AskedPointer<GetLease>, AskedPointer<ListLeases>, AskedPointer<ListChanges>,
-                 AskedPointer<ReadHistory>, AskedPointer<ListStores>, AskedPointer<GetStore>,
-                 AskedPointer<CreateStore>, AskedPointer<ChangeStore>, AskedPointer<UploadPiece>,
-                 AskedPointer<ListWaiters>, std::shared_ptr<StreamOpen>, EndWait, EndStreams>;
+using AnyRequest = std::variant<
+    AskedPointer<Write>, AskedPointer<Get>, AskedPointer<List>, AskedPointer<ListVersions>,
+    AskedPointer<GetUsage>, AskedPointer<ConfirmTokens>, AskedPointer<GetStatus>,
+    AskedPointer<GetMetrics>, AskedPointer<TransferLeadership>, AskedPointer<ChangeMember>,
+    AskedPointer<FinishUpgrade>, AskedPointer<TakeSnapshot>, AskedPointer<CreateBackup>,
+    AskedPointer<ReadPiece>, AskedPointer<ReadRanges>, AskedPointer<GetLease>,
+    AskedPointer<ListLeases>, AskedPointer<ListChanges>, AskedPointer<ReadHistory>,
+    AskedPointer<ListStores>, AskedPointer<GetStore>, AskedPointer<CreateStore>,
+    AskedPointer<ChangeStore>, AskedPointer<UploadPiece>, AskedPointer<ListWaiters>,
+    AskedPointer<GetOutcome>, std::shared_ptr<StreamOpen>, EndWait, EndStreams>;
 
 // Returns the request if it reads or writes a store's values, and neither waits for a change nor
 // opens a stream. Otherwise returns null.

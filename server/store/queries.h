@@ -159,6 +159,20 @@ struct GetUsage {
     };
 };
 
+// What the store has kept under an idempotency key, for a request that must be planned before it
+// can be written. Served has the index and the time, also without a key.
+struct GetOutcome {
+    std::string idempotency_key;  // empty: none
+    std::uint64_t fingerprint = 0;
+    ReadOptions read = {};
+    fsm::TokenId sender = 0;
+
+    struct Answer {
+        std::optional<fsm::Output> output;  // what a write with that key would get, as a replay
+        fsm::Version version = 0;
+    };
+};
+
 // The names with a prefix that writes wait for, in their order.
 struct ListWaiters {
     std::string prefix;
@@ -332,6 +346,7 @@ struct CreateBackup {
     // A backup with users needs a format after `version_max`. The service refuses such a backup
     // unless this is set.
     bool reads_users = true;
+    bool reads_comments = true;  // which need a later format too; otherwise they are left out
 
     using Answer = std::shared_ptr<const Download>;  // not null
 };
@@ -341,8 +356,9 @@ struct CreateBackup {
 struct ReadHistory {
     fsm::Cursor after;
     ReadOptions read;
-    fsm::Version version_max = fsm::latest_version;  // both as in CreateBackup
+    fsm::Version version_max = fsm::latest_version;  // all three as in CreateBackup
     bool reads_users = true;
+    bool reads_comments = true;
 
     struct Answer {
         std::string message;  // a HistoryPart

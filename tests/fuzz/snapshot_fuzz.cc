@@ -206,7 +206,8 @@ void seal(std::string& bytes) {
                       .is_older = head.has(snapshot::NotesHead::older),
                       .notes = notes_in(head)};
             record.bytes = head.has(snapshot::NotesHead::deletion) ? nullptr : fsm::Bytes("");
-            record.notes.by = fsm::Bytes(rest.substr(snapshot::notes_head_bytes, head.by_bytes));
+            record.notes.attribution =
+                fsm::Attribution(rest.substr(snapshot::notes_head_bytes, head.by_bytes));
             record.lease = fsm::Bytes(
                 rest.substr(snapshot::notes_head_bytes + head.by_bytes, head.lease_bytes));
             at += size;

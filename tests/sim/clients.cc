@@ -112,6 +112,10 @@ void Clients::begin_write(Client& client, HistoryOperation& operation) {
     } else {
         draw_write(client, operation, idempotency);
     }
+    if (!client.last && !client.misuses_key && history_.size() % 7 == 0) {
+        fsm::append_comment("operation " + std::to_string(history_.size()), client.command);
+        client.needed_version = fsm::comments_version;
+    }
     client.sender = client.last          ? operator_in(world_.store())
                     : client.misuses_key ? client.used_sender
                                          : administrator_.pick(client.random);

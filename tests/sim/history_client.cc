@@ -226,7 +226,7 @@ std::size_t HistoryClient::check_page(const server::Asked<server::ListChanges>& 
                 return event.name.starts_with(each.first);
             };
             if (std::ranges::any_of(query.ranges, has) &&
-                (query.by.empty() || query.by == event.by.or_empty())) {
+                (query.by.empty() || query.by == event.attribution.author())) {
                 return &event;
             }
         }
@@ -248,7 +248,8 @@ std::size_t HistoryClient::check_page(const server::Asked<server::ListChanges>& 
         }
         require(expected != nullptr && digest_of(change) == digest_of(*expected) &&
                     change.time_ns == expected->time_ns &&
-                    change.by.or_empty() == expected->by.or_empty(),
+                    change.attribution.author() == expected->attribution.author() &&
+                    change.attribution.comment() == expected->attribution.comment(),
                 "the change of ", change.name, " at ", change.at_index,
                 " is listed, but isn't the next one");
     }

@@ -75,6 +75,7 @@ class MachineNode : public Backend {
     static void carry_out(Asked<GetLease>& /*get*/) {}
     static void carry_out(Asked<ListLeases>& /*list*/) {}
     static void carry_out(Asked<ListWaiters>& /*list*/) {}
+    static void carry_out(Asked<GetOutcome>& /*get*/) {}
     static void carry_out(Asked<ListChanges>& /*list*/) {}
     static void carry_out(Asked<ReadHistory>& /*read*/) {}
     static void carry_out(Asked<FinishUpgrade>& /*asked*/) {}

@@ -125,7 +125,7 @@ void add_cors_headers(const HttpRequest& request, const AllowedOrigins& allowed,
                             "Cairn-Node, Cairn-Leader, Cairn-Consistency, Cairn-Expire, "
                             "Cairn-Lease, Cairn-Time, Cairn-By, Cairn-Create-Index, "
                             "Cairn-Version, Cairn-Tied, Cairn-Now, X-Request-Id, Server-Timing, "
-                            "Cairn-Deleted-Index");
+                            "Cairn-Deleted-Index, Cairn-Comment");
     }
 }
 

@@ -88,6 +88,7 @@ void append_problem_json(const HttpProblem& problem, std::string& out) {
     if (facts.leader != 0) {
         append_member("leader", facts.leader, out);
     }
+    out += problem.more_members;
     out += '}';
 }
 

@@ -19,7 +19,8 @@ struct HttpProblem {
 
     int status;
     Code code;
-    Problem problem;  // its cause doesn't count
+    Problem problem;                // its cause doesn't count
+    std::string more_members = {};  // JSON, each with a comma in front
 };
 
 // For a request that can't be read. It was not applied.

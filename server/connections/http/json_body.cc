@@ -248,6 +248,10 @@ std::optional<Problem> take_put_member(const std::string& name, nlohmann::json& 
         body.ttl_ns = *ttl_ns;
         return std::nullopt;
     }
+    if (name == "comment") {
+        return invalid("\"comment\" belongs beside \"operations\", for the whole transaction.",
+                       Reason::unknown_member);
+    }
     if (name != "value" && name != "value_base64") {
         return invalid(
             "The body has an unknown member " + shown(name) +
@@ -328,6 +332,19 @@ std::optional<std::string> take_bytes_member(nlohmann::json& object, const std::
     return bytes;
 }
 
+std::optional<Problem> take_comment(nlohmann::json& object, std::string& comment) {
+    const auto member = object.find("comment");
+    if (member == object.end()) {
+        return std::nullopt;
+    }
+    if (!member->is_string() && !member->is_null()) {
+        return invalid("\"comment\" must be a string.");
+    }
+    comment = member->is_null() ? "" : std::move(member->get_ref<std::string&>());
+    object.erase(member);
+    return std::nullopt;
+}
+
 std::optional<Problem> parse_put_body(std::string_view body, Put& result) {
     if (parse_plain_body(body, result.value)) {
         return std::nullopt;
@@ -336,10 +353,15 @@ std::optional<Problem> parse_put_body(std::string_view body, Put& result) {
         return invalid("The body is empty; send a JSON object such as {\"value\":\"text\"}.");
     }
     auto [json, fault, id] = parse_json_body(body, json_values_max, ValuePlace::body);
+    std::string comment;
     std::optional<Problem> problem = !fault.empty() ? invalid("The body " + fault + ".")
                                      : !json.is_object()
                                          ? invalid("The body must be a JSON object.")
-                                         : parse_put_members(json, result);
+                                         : take_comment(json, comment);
+    if (!problem) {
+        problem = parse_put_members(json, result);
+        result.guard.comment = std::move(comment);
+    }
     const bool has_value = json.contains("value") || json.contains("value_base64");
     if (problem && (!has_value || problem->reason == Reason::unknown_member)) {
         problem->detail += " To store the whole body as the value, send it to /v1/raw/NAME.";
@@ -374,10 +396,13 @@ std::optional<Problem> parse_put_members(nlohmann::json& object, Put& result) {
     return std::nullopt;
 }
 
-Result<std::int64_t> parse_touch_body(std::string_view body) {
-    const auto [json, fault, id] = parse_json_body(body);
+Result<std::int64_t> parse_touch_body(std::string_view body, std::string& comment) {
+    auto [json, fault, id] = parse_json_body(body);
     if (!fault.empty()) {
         return invalid("The body " + fault + ".");
+    }
+    if (auto problem = take_comment(json, comment)) {
+        return std::move(*problem);
     }
     if (!json.is_object() || json.size() != 1 || !json.contains("ttl")) {
         return invalid("The body must be {\"ttl\":\"30s\"}.");

@@ -16,8 +16,8 @@
 
 namespace cairn::server {
 
-constexpr std::size_t json_values_max = 64;  // twice what most requests need
-constexpr std::size_t transaction_json_values_max = 2048;
+constexpr std::size_t json_values_max = 64;                   // twice what most requests need
+constexpr std::size_t transaction_json_values_max = 128'000;  // 12 for each operation, and more
 
 struct CheckedJson {
     nlohmann::json document;  // is_discarded() after a fault
@@ -50,14 +50,18 @@ std::optional<std::string> parse_protobuf_json(std::string_view text,
 // two, and that is a valid string.
 std::optional<std::string> take_bytes_member(nlohmann::json& object, const std::string& key);
 
+// Moves the member "comment", if there is one, out of the object. The service checks its text.
+std::optional<Problem> take_comment(nlohmann::json& object, std::string& comment);
+
 // Parses {"value" or "value_base64", "ttl"?, "prev_index"?, "create"?, "lease"? or "lease_base64"?,
-// "keep_expiry"?}. Unknown members are errors, because a mistyped one would otherwise change what
-// the write does. `result` is new. Returns what is wrong, or none.
+// "keep_expiry"?}, and in a whole body also "comment"?. Unknown members are errors, because a
+// mistyped one would otherwise change what the write does. `result` is new. Returns what is wrong,
+// or none.
 std::optional<Problem> parse_put_body(std::string_view body, Put& result);
 std::optional<Problem> parse_put_members(nlohmann::json& object, Put& result);
 
-// These return nanoseconds: of the body {"ttl"}, and of such a member.
-Result<std::int64_t> parse_touch_body(std::string_view body);
+// These return nanoseconds: of the body {"ttl", "comment"?}, and of such a member.
+Result<std::int64_t> parse_touch_body(std::string_view body, std::string& comment);
 Result<std::int64_t> parse_ttl_member(const nlohmann::json& ttl);
 
 std::string ttl_error(std::string_view text);

@@ -254,6 +254,11 @@ constexpr KnownParameter known_parameters[] = {
     {"flagConfigEtag", Input::flag_config, [](const auto&, auto&) { return ParameterFault(); }},
     {"flagConfigLastModified", Input::flag_config,
      [](const auto&, auto&) { return ParameterFault(); }},
+    {"comment", Input::comment,
+     [](const auto& given, auto& out) {
+         out.comment = given.value;
+         return ParameterFault();
+     }},
     {"names", Input::metric_names,
      [](const auto& given, auto& out) {
          out.metric_names = given.value;
@@ -265,6 +270,10 @@ constexpr KnownParameter known_parameters[] = {
 const char* advice_for(std::string_view name, std::uint64_t inputs) {
     if (name == "prev_index" && (inputs & Input::if_match) != 0) {
         return " Send the index in the header If-Match.";
+    }
+    if (name == "comment" && (inputs & Input::only_json) != 0 &&
+        (inputs & Input::idempotency_key) != 0) {
+        return " Send it in the body.";
     }
     if (name == "wait" && (inputs & Input::idempotency_key) != 0) {
         return " Only a PUT that creates a value can wait for its name.";

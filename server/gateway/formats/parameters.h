@@ -56,10 +56,12 @@ struct Input {
     static constexpr std::uint64_t flag_config = 1ULL << 32;      // two of OFREP, which are ignored
     static constexpr std::uint64_t only_json = 1ULL << 33;        // other media types get 415
     static constexpr std::uint64_t only_after_name = 1ULL << 34;  // after=NAME
+    static constexpr std::uint64_t comment = 1ULL << 35;
 
     static constexpr std::uint64_t json_body = body | only_json;
     static constexpr std::uint64_t read = timeout | consistency | min_index;
     static constexpr std::uint64_t write = timeout | idempotency_key;
+    static constexpr std::uint64_t value_write = write | comment;
 };
 
 struct Parameters {
@@ -95,6 +97,7 @@ struct Parameters {
     StreamParameters stream;
     std::optional<std::uint64_t> known_index;  // set for a long poll
     int wait_ms = 0;                           // of a long poll or a create; 0: not set
+    std::string comment;                       // empty: not set
     std::string metric_names;                  // separated by commas; empty: all
 };
 

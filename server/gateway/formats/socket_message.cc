@@ -31,6 +31,10 @@ std::optional<Problem> decode_protobuf_json(std::string_view text, v1::ClientMes
 std::optional<Problem> decode_plain_transaction(nlohmann::json& json, v1::ClientMessage& message) {
     nlohmann::json operations = std::move(json["operations"]);
     json.erase("operations");
+    const Result<bool> omits_prev_values = take_omits_prev_values(json);
+    if (!omits_prev_values) {
+        return omits_prev_values.error();
+    }
     if (auto problem = decode_protobuf_json(json.dump(), message);
         problem || operations.is_null()) {
         return problem;
@@ -38,9 +42,10 @@ std::optional<Problem> decode_plain_transaction(nlohmann::json& json, v1::Client
     if (message.request_case() != v1::ClientMessage::REQUEST_NOT_SET ||
         !fsm::any_name(message).empty()) {
         return invalid(
-            "Beside \"operations\", the message can have only \"id\", \"timeout\", \"wait\" and "
-            "\"idempotency_key\".");
+            "Beside \"operations\", the message can have only \"id\", \"timeout\", \"wait\", "
+            "\"comment\", \"prev_values\" and \"idempotency_key\".");
     }
+    message.mutable_txn()->set_omits_prev_values(*omits_prev_values);
     return operations.is_array() ? take_operations(operations, *message.mutable_txn())
                                  : invalid("\"operations\" must be an array.");
 }

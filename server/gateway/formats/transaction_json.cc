@@ -114,17 +114,38 @@ void append_result(const v1::TransactionResult& result, std::string& out) {
 
 }  // namespace
 
-MaybeProblem parse_transaction_json(std::string_view body, v1::Transaction& transaction) {
+MaybeProblem parse_transaction_json(std::string_view body, Transact& call) {
     auto [json, fault, id] =
         parse_json_body(body, transaction_json_values_max, ValuePlace::operations);
     if (!fault.empty()) {
         return invalid("The body " + fault + ".");
     }
+    if (MaybeProblem problem = take_comment(json, call.guard.comment)) {
+        return problem;
+    }
+    const Result<bool> omits_prev_values = take_omits_prev_values(json);
+    if (!omits_prev_values) {
+        return omits_prev_values.error();
+    }
+    call.transaction.set_omits_prev_values(*omits_prev_values);
     if (!json.is_object() || json.size() != 1 || !json.contains("operations") ||
         !json["operations"].is_array()) {
         return invalid("The body must be {\"operations\":[…]}.");
     }
-    return take_operations(json["operations"], transaction);
+    return take_operations(json["operations"], call.transaction);
+}
+
+Result<bool> take_omits_prev_values(nlohmann::json& object) {
+    const auto member = object.find("prev_values");
+    if (member == object.end()) {
+        return false;
+    }
+    if (!member->is_boolean() && !member->is_null()) {
+        return invalid("\"prev_values\" must be true or false.");
+    }
+    const bool omits = *member == false;
+    object.erase(member);
+    return omits;
 }
 
 MaybeProblem take_operations(nlohmann::json& operations, v1::Transaction& transaction) {
@@ -135,7 +156,10 @@ MaybeProblem take_operations(nlohmann::json& operations, v1::Transaction& transa
                                (error->detail.ends_with('.') ? "" : "."),
                            error->reason);
         }
-        ++number;
+        // One too many is enough for the error.
+        if (++number > fsm::transaction_operations_max) {
+            break;
+        }
     }
     return std::nullopt;
 }

@@ -23,18 +23,6 @@ void append_index(fsm::Index index, std::string& out) {
     append_all(out, ",\"index\":", index);
 }
 
-void append_notes(const fsm::ValueNotes& notes, std::string& out) {
-    if (notes.time_ns != 0) {
-        out += ",\"time\":\"";
-        append_rfc3339(notes.time_ns, out);
-        out += '"';
-    }
-    if (notes.by) {
-        out += ",\"by\":";
-        append_json_string(*notes.by, out);
-    }
-}
-
 // From "index" to the end of the object.
 void end_value(const fsm::Value& value, const fsm::ValueNotes* details, std::size_t tied_count,
                std::int64_t utc_offset_ns, std::string& out) {
@@ -71,6 +59,22 @@ struct Folders {
 };
 
 }  // namespace
+
+void append_notes(const fsm::ValueNotes& notes, std::string& out) {
+    if (notes.time_ns != 0) {
+        out += ",\"time\":\"";
+        append_rfc3339(notes.time_ns, out);
+        out += '"';
+    }
+    if (const std::string_view author = notes.attribution.author(); !author.empty()) {
+        out += ",\"by\":";
+        append_json_string(author, out);
+    }
+    if (const std::string_view comment = notes.attribution.comment(); !comment.empty()) {
+        out += ",\"comment\":";
+        append_printable_json(comment, out);  // curl shows it in a terminal
+    }
+}
 
 void append_lease_member(const fsm::Bytes& lease, std::string& out) {
     if (lease) {
@@ -141,7 +145,7 @@ void append_version_json(const fsm::PastValue& version, std::string& out) {
 void append_change_json(const fsm::Event& change, std::int64_t utc_offset_ns, std::string& out) {
     const bool is_deletion = change.kind == fsm::Event::Kind::deleted;
     append_all(out, "{\"index\":", change.at_index);
-    append_notes({.time_ns = change.time_ns, .by = change.by}, out);
+    append_notes({.time_ns = change.time_ns, .attribution = change.attribution}, out);
     const std::string_view type = is_deletion         ? "deleted"
                                   : change.prev_value ? "updated"
                                                       : "created";

@@ -21,6 +21,9 @@ void append_expire_member(const fsm::Value& value, std::int64_t utc_offset_ns, s
 // ,"lease":"name" unless it is null.
 void append_lease_member(const fsm::Bytes& lease, std::string& out);
 
+// ,"time"?,"by"?,"comment"? Below, "by" stands for the last two.
+void append_notes(const fsm::ValueNotes& notes, std::string& out);
+
 // {"name","value","index","expire"?,"lease"?}. Unless `details` is null, also "time"?, "by"?,
 // "create_index", "version", and "tied" unless that is 0.
 void append_value_json(std::string_view name, const fsm::Value& value, std::int64_t utc_offset_ns,

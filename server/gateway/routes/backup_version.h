@@ -40,4 +40,10 @@ inline bool reads_users(const ApiRequest& request, fsm::Version version) {
            (request.http.header("Cairn-Max-Version").empty() && !is_old_command_line(request));
 }
 
+// The same for comments. Without them, a backup still has all values.
+inline bool reads_comments(const ApiRequest& request) {
+    return request.http.header("Cairn-Reads-Comments") == "true" ||
+           (request.http.header("Cairn-Max-Version").empty() && !is_old_command_line(request));
+}
+
 }  // namespace cairn::server

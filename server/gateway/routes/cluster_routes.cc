@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 
+#include "fsm/transaction.h"
 #include "server/base/address.h"
 #include "server/base/digest_field.h"
 #include "server/base/launcher.h"
@@ -51,6 +52,7 @@ Awaitable<HttpResponse> get_cluster(ApiRequest& request) {
     }
     nlohmann::ordered_json json = with_launcher(cluster_json(*status));
     json["max_value_bytes"] = request.service.options().max_value_bytes;
+    json["max_operations"] = fsm::transaction_operations_max_of(status->cluster_version);
     json["max_txn_ops"] = request.service.options().max_txn_ops;
     json["has_client_ca"] = request.options.has_client_ca;
     json["requires_client_cert"] = request.options.requires_client_cert;
@@ -245,7 +247,8 @@ Awaitable<HttpResponse> get_backup(ApiRequest& request) {
         co_return version.error();
     }
     const Result<CreateBackup::Answer> backup = co_await request.call(
-        CreateBackup{request.parameters.read, *version, reads_users(request, *version)});
+        CreateBackup{request.parameters.read, *version, reads_users(request, *version),
+                     reads_comments(request)});
     if (!backup) {
         co_return backup.error();
     }

@@ -104,7 +104,7 @@ Awaitable<HttpResponse> get_history_part(ApiRequest& request) {
     }
     Context& context = request.context;
     FollowHistory follow{{*request.parameters.cursor, request.parameters.read, *version,
-                          reads_users(request, *version)},
+                          reads_users(request, *version), reads_comments(request)},
                          context.following == context.user()};
     Result<ReadHistory::Answer> part = co_await request.call(follow);
     if (!part) {

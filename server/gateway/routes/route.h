@@ -63,6 +63,7 @@ struct Route {
 std::span<const Route> value_routes();
 std::span<const Route> waiter_routes();
 std::span<const Route> transaction_routes();
+std::span<const Route> plan_routes();
 std::span<const Route> flag_routes();
 std::span<const Route> history_routes();
 std::span<const Route> stream_routes();
@@ -167,6 +168,17 @@ Result<Call> default_call(const ApiRequest& /*request*/) {
 HttpResponse json_response(const nlohmann::ordered_json& json, int status = 200);
 // The same for secrets and rights, which no cache may keep.
 HttpResponse uncached_response(const nlohmann::ordered_json& json, int status = 200);
+
+// Adds the comment in the query to a guard, which may have one from the body.
+inline std::optional<Problem> add_query_comment(const ApiRequest& request, Guard& guard) {
+    if (request.parameters.comment.empty()) {
+        return std::nullopt;
+    }
+    if (!std::exchange(guard.comment, request.parameters.comment).empty()) {
+        return invalid("The request has a comment in the body and in the query; use only one.");
+    }
+    return std::nullopt;
+}
 
 // Returns 0 unless the text is 16 hexadecimal digits.
 std::uint64_t hexadecimal_id_of(std::string_view text);

@@ -225,7 +225,7 @@ std::span<const Route> all_routes() {
     static const std::vector<Route> all = [] {
         std::vector<Route> routes;
         for (const std::span<const Route> some :
-             {value_routes(), waiter_routes(), transaction_routes(), flag_routes(),
+             {value_routes(), waiter_routes(), transaction_routes(), plan_routes(), flag_routes(),
               history_routes(), stream_routes(), cluster_routes(), store_routes(), client_routes(),
               token_routes(), user_routes(), dashboard_routes()}) {
             routes.insert(routes.end(), some.begin(), some.end());

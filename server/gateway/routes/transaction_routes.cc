@@ -13,7 +13,7 @@ Result<Transact> parse_transaction(ApiRequest& request) {
     Transact call{.guard = {request.idempotency_key}};
     const std::string_view body = request.http.body;
     if (request.has_json_body()) {
-        if (const auto error = parse_transaction_json(body, call.transaction)) {
+        if (const auto error = parse_transaction_json(body, call)) {
             return *error;
         }
     } else if (!request.has_content_type(protobuf_type)) {
@@ -23,6 +23,9 @@ Result<Transact> parse_transaction(ApiRequest& request) {
         drop_excess_operations(call.transaction);
     } else {
         return invalid("The body is not a valid Transaction.");
+    }
+    if (auto problem = add_query_comment(request, call.guard)) {
+        return std::move(*problem);
     }
     // is_write stays set: clients rely on the outcome in the errors of every transaction.
     request.is_read = fsm::only_reads(call.transaction);
@@ -44,7 +47,7 @@ HttpResponse transaction_response(const ApiRequest& request, const v1::Transacti
 
 std::span<const Route> transaction_routes() {
     static constexpr Route routes[] = {
-        {"/v1/txn", "POST", Input::write | Input::body,
+        {"/v1/txn", "POST", Input::value_write | Input::body,
          serve_call<parse_transaction, transaction_response>},
     };
     return routes;

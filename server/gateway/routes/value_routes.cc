@@ -27,13 +27,13 @@ constexpr std::size_t usual_members_bytes = 48;
 
 Guard guard_of(const ApiRequest& request) {
     return {request.idempotency_key, request.if_match.kind != Precondition::Kind::absent,
-            request.parameters.wait_ms};
+            request.parameters.wait_ms, request.parameters.comment};
 }
 
-void add_name_header(std::string_view field, const fsm::Bytes& name, HttpResponse& response) {
-    if (name) {
+void add_text_header(std::string_view field, std::string_view text, HttpResponse& response) {
+    if (!text.empty()) {
         std::string encoded;
-        percent_encode_path(*name, encoded);
+        percent_encode_path(text, encoded);
         response.add_header(field, encoded);
     }
 }
@@ -45,14 +45,15 @@ void add_attribute_headers(const ApiRequest& request, const fsm::Value& value,
         response.add_header("Cairn-Expire",
                             rfc3339_text(fsm::utc_of(value.deadline_ns, request.utc_offset_ns())));
     }
-    add_name_header("Cairn-Lease", value.lease, response);
+    add_text_header("Cairn-Lease", value.lease.or_empty(), response);
     if (details == nullptr) {
         return;
     }
     if (details->time_ns != 0) {
         response.add_header("Cairn-Time", rfc3339_text(details->time_ns));
     }
-    add_name_header("Cairn-By", details->by, response);
+    add_text_header("Cairn-By", details->attribution.author(), response);
+    add_text_header("Cairn-Comment", details->attribution.comment(), response);
     response.add_header("Cairn-Create-Index", std::to_string(value.create_index()));
     response.add_header("Cairn-Version", std::to_string(value.version()));
 }
@@ -141,10 +142,12 @@ Result<Get> parse_get(const ApiRequest& request) {
 
 // ---- PUT and PATCH
 
-// Adds the name and the conditions in the headers.
+// Adds the name, the conditions in the headers, and the rest of the guard.
 std::optional<Problem> add_conditions(const ApiRequest& request, Put& put) {
     put.name = request.name;
-    put.guard = guard_of(request);
+    put.guard.idempotency_key = request.idempotency_key;
+    put.guard.is_conditional = request.if_match.kind != Precondition::Kind::absent;
+    put.guard.wait_ms = request.parameters.wait_ms;
     const bool must_be_new = request.if_none_match.kind != Precondition::Kind::absent;
     if (int{put.guard.is_conditional} + int{must_be_new} + int{put.prev_index.has_value()} +
             int{put.create} >
@@ -159,7 +162,7 @@ std::optional<Problem> add_conditions(const ApiRequest& request, Put& put) {
         put.prev_index = request.if_match.required_index();
     }
     put.create = put.create || must_be_new;
-    return std::nullopt;
+    return add_query_comment(request, put.guard);
 }
 
 Result<Put> parse_put(const ApiRequest& request) {
@@ -197,11 +200,16 @@ HttpResponse written_response(const ApiRequest& request, const Written& written)
 }
 
 Result<Touch> parse_touch(const ApiRequest& request) {
-    const Result<std::int64_t> ttl_ns = parse_touch_body(request.http.body);
+    Guard guard = guard_of(request);
+    guard.comment.clear();
+    const Result<std::int64_t> ttl_ns = parse_touch_body(request.http.body, guard.comment);
     if (!ttl_ns) {
         return ttl_ns.error();
     }
-    return Touch{request.name, *ttl_ns, request.if_match.required_index(), guard_of(request)};
+    if (auto problem = add_query_comment(request, guard)) {
+        return std::move(*problem);
+    }
+    return Touch{request.name, *ttl_ns, request.if_match.required_index(), std::move(guard)};
 }
 
 // ---- DELETE
@@ -406,7 +414,7 @@ std::span<const Route> value_routes() {
                                    Input::after_name | Input::keys_only | Input::at_index |
                                    Input::delimiter | Input::search | Input::details |
                                    Input::selection | Input::at | Input::wait;
-    constexpr std::uint64_t write = Input::name | Input::write;
+    constexpr std::uint64_t write = Input::name | Input::value_write;
     constexpr std::uint64_t put =
         write | Input::if_match | Input::if_none_match | Input::body | Input::wait;
     static constexpr Route routes[] = {
@@ -423,7 +431,7 @@ std::span<const Route> value_routes() {
         {"/v1/raw/{name}", "DELETE", write | Input::if_match,
          serve_call<parse_delete, deleted_response>},
         {"/v1/values", "GET, HEAD", list, list_values},
-        {"/v1/values", "DELETE", Input::write | Input::prefix_text,
+        {"/v1/values", "DELETE", Input::value_write | Input::prefix_text,
          serve_call<parse_delete_prefix, deleted_prefix_response>},
         {"/v1/history/{name}", "GET, HEAD",
          Input::name | Input::read | Input::after_index | Input::limit,

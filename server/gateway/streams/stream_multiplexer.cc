@@ -227,7 +227,7 @@ Task StreamMultiplexer::execute(std::shared_ptr<void> /*owner*/, Command command
     Context context = context_;
     context.timeout_ms = command.timeout_ms;
     context.room.charge = &room;
-    Guard guard;
+    Guard guard{.comment = message.comment()};
     if (!message.idempotency_key().empty()) {
         guard.idempotency_key = message.idempotency_key();
     }

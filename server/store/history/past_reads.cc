@@ -204,7 +204,8 @@ Procedure<Failure> read_backup_part(Asked<ReadHistory>& read, std::uint64_t foun
             history::read_part(archive, query.after, archive.end().place, part_bytes, part);
         if (progress != Progress::done ||
             (query.version_max < fsm::latest_version &&
-             !history::downgrade_part(query.version_max, *tokens, part, query.reads_users))) {
+             !history::downgrade_part(query.version_max, *tokens, part, query.reads_users,
+                                      query.reads_comments))) {
             return progress;
         }
         part.set_is_newest(history::decode_place(part.last()).place >= fsm::Cursor{served.index});

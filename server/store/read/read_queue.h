@@ -39,7 +39,7 @@ using ReadRequest =
                  AskedPointer<GetUsage>, AskedPointer<Write>, AskedPointer<ConfirmTokens>,
                  AskedPointer<GetStatus>, AskedPointer<CreateBackup>, AskedPointer<ReadRanges>,
                  AskedPointer<GetLease>, AskedPointer<ListLeases>, AskedPointer<ListChanges>,
-                 AskedPointer<ReadHistory>, std::shared_ptr<StreamOpen>>;
+                 AskedPointer<ReadHistory>, AskedPointer<GetOutcome>, std::shared_ptr<StreamOpen>>;
 
 struct Read {
     ReadRequest request;

@@ -6,7 +6,7 @@
 #include <utility>
 #include <variant>
 
-#include "fsm/transaction.h"
+#include "fsm/command.h"
 #include "fsm/values/list.h"
 #include "server/base/duration.h"
 #include "server/store/history/past_reads.h"
@@ -20,9 +20,8 @@ namespace {
 // and new streams look at. The last of them may exceed it.
 constexpr std::size_t reads_max = 5'000;
 constexpr std::size_t looked_at_max = 5'000;
-// Counting a prefix, and one operation of a transaction, take as long as looking at so many.
+// Counting a prefix takes as long as looking at so many.
 constexpr std::size_t usage_work = 100;
-constexpr std::size_t operation_work = 5;
 // A stream that resumes waits this long for the leader before it opens without an answer.
 constexpr std::int64_t first_part_doubt_ns = 500 * ns_per_ms;
 constexpr std::int64_t later_part_doubt_ns = 3000 * ns_per_ms;
@@ -79,6 +78,7 @@ ReadService::ReadService(raft::Node& node, const StoreState& state, StateLender&
       request_turn_(std::move(request_turn)),
       queue_(node, limits),
       etcd_(state, history, lender, limits.range_bytes_max, permits),
+      transactions_(lender),
       is_catching_up_(node.core().needs_copy()),
       recovered_index_(node.core().has_more_committed() ? node.core().commit_index() : 0) {
     show_freshness();
@@ -325,6 +325,10 @@ void ReadService::serve(const fsm::StateMachine& data, Read& read) {
         get != nullptr && !etcd_.can_serve(data, (*get)->query)) {
         return queue_for_next_turn(std::move(read));
     }
+    if (const auto* const transaction = std::get_if<AskedPointer<Write>>(&read.request);
+        transaction != nullptr && !transactions_.can_serve((*transaction)->query)) {
+        return queue_for_next_turn(std::move(read));
+    }
     with_request(read, [&](const auto& request) {
         note_served(*request, read.lease);
         if (reads_values(read)) {
@@ -404,14 +408,16 @@ void ReadService::serve(const fsm::StateMachine& /*data*/, AskedPointer<ReadHist
 }
 
 void ReadService::serve(const fsm::StateMachine& data, AskedPointer<Write>& transaction) {
-    fsm::Reading reading = fsm::read_transaction(data, transaction->query.command);
-    // A refused one has no values, but was parsed and checked all the same.
-    const std::size_t operations =
-        reading.values.empty() ? fsm::transaction_operations_max : reading.values.size();
-    looked_at_ += operation_work * operations;
-    transaction->answer.output = std::move(reading.output);
-    transaction->answer.read_values = std::move(reading.values);
-    answer(transaction);
+    looked_at_ += transactions_.serve(data, std::move(transaction));
+}
+
+void ReadService::serve(const fsm::StateMachine& data, AskedPointer<GetOutcome>& get) {
+    const GetOutcome& query = get->query;
+    get->served.now_utc_ns = now_utc_ns();
+    get->answer = {
+        fsm::find_outcome(data, {query.idempotency_key, query.fingerprint}, query.sender),
+        data.version()};
+    answer(get);
 }
 
 void ReadService::serve(const fsm::StateMachine& data, AskedPointer<ReadRanges>& ranges) {
@@ -561,6 +567,7 @@ void ReadService::sweep(std::int64_t now_ns, std::int64_t leaderless_ns, const N
 
 void ReadService::stop() {
     etcd_.stop();
+    transactions_.stop();
     std::vector<Read> all;
     queue_.take_expired(INT64_MAX, 0, all);
     for (Read& read : all) {

@@ -34,6 +34,7 @@
 #include "server/store/read/freshness.h"
 #include "server/store/read/read_progress.h"
 #include "server/store/read/read_queue.h"
+#include "server/store/read/transaction_reads.h"
 #include "server/store/store_state.h"
 
 namespace cairn::server {
@@ -160,6 +161,7 @@ class ReadService {
     void serve(const fsm::StateMachine& data, AskedPointer<List>& list);
     void serve(const fsm::StateMachine& data, AskedPointer<ListVersions>& list);
     void serve(const fsm::StateMachine& data, AskedPointer<GetUsage>& usage);
+    void serve(const fsm::StateMachine& data, AskedPointer<GetOutcome>& get);
     void serve(const fsm::StateMachine& data, AskedPointer<ListChanges>& list);
     void serve(const fsm::StateMachine& data, AskedPointer<ReadHistory>& asked);
     void serve(const fsm::StateMachine& data, AskedPointer<Write>& transaction);
@@ -195,6 +197,7 @@ class ReadService {
     std::function<void()> request_turn_;
     ReadQueue queue_;
     EtcdReads etcd_;
+    TransactionReads transactions_;
     Freshness freshness_;
     ReadProgress progress_;
     raft::Index leader_commit_ = 0;  // the highest that a leader has reported

@@ -28,8 +28,9 @@ Expected<> BackupDownload::choose_format() {
     RAFT_RETURN_IF_FAILED(read_content(0, fsm::snapshot::header_bytes, bytes));
     fsm::snapshot::Header state;
     if (bytes.size() == fsm::snapshot::header_bytes && fsm::snapshot::decode_header(bytes, state) &&
-        state.version > version_max_) {
-        downgrade_ = std::make_unique<fsm::SnapshotDowngrade>(version_max_);
+        state.version > query_.version_max) {
+        downgrade_ =
+            std::make_unique<fsm::SnapshotDowngrade>(query_.version_max, query_.reads_comments);
     }
     phase_ = downgrade_ ? Phase::downgrading : memory_ ? Phase::measuring : Phase::checking;
     return {};
@@ -65,12 +66,12 @@ Expected<> BackupDownload::downgrade() {
         return Error::damaged(*error);
     }
     header_.meta.configuration.retired_disks.clear();  // a restored cluster has other members
-    if (version_max_ < fsm::rejoin_version) {
+    if (query_.version_max < fsm::rejoin_version) {
         header_.meta.configuration.rejoins = 0;
     }
-    parts_ = downgrade_->result();
+    parts_ = std::move(downgrade_->result());
     if (auto& members = header_.meta.configuration.details;
-        version_max_ < fsm::cluster_backup_version && !parts_.store_name.empty() &&
+        query_.version_max < fsm::cluster_backup_version && !parts_.store_name.empty() &&
         !members.empty()) {
         members.front().address = fsm::legacy::address_with_store_name(parts_.store_name);
     }
@@ -110,6 +111,13 @@ Expected<> BackupDownload::read_piece(std::uint64_t number, std::string& out) {
     return {};
 }
 
+Expected<> BackupDownload::read_body(std::uint64_t offset, std::uint64_t bytes, std::string& out) {
+    const std::uint64_t first = parts_.original_offset(offset);
+    RAFT_RETURN_IF_FAILED(read_content(first, parts_.original_offset(offset + bytes) - first, out));
+    parts_.cut_comments(offset, out);
+    return {};
+}
+
 Expected<> BackupDownload::read_computed_chunk(std::uint64_t number, std::string& out) {
     // Returns the offset and the size of the chunk's share of the next part.
     auto share_of = [skip = number * header_.chunk_bytes,
@@ -123,7 +131,7 @@ Expected<> BackupDownload::read_computed_chunk(std::uint64_t number, std::string
     const auto [head_offset, head_bytes] = share_of(parts_.head.size());
     const auto [body_offset, body_bytes] = share_of(parts_.body_bytes);
     const auto [tail_offset, tail_bytes] = share_of(parts_.tail.size());
-    RAFT_RETURN_IF_FAILED(read_content(parts_.body_offset + body_offset, body_bytes, out));
+    RAFT_RETURN_IF_FAILED(read_body(body_offset, body_bytes, out));
     out.insert(0, parts_.head, head_offset, head_bytes)
         .append(parts_.tail, tail_offset, tail_bytes);
     const raft::SnapshotChunkHeader chunk{

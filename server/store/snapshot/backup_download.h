@@ -13,17 +13,18 @@
 #include "fsm/snapshot/snapshot_downgrade.h"
 #include "raft/disk/snapshot_reader.h"
 #include "server/base/expected.h"
+#include "server/store/queries.h"
 #include "server/store/snapshot/memory_snapshot.h"
 
 namespace cairn::server {
 
 class BackupDownload {
  public:
-    // `version_max` is the newest format that the client reads; at least fsm::stores_version.
-    BackupDownload(std::unique_ptr<raft::SnapshotReader> reader, fsm::Version version_max)
-        : reader_(std::move(reader)), version_max_(version_max) {}
-    BackupDownload(std::shared_ptr<MemorySnapshot> memory, fsm::Version version_max)
-        : memory_(std::move(memory)), version_max_(version_max) {}
+    // The query's `version_max` is at least fsm::stores_version.
+    BackupDownload(std::unique_ptr<raft::SnapshotReader> reader, const CreateBackup& query)
+        : reader_(std::move(reader)), query_(query) {}
+    BackupDownload(std::shared_ptr<MemorySnapshot> memory, const CreateBackup& query)
+        : memory_(std::move(memory)), query_(query) {}
 
     // Takes one step through the snapshot, of about a megabyte at most. Repeat it until
     // is_prepared(), when all bytes have been verified, or until it fails.
@@ -48,11 +49,12 @@ class BackupDownload {
     void begin_checking();
     Expected<> downgrade();
     Expected<> check_next_piece();
+    Expected<> read_body(std::uint64_t offset, std::uint64_t bytes, std::string& out);
     Expected<> read_computed_chunk(std::uint64_t number, std::string& out);
 
     const std::unique_ptr<raft::SnapshotReader> reader_;  // one of these two is null
     const std::shared_ptr<MemorySnapshot> memory_;
-    const fsm::Version version_max_;
+    const CreateBackup query_;
     Phase phase_ = Phase::choosing_format;
     std::uint64_t checked_pieces_ = 0;
     std::uint64_t bytes_ = 0;  // bytes_ and crc_ cover the pieces checked so far

@@ -40,7 +40,7 @@ class BackupService {
  private:
     // While a job is running, this belongs to it.
     struct File {
-        void check(raft::SnapshotStore& store, fsm::Version version_max);
+        void check(raft::SnapshotStore& store, const CreateBackup& query);
 
         std::unique_ptr<BackupDownload> reader;  // null before the first check, and after an error
         std::string piece;

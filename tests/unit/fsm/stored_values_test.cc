@@ -110,9 +110,9 @@ TEST_CASE("stored values: loaded ones are found like inserted ones") {
 }
 
 TEST_CASE("stored values: one keeps its author when it gets a deadline, and frees it in the end") {
-    const Bytes author("ci");
+    const Attribution author("ci");
     const std::string name(512, 'n');
-    auto plain = Stored::create(name, {{Bytes("x"), 4}, {.time_ns = 9, .by = author}});
+    auto plain = Stored::create(name, {{Bytes("x"), 4}, {.time_ns = 9, .attribution = author}});
     auto expiring = plain->copy();
     StoredValue value = expiring->take();
     value.deadline_ns = 20;
@@ -121,7 +121,7 @@ TEST_CASE("stored values: one keeps its author when it gets a deadline, and free
     CHECK(expiring->deadline_ns() == 20);
     for (auto* stored : {&plain, &expiring}) {
         CHECK((*stored)->name() == name);
-        CHECK(*(*stored)->notes().by == "ci");
+        CHECK((*stored)->attribution().author() == "ci");
         CHECK((*stored)->notes().time_ns == 9);
         stored->reset();
     }

@@ -271,10 +271,6 @@ TEST_CASE("lease: what can't be one") {
     Operations full;
     for (int i = 0; i < static_cast<int>(tied_values_max); ++i) {
         full.put("many/" + std::to_string(i), "").set_lease("d");
-        if (full.transaction.operations_size() == transaction_operations_max) {
-            REQUIRE(m.run(full).status == Status::ok);
-            full.transaction.Clear();
-        }
     }
     REQUIRE(m.run(full).status == Status::ok);
     CHECK(m.put("one more", "", "d") == 0);

@@ -65,7 +65,7 @@ TEST_CASE("user rights: tokens and sessions follow every change at once") {
         alice.may(Permission::READWRITE, "a");
         alice.change(grant_role("alice", "app"));
         CHECK(alice.set_by_all("a") == allowed);
-        CHECK(alice.events.at(0).by.or_empty() == "alice");
+        CHECK(alice.events.at(0).attribution.author() == "alice");
         CHECK(alice.set("a", alice_session + 1) == Status::forbidden);  // the login
         const SharedTokens published = alice.machine.tokens();
         alice.change(loss);

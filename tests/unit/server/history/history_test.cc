@@ -40,10 +40,10 @@ std::string text_of(std::string_view name, const fsm::Value& value) {
 
 std::string text_of(const fsm::Event& event) {
     return Cursor::after(event).format() + ":" + std::to_string(static_cast<int>(event.kind)) +
-           (event.expired ? " expired " : " ") + std::string(event.by.or_empty()) + " " +
-           std::to_string(event.time_ns) + " " + std::to_string(event.value.deadline_ns) + " " +
-           text_of(event.name, event.value) + text_of("", event.prev_value.value_or(fsm::Value())) +
-           "\n";
+           (event.expired ? " expired " : " ") + std::string(event.attribution.author()) +
+           std::string(event.attribution.comment()) + " " + std::to_string(event.time_ns) + " " +
+           std::to_string(event.value.deadline_ns) + " " + text_of(event.name, event.value) +
+           text_of("", event.prev_value.value_or(fsm::Value())) + "\n";
 }
 
 // What a restore must bring back.
@@ -157,7 +157,11 @@ void HistoryModel::write_transaction(fsm::TokenId sender) {
             operations.remove_prefix("b/");
         }
     }
-    apply(fsm::test::command_of(operations, sender));
+    std::string command = fsm::test::command_of(operations, sender);
+    if (last_index() % 3 == 0) {
+        fsm::append_comment("after " + std::to_string(last_index()), command);
+    }
+    apply(command);
 }
 
 void HistoryModel::write() {
@@ -365,7 +369,7 @@ void HistoryModel::check_changes() {
          event != events_.rend() && event->at_index > scan.since.index; ++event) {
         if ((event->name.starts_with(scan.ranges[0].first) ||
              event->name.starts_with(scan.ranges[1].first)) &&
-            (scan.by.empty() || event->by.or_empty() == scan.by) &&
+            (scan.by.empty() || event->attribution.author() == scan.by) &&
             event->time_ns <= scan.latest_ns) {
             expected += text_of(*event);
         }
@@ -398,8 +402,11 @@ std::string downgraded(const std::string& snapshot) {
         downgrade.feed(snapshot.substr(downgrade.offset(), fsm::SnapshotDowngrade::piece_bytes))) {
     }
     REQUIRE(!downgrade.error().has_value());
-    const auto& [head, body_offset, body_bytes, tail, store_name] = downgrade.result();
-    return head + snapshot.substr(body_offset, body_bytes) + tail;
+    const fsm::SnapshotDowngrade::Result& parts = downgrade.result();
+    std::string body = snapshot.substr(parts.body_offset,
+                                       parts.original_offset(parts.body_bytes) - parts.body_offset);
+    parts.cut_comments(0, body);
+    return parts.head + body + parts.tail;
 }
 
 void HistoryModel::check_redo(bool has_old_base, bool has_old_changes) {

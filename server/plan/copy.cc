@@ -1,0 +1,158 @@
+// Plans a copy or a rename, by comparing the sources with their targets at one moment.
+#include <utility>
+#include <vector>
+
+#include "fsm/text.h"
+#include "server/plan/actions.h"
+#include "server/plan/searches.h"
+
+namespace cairn::plan {
+namespace {
+
+class CopyPlanner {
+ public:
+    CopyPlanner(const Copy& copy, Planning& planning, PageBuilder& page)
+        : copy_(copy), planning_(planning), page_(page) {}
+
+    Procedure<std::optional<Problem>> plan_value();
+    Procedure<std::optional<Problem>> plan_folder();
+
+ private:
+    Item item_of(ValuePair pair) const;
+    // A folder that moves up is a part of its target.
+    bool is_in_source(const Item& item) const {
+        return copy_.is_folder() && item.name.starts_with(copy_.from);
+    }
+    bool is_wanted(const Item& item) const;
+    void add_item(Item item);
+
+    const Copy& copy_;
+    Planning& planning_;
+    PageBuilder& page_;
+};
+
+Procedure<std::optional<Problem>> CopyPlanner::plan_value() {
+    ValuePair pair;
+    for (const bool is_source : {true, false}) {
+        const std::string& name = is_source ? copy_.from : copy_.to;
+        Result<std::optional<Value>> value = co_await planning_.reads.get(name, planning_.index);
+        if (!value) {
+            co_return value.error();
+        }
+        const std::vector<std::string_view> names(value->has_value() ? 1 : 0, name);
+        const Result<Names> leases = co_await find_leases(planning_.reads, names);
+        if (!leases) {
+            co_return leases.error();
+        }
+        if (value->has_value()) {
+            (*value)->is_lease = !leases->empty();
+        } else if (is_source) {
+            co_return Problem{server::Cause::not_found,
+                              "There is no value " + server::shown(name) +
+                                  ". For a folder, end both names with a slash."};
+        }
+        (is_source ? pair.left : pair.right) = std::move(*value);
+    }
+    Item item = item_of(std::move(pair));
+    if (item.name > page_.request().after && page_.begin(item.name) && is_wanted(item)) {
+        add_item(std::move(item));
+    }
+    co_return std::nullopt;
+}
+
+Procedure<std::optional<Problem>> CopyPlanner::plan_folder() {
+    const std::string& after = page_.request().after;
+    if (!after.empty() && !after.starts_with(copy_.to)) {
+        co_return server::invalid("\"after\" must be the \"next\" of the page before.");
+    }
+    const std::string after_source =
+        after.empty() ? "" : copy_.from + after.substr(copy_.to.size());
+    ValueCursor sources(planning_.reads, {copy_.from, after_source, planning_.index});
+    ValueCursor targets(planning_.reads, {copy_.to, after, planning_.index});
+    ValueCursor source_leases(planning_.reads, {.prefix = copy_.from, .only_leases = true});
+    ValueCursor target_leases(planning_.reads, {.prefix = copy_.to, .only_leases = true});
+    std::optional<Problem> problem = co_await sources.seek({});
+    // With `prune`, a mistyped source would otherwise delete the whole target.
+    if (!problem && after.empty() && sources.is_at_end()) {
+        problem = Problem{server::Cause::not_found,
+                          "There are no values under " + server::shown(copy_.from) + "."};
+    }
+    while (!problem && (copy_.prunes || !sources.is_at_end())) {
+        // Without `prune`, the other values of the target don't matter.
+        if (!copy_.prunes) {
+            problem = co_await targets.seek(copy_.to + sources.name().substr(copy_.from.size()));
+        }
+        Result<std::optional<ValuePair>> next =
+            problem ? *problem : co_await take_pair(sources, targets);
+        if (!next || !next->has_value()) {
+            co_return next ? std::nullopt : std::optional(next.error());
+        }
+        Item item = item_of(std::move(**next));
+        if (!page_.begin(item.name)) {
+            break;
+        }
+        if (is_wanted(item)) {
+            problem = co_await mark_lease(source_leases, item.source, item.wanted);
+            if (!problem) {
+                problem = co_await mark_lease(target_leases, item.name, item.now);
+            }
+            if (problem) {
+                break;
+            }
+            add_item(std::move(item));
+        }
+        problem = co_await sources.seek({});
+    }
+    co_return problem;
+}
+
+Item CopyPlanner::item_of(ValuePair pair) const {
+    Item item{copy_.to + pair.rest, std::move(pair.right), std::move(pair.left)};
+    if (item.wanted) {
+        item.source = copy_.from + pair.rest;
+        item.is_rename = copy_.is_rename;
+    }
+    return item;
+}
+
+bool CopyPlanner::is_wanted(const Item& item) const {
+    const Request& request = page_.request();
+    return item.wanted ? request.selects(item.name) || request.selects(item.source)
+                       : request.selects(item.name) && !is_in_source(item);
+}
+
+void CopyPlanner::add_item(Item item) {
+    const std::optional<Omission> of_source =
+        item.wanted ? copy_omission(item.source, item.wanted, planning_.now_ns) : std::nullopt;
+    if (of_source) {
+        const std::string detail = "has a source that " + std::string(of_source->detail);
+        page_.add_omitted(std::move(item), {of_source->reason, detail});
+    } else if (const auto of_target = copy_omission(item.name, item.now, planning_.now_ns)) {
+        page_.add_omitted(std::move(item), *of_target);
+    } else if (is_in_source(item)) {
+        page_.add_conflict(std::move(item), Item::Reason::inside_source,
+                           "would be inside the source again");
+    } else if (!fsm::is_storable_name(item.name)) {
+        page_.add_conflict(std::move(item), Item::Reason::name_too_long,
+                           "would have more than 4096 bytes");
+    } else if (has_same_content(item.now, item.wanted) &&
+               has_same_expiry(*item.now, *item.wanted)) {
+        page_.add_unchanged(std::move(item));
+    } else if (!item.now || !item.wanted || copy_.overwrites) {
+        page_.add(std::move(item));
+    } else if (copy_.is_rename) {
+        page_.add_conflict(std::move(item), Item::Reason::exists, "exists, and differs");
+    } else {
+        page_.add_omitted(std::move(item), {Item::Reason::exists, "exists, and differs"});
+    }
+}
+
+}  // namespace
+
+Procedure<std::optional<Problem>> plan_action(const Copy& copy, Planning& planning,
+                                              PageBuilder& page) {
+    CopyPlanner planner(copy, planning, page);
+    co_return co_await (copy.is_folder() ? planner.plan_folder() : planner.plan_value());
+}
+
+}  // namespace cairn::plan

@@ -1,0 +1,411 @@
+#include "server/plan/plan_call.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "fsm/transaction.h"
+#include "server/base/clock.h"
+#include "server/base/duration.h"
+#include "server/plan/planner.h"
+#include "server/plan/searches.h"
+#include "server/plan/service_reads.h"
+#include "server/service/history_calls.h"
+
+namespace cairn::plan {
+namespace {
+
+using server::Awaitable;
+using server::Cause;
+using server::Reason;
+
+constexpr std::size_t preview_bytes_max = std::size_t{2} << 20;
+constexpr std::size_t preview_examined_max = 100'000;
+constexpr std::size_t listed_conflicts_max = 1000;
+constexpr std::size_t listed_skips_max = 10'000;
+constexpr std::size_t undone_indexes_max = 10'000;  // each takes a read
+
+std::size_t bytes_in(const std::optional<Value>& value) {
+    return value ? value->bytes.or_empty().size() : 0;
+}
+
+// Collects the items of a plan, as far as one response and one transaction can have them.
+class Collector {
+ public:
+    Collector(bool is_dry_run, fsm::Version version, std::size_t body_bytes_max)
+        : is_dry_run_(is_dry_run),
+          is_large_allowed_(version >= fsm::large_transactions_version),
+          body_bytes_max_(body_bytes_max) {}
+
+    bool add(Item item);
+    // Moves the content out of the items. `now_ns` is for the time that values have left.
+    server::v1::Transaction take_transaction(std::int64_t now_ns);
+
+    PlanResult result;
+    Names depended_names;  // see find_outdating_change()
+    std::size_t change_count = 0;
+    std::size_t held_bytes = 0;
+    std::size_t written_bytes = 0;
+    bool is_too_large = false;
+
+ private:
+    // Before its version, a put with a condition returns the old value, and results are limited.
+    bool needs_own_check(const Item& item) const {
+        return !is_large_allowed_ && item.wanted &&
+               bytes_in(item.now) > fsm::returned_bytes_max / fsm::small_transaction_operations_max;
+    }
+    void count_change(const Item& item);
+    void add_operations(const Item& item, std::int64_t now_ns,
+                        server::v1::Transaction& transaction) const;
+
+    const bool is_dry_run_;
+    const bool is_large_allowed_;
+    const std::size_t body_bytes_max_;
+    std::size_t operation_count_ = 0;
+    std::size_t conflict_count_ = 0;
+    std::size_t skip_count_ = 0;
+};
+
+bool Collector::add(Item item) {
+    const std::size_t name_bytes = item.name.size() + item.source.size();
+    const bool is_change = item.change_count() != 0;
+    result.has_conflicts = result.has_conflicts || item.kind == Item::Kind::conflict;
+    if (is_dry_run_) {
+        held_bytes += sizeof(Item) + name_bytes + bytes_in(item.now) + bytes_in(item.wanted);
+        result.items.push_back(std::move(item));
+        return held_bytes < preview_bytes_max;
+    }
+    if (!is_change && item.kind == Item::Kind::skipped && ++skip_count_ > listed_skips_max) {
+        result.is_truncated = true;
+        return true;
+    }
+    if (item.reason != Item::Reason::temporary && item.reason != Item::Reason::lease &&
+        item.reason != Item::Reason::conflict) {
+        depended_names.insert(item.name);
+        if (!item.source.empty()) {
+            depended_names.insert(item.source);
+        }
+    }
+    if (is_change) {
+        count_change(item);
+    } else {
+        item.now.reset();
+        item.wanted.reset();
+    }
+    if (item.now && !needs_own_check(item)) {
+        item.now->bytes = nullptr;
+    }
+    conflict_count_ += item.kind == Item::Kind::conflict ? 1 : 0;
+    held_bytes += 2 * (sizeof(Item) + name_bytes) + bytes_in(item.now) + bytes_in(item.wanted);
+    result.items.push_back(std::move(item));
+    return !is_too_large && conflict_count_ < listed_conflicts_max;
+}
+
+void Collector::count_change(const Item& item) {
+    constexpr std::size_t operation_bytes = 24;
+    const std::size_t operations =
+        1U + (item.source.empty() ? 0 : 1) + (needs_own_check(item) ? 1 : 0);
+    change_count += item.change_count();
+    operation_count_ += operations;
+    written_bytes += operations * operation_bytes + item.name.size() + item.source.size() +
+                     (item.kind == Item::Kind::change ? bytes_in(item.wanted) : 0);
+    is_too_large =
+        written_bytes > body_bytes_max_ ||
+        (is_large_allowed_
+             ? std::cmp_greater(change_count, fsm::transaction_operations_max)
+             : std::cmp_greater(operation_count_, fsm::small_transaction_operations_max));
+}
+
+server::v1::Transaction Collector::take_transaction(std::int64_t now_ns) {
+    server::v1::Transaction transaction;
+    transaction.set_omits_prev_values(is_large_allowed_);
+    for (Item& item : result.items) {
+        if (item.change_count() != 0) {
+            add_operations(item, now_ns, transaction);
+        }
+        for (std::optional<Value>* const value : {&item.now, &item.wanted}) {
+            if (value->has_value()) {
+                (*value)->bytes = nullptr;
+            }
+        }
+    }
+    return transaction;
+}
+
+void Collector::add_operations(const Item& item, std::int64_t now_ns,
+                               server::v1::Transaction& transaction) const {
+    const auto add = [&transaction](const std::string& name, Index index, bool deletes) {
+        server::v1::TransactionOperation& operation = *transaction.add_operations();
+        if (deletes) {
+            fsm::set_any_name(name, *operation.mutable_delete_());
+            operation.mutable_delete_()->set_prev_index(index);
+        } else {
+            fsm::set_any_name(name, *operation.mutable_check());
+            operation.mutable_check()->set_index(index);
+        }
+    };
+    const bool is_put = item.kind == Item::Kind::change && item.wanted;
+    if (!is_put || needs_own_check(item)) {
+        add(item.name, item.now->index, !item.wanted);
+    }
+    if (is_put) {
+        server::Put put{.name = item.name, .value = std::string(*item.wanted->bytes)};
+        put.create = !item.now;
+        if (item.now && !needs_own_check(item)) {
+            put.prev_index = item.now->index;
+        }
+        if (item.wanted->expire_ns != 0) {
+            put.ttl_ns =
+                std::clamp<std::int64_t>(item.wanted->expire_ns - now_ns, 1, fsm::ttl_ns_max);
+        }
+        move_put(put, *transaction.add_operations()->mutable_put());
+    }
+    if (!item.source.empty()) {
+        add(item.source, item.wanted->index, item.deletes_source());
+    }
+}
+
+Problem changed_since(std::string_view name, std::string_view moment) {
+    return {Cause::wrong_index, (name.empty() ? "A value" : server::shown(name)) +
+                                    " has changed since " + std::string(moment) +
+                                    "; nothing was changed. Plan it again."};
+}
+
+class PlanRun {
+ public:
+    PlanRun(server::Service& service, server::Context& context, PlanCall& call,
+            const server::Served& present, fsm::Version version)
+        : service_(service),
+          context_(context),
+          call_(call),
+          present_(present),
+          collector_(call.is_dry_run, version, service.options().body_bytes_max()),
+          reads_(service, context, present.index,
+                 [this] { return planning_.held_bytes + collector_.held_bytes; }) {}
+
+    Awaitable<Result<PlanResult>> run();
+    // Returns the result of the first request with the key, which has written at this index.
+    Awaitable<PlanResult> replay(Index index);
+
+ private:
+    Awaitable<std::optional<Problem>> plan();
+    Awaitable<std::optional<Problem>> resolve(server::Moment moment, Revert& revert);
+    Awaitable<std::optional<Problem>> check_unchanged();
+    Awaitable<std::optional<Problem>> write();
+    Problem too_large() const;
+
+    server::Service& service_;
+    server::Context& context_;
+    PlanCall& call_;
+    const server::Served present_;
+    const std::int64_t began_ns_ = server::system_clock().steady_ns();
+    Collector collector_;
+    ServiceReads reads_;
+    // An undo holds both the old and the new content of each name.
+    Planning planning_{reads_, call_.planned_at.value_or(present_.index), present_.now_utc_ns,
+                       2 * service_.options().body_bytes_max() + (std::size_t{8} << 20)};
+};
+
+Awaitable<Result<PlanResult>> PlanRun::run() {
+    std::optional<Problem> problem = co_await plan();
+    PlanResult& result = collector_.result;
+    if (!problem && call_.is_dry_run) {
+        result.index = planning_.index;
+    } else if (!problem && !result.has_conflicts) {
+        problem = collector_.is_too_large ? too_large() : co_await check_unchanged();
+        if (!problem && collector_.change_count != 0) {
+            problem = co_await write();
+        }
+    }
+    if (problem) {
+        co_return std::move(*problem);
+    }
+    co_return std::move(result);
+}
+
+Awaitable<std::optional<Problem>> PlanRun::plan() {
+    if (planning_.index > present_.index) {
+        co_return server::invalid("\"planned_at\" is ahead of this cluster, which is at " +
+                                  std::to_string(present_.index) + ".");
+    }
+    if (const auto* const undo = std::get_if<Undo>(&call_.request.action)) {
+        std::size_t count = 0;
+        for (const IndexRange& range : undo->ranges) {
+            count += std::min<Index>(range.last - range.first, undone_indexes_max) + 1;
+        }
+        if (count > undone_indexes_max) {
+            co_return too_large();
+        }
+    } else if (auto* const revert = std::get_if<Revert>(&call_.request.action)) {
+        if (std::optional<Problem> problem = co_await resolve(*call_.to, *revert)) {
+            co_return problem;
+        }
+    }
+    const Sink sink = [this](Item item) { return collector_.add(std::move(item)); };
+    Result<Summary> summary = co_await reads_.run(make_plan(call_.request, planning_, sink));
+    if (!summary) {
+        co_return summary.error();
+    }
+    collector_.result.summary = {summary->unchanged_count,
+                                 call_.is_dry_run ? std::move(summary->next) : std::nullopt};
+    co_return std::nullopt;
+}
+
+// No change is between a moment and itself, so this only looks the moment up.
+Awaitable<std::optional<Problem>> PlanRun::resolve(server::Moment moment, Revert& revert) {
+    revert.to = moment.index;
+    if (moment.utc_ns) {
+        server::FindChanges find{revert.prefix.value_or(revert.name.value_or("")),
+                                 {.since = moment, .until = moment, .needs_exact_until = true}};
+        const Result<server::ListChanges::Answer> found =
+            co_await service_.call(context_, std::move(find));
+        if (!found) {
+            context_.receipt.discard_preparation(found.error().cause);
+            co_return found.error();
+        }
+        revert.to = context_.receipt.served->index;
+        context_.receipt = {};
+    }
+    collector_.result.to = revert.to;
+    co_return std::nullopt;
+}
+
+// The conditions of the write cover only the time since the state was read.
+Awaitable<std::optional<Problem>> PlanRun::check_unchanged() {
+    if (planning_.index == present_.index) {
+        co_return std::nullopt;
+    }
+    const Result<std::optional<Change>> change = co_await reads_.run(
+        find_outdating_change(call_.request, planning_, collector_.depended_names, present_.index));
+    if (!change || !change->has_value()) {
+        co_return change ? std::nullopt : std::optional(change.error());
+    }
+    const Change& found = **change;
+    Problem problem = changed_since(found.name, "index " + std::to_string(planning_.index));
+    problem.failed.push_back({0, found.name, found.after ? found.after->index : 0});
+    co_return problem;
+}
+
+Awaitable<std::optional<Problem>> PlanRun::write() {
+    // The message and the command each have the values, and encoding needs a third copy.
+    const std::size_t bytes = collector_.held_bytes + 2 * collector_.written_bytes;
+    if (std::optional<Problem> problem = reads_.charge(bytes)) {
+        co_return problem;
+    }
+    const std::int64_t now_ns =
+        present_.now_utc_ns + server::system_clock().steady_ns() - began_ns_;
+    server::Transact transact{{}, call_.guard, fsm::planned_operations_max};
+    transact.transaction =
+        co_await service_.worker().run(true, [&] { return collector_.take_transaction(now_ns); });
+    const auto output = co_await service_.call(context_, std::move(transact));
+    if (output) {
+        collector_.result.index = output->index();
+        co_return std::nullopt;
+    }
+    Problem problem = output.error();
+    if (problem.cause == Cause::wrong_index && !problem.failed.empty()) {
+        problem.detail = changed_since(problem.failed.front().name, "it was read").detail;
+    }
+    co_return problem;
+}
+
+// The store keeps only the transaction's outcome. The plan of the moment before it is the same as
+// the first one, unless it has names that were created in between.
+Awaitable<PlanResult> PlanRun::replay(Index index) {
+    Names written;
+    const auto take = [&](Change& change) {
+        written.insert(std::move(change.name));
+        planning_.now_ns = change.time_ns;
+        return true;
+    };
+    const Result<std::size_t> hidden =
+        co_await reads_.run(read_changes(reads_, {"", index - 1, index, true}, take));
+    planning_.index = call_.planned_at.value_or(index - 1);
+    if (call_.to && call_.to->ago_ns) {
+        call_.to = server::Moment{.utc_ns = planning_.now_ns - *call_.to->ago_ns};
+    }
+    const bool is_known = hidden && *hidden == 0 && !written.empty();
+    const std::optional<Problem> problem = is_known ? co_await plan() : std::nullopt;
+    if (!is_known || problem) {
+        co_return PlanResult{.index = index, .is_truncated = true};
+    }
+    PlanResult& result = collector_.result;
+    std::erase_if(result.items, [&](const Item& item) {
+        return item.kind == Item::Kind::conflict ||
+               (item.change_count() != 0 &&
+                !written.contains(item.kind == Item::Kind::change ? item.name : item.source));
+    });
+    result.index = index;
+    result.is_truncated = result.is_truncated || collector_.is_too_large;
+    result.has_conflicts = false;
+    co_return std::move(result);
+}
+
+Problem PlanRun::too_large() const {
+    return {Cause::conflict,
+            "The changes are too many or too large for one transaction. This command makes them in "
+            "steps: " +
+                command_for(call_.request),
+            Reason::too_many_changes};
+}
+
+Awaitable<Result<PlanResult>> serve(server::Service& service, server::Context& context,
+                                    PlanCall& call) {
+    const server::Guard& guard = call.guard;
+    // An earlier request with the key is either found here, or applied after the plan's moment.
+    server::GetOutcome get{call.is_dry_run ? "" : guard.idempotency_key.value_or(""),
+                           guard.fingerprint.value_or(0)};
+    const Result<server::GetOutcome::Answer> kept = co_await service.call(context, std::move(get));
+    if (!kept) {
+        context.receipt.discard_preparation(kept.error().cause);
+        co_return kept.error();
+    }
+    server::Served present = *context.receipt.served;
+    present.now_utc_ns =
+        present.now_utc_ns != 0 ? present.now_utc_ns : server::system_clock().utc_ns();
+    context.receipt = {};
+    PlanRun run(service, context, call, present, kept->version);
+    if (!kept->output) {
+        Result<PlanResult> result = co_await run.run();
+        // A first request with the key was still under way, and may have had another plan.
+        if (!result || !context.receipt.is_replayed) {
+            co_return result;
+        }
+        const server::Receipt receipt = context.receipt;
+        PlanRun again(service, context, call, {.index = result->index}, kept->version);
+        PlanResult replayed = co_await again.replay(result->index);
+        context.receipt = receipt;
+        co_return replayed;
+    }
+    const fsm::Output& output = *kept->output;
+    if (output.status == fsm::Status::idempotency_mismatch) {
+        co_return server::problem_of(output, *guard.idempotency_key);
+    }
+    const Result<PlanResult> result = output.status == fsm::Status::ok
+                                          ? Result<PlanResult>(co_await run.replay(output.index))
+                                          : changed_since("", "it was read");
+    context.receipt = {.served = server::Served{.index = output.index}, .is_replayed = true};
+    co_return result;
+}
+
+}  // namespace
+
+Awaitable<Result<PlanResult>> call_plan(server::Service& service, server::Context& context,
+                                        PlanCall call) {
+    std::optional<Problem> problem = check(call.request);
+    problem = problem ? problem : server::check_idempotency_key(call.guard);
+    problem = problem ? problem : server::check_comment(call.guard.comment);
+    if (problem) {
+        co_return std::move(*problem);
+    }
+    call.request.examined_max = call.is_dry_run ? preview_examined_max : SIZE_MAX;
+    Result<PlanResult> result = co_await serve(service, context, call);
+    server::Receipt& receipt = context.receipt;
+    // The receipt of a read would give the audit log an index at which nothing was written.
+    if (!receipt.timing && !receipt.is_replayed) {
+        receipt.served.reset();
+    }
+    co_return result;
+}
+
+}  // namespace cairn::plan

@@ -1,0 +1,224 @@
+#include "server/plan/planner.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+#include <vector>
+
+#include "fsm/text.h"
+#include "server/base/shell_word.h"
+#include "server/plan/actions.h"
+#include "server/plan/searches.h"
+
+namespace cairn::plan {
+namespace {
+
+using server::invalid;
+using server::shown;
+
+std::optional<Problem> check_action(const Undo& undo, const Names& /*names*/) {
+    Index last = 0;
+    for (const IndexRange& range : undo.ranges) {
+        if (range.first == 0 || range.last < range.first) {
+            return invalid(range_text(range) + " is not an index or a range of indexes.");
+        }
+        if (range.first <= std::exchange(last, range.last)) {
+            return invalid("The index " + std::to_string(range.first) + " is given twice.");
+        }
+    }
+    return undo.ranges.empty() ? std::optional(invalid("Name at least one index to undo."))
+                               : std::nullopt;
+}
+
+// Such a name is most likely a mistake, such as a name without its folder.
+std::optional<Problem> check_inside(const Names& names, const auto& is_inside) {
+    const auto outside = std::ranges::find_if_not(names, is_inside);
+    if (outside == names.end()) {
+        return std::nullopt;
+    }
+    return invalid("The request can't change " + shown(*outside) +
+                   "; \"names\" takes the whole names of its values.");
+}
+
+std::optional<Problem> check_action(const Revert& revert, const Names& names) {
+    if ((revert.name && !fsm::is_storable_name(*revert.name)) ||
+        (revert.prefix && !fsm::is_storable_prefix(*revert.prefix))) {
+        return invalid("A name or prefix must have 1 to 4096 bytes.");
+    }
+    return check_inside(names, [&](const std::string& name) {
+        return name == revert.name || (revert.prefix && name.starts_with(*revert.prefix));
+    });
+}
+
+std::optional<Problem> check_action(const Copy& copy, const Names& names) {
+    if (!fsm::is_storable_name(copy.from) || !fsm::is_storable_name(copy.to)) {
+        return invalid("The source and the target must have 1 to 4096 bytes.");
+    }
+    if (copy.is_folder() != copy.to.ends_with('/')) {
+        return invalid(
+            "For a folder, end both the source and the target with a slash. For one value, give "
+            "both whole names.");
+    }
+    if (copy.from == copy.to) {
+        return invalid("The target is the same as the source.");
+    }
+    if (copy.is_folder() && copy.to.starts_with(copy.from)) {
+        return invalid(shown(copy.to) + " is inside " + shown(copy.from) +
+                       "; choose a folder outside it.");
+    }
+    if (copy.prunes && !copy.is_folder()) {
+        return invalid("\"prune\" needs two folders.");
+    }
+    return check_inside(names, [&](const std::string& name) {
+        return copy.is_folder() ? name.starts_with(copy.from) || name.starts_with(copy.to)
+                                : name == copy.from || name == copy.to;
+    });
+}
+
+std::string command_words(const Undo& undo) {
+    constexpr std::size_t shown_ranges_max = 20;
+    std::string words = "undo";
+    for (const IndexRange& range : undo.ranges) {
+        words += ' ' + range_text(range);
+    }
+    return undo.ranges.size() > shown_ranges_max ? "undo INDEX…" : words;
+}
+
+// The flags come first, so that names with a dash can follow "--".
+std::string operand_words(std::initializer_list<std::string_view> names) {
+    std::string words;
+    for (const std::string_view name : names) {
+        words += ' ' + server::shell_word(name);
+    }
+    const auto has_dash = [](std::string_view name) { return name.starts_with('-'); };
+    return std::ranges::any_of(names, has_dash) ? " --" + words : words;
+}
+
+std::string command_words(const Revert& revert) {
+    const std::string name = revert.name.value_or(revert.prefix.value_or(""));
+    return "revert --to " + std::to_string(revert.to) +
+           (name.empty() ? " --all" : operand_words({name}));
+}
+
+std::string command_words(const Copy& copy) {
+    return std::string(copy.is_rename ? "rename" : "copy") +
+           (copy.overwrites ? " --overwrite" : "") + operand_words({copy.from, copy.to});
+}
+
+// The folder whose values a plan reads, also if it has no item for them.
+std::optional<std::string> folder_read_by(const Request& request) {
+    if (request.names) {
+        return std::nullopt;
+    }
+    const auto* const revert = std::get_if<Revert>(&request.action);
+    return revert != nullptr ? revert->prefix : std::nullopt;
+}
+
+}  // namespace
+
+std::string_view name_of(Item::Reason reason) {
+    constexpr auto names =
+        std::to_array<std::string_view>({"", "unchanged", "temporary", "lease", "exists",
+                                         "conflict", "changed", "inside_source", "name_too_long"});
+    static_assert(names.size() == static_cast<std::size_t>(Item::Reason::name_too_long) + 1);
+    return names.at(static_cast<std::size_t>(reason));
+}
+
+std::string range_text(const IndexRange& range) {
+    return std::to_string(range.first) +
+           (range.last == range.first ? "" : '-' + std::to_string(range.last));
+}
+
+// ---- PageBuilder
+
+bool PageBuilder::begin(std::string_view name) {
+    if (is_sink_full_ || item_count_ == request_.items_max ||
+        examined_count_ == request_.examined_max) {
+        end_early();
+        return false;
+    }
+    last_name_ = name;
+    ++examined_count_;
+    return true;
+}
+
+void PageBuilder::add(Item item) {
+    ++item_count_;
+    is_sink_full_ = !sink_(std::move(item));
+}
+
+void PageBuilder::add_unchanged(Item item) {
+    count_unchanged();
+    add_omitted(std::move(item), {Item::Reason::unchanged, "already has that content"});
+}
+
+void PageBuilder::add_omitted(Item item, const Omission& omission) {
+    item.kind = Item::Kind::skipped;
+    item.reason = omission.reason;
+    item.detail = omission.detail;
+    add(std::move(item));
+}
+
+void PageBuilder::add_conflict(Item item, Item::Reason reason, std::string_view detail) {
+    item.kind = request_.skips_conflicts ? Item::Kind::skipped : Item::Kind::conflict;
+    item.reason = request_.skips_conflicts ? Item::Reason::conflict : reason;
+    item.detail = detail;
+    add(std::move(item));
+}
+
+// ---- the interface
+
+std::optional<Problem> check(const Request& request) {
+    const Names none;
+    const Names& names = request.names ? *request.names : none;
+    return std::visit([&](const auto& action) { return check_action(action, names); },
+                      request.action);
+}
+
+Procedure<Result<Summary>> make_plan(const Request& request, Planning& planning, const Sink& sink) {
+    PageBuilder page(request, sink);
+    std::optional<Problem> problem = co_await std::visit(
+        [&](const auto& action) { return plan_action(action, planning, page); }, request.action);
+    planning.held_bytes = 0;
+    if (problem) {
+        co_return std::move(*problem);
+    }
+    co_return page.summary();
+}
+
+Procedure<Result<std::optional<Change>>> find_outdating_change(const Request& request,
+                                                               const Planning& planning,
+                                                               const Names& names, Index until) {
+    std::optional<Change> found;
+    const std::vector<std::string_view> sorted(names.begin(), names.end());
+    std::optional<Problem> problem =
+        co_await find_changes(planning.reads, sorted, planning.index, until, [&](Change& change) {
+            found = std::move(change);
+            return false;
+        });
+    if (problem) {
+        co_return std::move(*problem);
+    }
+    if (const std::optional<std::string> folder = folder_read_by(request); folder && !found) {
+        const auto take = [&](Change& change) {
+            if (change.before && change.before->index <= planning.index &&
+                !is_temporary_change(change)) {
+                found = std::move(change);
+            }
+            return !found;
+        };
+        const Result<std::size_t> hidden =
+            co_await read_changes(planning.reads, {*folder, planning.index, until, true}, take);
+        if (!hidden) {
+            co_return hidden.error();
+        }
+    }
+    co_return found;
+}
+
+std::string command_for(const Request& request) {
+    return "cairn " +
+           std::visit([](const auto& action) { return command_words(action); }, request.action);
+}
+
+}  // namespace cairn::plan

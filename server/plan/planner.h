@@ -1,0 +1,51 @@
+// Plans an undo, a revert, a copy or a rename. It is the only place with their rules: the node runs
+// it for the API, and the command line for older nodes and for plans beyond the node's memory.
+//
+// It has no I/O and no clock, and runs on any thread, one at a time. Arguments by reference must
+// outlive a procedure. An exception of Reads or of the sink passes through to whoever resumed it.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "server/plan/plan.h"
+#include "server/plan/reads.h"
+
+namespace cairn::plan {
+
+// Takes the items in the order of their names. Returns false to end the page with this one.
+using Sink = std::function<bool(Item)>;
+
+struct Planning {
+    Reads& reads;
+    Index index = 0;          // the moment of the plan
+    std::int64_t now_ns = 0;  // for the time that values have left
+    // An undo holds all changes that it takes back, and fails with Reason::too_many_changes beyond
+    // the limit. The others hold only a few pages.
+    std::size_t held_bytes_max = SIZE_MAX;
+    std::size_t held_bytes = 0;
+};
+
+// Returns why no state allows the request.
+std::optional<Problem> check(const Request& request);
+
+// The request must have passed check(). It fails with Cause::not_found if there is nothing to plan
+// for, and with Cause::forbidden if the caller can read only a part of an undone write.
+Procedure<Result<Summary>> make_plan(const Request& request, Planning& planning, const Sink& sink);
+
+// Returns a change after the plan's moment, and up to `until`, that outdates the plan. `names` are
+// those of its items and their sources, except for skipped locks and leases.
+Procedure<Result<std::optional<Change>>> find_outdating_change(const Request& request,
+                                                               const Planning& planning,
+                                                               const Names& names, Index until);
+
+// Whether it only creates, renews or ends a temporary value, such as a lock.
+bool is_temporary_change(const Change& change);
+
+// The command line that carries the request out in steps, such as "cairn undo 12 14-17".
+std::string command_for(const Request& request);
+
+}  // namespace cairn::plan

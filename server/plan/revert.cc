@@ -1,0 +1,131 @@
+// Plans a revert, by comparing the values of two moments.
+#include <utility>
+#include <vector>
+
+#include "server/plan/actions.h"
+#include "server/plan/searches.h"
+
+namespace cairn::plan {
+namespace {
+
+class RevertPlanner {
+ public:
+    RevertPlanner(const Revert& revert, Planning& planning, PageBuilder& page)
+        : revert_(revert), planning_(planning), page_(page) {}
+
+    Procedure<std::optional<Problem>> run();
+
+ private:
+    Procedure<std::optional<Problem>> plan_value();
+    Procedure<std::optional<Problem>> plan_folder();
+    // Only a deletion would take the tied values with it.
+    static bool needs_lease_check(const Item& item) {
+        return item.now && !item.wanted && !restore_omission(item.name, item.now, item.wanted);
+    }
+    void add_item(Item item);
+
+    const Revert& revert_;
+    Planning& planning_;
+    PageBuilder& page_;
+    bool has_values_ = false;
+};
+
+Procedure<std::optional<Problem>> RevertPlanner::run() {
+    const auto& [prefix, name, to] = revert_;
+    const bool has_own_name = name && !(prefix && name->starts_with(*prefix));
+    const bool is_name_first = has_own_name && (!prefix || *name < *prefix);
+    std::optional<Problem> problem = is_name_first ? co_await plan_value() : std::nullopt;
+    if (!problem && prefix) {
+        problem = co_await plan_folder();
+    }
+    if (!problem && has_own_name && !is_name_first) {
+        problem = co_await plan_value();
+    }
+    if (problem || has_values_ || !page_.request().after.empty() || prefix == "") {
+        co_return problem;
+    }
+    co_return Problem{server::Cause::not_found,
+                      (prefix ? "There are no values under " + server::shown(*prefix)
+                              : "There is no value " + server::shown(*name)) +
+                          ", now or at that moment."};
+}
+
+Procedure<std::optional<Problem>> RevertPlanner::plan_value() {
+    const std::string& name = *revert_.name;
+    if (name <= page_.request().after || !page_.begin(name)) {
+        co_return std::nullopt;
+    }
+    Result<std::optional<Value>> then = co_await planning_.reads.get(name, revert_.to);
+    Result<std::optional<Value>> now =
+        then ? co_await planning_.reads.get(name, planning_.index) : then;
+    if (!now) {
+        co_return now.error();
+    }
+    Item item{name, std::move(*now), std::move(*then)};
+    has_values_ = has_values_ || item.now || item.wanted;
+    if (!page_.request().selects(name) || (!item.now && !item.wanted)) {
+        co_return std::nullopt;
+    }
+    if (needs_lease_check(item)) {
+        const std::vector<std::string_view> names{name};
+        const Result<Names> leases = co_await find_leases(planning_.reads, names);
+        if (!leases) {
+            co_return leases.error();
+        }
+        item.now->is_lease = !leases->empty();
+    }
+    add_item(std::move(item));
+    co_return std::nullopt;
+}
+
+Procedure<std::optional<Problem>> RevertPlanner::plan_folder() {
+    const std::string& prefix = *revert_.prefix;
+    const std::string& after = page_.request().after;
+    ValueCursor then(planning_.reads, {prefix, after, revert_.to});
+    ValueCursor now(planning_.reads, {prefix, after, planning_.index});
+    ValueCursor leases(planning_.reads, {.prefix = prefix, .only_leases = true});
+    while (true) {
+        Result<std::optional<ValuePair>> next = co_await take_pair(then, now);
+        if (!next || !next->has_value()) {
+            co_return next ? std::nullopt : std::optional(next.error());
+        }
+        ValuePair& pair = **next;
+        Item item{prefix + pair.rest, std::move(pair.right), std::move(pair.left)};
+        has_values_ = true;
+        if (!page_.begin(item.name)) {
+            co_return std::nullopt;
+        }
+        if (!page_.request().selects(item.name)) {
+            continue;
+        }
+        if (needs_lease_check(item)) {
+            if (std::optional<Problem> problem = co_await mark_lease(leases, item.name, item.now)) {
+                co_return problem;
+            }
+        }
+        add_item(std::move(item));
+    }
+}
+
+void RevertPlanner::add_item(Item item) {
+    const bool is_unchanged = has_same_content(item.now, item.wanted);
+    if (is_unchanged && item.now->index == item.wanted->index) {
+        page_.count_unchanged();
+    } else if (is_unchanged) {
+        page_.add_unchanged(std::move(item));
+    } else if (const auto omission = restore_omission(item.name, item.now, item.wanted)) {
+        page_.add_omitted(std::move(item), *omission);
+    } else {
+        page_.add(std::move(item));
+    }
+}
+
+}  // namespace
+
+Procedure<std::optional<Problem>> plan_action(const Revert& revert, Planning& planning,
+                                              PageBuilder& page) {
+    RevertPlanner planner(revert, planning, page);
+    co_return co_await planner.run();
+}
+
+}  // namespace cairn::plan

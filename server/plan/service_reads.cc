@@ -1,0 +1,165 @@
+#include "server/plan/service_reads.h"
+
+#include "fsm/history/write_times.h"
+#include "server/service/history_calls.h"
+
+namespace cairn::plan {
+namespace {
+
+using server::Cause;
+using server::Moment;
+
+constexpr std::size_t read_page_size = 1000;
+
+// The planner has other ways to find leases, so this refusal must not get into the audit log.
+bool is_refused_silently(const server::List& list, const server::Caller& caller) {
+    return list.only.leases &&
+           !caller.allows(fsm::NameUse::of_prefix(fsm::Access::read, list.prefix));
+}
+
+bool is_refused_silently(const auto& /*call*/, const server::Caller& /*caller*/) {
+    return false;
+}
+
+}  // namespace
+
+ServiceReads::ServiceReads(server::Service& service, server::Context& context, Index min_index,
+                           std::function<std::size_t()> held_bytes)
+    : service_(service),
+      context_(context),
+      options_{server::Consistency::local, min_index},
+      held_bytes_(std::move(held_bytes)),
+      deadline_(std::chrono::steady_clock::now() +
+                std::chrono::milliseconds(service.timeout_ms(context))),
+      charge_(server::Use::call, service.open_account(context)) {}
+
+server::Task ServiceReads::run_to_end(Procedure<> procedure) {
+    co_await service_.worker().run(true, [&] {
+        procedures_.spawn(std::move(procedure));
+        return true;
+    });
+    while (procedures_.size() != 0) {
+        co_await pending_call_();
+        co_await service_.worker().run(true, [this] {
+            procedures_.turn(0);
+            return true;
+        });
+        // The page will never be formatted, and what remains of it is in `held_bytes_`.
+        if (context_.room.charge != nullptr) {
+            context_.room.charge->set(0);
+        }
+    }
+}
+
+template <class Call>
+Procedure<server::ResultOf<Call>> ServiceReads::await_call(Call call) {
+    std::optional<server::ResultOf<Call>> result;
+    pending_call_ = [&] { return make_call(call, result); };
+    co_await procedures_.until([&] { return result.has_value(); });
+    co_return std::move(*result);
+}
+
+template <class Call>
+server::Task ServiceReads::make_call(Call& call, std::optional<server::ResultOf<Call>>& result) {
+    context_.receipt = {};
+    if (std::optional<Problem> problem = check_limits()) {
+        result.emplace(std::move(*problem));
+    } else if (is_refused_silently(call, context_.caller)) {
+        result.emplace(Problem{Cause::forbidden, "Your token doesn't allow that list."});
+    } else {
+        result.emplace(co_await service_.call(context_, std::move(call)));
+        // Only a denial has the line that the request needs in the audit log.
+        context_.receipt.is_settled =
+            !*result && end_of(result->error().cause).kind == server::RequestEnd::Kind::denied;
+    }
+}
+
+std::optional<Problem> ServiceReads::check_limits() {
+    if (context_.is_client_gone || std::chrono::steady_clock::now() > deadline_) {
+        return Problem{Cause::timeout,
+                       "The plan wasn't ready in time; choose a smaller folder, or a longer "
+                       "timeout, such as ?timeout=60s."};
+    }
+    return charge(held_bytes_());
+}
+
+std::optional<Problem> ServiceReads::charge(std::size_t bytes) {
+    if (charge_.try_set(bytes)) {
+        return std::nullopt;
+    }
+    return server::passing(Cause::overloaded, server::too_much_buffered);
+}
+
+Value ServiceReads::value_of(const fsm::Value& value) const {
+    const std::int64_t offset_ns = context_.receipt.served->utc_offset_ns;
+    return {value.bytes, value.index,
+            value.deadline_ns == 0 ? 0 : fsm::utc_of(value.deadline_ns, offset_ns), value.lease,
+            value.create_index()};
+}
+
+Procedure<Result<ValuesPage>> ServiceReads::list(ValuesQuery query) {
+    server::List list{.prefix = std::move(query.prefix),
+                      .read = options_,
+                      .after = std::move(query.after),
+                      .limit = read_page_size,
+                      .search = {},
+                      .at = query.only_leases ? std::nullopt : std::optional(Moment{query.at}),
+                      .only = {.leases = query.only_leases}};
+    Result<fsm::Page> found = co_await await_call(std::move(list));
+    if (!found) {
+        co_return found.error();
+    }
+    ValuesPage page;
+    for (fsm::ListItem& item : found->items) {
+        page.values.emplace_back(std::move(item.name), value_of(item.value));
+    }
+    if (!found->next.empty()) {
+        page.next = std::move(found->next);
+    }
+    co_return page;
+}
+
+Procedure<Result<std::optional<Value>>> ServiceReads::get(std::string name,
+                                                          std::optional<Index> at) {
+    server::Get get{.name = std::move(name), .read = options_, .details = !at};
+    get.at = at ? std::optional(Moment{*at}) : std::nullopt;
+    const Result<server::Get::Answer> found = co_await await_call(std::move(get));
+    if (!found) {
+        co_return found.error();
+    }
+    std::optional<Value> value;
+    if (found->value) {
+        value = value_of(*found->value);
+        value->is_lease = found->tied_count != 0;
+    }
+    co_return value;
+}
+
+Procedure<Result<ChangesPage>> ServiceReads::changes(ChangesQuery query) {
+    server::FindChanges find{std::move(query.prefix),
+                             {.read = options_,
+                              .since = Moment{query.since},
+                              .until = Moment{query.until},
+                              .after = fsm::Cursor::parse(query.after),
+                              .limit = read_page_size,
+                              .keys_only = query.keys_only}};
+    Result<server::ListChanges::Answer> found = co_await await_call(std::move(find));
+    if (!found) {
+        co_return found.error();
+    }
+    ChangesPage page{{}, found->next ? found->next->format() : "", found->hidden};
+    for (fsm::Event& event : found->changes) {
+        Change& change =
+            page.changes.emplace_back(Change{std::move(event.name), event.at_index, event.time_ns,
+                                             event.attribution, event.expired});
+        if (const fsm::Value* const ended = event.ended()) {
+            change.before = value_of(*ended);
+        }
+        if (event.kind != fsm::Event::Kind::deleted) {
+            change.after = value_of(event.value);
+        }
+    }
+    co_return page;
+}
+
+}  // namespace cairn::plan
