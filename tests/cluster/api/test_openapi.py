@@ -12,7 +12,7 @@ VALUES = {  # for each parameter, a value that is always right
     "after_index": "0", "at": "1", "since": "1h", "until": "1", "by": "x",
     "timeout": "2s", "consistency": "local", "min_index": "1", "ttl": "30s", "prefix": "a", "limit": "10", "after": "a",
     "keys_only": "true", "cursor": "1", "wait": "1s", "at_index": "1", "heartbeat": "1s", "cluster": "0",
-    "only": "expiring,leases", "lease": "a", "store": "default", "force": "true", "offset": "1",
+    "only": "expiring,leases", "lease": "a", "store": "default", "force": "true", "offset": "1", "comment": "why",
 }
 # With 409, so that the cluster stays as it is.
 REFUSED = ("createToken", "createStore", "updateStore", "uploadPiece", "authenticate")
@@ -80,7 +80,19 @@ def requests(cluster, name):
     member = {"id": leader.id, "raft": leader.raft_address}
     as_json = {"Content-Type": "application/json"}
     leader.client().put(f"flags/{name}", "true")
+    index = leader.client().put(f"undone/{name}", "x").json["index"]
+
+    leader.client().put(f"reverted/{name}", "x")
+    leader.client().put(f"moved/{name}/a", "x")
+    leader.client().put(f"moved/{name}/lock", "x", ttl="1h")  # it stays, so the folder can be renamed again
+
+    def plan(**members):
+        return json.dumps(members).encode(), as_json, ""
+
     return {
+        "undo": plan(indexes=[index]), "revert": plan(name=f"reverted/{name}", to=index),
+        "copy": plan(**{"from": f"flags/{name}", "to": f"copied/{name}"}),
+        "rename": plan(**{"from": f"moved/{name}/", "to": f"renamed/{name}/"}),
         "evaluateFlag": (b"{}", as_json, name), "evaluateFlags": (b"{}", as_json, ""),
         "putValue": (b'{"value":"x"}', as_json, name), "putBytes": (b"x", {}, name),
         "patchValue": (b'{"ttl":"1h"}', as_json, name),
@@ -125,7 +137,10 @@ def test_parameters_are_those_of_the_document(cluster, name):
                 value = "false"
             if parameter == "after" and path != "/v1/values":
                 value = "7"
-            if parameter == "wait" and parameter in described:
+            if parameter == "wait" and parameter in described and method == "PUT":
+                headers = {**headers, "If-None-Match": "*"}
+                value = "1ms"
+            elif parameter == "wait" and parameter in described:
                 value += "&after_index=7" if path == "/v1/values" else "&after=7"  # goes with it only
             if operation["operationId"] == "deleteValues" and parameter != "prefix":
                 value += "&prefix=nothing"
@@ -213,10 +228,17 @@ def cairn_reads(cluster, _operation, path, _right, _name):
     assert ask(cluster.leader(), "GET", target, None, {"Cairn-Max-Version": "14", "Cairn-Reads": "users"}).status == 200
 
 
+def reads_comments(cluster, _operation, path, _right, name):
+    index = cluster.leader().client().put(name, "x", comment="a comment").json["index"]
+    target = path + (f"?after={index - 1}" if path.endswith("history") else "")
+    headers = {"Cairn-Max-Version": "20", "Cairn-Reads-Comments": "true"}
+    assert b"a comment" in ask(cluster.leader(), "GET", target, None, headers).body
+
+
 def test_headers_of_the_document_are_understood(cluster, name):
     understood = {"If-Match": if_match, "If-None-Match": if_none_match, "Idempotency-Key": idempotency_key,
                   "Last-Event-ID": last_event_id, "Cairn-Store": cairn_store, "Cairn-Max-Version": max_version,
-                  "Cairn-Prefix": cairn_prefix, "Cairn-Reads": cairn_reads}
+                  "Cairn-Prefix": cairn_prefix, "Cairn-Reads": cairn_reads, "Cairn-Reads-Comments": reads_comments}
     right = requests(cluster, name)
     seen = set()
     for path, method, operation in operations(document(cluster.leader())):

@@ -40,7 +40,7 @@ def test_only_the_setting_of_the_asked_node_counts(make_cluster):
             check_too_many(client, compare=[{"key": "missing"}] * (limit + 1))
             assert len(client.values("k/")) == max(limits)
     puts = [{"put": {"name": str(number), "value": ""}} for number in range(129)]
-    assert cluster.nodes[0].client().request("POST", "/v1/txn", {"operations": puts}).status == 400
+    assert cluster.nodes[2].client().request("POST", "/v1/txn", {"operations": puts}).status == 200
 
 
 def test_a_put_collides_with_any_of_overlapping_deletes(make_cluster):

@@ -1,0 +1,214 @@
+"""A transaction has up to 10,000 operations, and every reader sees all of it or nothing."""
+import contextlib
+
+import websocket
+
+import cluster as harness
+import etcd
+import greedy
+import whole_readers
+from audit_log import AuditLog
+from plans import OPERATIONS_MAX, changes_at, contents, listed, numbered, operations_for, ready, transact, write
+from program import needs
+from python_programs import SOURCE
+from stores import expect
+from stream_socket import Socket, text
+from wire_format import PROTOBUF, field, fields
+
+
+@harness.quick
+def test_ten_thousand_operations_apply_at_one_index(cluster, name):
+    ready(cluster)
+    client, values = cluster.followers()[0].client(60), numbered(f"{name}/", OPERATIONS_MAX, "x")
+    refused = expect(transact(client, operations_for(values | {f"{name}/more": "x"})), 400).json
+    assert "10000" in refused["detail"].replace(",", "") and refused["outcome"] == "not_applied"
+    assert contents(client, f"{name}/") == {}
+    done = expect(transact(client, operations_for(values)), 200).json
+    assert done["results"] == [{"index": done["index"]}] * OPERATIONS_MAX
+    assert [value["index"] for value in listed(cluster.leader().client(), name).values()] == [done["index"]] * OPERATIONS_MAX
+    assert sorted(change["name"] for change in changes_at(client, done["index"])) == list(values)
+
+
+@harness.store_variant
+def test_each_kind_of_operation_keeps_its_meaning(cluster, name):
+    client, count = ready(cluster), 1500
+    first = write(client, numbered(f"{name}/old/", count, "old") | numbered(f"{name}/gone/", count, "") | {name: "lease"})
+    operations = []
+    for number in range(count):
+        old, gone, new = (f"{name}/{folder}/{number:05}" for folder in ("old", "gone", "new"))
+        operations += [{"get": {"name": old}}, {"put": {"name": old, "value": "changed", "prev_index": first}},
+                       {"get": {"name": old}}, {"delete": {"name": gone, "prev_index": first}},
+                       {"put": {"name": new, "value": "", "create": True, "lease": name}},
+                       {"check": {"name": new, "index": 0}}]
+    done = expect(transact(client, operations), 200).json
+    index, before = done["index"], {"value": "old", "index": first}
+    assert done["results"] == [before, {"index": index, "prev_value": before}, {"value": "changed", "index": index},
+                               {"deleted": True}, {"index": index}, {}] * count
+    expect(client.delete(name), 200)
+    assert contents(client, f"{name}/") == numbered("old/", count, "changed")
+
+
+def test_the_last_operation_can_fail_them_all(cluster, name):
+    client, values = ready(cluster), numbered(f"{name}/", OPERATIONS_MAX - 1, "x")
+    index, puts = write(client, {name: ""}), operations_for(values)
+    refused = expect(transact(client, [*puts, {"check": {"name": name, "index": 0}}]), 412).json
+    assert refused["failed"] == [{"operation": OPERATIONS_MAX - 1, "name": name, "current_index": index}]
+    expect(transact(client, [*puts, {"put": {"name": name, "value": "", "lease": "missing"}}]), 412, "no_such_lease")
+    expect(transact(client, [*puts, puts[0]]), 400)
+    checks = [{"check": {"name": each, "index": index}} for each in values]
+    assert len(expect(transact(client, [*checks, puts[0]]), 412).json["failed"]) == len(checks)
+    assert contents(client, name) == {"": ""}
+
+
+def test_only_gets_stay_out_of_the_log(cluster, name):
+    client, values = ready(cluster), numbered(f"{name}/", OPERATIONS_MAX, "x")
+    index, gets = write(client, values), [{"get": {"name": each}} for each in values]
+    for node in cluster.nodes:
+        read = expect(transact(node.client(60), gets), 200)
+        assert read.json["results"] == [{"value": "x", "index": index}] * OPERATIONS_MAX
+        assert read.headers["Cairn-Consistency"] == "linearizable"
+    expect(transact(client, [*gets, gets[0]]), 400)
+
+
+def test_large_old_values_need_not_be_returned(cluster, name):
+    client, values = ready(cluster), numbered(f"{name}/", 10, "x" * 500_000)
+    index = write(client, values)
+    puts = [{"put": {"name": each, "value": "small", "prev_index": index}} for each in values]
+    expect(transact(client, puts), 400, "result_too_large")
+    expect(transact(client, puts, prev_values="no"), 400)
+    done = expect(transact(client, puts, prev_values=False), 200).json
+    assert done["results"] == [{"index": done["index"]}] * 10
+    expect(transact(client, puts, prev_values=False), 412)
+
+
+def test_on_a_websocket(cluster, name):
+    client, values = ready(cluster), numbered(f"{name}/", OPERATIONS_MAX, "x")
+    with contextlib.closing(Socket(cluster.followers()[0])) as socket:
+        operations = operations_for(values)
+        assert socket.ask(id=1, operations=[*operations, {"get": {"name": name}}])["error"]["status"] == 400
+        index = socket.ask(id=2, operations=operations, timeout="60s")["output"]["index"]
+        puts = [{"put": {"name": each, "value": "y", "prev_index": index}} for each in values]
+        output = socket.ask(id=3, operations=puts, prev_values=False, timeout="60s")["output"]
+        assert output["results"] == [{"index": output["index"]}] * OPERATIONS_MAX
+        puts = [{"put": {"name": each, "value": text("z"), "prevIndex": str(output["index"])}} for each in values]
+        output = socket.ask(id=4, txn={"operations": puts, "omitsPrevValues": True}, timeout="60s")["output"]
+        assert output["results"] == [{"index": output["index"]}] * OPERATIONS_MAX
+    assert contents(client, f"{name}/") == numbered("", OPERATIONS_MAX, "z")
+
+
+def test_in_protobuf(cluster, name):
+    def puts(count, value):
+        return b"".join(field(1, field(1, field(1, each) + field(2, value))) for each in numbered(f"{name}/", count, ""))
+
+    client = ready(cluster)
+    expect(client.request("POST", "/v1/txn", puts(OPERATIONS_MAX + 1, "x"), PROTOBUF), 400)
+    done = expect(client.request("POST", "/v1/txn?timeout=60s", puts(OPERATIONS_MAX, "x"), PROTOBUF), 200)
+    assert client.get(f"{name}/09999").json["index"] == fields(done.body)[1]
+    url = f"ws://127.0.0.1:{client.port}/v1/stream"
+    with contextlib.closing(websocket.create_connection(url, 60, subprotocols=["cairn.v1.proto"])) as socket:
+        socket.send_binary(field(1, 1) + field(6, "60s") + field(8, puts(OPERATIONS_MAX, "y")))
+        index = fields(socket.recv(), 15)[1]
+    assert {(value["value"], value["index"]) for value in listed(client, name).values()} == {("y", index)}
+
+
+def test_a_stream_marks_all_changes_but_the_last(cluster, name, transport):
+    client, values = ready(cluster), numbered(f"{name}/", 2000, "x")
+    with contextlib.closing(cluster.followers()[0].stream(f"/v1/events/{name}/", transport=transport)) as stream:
+        assert stream.next()["type"] == "subscribed"
+        index = write(client, values | {f"outside-{name}": ""}, comment="not in streams")
+        messages = [stream.next(30) for _ in values]
+    assert [(message["name"], message["index"]) for message in messages] == [(each, index) for each in values]
+    assert [message.get("more", False) for message in messages] == [True] * (len(values) - 1) + [False]
+
+
+def test_followers_of_a_folder_see_all_or_nothing(cluster, name, directory):
+    needs("node")
+    client, prefix = ready(cluster), f"{name}/"
+    readers = {**whole_readers.command_lines(harness.binary, prefix), "python": whole_readers.python_line(SOURCE, prefix),
+               "javascript": whole_readers.javascript_line(cluster.nodes[0], directory, prefix)}
+    whole_readers.check_whole(cluster, client, readers, directory, prefix, 3000)
+
+
+def test_a_list_and_a_read_see_all_or_nothing(cluster, name):
+    def change():
+        for number in range(1, 6):
+            write(writer, numbered(f"{name}/", OPERATIONS_MAX, str(number)))
+
+    writer, readers = ready(cluster), [node.client(60) for node in cluster.nodes]
+    write(writer, numbered(f"{name}/", OPERATIONS_MAX, "0"))
+    gets, seen = [{"get": {"name": f"{name}/{number:05}"}} for number in (0, OPERATIONS_MAX - 1)], set()
+    finish = harness.in_background(change)
+    while seen != {"5"}:
+        for reader in readers:
+            page = expect(reader.request("GET", f"/v1/values?prefix={name}/&limit=300&consistency=local&timeout=60s"), 200)
+            assert len({value["value"] for value in page.json["values"]}) <= 1
+            seen = {result["value"] for result in expect(transact(reader, gets), 200).json["results"]}
+            assert len(seen) == 1
+    finish()
+
+
+def test_it_is_audited_survives_a_restart_and_is_applied_once(make_cluster):
+    cluster = make_cluster(1, start=False)
+    (node,), values, key = cluster.nodes, numbered("v/", OPERATIONS_MAX, "x"), {"Idempotency-Key": "large"}
+    audit = AuditLog(node)
+    first = expect(transact(ready(cluster.start()), operations_for(values), key), 200)
+    (line,) = audit.lines("v/09999")
+    assert line["index"] == first.json["index"] and line["operations"] == [{"type": "put", "name": each} for each in values]
+    for _source in ("log", "snapshot"):
+        node.kill()
+        node.start()
+        cluster.wait_ready()
+        again = expect(transact(ready(cluster), operations_for(values), key), 200)
+        assert (again.body, again.headers["Idempotency-Replayed"]) == (first.body, "true")
+        assert [value["index"] for value in listed(node.client(), "").values()] == [first.json["index"]] * OPERATIONS_MAX
+        node.take_snapshot()
+
+
+def test_rights_and_quotas_hold_for_the_last_operation(make_cluster):
+    cluster = make_cluster(1, ["--max-data-bytes", "1000000"]).require_tokens()
+    client = ready(cluster)
+    expect(transact(client, operations_for(numbered("a/", OPERATIONS_MAX, ""))), 507, "store_full")
+    grant = {"access": "write", "prefix": "a/", "max_bytes": 207 * 2000}
+    client.token = expect(client.request("POST", "/v1/tokens", {"name": "a", "grants": [grant]}), 201).json["token"]
+    expect(transact(client, operations_for(numbered("a/", 1000, "") | {"b": ""})), 403)
+    expect(transact(client, operations_for(numbered("a/", 2001, ""))), 507, "grant_full")
+    assert contents(client, "a/") == {}
+    write(client, numbered("a/", 2000, ""))
+
+
+def test_the_limit_of_the_etcd_api_stays_its_own(make_cluster):
+    cluster = make_cluster(1, etcd=True)
+    client, node = ready(cluster), cluster.nodes[0]
+    with etcd.client(node) as other, other.watch(**etcd.prefix("v/")) as watch:
+        assert node.status()["max_txn_ops"] == 128
+        puts = [{"request_put": {"key": each}} for each in numbered("v/", 129, "")]
+        assert "too many operations" in etcd.error_of(other.call, "Txn", success=puts).message
+        index = write(client, numbered("v/", 2000, "x"))
+        assert [event["kv"]["mod_revision"] for event in watch.receive()["events"]] == [index] * 2000
+
+
+def test_a_small_node_stays_within_its_memory(make_cluster):
+    """The bodies are nearly as large as they may be, and fill the node."""
+    def send(number):
+        values = numbered(f"{number:02}/", OPERATIONS_MAX, "x" * 580)
+        response = transact(node.client(60), operations_for(values), {"Idempotency-Key": str(number)}, comment="why")
+        assert response.status == 200 or (response.status in (503, 507) and "detail" in response.json), response
+        return number, response
+
+    greedy.skip_with_sanitizer()
+    cluster = greedy.start_with_memory(make_cluster(1, start=False), 256 * greedy.MIB)
+    (node,), client = cluster.nodes, ready(cluster)
+    responses = dict(finish() for finish in [harness.in_background(lambda n=number: send(n)) for number in range(6)])
+    while len(responses) == 6 or responses[len(responses) - 1].status != 507:
+        assert len(responses) < 40, responses
+        responses.update([send(len(responses))])
+    for number, response in responses.items():
+        count = client.request("GET", f"/v1/usage?prefix={number:02}/").json["values"]
+        outcome = "applied" if response.status == 200 else response.json["outcome"]
+        assert count in {"applied": [OPERATIONS_MAX], "not_applied": [0], "unknown": [0, OPERATIONS_MAX]}[outcome], response
+    index = max(response.json["index"] for response in responses.values() if response.status == 200)
+    undone = client.request("POST", "/v1/undo?timeout=60s", {"indexes": [index]})
+    assert undone.status == 200 or undone.json["outcome"] == "not_applied", undone
+    print(f"    {[response.status for response in responses.values()]}, undo {undone.status}: "
+          f"at most {greedy.peak_bytes(node) >> 20} MiB")
+    assert greedy.peak_bytes(node) < 256 * greedy.MIB
