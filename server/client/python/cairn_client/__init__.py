@@ -4,7 +4,7 @@ from ._errors import CairnError, ConflictError, LockLostError, UnavailableError
 from ._folder import Folder
 from ._lock import Lock
 from ._stream import Stream
-from ._values import Change, TransactionResult, Value, Written
+from ._values import Change, Plan, PlanEntry, TransactionResult, Value, Written
 
-__all__ = ["CairnError", "Change", "Client", "ConflictError", "Folder", "Lock", "LockLostError", "Stream",
-           "TransactionResult", "UnavailableError", "Value", "Written", "connect"]
+__all__ = ["CairnError", "Change", "Client", "ConflictError", "Folder", "Lock", "LockLostError", "Plan", "PlanEntry",
+           "Stream", "TransactionResult", "UnavailableError", "Value", "Written", "connect"]

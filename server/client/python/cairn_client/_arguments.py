@@ -95,7 +95,7 @@ def if_match(index: int | None) -> dict[str, str]:
     return {} if index is None else {"If-Match": f'"{_index(index)}"'}
 
 
-def _member(field: str, given: Name) -> Json:
+def bytes_member(field: str, given: Name) -> Json:
     raw = bytes_of(field, given)
     try:
         # JSON needs six bytes for a control character, so a large value could exceed the limit for bodies.
@@ -106,16 +106,24 @@ def _member(field: str, given: Name) -> Json:
     return {f"{field}_base64": base64.b64encode(raw).decode()}
 
 
+def flag_members(**flags: bool) -> Json:
+    for key, flag in flags.items():
+        check_type(key, flag, bool)
+    return {key: True for key, flag in flags.items() if flag}
+
+
+def comment_member(comment: str | None) -> Json:
+    """Leaves out an empty comment, because older nodes reject the member."""
+    check_type("comment", comment, str, type(None))
+    return {"comment": comment} if comment else {}
+
+
 def put_body(value: str | bytes, ttl: Duration | None = None, lease: Name | None = None, keep_expiry: bool = False,
              create: bool = False) -> Json:
-    body = _member("value", value) | ({} if lease is None else _member("lease", lease))
+    body = bytes_member("value", value) | ({} if lease is None else bytes_member("lease", lease))
     if ttl is not None:
         body["ttl"] = duration_text(seconds_of("ttl", ttl))
-    for key, flag in (("keep_expiry", keep_expiry), ("create", create)):
-        check_type(key, flag, bool)
-        if flag:
-            body[key] = True
-    return body
+    return body | flag_members(keep_expiry=keep_expiry, create=create)
 
 
 def encode_operation(operation: Mapping[str, Mapping[str, Any]]) -> Json:
@@ -127,7 +135,7 @@ def encode_operation(operation: Mapping[str, Mapping[str, Any]]) -> Json:
     fields, (required, optional) = dict(given), _OPERATIONS[kind]
     if not {*required} <= fields.keys() <= {*required, *optional}:
         raise TypeError(f"{kind} needs the keys {required} and may have {optional}, but has {list(fields)}")
-    body = _member("name", fields.pop("name"))
+    body = bytes_member("name", fields.pop("name"))
     if kind == "check":
         body["index"] = _index(fields["index"], 0)
     elif "index" in fields:

@@ -4,18 +4,22 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
-from ._arguments import (DURATION, Consistency, Duration, Moment, Name, bytes_of, check_type, duration_text,
-                         encode_operation, if_match, moment_text, name_path, put_body, seconds_of, with_query)
+from ._arguments import (DURATION, Consistency, Duration, Moment, Name, bytes_member, bytes_of, check_type, comment_member,
+                         duration_text, encode_operation, flag_members, if_match, moment_text, name_path, put_body,
+                         seconds_of, with_query)
 from ._connection import stopwatch
 from ._errors import CairnError, is_missing
 from ._folder import Folder, Values
 from ._lock import Lock
 from ._nodes import Nodes, new_key
+from ._plans import Indexes, copy_members, encode_indexes, plan_options, request_plan
 from ._settings import File, resolve
 from ._stream import Stream
 from ._tenure import Tenure
-from ._values import (Change, Json, TransactionResult, Value, Written, change_of, decode, decode_name, result_of,
+from ._values import (Change, Json, Plan, TransactionResult, Value, Written, change_of, decode, decode_name, result_of,
                       value_of)
+
+_OLD_OPERATIONS_MAX = 128  # in a transaction before cluster version 25
 
 
 class Client:
@@ -31,37 +35,43 @@ class Client:
         return self._value(name, "GET", path, timeout, {})
 
     def set(self, name: Name, value: str | bytes, *, ttl: Duration | None = None, lease: Name | None = None,
-            keep_expiry: bool = False, create: bool = False, index: int | None = None,
+            keep_expiry: bool = False, create: bool = False, index: int | None = None, comment: str | None = None,
             timeout: Duration | None = None) -> Written:
         """Raises ConflictError if the value doesn't have `index`, or if it exists although `create` is set."""
         if create and index is not None:
             raise ValueError("pass only one of create and index")
-        return self._write(name, put_body(value, ttl, lease, keep_expiry, create), if_match(index), timeout)
+        body = put_body(value, ttl, lease, keep_expiry, create) | comment_member(comment)
+        return self._write(name, body, if_match(index), timeout)
 
     def update(self, name: Name, value: str | bytes, *, ttl: Duration | None = None, lease: Name | None = None,
-               keep_expiry: bool = False, index: int | None = None, timeout: Duration | None = None) -> Written:
+               keep_expiry: bool = False, index: int | None = None, comment: str | None = None,
+               timeout: Duration | None = None) -> Written:
         """Like set(), but raises ConflictError if there is no value."""
-        return self._write(name, put_body(value, ttl, lease, keep_expiry), if_match(index) or {"If-Match": "*"}, timeout)
+        body = put_body(value, ttl, lease, keep_expiry) | comment_member(comment)
+        return self._write(name, body, if_match(index) or {"If-Match": "*"}, timeout)
 
-    def renew(self, name: Name, ttl: Duration, index: int, *, timeout: Duration | None = None) -> None:
+    def renew(self, name: Name, ttl: Duration, index: int, *, comment: str | None = None,
+              timeout: Duration | None = None) -> None:
         """Sets the TTL of the value with this index, counted from now. The index stays the same."""
         check_type("index", index, int)
-        body = {"ttl": duration_text(seconds_of("ttl", ttl))}
+        body = {"ttl": duration_text(seconds_of("ttl", ttl))} | comment_member(comment)
         self._nodes.call("PATCH", name_path("values", name), timeout, body, if_match(index))
 
-    def delete(self, name: Name, *, index: int | None = None, timeout: Duration | None = None) -> Value | None:
+    def delete(self, name: Name, *, index: int | None = None, comment: str | None = None,
+               timeout: Duration | None = None) -> Value | None:
         """Returns the deleted value, or None. Raises ConflictError if the value doesn't have `index`."""
-        path, held = name_path("values", name), self._held.copy()
+        path, held = with_query(name_path("values", name), **comment_member(comment)), self._held.copy()
         deleted = self._value(name, "DELETE", path, timeout, new_key() | if_match(index))
         for tenure in held:
             if deleted and tenure.raw_name == bytes_of("name", name):
                 tenure.on_deletion(deleted.index)
         return deleted
 
-    def delete_prefix(self, prefix: Name, *, timeout: Duration | None = None) -> int:
+    def delete_prefix(self, prefix: Name, *, comment: str | None = None, timeout: Duration | None = None) -> int:
         """Deletes all values whose names start with the prefix, and returns their number."""
         raw, held = bytes_of("prefix", prefix), self._held.copy()
-        response = self._nodes.call("DELETE", with_query("/v1/values", prefix=raw), timeout, None, new_key())
+        path = with_query("/v1/values", prefix=raw, **comment_member(comment))
+        response = self._nodes.call("DELETE", path, timeout, None, new_key())
         for tenure in held:
             if response["deleted"] and tenure.raw_name.startswith(raw):
                 tenure.on_deletion(None, response["index"])
@@ -78,12 +88,14 @@ class Client:
         items = self._pages(bytes_of("prefix", prefix), moment_text(at), timeout, consistency=consistency, keys_only="true")
         return map(decode_name, items)
 
-    def txn(self, operations: Iterable[Mapping[str, Mapping[str, Any]]], *,
+    def txn(self, operations: Iterable[Mapping[str, Mapping[str, Any]]], *, comment: str | None = None,
             timeout: Duration | None = None) -> TransactionResult:
         """Applies all operations at one index, or raises ConflictError with `failed`."""
         encoded = [encode_operation(operation) for operation in operations]
-        held = self._held.copy()
-        response = self._nodes.call("POST", "/v1/txn", timeout, {"operations": encoded}, new_key())
+        body, held = {"operations": encoded} | comment_member(comment), self._held.copy()
+        if len(encoded) > _OLD_OPERATIONS_MAX:  # the result has no use for them, and they count toward its size limit
+            body["prev_values"] = False
+        response = self._nodes.call("POST", "/v1/txn", timeout, body, new_key())
         deleted = {bytes_of("name", decode_name(operation["delete"])): operation["delete"].get("prev_index")
                    for operation, result in zip(encoded, response["results"]) if held and result.get("deleted")}
         for tenure in held:
@@ -115,6 +127,37 @@ class Client:
                 return
             if age_seconds is not None:  # nodes count a duration from each request
                 start = duration_text(age_seconds + elapsed())
+
+    def undo(self, indexes: Indexes, *, restore_ttls: bool = False, dry_run: bool = False,
+             names: Iterable[Name] | None = None, planned_at: int | None = None, skip_conflicts: bool = False,
+             comment: str | None = None, timeout: Duration | None = None) -> Plan:
+        """Takes back the writes at these indexes. Raises ConflictError with `conflicts` if a value has changed again."""
+        body = plan_options(dry_run, names, planned_at, skip_conflicts, comment) | flag_members(restore_ttls=restore_ttls)
+        return request_plan(self._nodes, "undo", body | {"indexes": encode_indexes(indexes)}, timeout)
+
+    def revert(self, prefix: Name | None = None, *, to: Moment, name: Name | None = None, all: bool = False,
+               dry_run: bool = False, names: Iterable[Name] | None = None, planned_at: int | None = None,
+               skip_conflicts: bool = False, comment: str | None = None, timeout: Duration | None = None) -> Plan:
+        """Returns the values with a prefix, the value with a name, or all values to the moment `to`."""
+        body = plan_options(dry_run, names, planned_at, skip_conflicts, comment) | flag_members(all=all)
+        for field, given in (("prefix", prefix), ("name", name)):
+            if given is not None:
+                body |= bytes_member(field, given)
+        return request_plan(self._nodes, "revert", body | {"to": moment_text(to)}, timeout)
+
+    def copy(self, source: Name, target: Name, *, overwrite: bool = False, prune: bool = False, dry_run: bool = False,
+             names: Iterable[Name] | None = None, planned_at: int | None = None, skip_conflicts: bool = False,
+             comment: str | None = None, timeout: Duration | None = None) -> Plan:
+        """Copies a value, or a folder if both names end with a slash. Without `overwrite`, it skips targets that differ."""
+        body = plan_options(dry_run, names, planned_at, skip_conflicts, comment)
+        return request_plan(self._nodes, "copy", body | copy_members(source, target, overwrite, prune), timeout)
+
+    def rename(self, source: Name, target: Name, *, overwrite: bool = False, prune: bool = False, dry_run: bool = False,
+               names: Iterable[Name] | None = None, planned_at: int | None = None, skip_conflicts: bool = False,
+               comment: str | None = None, timeout: Duration | None = None) -> Plan:
+        """Like copy(), but also deletes the source. Without `overwrite`, a target that differs raises ConflictError."""
+        body = plan_options(dry_run, names, planned_at, skip_conflicts, comment)
+        return request_plan(self._nodes, "rename", body | copy_members(source, target, overwrite, prune), timeout)
 
     def follow(self, prefix: Name, on_change: Callable[[Values], object] | None = None, *,
                timeout: Duration | None = None) -> Folder:

@@ -3,7 +3,7 @@ import logging
 from collections.abc import Sequence
 from typing import Literal
 
-from ._values import Json, decode_name, parse_json
+from ._values import Json, PlanEntry, decode_name, entry_of, parse_json
 
 log = logging.getLogger("cairn_client")
 
@@ -13,17 +13,17 @@ class CairnError(Exception):
 
     def __init__(self, message: str, status: int = 0, code: str = "UNAVAILABLE", *, reason: str | None = None,
                  outcome: Literal["not_applied", "unknown"] | None = None, current_index: int | None = None,
-                 failed: Sequence[Json] = ()) -> None:
+                 failed: Sequence[Json] = (), conflicts: Sequence[PlanEntry] = ()) -> None:
         super().__init__(message)
         self.status, self.code, self.reason = status, code, reason
-        self.outcome, self.current_index, self.failed = outcome, current_index, failed
+        self.outcome, self.current_index, self.failed, self.conflicts = outcome, current_index, failed, conflicts
 
     def __str__(self) -> str:
         return super().__str__() + (" (outcome unknown: the write may be applied)" if self.outcome == "unknown" else "")
 
 
 class ConflictError(CairnError):
-    """A condition failed, or somebody else holds the lock (status 412)."""
+    """A condition failed, or somebody else holds the lock (status 412). Or a plan has `conflicts` (status 409)."""
 
 
 class UnavailableError(CairnError):
@@ -46,7 +46,9 @@ def error_of(status: int, body: bytes) -> CairnError:
         problem = {}  # a proxy's error page
     code = problem.get("code", "INTERNAL")
     is_temporary = status in (408, 429, 500, 502, 503, 504, 507) and code != "QUOTA_EXCEEDED"
-    kind = UnavailableError if is_temporary else ConflictError if status == 412 else CairnError
+    is_conflict = status == 412 or problem.get("reason") == "conflicting_changes"
+    kind = UnavailableError if is_temporary else ConflictError if is_conflict else CairnError
     return kind(problem.get("detail") or f"HTTP status {status}", status, code, reason=problem.get("reason"),
                 outcome=problem.get("outcome"), current_index=problem.get("current_index"),
-                failed=[{**item, "name": decode_name(item)} for item in problem.get("failed", ())])
+                failed=[{**item, "name": decode_name(item)} for item in problem.get("failed", ())],
+                conflicts=[*map(entry_of, problem.get("conflicts", ()))])

@@ -133,17 +133,18 @@ class Nodes:
 
     def call(self, method: str, path: str, timeout: Duration | None, body: Json | bytes | None = None,
              headers: Mapping[str, str] | None = None, *, cancelled: Cancelled | None = None, raw: bool = False,
-             name: Name | None = None, wait_end: float | None = None) -> Any:
+             name: Name | None = None, wait_end: float | None = None, is_read: bool = False) -> Any:
         """Returns the response's JSON, which must be about `name`. With `raw`, other responses are bytes or None.
 
         A create waits for its name until `wait_end`, on the clock of monotonic().
+        `is_read` marks a POST that writes nothing.
         """
         fields, seconds = dict(headers or {}), self.call_seconds(timeout)
         is_cancelled, end = cancelled or (lambda: self.is_closed), monotonic() + seconds
         content = json.dumps(body, ensure_ascii=False).encode() if isinstance(body, dict) else body
         if isinstance(body, dict):
             fields.setdefault("Content-Type", "application/json")
-        is_read, is_api = method in ("GET", "HEAD"), path.startswith("/v1/")
+        is_read, is_api = is_read or method in ("GET", "HEAD"), path.startswith("/v1/")
         if (ignored := self._settings.ignored_variable) and not is_read:
             raise ValueError(f"{ignored} has other credentials than the context of the parent command; "
                              "pass --context to that command, or pass your credentials to connect()")

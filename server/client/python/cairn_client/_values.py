@@ -44,6 +44,7 @@ class Change:
     time: datetime | None = None
     by: str | None = None
     cluster: str | None = None
+    comment: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +59,45 @@ class TransactionResult:
     """`results` has a Value or None for each get, an index for each put, a bool for each delete, and None for checks."""
     index: int
     results: list[Any]
+
+
+@dataclass(frozen=True, slots=True)
+class PlanEntry:
+    """A name in a plan. A change has a `type`; a skipped name and a conflict have a `reason` and a `detail`.
+
+    Only a dry run has content: the wanted `value`, and the current one as `previous`.
+    `index`, `time`, `by` and `comment` are those of the later write that conflicts with an undo.
+    """
+    name: str
+    type: str | None = None
+    reason: str | None = None
+    detail: str | None = None
+    value: str | bytes | None = None
+    previous: Value | None = None
+    expire: datetime | None = None
+    lease: str | None = None
+    source: str | None = None
+    source_index: int | None = None
+    target: str | None = None
+    index: int | None = None
+    time: datetime | None = None
+    by: str | None = None
+    comment: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """The result of undo(), revert(), copy() or rename().
+
+    `index` is that of the transaction, or None if nothing had to be written. In a dry run, it is the moment of the plan.
+    """
+    index: int | None
+    changes: list[PlanEntry]
+    skipped: list[PlanEntry]
+    conflicts: list[PlanEntry]
+    unchanged: int
+    to: int | None = None
+    truncated: bool = False
 
 
 def parse_json(text: bytes) -> Json:
@@ -98,7 +138,23 @@ def change_of(item: Json) -> Change:
     return Change(item["type"], name, decode(item), item.get("deleted_index", item.get("index", 0)),
                   value_of(previous, name) if previous else None, _time(item.get("expire")),
                   decode_name(item, "lease") or None, item.get("expired", False), item.get("more", False),
-                  item.get("cursor"), _time(item.get("time")), item.get("by"), item.get("cluster"))
+                  item.get("cursor"), _time(item.get("time")), item.get("by"), item.get("cluster"), item.get("comment"))
+
+
+def entry_of(item: Json) -> PlanEntry:
+    name, previous = decode_name(item), item.get("prev_value")
+    return PlanEntry(name, item.get("type"), item.get("reason"), item.get("detail"), decode(item),
+                     value_of(previous, name) if previous else None, _time(item.get("expire")),
+                     decode_name(item, "lease") or None, decode_name(item, "source") or None, item.get("source_index"),
+                     decode_name(item, "target") or None, item.get("index"), _time(item.get("time")), item.get("by"),
+                     item.get("comment"))
+
+
+def plan_of(pages: list[Json]) -> Plan:
+    changes, skipped, conflicts = ([entry_of(item) for page in pages for item in page.get(field, ())]
+                                   for field in ("changes", "skipped", "conflicts"))
+    return Plan(pages[0].get("index"), changes, skipped, conflicts, sum(page["unchanged"] for page in pages),
+                pages[0].get("to"), pages[0].get("truncated", False))
 
 
 def result_of(operation: Json, result: Json) -> Value | int | None:
