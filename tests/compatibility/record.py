@@ -12,6 +12,7 @@ under "/" at several revisions, and one token has a certificate. Since version 1
 the token and the values of each, and "store-backup" is that of "tenant". Since version 22, "users.json" has the users
 and roles of `default` and "tenant", with the passwords and tokens of those that have signed in. Since version 24,
 the certificate names "reserved in …" are reserved, and "released in …" were; they end in "snapshot" and "log".
+Since version 25, the names in "commented/" have comments, from transactions of more than 128 operations.
 """
 import argparse
 import json
@@ -86,6 +87,14 @@ class Recorder:
                 target.sendall(data)
         except OSError:
             pass
+
+
+def first_frames(sent):
+    """The handshake and the whole frames within RECORDED_BYTES_MAX; see raft/peers/handshake.h and codec.h."""
+    end = 16 + int.from_bytes(sent[8:12], "little")
+    while (next_end := end + 20 + int.from_bytes(sent[end:end + 4], "little")) <= min(len(sent), RECORDED_BYTES_MAX):
+        end = next_end
+    return sent[:end]
 
 
 def write_values(client):
@@ -199,6 +208,20 @@ def change_certificate_names(client, place):
         assert client.request(method, f"/v1/certificates/{name}%20in%20{place}").status == 200
 
 
+def write_with_comments(client, place):
+    """Uses each kind of write. Most operations of the transaction change nothing, so that the data stays small."""
+    name = f"commented/{place}"
+    assert client.put(name, "1", comment="put").status == 201
+    assert client.request("PATCH", f"/v1/values/{name}", {"ttl": "876000h", "comment": "patch"}).status == 200
+    assert client.delete(name, query="?comment=delete").status == 200
+    index = client.put(name, "2").json["index"]
+    operations = [{"delete": {"name": f"missing/{number}"}} for number in range(300)]
+    operations.append({"put": {"name": name, "value": "3", "prev_index": index}})
+    large = {"operations": operations, "prev_values": False, "comment": "large ✓"}
+    undo = {"indexes": [client.request("POST", "/v1/txn", large).json["index"]], "comment": "undo"}
+    assert client.request("POST", "/v1/undo", undo, {"Idempotency-Key": f"undo-in-{place}"}).status == 200
+
+
 def sign_in(node, store, name, password):
     return {"store": store, "name": name, "password": password, "token": sample_users.sign_in(node, name, password, store)}
 
@@ -241,6 +264,7 @@ def main():
         sign_ins = write_users(cluster)
         client = cluster.leader().client()
         change_certificate_names(client, "snapshot")
+        write_with_comments(client, "snapshot")
         # A small `default` would get a snapshot instead of a tombstone.
         for number in range(64):
             assert client.put("padding", f"{number:1000}").status in (200, 201)
@@ -258,6 +282,7 @@ def main():
         revisions += write_with_etcd(cluster.leader(), b"/log/")
         sign_ins += change_users(cluster)
         change_certificate_names(client, "log")
+        write_with_comments(client, "log")
         # These two are in the log as well. A node that applies it must refuse them again.
         assert client.put("team/large", "x" * GRANT_BYTES_MAX, headers=bearer(limited)).status == 507
         assert client.put("large", "x" * DATA_BYTES_MAX).status == 507
@@ -275,7 +300,7 @@ def main():
             with tarfile.open(os.path.join(arguments.directory, f"node-{node.id}.tar.xz"), "w:xz") as archive:
                 archive.add(node.data_dir, "data")
         with open(os.path.join(arguments.directory, "peer"), "wb") as file:
-            file.write(max(recorder.received, key=len)[:RECORDED_BYTES_MAX])
+            file.write(first_frames(max(recorder.received, key=len)))
     finally:
         cluster.stop()
     print(subprocess.run(["du", "-ah", arguments.directory], capture_output=True, text=True, check=True).stdout)

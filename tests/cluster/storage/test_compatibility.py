@@ -12,6 +12,7 @@ import stores
 from backups import recover
 from client import bearer, wait_until
 from membership import start_all, stop, wait_founded
+from plans import version_comments
 from recordings import VERSIONS, recorded, recorded_token, recorded_values, unpack, values_of
 from sample_users import listed_users, restore_nodes, sign_in
 
@@ -108,6 +109,20 @@ def check_users(node, version, store_names=("default", "tenant")):
         assert sign_in(node, user["name"], user["password"], user["store"]) == user["token"]
 
 
+def check_comments(node):
+    for name in ("commented/snapshot", "commented/log"):
+        assert version_comments(node.client(), name) == ["undo", "large ✓", None, "delete", "put"]
+
+
+def check_replayed_undos(node):
+    for place in ("snapshot", "log"):
+        undo, large, *_ = node.client().request("GET", f"/v1/changes?prefix=commented/{place}").json["changes"]
+        assert (undo["comment"], large["comment"]) == ("undo", "large ✓")
+        again = node.client().request("POST", "/v1/undo", {"indexes": [large["index"]], "comment": "undo"},
+                                      {"Idempotency-Key": f"undo-in-{place}"})
+        assert again.headers["Idempotency-Replayed"] == "true" and again.json["index"] == undo["index"], again
+
+
 def check_data_directories(make_cluster, versions):
     for version in versions:
         cluster = open_recorded(make_cluster, version, serves_etcd=True)
@@ -118,6 +133,9 @@ def check_data_directories(make_cluster, versions):
             assert values_of(node) == recorded_values(version)
             if int(version) >= 13:
                 check_history_files(node)
+            if int(version) >= 25:
+                check_comments(node)
+                check_replayed_undos(node)
         check_etcd_api(cluster, version)
         if int(version) >= 14:
             check_stores(cluster, version)
@@ -186,7 +204,7 @@ def check_data_beyond_the_limit(make_cluster, versions):
             assert "max_bytes" in refused.json["detail"], refused
         assert client.put("text", "HELLO").status == 200
         assert client.delete("binary").status == 200
-        for prefix in ("many/", "/", ".etcd-leases/") if int(version) >= 10 else ("many/",):
+        for prefix in ("many/", "/", ".etcd-leases/", "commented/") if int(version) >= 10 else ("many/",):
             assert client.request("DELETE", f"/v1/values?prefix={prefix}").status == 200
         for name in set(stores.listed(client)) - {"default"}:
             stores.Store(cluster, name).delete()
@@ -216,6 +234,8 @@ def test_a_backup(make_cluster):
         node.start("--raft", node.raft_address, told_the_cluster=False)
         cluster.wait_ready()
         assert values_of(node) == recorded_values(version)
+        if int(version) >= 25:
+            check_comments(node)
 
 
 def test_the_users_of_a_backup(make_cluster):
