@@ -30,6 +30,7 @@ def test_the_manual_has_the_limits_of_the_help_and_the_openapi_document(cluster)
             ("limits.md", "| size of a value (`--max-value-bytes`) |", in_help("CAIRN_MAX_VALUE_BYTES, default")),
             ("limits.md", "(`--max-value-bytes`) | 1 MiB, or", in_help("With --etcd, the default is")),
             ("limits.md", "| operations in a transaction |", schemas["Transaction"]["properties"]["operations"]["maxItems"]),
+            ("limits.md", "| size of a [comment](history.md#comments) |", schemas["NewComment"]["maxLength"]),
             ("limits.md", "| grants of one token |", schemas["Grants"]["maxItems"]),
             ("limits.md", "`--max-connections`, whose default is", in_help("connections, 1 to 1000000. The default is")),
             ("limits.md", "the timeouts for its default of", timeout),

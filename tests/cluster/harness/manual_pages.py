@@ -12,7 +12,7 @@ from lab import PROXY, READER
 
 GUIDES = [page for page in manual.PAGES if page.startswith("guides/")]
 REFERENCE = ["http.md", "errors.md", "transactions.md", "streams.md", "websocket.md", "quotas.md", "metrics.md",
-             "command-line.md", "files.md", "import.md", "lock-and-exec.md", "javascript.md", "concepts.md"]
+             "command-line.md", "files.md", "import.md", "lock-and-exec.md", "javascript.md", "concepts.md", "changes.md"]
 NAME = "cairn.example.com"
 
 
