@@ -6,6 +6,7 @@
 // - http(), its form on the wire;
 // - optionally `ability`, for mark_too_old() if a node lacks the route;
 // - optionally `at`, a moment in the past, which nodes without a history refuse;
+// - optionally `comment`, which fails at once in a cluster that can't store it;
 // - optionally explain(), which corrects the verdict on a failure that only this request can have.
 #pragma once
 
@@ -49,6 +50,12 @@ void mark_malformed(Asked& asked);
 // Turns a failure into "… is too old to `ability`; upgrade it".
 void mark_too_old(Asked& asked, std::string_view ability);
 
+// Whether a write with a comment has changed nothing, because a node or the cluster is too old.
+bool lacks_comments(const Asked& asked);
+inline constexpr const char* no_comments_text =
+    "the cluster is too old to store comments; upgrade it and run cairn upgrade finish, or leave "
+    "out --comment";
+
 template <class Request>
 Response<typename Request::Result> call(Endpoints& endpoints, const Request& request,
                                         const CallOptions& options = {}) {
@@ -60,8 +67,16 @@ Response<typename Request::Result> call(Endpoints& endpoints, const Request& req
         }
     }
     const Repeat repeat = options.is_harmless ? Repeat::harmless : Request::repeat;
+    bool has_comment = false;
+    if constexpr (requires { request.comment; }) {
+        has_comment = !request.comment.empty();
+    }
     Response<typename Request::Result> response{
-        endpoints.ask([&] { return request.http(); }, repeat, options.wait, options.is_last)};
+        endpoints.ask([&] { return request.http(); }, repeat, options.wait,
+                      has_comment ? lacks_comments : options.is_last)};
+    if (has_comment && lacks_comments(response.asked)) {
+        response.asked.verdict = {.exit_status = exit_refused, .reason = no_comments_text};
+    }
     if constexpr (!std::is_same_v<typename Request::Result, NoResult>) {
         if (response && !response->read(parse_json(response.asked.reply.body))) {
             mark_malformed(response.asked);

@@ -140,6 +140,7 @@ bool UserList::read(const Json& json) {
 void add_backup_format(fsm::Version version, HttpQuestion& question) {
     question.headers.emplace_back("Cairn-Max-Version", std::to_string(version));
     question.headers.emplace_back("Cairn-Reads", "users");
+    question.headers.emplace_back("Cairn-Reads-Comments", "true");
 }
 
 void explain_store_failure(Asked& asked) {

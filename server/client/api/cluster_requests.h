@@ -262,8 +262,8 @@ struct ListPositions {
     void explain(Asked& asked) const;
 };
 
-// Asks for this format, so that earlier releases can restore the backup. A store with users needs a
-// later format.
+// Asks for this format, so that earlier releases can restore the backup. A store with users or
+// comments needs a later format.
 void add_backup_format(fsm::Version version, server::HttpQuestion& question);
 
 // The response is streamed, so this is for download_backup() instead of call().

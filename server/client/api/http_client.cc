@@ -160,6 +160,7 @@ Task exchange(Stream& stream, HttpTransfer& transfer) {
     reply.status = parser.get().result_int();
     reply.date = std::string(parser.get()[http::field::date]);
     reply.now = std::string(parser.get()["Cairn-Now"]);
+    reply.index = std::string(parser.get()["Cairn-Index"]);
     reply.content_type = std::string(parser.get()[http::field::content_type]);
     reply.node = std::string(parser.get()["Cairn-Node"]);
     reply.is_standby = parser.get()["Cairn-Member"] == "false";

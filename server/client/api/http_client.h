@@ -51,6 +51,7 @@ struct HttpReply {
     std::string node = {};    // the header Cairn-Node
     bool is_standby = false;  // the header Cairn-Member says that the node is in no cluster
     std::string now = {};     // the header Cairn-Now: the cluster's clock
+    std::string index = {};   // the header Cairn-Index: the moment of a read
 };
 
 struct HttpPatience {

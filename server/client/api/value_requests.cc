@@ -25,7 +25,8 @@ void add_limit(std::uint64_t limit, std::uint64_t page_max, std::string& target)
 }
 
 HttpQuestion as_write(HttpQuestion request, const std::string& if_match,
-                      const std::string& idempotency_key) {
+                      const std::string& idempotency_key, const std::string& comment) {
+    add_if_given("comment", comment, request.target);
     if (!if_match.empty()) {
         request.headers.emplace_back("If-Match", if_match == "*" ? "*" : "\"" + if_match + "\"");
     }
@@ -70,9 +71,7 @@ std::optional<StoredValue> stored_value_of(const Json& value) {
         .bytes = *std::move(bytes),
         .index = number_of(value, value.contains("value_index") ? "value_index" : "index"),
         .lease = name_of(value, "lease"),
-        .expires = value.contains("expire"),
-        .is_lease = value.contains("tied"),
-        .create_index = number_of(value, "create_index")};
+        .expires = value.contains("expire")};
 }
 
 bool FoundValue::read(const Json& json) {
@@ -125,17 +124,17 @@ HttpQuestion PutValue::http() const {
     if (create) {
         request.headers.emplace_back("If-None-Match", "*");
     }
-    return as_write(std::move(request), if_match, idempotency_key);
+    return as_write(std::move(request), if_match, idempotency_key, comment);
 }
 
 HttpQuestion RenewValue::http() const {
     return as_write(json_request("PATCH", name_target("/v1/values/", name), {{"ttl", ttl}}),
-                    std::to_string(index), "");
+                    std::to_string(index), "", "");
 }
 
 HttpQuestion DeleteValue::http() const {
     return as_write({.method = "DELETE", .target = name_target("/v1/values/", name)}, if_match,
-                    idempotency_key);
+                    idempotency_key, comment);
 }
 
 bool CommitResult::read(const Json& json) {
@@ -151,12 +150,12 @@ bool CommitResult::read(const Json& json) {
 HttpQuestion DeletePrefix::http() const {
     std::string target = "/v1/values";
     add_parameter("prefix", prefix, target);
-    return as_write({.method = "DELETE", .target = target}, "", idempotency_key);
+    return as_write({.method = "DELETE", .target = target}, "", idempotency_key, comment);
 }
 
 HttpQuestion Transaction::http() const {
     return as_write({"POST", "/v1/txn", {{"Content-Type", "application/json"}}, std::string(body)},
-                    "", idempotency_key);
+                    "", idempotency_key, comment);
 }
 
 bool ValuePage::read(Json json) {

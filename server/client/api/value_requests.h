@@ -21,8 +21,6 @@ struct StoredValue {
     std::uint64_t index = 0;
     std::string lease;  // empty: none
     bool expires = false;
-    bool is_lease = false;           // values are tied to it; set only in details of current values
-    std::uint64_t create_index = 0;  // likewise; 0: unknown
 };
 
 // Reads a value from a response. Returns none if the response lacks its bytes.
@@ -78,6 +76,7 @@ struct PutValue {
     std::string if_match = {};          // "*", or an index
     std::string idempotency_key = {};   // empty: a new one
     std::chrono::milliseconds wait{0};  // for the name, with `create`
+    std::string comment = {};
 
     server::HttpQuestion http() const;
 };
@@ -98,6 +97,7 @@ struct DeleteValue {
     std::string name;
     std::string if_match = {};
     std::string idempotency_key = {};
+    std::string comment = {};
 
     server::HttpQuestion http() const;
 };
@@ -115,6 +115,7 @@ struct DeletePrefix {
     static constexpr Repeat repeat = Repeat::keyed;
     std::string prefix;
     std::string idempotency_key = {};
+    std::string comment = {};
 
     server::HttpQuestion http() const;
 };
@@ -124,6 +125,7 @@ struct Transaction {
     static constexpr Repeat repeat = Repeat::keyed;
     std::string_view body;  // JSON
     std::string idempotency_key = {};
+    std::string comment = {};
 
     server::HttpQuestion http() const;
 };

@@ -65,8 +65,8 @@ class ChangeLog {
             index_ = index;
             ++blocks_;
         }
-        // Expiries have no author, and can share the index of a write.
-        if (lines_.empty() || change.contains("by")) {
+        // Expiries have no author and no comment, and can share the index of a write.
+        if (lines_.empty() || change.contains("by") || change.contains("comment")) {
             heading_ = change_heading(change);
         }
         lines_.push_back(options_.json ? json_line(change.dump())

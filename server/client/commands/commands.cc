@@ -1,5 +1,7 @@
 #include "server/client/commands/commands.h"
 
+#include <set>
+
 #include "server/client/commands/command.h"
 #include "server/client/commands/command_files.h"
 #include "server/client/commands/connection_flags.h"
@@ -17,6 +19,19 @@ class HelpFormatter final : public CLI::Formatter {
     std::string make_usage(const CLI::App* app, std::string name) const override {
         const bool is_topic = name == "cairn connection";
         return Formatter::make_usage(app, is_topic ? "cairn COMMAND" : std::move(name));
+    }
+    // CLI11 lists the excluded options last, in the order of their addresses, which varies.
+    std::string make_option_opts(const CLI::Option* option) const override {
+        const std::string text = Formatter::make_option_opts(option);
+        std::set<std::string> excluded;
+        for (const CLI::Option* const other : option->get_excludes()) {
+            excluded.insert(other->get_name());
+        }
+        const std::string label = " Excludes: ";
+        const std::size_t start = text.rfind(label);
+        return start == std::string::npos
+                   ? text
+                   : text.substr(0, start) + label + CLI::detail::join(excluded, " ");
     }
     std::string make_group(std::string group, bool is_positional,
                            std::vector<const CLI::Option*> options) const override {

@@ -195,7 +195,8 @@ class Walk {
             if (!option->get_positional() || place++ != places_) {
                 continue;
             }
-            if (const std::string name = option->get_name(); name == "NAME" || name == "PREFIX") {
+            const std::string name = option->get_name();
+            if (name == "NAME" || name == "PREFIX" || name == "FROM" || name == "TO") {
                 offer_names(begun, false);
             } else {
                 offer_values(*option, "", begun);

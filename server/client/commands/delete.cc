@@ -19,6 +19,7 @@ class DeleteCommand final : public ClusterCommand {
         app.add_flag("--prefix", is_prefix_,
                      "Delete all values whose names start with NAME, at once")
             ->excludes("--index");
+        add_comment(app, request_.comment);
         add_idempotency_key(app, request_.idempotency_key);
         app.add_flag("--batches", in_batches_,
                      "Delete any number of values, in several steps instead of at once")
@@ -49,7 +50,9 @@ class DeleteCommand final : public ClusterCommand {
                         shown_bytes(deleted->previous.bytes)));
     }
 
-    DeletePrefix prefix_request() const { return {request_.name, request_.idempotency_key}; }
+    DeletePrefix prefix_request() const {
+        return {request_.name, request_.idempotency_key, request_.comment};
+    }
 
     int delete_prefix(Session& session) const {
         const char* const empty_text = "--prefix: the prefix is empty; name one, such as app/";
@@ -60,7 +63,7 @@ class DeleteCommand final : public ClusterCommand {
             return preview_delete(request_.name, !in_batches_, session);
         }
         if (in_batches_) {
-            return delete_in_batches(request_.name, session);
+            return delete_in_batches(request_.name, request_.comment, session);
         }
         auto [asked, committed] = call(session.endpoints, prefix_request());
         if (asked.reply.status == 409) {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "fsm/access/tokens.h"
+#include "fsm/attribution.h"
 #include "fsm/stores/catalog.h"
 #include "fsm/text.h"
 #include "server/base/byte_size.h"
@@ -27,6 +28,14 @@ server::Expected<std::string> parse_key(const std::string& key) {
         return server::parse_error("must be 1 to 255 ASCII characters without spaces");
     }
     return server::Expected<std::string>(key);
+}
+
+server::Expected<std::string> parse_comment(const std::string& text) {
+    if (text.size() > fsm::comment_bytes_max) {
+        return server::parse_error("has " + std::to_string(text.size()) + " bytes; the limit is " +
+                                   std::to_string(fsm::comment_bytes_max));
+    }
+    return checked_text(text, fsm::is_valid_utf8(text), "UTF-8");
 }
 
 }  // namespace
@@ -140,6 +149,11 @@ void add_idempotency_key(CLI::App& command, std::string& key) {
                "this key\n[default a new key for each run]");
 }
 
+void add_comment(CLI::App& command, std::string& comment) {
+    add_option(command, "--comment,-m", "TEXT", comment, parse_comment,
+               "Say why, in up to 500 bytes. cairn changes shows the comment");
+}
+
 CLI::Option& add_stop_timeout(CLI::App& command, milliseconds& timeout) {
     return add_option(
         command, "--stop-timeout", "DURATION", timeout, duration_up_to(std::chrono::hours(1)),
@@ -186,6 +200,7 @@ void add_exclude(CLI::App& command, FolderOptions& options) {
 }
 
 void add_plan_flags(CLI::App& command, PlanOptions& options, const char* dry_run_help) {
+    add_comment(command, options.comment);
     command.add_flag("--dry-run", options.dry_run, dry_run_help);
     command.add_flag("--atomic", options.atomic,
                      "Fail if the changes don't fit into one transaction");

@@ -31,7 +31,7 @@ inline constexpr const char* moment_help =
     "A MOMENT is an index (1234), a time (14:05, '2026-12-26 14:05' or RFC 3339), or a duration\n"
     "that means so long ago (10m).\n\n";
 
-inline constexpr const char* reversal_help =
+inline constexpr const char* plan_help =
     "It prints the difference, then writes without asking. Locks, leases and other temporary\n"
     "values are left out.\n\n";
 
@@ -67,13 +67,15 @@ void add_program(CLI::App& command, std::vector<std::string>& words);
 void add_consistency(CLI::App& command, Consistency& consistency);
 void add_index(CLI::App& command, std::string& if_match);
 void add_idempotency_key(CLI::App& command, std::string& key);
+// -m and --comment.
+void add_comment(CLI::App& command, std::string& comment);
 CLI::Option& add_stop_timeout(CLI::App& command, std::chrono::milliseconds& timeout);
 void add_profiles(CLI::App& command, std::vector<std::string>& profiles);
 void add_defaults(CLI::App& command, std::vector<std::string>& folders);
 // --keep-case and --allow.
 void add_variable_flags(CLI::App& command, bool& keeps_case, std::vector<std::string>& allowed);
 void add_exclude(CLI::App& command, FolderOptions& options);
-// --dry-run, --atomic and --keys-only.
+// --comment, --dry-run, --atomic and --keys-only.
 void add_plan_flags(
     CLI::App& command, PlanOptions& options,
     const char* dry_run_help = "Only show the changes, and check that they can be written");

@@ -18,14 +18,17 @@ namespace cairn::client {
 namespace {
 
 std::string history_text(const VersionList& history) {
-    Rows rows{{"INDEX", "TIME", "BY", "VALUE"}};
+    Rows rows{{"INDEX", "TIME", "BY", "VALUE", ""}};
     for (const Json& version : history.versions) {
         const bool is_deleted = member_of(version, "deleted") == true;
         const std::string deletion =
             member_of(version, "expired") == true ? "(expired)" : "(deleted)";
         rows.push_back({shown(version, "index"), or_dash(shown(version, "time")),
-                        or_dash(shown(version, "by")),
-                        is_deleted ? deletion : shown_value(version)});
+                        or_dash(shown(version, "by")), is_deleted ? deletion : shown_value(version),
+                        comment_text(string_of(version, "comment"))});
+        if (!rows.back().back().empty()) {
+            rows.front().back() = "COMMENT";
+        }
     }
     return table(rows) + (history.has_more ? "(older versions are not shown)\n" : "");
 }

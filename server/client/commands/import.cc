@@ -26,6 +26,7 @@ class ImportCommand final : public ClusterCommand {
         app.add_flag("--replace", options_.replace,
                      "Also replace values that exist; cairn sync FILE --prune also\ndeletes "
                      "removed ones\n[default keep them]");
+        add_comment(app, options_.comment);
         app.add_flag("--dry-run", options_.dry_run,
                      "Check the file and show what would change, but write nothing");
     }

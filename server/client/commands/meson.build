@@ -5,6 +5,7 @@ command_files = [
   'usage',
   'set',
   'delete',
+  'copy',
   'txn',
   'lock',
   'edit',

@@ -126,8 +126,9 @@ class DumpCommand final : public OfflineCommand<server::DumpOptions> {
                      "Show the newest snapshot of each store instead of the log")
             ->excludes(&from)
             ->excludes(&to);
-        app.add_flag("--values", options_.values,
-                     "Show the beginning of each value, not only its size");
+        app.add_flag(
+            "--values", options_.values,
+            "Show the beginning of each value, not only its size, and the\ncomments in the log");
         app.add_flag("--json", options_.json, "Print JSON, one object per line");
     }
 

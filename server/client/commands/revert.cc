@@ -1,54 +1,33 @@
 // `cairn revert`.
-#include <algorithm>
-#include <deque>
-#include <utility>
+#include <cstdint>
+#include <string>
 
 #include "server/base/moment.h"
-#include "server/base/printable.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
-#include "server/client/history/reversal.h"
+#include "server/client/history/plan_run.h"
 #include "server/client/terminal/failure.h"
 #include "server/client/values/listing.h"
 #include "server/client/values/plan_writer.h"
+#include "server/plan/plan.h"
 
 namespace cairn::client {
 namespace {
 
-// The values of a list in order, with one page in memory.
-class ValueQueue {
- public:
-    ValueQueue(const ListValues& request, Session& session) : reader_(request, session, false) {}
-
-    // Reads until there is a value. Returns null at the end of the list.
-    const std::string* next_name() {
-        while (values_.empty() && reader_.has_more()) {
-            const ValuePage page = reader_.read();
-            for (const Json& entry : page.values) {
-                values_.emplace_back(name_of(entry), reader_.value_of(entry));
-            }
+// An empty `at` is the present.
+bool has_values(const std::string& folder, const std::string& at, Session& session) {
+    PageReader reader({.prefix = folder, .limit = 1, .keys_only = true, .at = at}, session, false);
+    while (reader.has_more()) {
+        if (!reader.read().values.empty()) {
+            return true;
         }
-        return values_.empty() ? nullptr : &values_.front().first;
     }
-
-    // Returns none if the next value has another name.
-    std::optional<StoredValue> take(const std::string& name) {
-        if (values_.empty() || values_.front().first != name) {
-            return std::nullopt;
-        }
-        StoredValue value = std::move(values_.front().second);
-        values_.pop_front();
-        return value;
-    }
-
- private:
-    PageReader reader_;
-    std::deque<std::pair<std::string, StoredValue>> values_;
-};
+    return false;
+}
 
 class RevertCommand final : public ClusterCommand {
     void add_flags(CLI::App& app) override {
-        add_details(app, std::string(reversal_help) + moment_help);
+        add_details(app, std::string(plan_help) + moment_help);
         add_prefix(app, name_, "Folder of the values, such as app/, or name of one value");
         app.add_flag("--all", reverts_all_, "Revert all values instead of a folder")
             ->excludes("PREFIX");
@@ -65,74 +44,51 @@ class RevertCommand final : public ClusterCommand {
     bool writes() const override { return !options_.dry_run; }
 
     int run(Session& session) override {
-        // Only an index is sure to mean the same moment in each request.
-        if (server::parse_moment(moment_, 0).value_or(server::Moment()).utc_ns) {
-            const auto page = call_or_throw(
-                session,
-                ListValues{
-                    .prefix = as_folder(name_), .limit = 1, .keys_only = true, .at = moment_});
-            if (page->index && page->other_index) {
-                throw Failure(server::doubtful_moment_text(*page->index, *page->other_index));
-            }
-            moment_ = page->index ? std::to_string(*page->index) : moment_;
+        plan::Revert revert{.prefix = as_folder(name_), .to = index_of_moment(session)};
+        if (revert.prefix != name_) {
+            choose_value_or_folder(revert, session);
         }
-        return revert(session);
+        return run_plan({revert}, options_, session);
     }
 
-    int revert(Session& session) const {
-        const std::string folder = as_folder(name_);
-        ValueQueue then({.prefix = folder, .at = moment_}, session);
-        // The current values needn't come from one index, because each write has a condition. Only
-        // a list of current values shows which of them are leases.
-        ValueQueue now({.prefix = folder, .with_details = true}, session);
-        const Difference own = folder == name_ ? Difference() : read_own_value(session);
-        // The name means what it was at that moment: a value, a folder, or both.
-        const bool is_folder = !own.then || then.next_name() != nullptr;
-        Reversal reversal(options_, session);
-        bool has_names = false;
-        while (is_folder) {
-            const std::string* const past_name = then.next_name();
-            const std::string* const present_name = now.next_name();
-            if (past_name == nullptr && present_name == nullptr) {
-                break;
-            }
-            has_names = true;
-            const std::string name = past_name == nullptr ? *present_name
-                                     : present_name == nullptr
-                                         ? *past_name
-                                         : std::min(*past_name, *present_name);
-            reversal.add(name, {now.take(name), then.take(name)});
+    // Only an index is sure to mean the same moment in each request.
+    std::uint64_t index_of_moment(Session& session) const {
+        const server::Moment moment = server::parse_moment(moment_, 0).value_or(server::Moment());
+        if (!moment.utc_ns) {
+            return moment.index;
         }
-        const bool is_value = own.then || (own.now && !has_names);
-        if (is_value) {
-            reversal.add(name_, own);
+        const auto page = call_or_throw(
+            session,
+            ListValues{.prefix = as_folder(name_), .limit = 1, .keys_only = true, .at = moment_});
+        if (!page->index) {
+            throw foreign_answer(page.asked);
         }
-        if (!is_value && !has_names && !reverts_all_) {
-            throw Failure(
-                "there are no values under " + server::in_quotes(name_) + ", now or at that moment",
-                exit_not_found);
+        if (page->other_index) {
+            throw Failure(server::doubtful_moment_text(*page->index, *page->other_index));
         }
-        return reversal.apply("run the command again for the rest, with --to " + moment_,
-                              has_names);
+        return *page->index;
     }
 
-    // Reads the value that has exactly this name.
-    Difference read_own_value(Session& session) const {
-        Difference own;
-        for (const bool is_past : {true, false}) {
-            auto found = call(
-                session.endpoints,
-                GetValue{.name = name_, .at = is_past ? moment_ : "", .with_details = !is_past});
-            if (found) {
-                (is_past ? own.then : own.now) = std::move(found->value);
-            } else if (is_past && found.asked.reply.status == 403) {
-                return own;  // the token may read only the folder
-            } else if (found.status() != exit_not_found) {
-                throw RequestFailure{found.asked, {}};
-            }
+    // A name without a slash means what it was at that moment: a value, a folder, or both. If it
+    // was neither, it means the folder if that exists now.
+    void choose_value_or_folder(plan::Revert& revert, Session& session) const {
+        const std::string at = std::to_string(revert.to);
+        const auto value = call(session.endpoints, GetValue{.name = name_, .at = at});
+        if (value.asked.reply.status == 403) {
+            return;  // the token may read only the folder
         }
-        find_ties(session, name_, own);
-        return own;
+        if (!value && value.status() != exit_not_found) {
+            throw RequestFailure{value.asked, {}};
+        }
+        const bool is_folder = value ? has_values(*revert.prefix, at, session)
+                                     : has_values(*revert.prefix, "", session) ||
+                                           has_values(*revert.prefix, at, session);
+        if (value || !is_folder) {
+            revert.name = name_;
+        }
+        if (!is_folder) {
+            revert.prefix.reset();
+        }
     }
 
     std::string name_;

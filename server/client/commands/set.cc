@@ -30,6 +30,7 @@ class SetCommand final : public ClusterCommand {
         app.add_flag("--keep-expiry", request_.keep_expiry,
                      "Keep the expiry and the lease; the value must exist")
             ->excludes("--ttl");
+        add_comment(app, request_.comment);
         add_validate(app, validates_);
         add_idempotency_key(app, request_.idempotency_key);
         if (is_update_) {

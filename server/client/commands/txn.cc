@@ -15,25 +15,28 @@ class TxnCommand final : public ClusterCommand {
                     "{\"put\":{\"name\":\"b\",\"value\":\"x\"}}]}\n\n");
         add_option(app, "FILE", "", file_, any_text,
                    "File with the operations; - or nothing reads standard input");
-        add_idempotency_key(app, idempotency_key_);
+        add_comment(app, request_.comment);
+        add_idempotency_key(app, request_.idempotency_key);
     }
 
     void check(const CLI::App& /*app*/) override { file_ = file_.empty() ? "-" : file_; }
 
     std::optional<CurlRequest> curl_request() const override {
-        return CurlRequest{.http = Transaction{"", idempotency_key_}.http(), .input_file = file_};
+        return CurlRequest{.http = request_.http(), .input_file = file_};
     }
 
     bool writes() const override { return true; }
 
     int run(Session& session) override {
         const std::string body = read_value(file_, transaction_bytes_max());
-        const Asked asked = call(session.endpoints, Transaction{body, idempotency_key_}).asked;
+        Transaction request = request_;
+        request.body = body;
+        const Asked asked = call(session.endpoints, request).asked;
         return report_response(session, asked, json_line(asked.reply.body));
     }
 
     std::string file_;
-    std::string idempotency_key_;
+    Transaction request_;  // without its body
 };
 
 }  // namespace

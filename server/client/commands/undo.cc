@@ -1,25 +1,25 @@
 // `cairn undo`.
-#include "server/client/history/undo.h"
-
 #include <algorithm>
 #include <cstdint>
 #include <utility>
 
-#include "fsm/transaction.h"
-#include "server/base/duration.h"
 #include "server/base/parse_result.h"
 #include "server/base/printable.h"
-#include "server/base/rfc3339.h"
 #include "server/client/commands/command.h"
 #include "server/client/history/changes.h"
+#include "server/client/history/last_write.h"
+#include "server/client/history/plan_run.h"
 #include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/values/plan_writer.h"
+#include "server/plan/plan.h"
 #include "server/settings/cli_option.h"
 #include "server/settings/operand_list.h"
 
 namespace cairn::client {
 namespace {
+
+using plan::IndexRange;
 
 // Reads "11" or "11-14".
 server::Expected<IndexRange> parse_index_range(const std::string& text) {
@@ -40,35 +40,11 @@ server::Expected<IndexRange> parse_index_range(const std::string& text) {
     return IndexRange{*first, *last};
 }
 
-// The history doesn't say which transactions belong to one command, but full ones in a row mostly
-// do.
-void warn_if_last_of_several(const Json& last, Session& session) {
-    constexpr std::size_t full = fsm::transaction_operations_max;
-    const auto before =
-        call(session.endpoints, ListChanges{.until = std::to_string(number_of(last, "index") - 1),
-                                            .by = string_of(last, "by"),
-                                            .limit = full,
-                                            .keys_only = true});
-    // The request fails if the history begins with that write.
-    if (!before || before->changes.size() < full ||
-        number_of(before->changes.front(), "index") != number_of(before->changes.back(), "index")) {
-        return;
-    }
-    const auto time_ns = [](const Json& change) {
-        return server::parse_rfc3339(string_of(change, "time")).value_or(0);
-    };
-    if (time_ns(last) - time_ns(before->changes.front()) < server::ns_per_s) {
-        complain(
-            "warning: this takes back one transaction, and a full one came just before it; for a "
-            "whole sync or import, use the cairn undo that it printed");
-    }
-}
-
 class UndoCommand final : public ClusterCommand {
     void add_flags(CLI::App& app) override {
         add_details(app, std::string("If one of its names has changed since, nothing changes and "
                                      "the exit status is 4.\n") +
-                             reversal_help);
+                             plan_help);
         server::add_operand_list(
             app, "INDEX", [this](std::string word) { operands_.push_back(std::move(word)); },
             "Index of the write, as cairn changes shows it. Several, or ranges\nsuch as 11-14, are "
@@ -76,6 +52,8 @@ class UndoCommand final : public ClusterCommand {
         app.add_flag("--last", is_last_,
                      "Take back the newest write. With a folder or a name instead of\nINDEX, the "
                      "newest one there");
+        app.add_flag("--skip-conflicts", skips_conflicts_,
+                     "Leave out the names that have changed since, and take back the rest");
         add_plan_flags(app, options_);
     }
 
@@ -109,14 +87,21 @@ class UndoCommand final : public ClusterCommand {
             if (!session.json) {
                 print_or_throw("undo " + change_heading(change) + "\n");
             }
-            warn_if_last_of_several(change, session);
+            if (follows_full_step(change, session)) {
+                complain(
+                    "warning: this takes back one transaction, and a full one came just before it; "
+                    "for a "
+                    "whole sync or import, use the cairn undo that it printed");
+            }
             ranges_ = {{number_of(change, "index"), number_of(change, "index")}};
         }
-        return undo_writes(ranges_, options_, session);
+        return run_plan({.action = plan::Undo{ranges_}, .skips_conflicts = skips_conflicts_},
+                        options_, session);
     }
 
     std::vector<std::string> operands_;
     bool is_last_ = false;
+    bool skips_conflicts_ = false;
     std::vector<IndexRange> ranges_;
     PlanOptions options_;
 };

@@ -7,7 +7,8 @@
 
 #include "server/base/moment.h"
 #include "server/base/printable.h"
-#include "server/base/rfc3339.h"
+#include "server/client/history/plan_json.h"
+#include "server/client/terminal/text.h"
 
 namespace cairn::client {
 
@@ -35,12 +36,17 @@ void for_each_change_page(ListChanges request, Session& session,
     }
 }
 
+std::string change_heading(const plan::Change& change) {
+    const std::string author = server::printable(change.attribution.author());
+    const std::string comment = comment_text(change.attribution.comment());
+    return fmt::format("index {}{}{}{}", change.index,
+                       change.time_ns != 0 ? "  " + server::local_time_text(change.time_ns) : "",
+                       author.empty() ? "" : "  by " + author,
+                       comment.empty() ? "" : "  " + comment);
+}
+
 std::string change_heading(const Json& change) {
-    const std::optional<std::int64_t> utc_ns = server::parse_rfc3339(string_of(change, "time"));
-    const std::string author = server::printable(string_of(change, "by"));
-    return fmt::format("index {}{}{}", number_of(change, "index"),
-                       utc_ns ? "  " + server::local_time_text(*utc_ns) : "",
-                       author.empty() ? "" : "  by " + author);
+    return change_heading(write_of(change));
 }
 
 }  // namespace cairn::client

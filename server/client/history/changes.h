@@ -6,6 +6,8 @@
 
 #include "server/client/api/value_requests.h"
 #include "server/client/session/session.h"
+#include "server/plan/plan.h"
+
 namespace cairn::client {
 
 // Passes on the pages until `sink` returns false. request.limit is only the size of the first page.
@@ -16,7 +18,8 @@ namespace cairn::client {
 void for_each_change_page(ListChanges request, Session& session,
                           const std::function<bool(const ChangePage& page)>& sink);
 
-// "index 57  2026-12-26 14:05:00 +0100  by deploy", printable.
+// "index 57  2026-12-26 14:05:00 +0100  by deploy", and then any comment. It is one printable line.
+std::string change_heading(const plan::Change& change);
 std::string change_heading(const Json& change);
 
 }  // namespace cairn::client

@@ -76,10 +76,10 @@ server::Expected<> take_lease(const JsonObject& object, Entry& entry) {
 void take_cairn_object(const JsonObject& object, bool shares_line, const EntrySink& sink,
                        InputReport& report) {
     // From "index" on, they describe the value in the cluster that it came from.
-    static const std::vector<std::string> keys{"name",  "name_base64",  "value",   "value_base64",
-                                               "lease", "lease_base64", "expire",  "ttl",
-                                               "index", "create_index", "version", "time",
-                                               "by",    "type",         "cursor",  "prev_value"};
+    static const std::vector<std::string> keys{
+        "name",   "name_base64", "value",  "value_base64", "lease",   "lease_base64",
+        "expire", "ttl",         "index",  "create_index", "version", "time",
+        "by",     "type",        "cursor", "prev_value",   "comment"};
     Entry entry{.place = {object.place.line, shares_line ? object.place.column : 0}};
     const server::Expected<> name = take_bytes(object, "name", entry.name);
     // A misspelled member explains a missing one.

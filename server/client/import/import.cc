@@ -113,12 +113,14 @@ Plan Import::read_plan() {
 
 void Import::apply(Plan& plan) {
     Target target(session_.endpoints);
+    // A real run leaves that to the node, which waits a little for the end of an upgrade.
+    target.limits().check_comment(options_.dry_run ? options_.comment : "");
     plan.finish([&target](const Entry& entry) { return target.is_expired(entry); });
     check_entries(plan, target);
     print_report(report_);
     check_quotas(plan, target);
     if (!options_.dry_run) {
-        write_plan(plan, options_.replace, target, tally_, report_);
+        write_plan(plan, options_, target, tally_, report_);
     }
 }
 
@@ -163,16 +165,26 @@ void Import::check_quotas(const Plan& plan, Target& target) {
     // The cluster itself refuses a single transaction as a whole. A large transaction may be split,
     // so it needs this check.
     const Plan::Totals& totals = plan.totals();
-    if (!options_.dry_run && is_one_transaction(totals) &&
+    if (!options_.dry_run && is_small(totals) &&
         (totals.count == 1 || totals.stored_bytes <= base_body_bytes / 2)) {
         return;
     }
-    QuotaForecast forecast(target.limits());
-    if (!options_.dry_run && forecast.has_free(totals.stored_bytes)) {
+    const QuotaForecast start(target.limits());
+    if (!options_.dry_run &&
+        start.has_free(totals.stored_bytes + totals.count * options_.comment.size())) {
         return;
     }
+    QuotaForecast forecast = start;
     Tally unused = tally_;
     preview(plan, options_, forecast, target, options_.dry_run ? tally_ : unused);
+    // The values that it replaces also free their comments.
+    if (options_.replace && !forecast.fits() &&
+        target.limits().read_comments(totals.common_prefix)) {
+        ImportOptions silent = options_;
+        silent.dry_run = false;
+        forecast = start;
+        preview(plan, silent, forecast, target, unused);
+    }
     const std::optional<Excess> excess = forecast.certain_excess();
     if (!excess) {
         return;

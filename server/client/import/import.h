@@ -17,6 +17,7 @@ struct ImportOptions {
     bool dry_run = false;
     bool json = false;
     std::vector<std::string> profiles = {};  // of Spring
+    std::string comment = {};                // of every transaction
 };
 
 // For the main thread; blocks. Returns the exit status.

@@ -1,7 +1,9 @@
 #include "server/client/import/preview.h"
 
 #include <map>
+#include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -58,8 +60,9 @@ class Preview {
 
 void Preview::add(const std::vector<Entry>& batch) {
     std::vector<Entry> leases;
+    std::set<std::string_view> lease_names;
     for (const Entry& entry : batch) {
-        if (!entry.lease.empty()) {
+        if (!entry.lease.empty() && lease_names.insert(entry.lease).second) {
             leases.push_back({.name = entry.lease});
         }
     }
@@ -141,7 +144,8 @@ const char* Preview::decide(const Entry& entry) {
     }
     ++tally_.imported;
     ++(exists ? tally_.replaced : tally_.created);
-    const std::size_t new_bytes = stored_bytes(entry.name, entry.value, entry.lease);
+    const std::size_t new_bytes =
+        stored_bytes(entry.name, entry.value, entry.lease) + options_.comment.size();
     forecast_.add(entry.name,
                   static_cast<std::int64_t>(new_bytes) -
                       static_cast<std::int64_t>(exists ? stored->second.size_bytes : 0));

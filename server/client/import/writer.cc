@@ -1,10 +1,13 @@
 #include "server/client/import/writer.h"
 
+#include <algorithm>
 #include <cstdint>
+#include <iterator>
 #include <map>
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -23,23 +26,28 @@
 namespace cairn::client::importing {
 namespace {
 
-constexpr std::size_t batch_bytes_max = std::size_t{256} << 10U;
+// For clusters without large transactions.
+constexpr std::size_t small_batch_bytes_max = std::size_t{256} << 10U;
 
 class Writer {
  public:
-    Writer(const Plan& plan, bool replaces, Target& target, Tally& tally, const InputReport& report)
+    Writer(const Plan& plan, const ImportOptions& options, Target& target, Tally& tally,
+           const InputReport& report)
         : plan_(plan),
-          replaces_(replaces),
+          replaces_(options.replace),
           target_(target),
-          writer_(target.endpoints()),
+          writer_(target.endpoints(), options.comment),
           tally_(tally),
-          report_(report) {}
+          report_(report) {
+        writer_.fit_to(target.limits());
+    }
 
     using Batch = std::vector<Entry>;
 
     void send(Batch batch);
 
  private:
+    void write(Batch batch);
     // Drops the values that the cluster has already, so that watchers get no events for them.
     void drop_equal(Batch& batch);
     // Drops the values that have expired.
@@ -56,11 +64,34 @@ class Writer {
     const InputReport& report_;
 };
 
-// Ends, because each round makes the batch smaller.
+// Whether a value can't be tied to its lease, although it might be after the batch's values without
+// a lease are written. Those can make room in a lease, or turn a lease into an ordinary value.
+bool needs_leases_first(const Asked& asked, const Writer::Batch& batch) {
+    std::set<std::string_view> untied;
+    for (const Entry& entry : batch) {
+        if (entry.lease.empty()) {
+            untied.insert(entry.name);
+        }
+    }
+    const Json answer = parse_json(asked.reply.body);
+    return !untied.empty() &&
+           std::ranges::any_of(member_of(answer, "failed"), [&](const Json& failure) {
+               const std::uint64_t number = number_of(failure, "operation");
+               return number < batch.size() && name_of(failure) == batch[number].lease &&
+                      (number_of(failure, "current_index") != 0 ||
+                       untied.contains(batch[number].lease));
+           });
+}
+
 void Writer::send(Batch batch) {
     if (replaces_ && !is_stop_requested()) {
         drop_equal(batch);
     }
+    write(std::move(batch));
+}
+
+// Ends, because each round makes the batch smaller.
+void Writer::write(Batch batch) {
     for (std::vector<std::string> ttls = ttls_of(batch); !batch.empty(); ttls = ttls_of(batch)) {
         const auto operation_at = [&](std::size_t at) {
             return BatchOperation{
@@ -81,7 +112,16 @@ void Writer::send(Batch batch) {
         if (end == BatchWriter::Outcome::End::interrupted) {
             throw Failure("interrupted: " + stop_text(batch.front(), 0));
         }
-        if (end == BatchWriter::Outcome::End::failed && !drop_failed(asked, batch)) {
+        if (end == BatchWriter::Outcome::End::complete) {
+            return;
+        }
+        if (needs_leases_first(asked, batch)) {
+            const auto tied = std::ranges::find_if(
+                batch, [](const Entry& entry) { return !entry.lease.empty(); });
+            Batch untied(std::make_move_iterator(batch.begin()), std::make_move_iterator(tied));
+            batch.erase(batch.begin(), tied);
+            write(std::move(untied));
+        } else if (!drop_failed(asked, batch)) {
             std::string where = stop_text(batch.front(), asked.verdict.unknown ? failed_count : 0);
             throw RequestFailure{std::move(asked), std::move(where)};
         }
@@ -157,8 +197,12 @@ std::string Writer::stop_text(const Entry& first, std::size_t unknown_count) con
 
 }  // namespace
 
-void for_each_batch(const Plan& plan, const char* verb, const Target& target, Tally& tally,
+void for_each_batch(const Plan& plan, const char* verb, Target& target, Tally& tally,
                     const std::function<void(std::vector<Entry>)>& sink) {
+    BatchWriter sizes(target.endpoints());
+    sizes.fit_to(target.limits());
+    const bool is_old_cluster = sizes.operations_max() == fsm::small_transaction_operations_max;
+    const std::size_t batch_bytes_max = is_old_cluster ? small_batch_bytes_max : sizes.bytes_max();
     Progress progress(verb, plan.totals().count);
     std::vector<Entry> batch;
     std::size_t batch_bytes = 0;
@@ -172,10 +216,10 @@ void for_each_batch(const Plan& plan, const char* verb, const Target& target, Ta
         } else {
             const std::size_t bytes = entry.name.size() + entry.value.size() + entry.lease.size();
             const std::size_t count = batch.size();
-            // A lease must exist before the transaction that uses it.
-            if (count > 0 && (count == fsm::transaction_operations_max ||
-                              batch_bytes + bytes > batch_bytes_max ||
-                              batch.back().lease.empty() != entry.lease.empty())) {
+            // Older clusters get the leases in a transaction before the one that uses them.
+            if (count > 0 &&
+                (count == sizes.operations_max() || batch_bytes + bytes > batch_bytes_max ||
+                 (is_old_cluster && batch.back().lease.empty() != entry.lease.empty()))) {
                 sink(std::exchange(batch, {}));
                 progress.advance(count, std::exchange(batch_bytes, 0));
             }
@@ -187,17 +231,17 @@ void for_each_batch(const Plan& plan, const char* verb, const Target& target, Ta
     sink(std::move(batch));
 }
 
-bool is_one_transaction(const Plan::Totals& totals) {
-    return totals.count <= fsm::transaction_operations_max && totals.tied_count == 0 &&
-           totals.stored_bytes <= batch_bytes_max;
+bool is_small(const Plan::Totals& totals) {
+    return totals.count <= fsm::small_transaction_operations_max && totals.tied_count == 0 &&
+           totals.stored_bytes <= small_batch_bytes_max;
 }
 
-void write_plan(const Plan& plan, bool replaces, Target& target, Tally& tally,
+void write_plan(const Plan& plan, const ImportOptions& options, Target& target, Tally& tally,
                 const InputReport& report) {
-    if (!is_one_transaction(plan.totals())) {
+    if (!is_small(plan.totals())) {
         defer_stop_signals();
     }
-    Writer writer(plan, replaces, target, tally, report);
+    Writer writer(plan, options, target, tally, report);
     for_each_batch(plan, "wrote", target, tally,
                    [&](Writer::Batch batch) { writer.send(std::move(batch)); });
 }

@@ -5,6 +5,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "fsm/attribution.h"
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
 
@@ -97,6 +98,10 @@ std::string shown_bytes(std::string_view bytes) {
 
 std::string shown_value(const Json& holder) {
     return shown_bytes(value_bytes(holder).value_or(""));
+}
+
+std::string comment_text(std::string_view comment) {
+    return comment.empty() ? "" : server::in_quotes(comment, fsm::comment_bytes_max);
 }
 
 std::string use_text(const Json& usage) {

@@ -33,6 +33,8 @@ std::string comma_list(const Json& list);
 // How a value begins, on one line.
 std::string shown_bytes(std::string_view bytes);
 std::string shown_value(const Json& holder);
+// A change's comment in quotes, on one line. Empty if there is none.
+std::string comment_text(std::string_view comment);
 // "12.0 MiB of 47.7 MiB (25 %)"
 std::string use_text(const Json& usage);
 

@@ -25,7 +25,8 @@
 namespace cairn::client {
 namespace {
 
-constexpr std::size_t batch_names_max = fsm::transaction_operations_max;
+// Few names have a long prefix in common, with which one request can delete many more.
+constexpr std::size_t batch_names_max = fsm::small_transaction_operations_max;
 constexpr std::chrono::seconds report_interval{1};
 
 // In whole characters.
@@ -55,8 +56,12 @@ void accept_only_too_many(const Asked& asked) {
 // names of the page.
 class BatchDelete {
  public:
-    BatchDelete(const std::string& prefix, Session& session)
-        : prefix_(prefix), session_(session), writer_(session.endpoints), crowded_(prefix) {}
+    BatchDelete(const std::string& prefix, const std::string& comment, Session& session)
+        : prefix_(prefix),
+          comment_(comment),
+          session_(session),
+          writer_(session.endpoints, comment),
+          crowded_(prefix) {}
 
     int run();
 
@@ -73,6 +78,7 @@ class BatchDelete {
     std::string summary() const;
 
     const std::string& prefix_;
+    const std::string& comment_;
     Session& session_;
     BatchWriter writer_;
     std::string crowded_;      // the last prefix that had too many values for one request
@@ -173,7 +179,8 @@ void BatchDelete::delete_names(std::span<const std::string> names) {
 
 bool BatchDelete::delete_prefix(std::string_view prefix) {
     stop_if_interrupted();
-    const auto [asked, committed] = call(session_.endpoints, DeletePrefix{std::string(prefix)});
+    const auto [asked, committed] =
+        call(session_.endpoints, DeletePrefix{.prefix = std::string(prefix), .comment = comment_});
     if (asked.verdict.exit_status == exit_done && count_deleted(committed)) {
         return true;
     }
@@ -210,9 +217,9 @@ std::string BatchDelete::summary() const {
 
 }  // namespace
 
-int delete_in_batches(const std::string& prefix, Session& session) {
+int delete_in_batches(const std::string& prefix, const std::string& comment, Session& session) {
     defer_stop_signals();
-    return BatchDelete(prefix, session).run();
+    return BatchDelete(prefix, comment, session).run();
 }
 
 }  // namespace cairn::client

@@ -9,7 +9,7 @@ namespace cairn::client {
 
 // Returns the exit status. After exit_done, there was a moment at which no name had the prefix.
 // Prints how many values it deleted, also after a failure, and after SIGINT or SIGTERM, which it
-// defers.
-int delete_in_batches(const std::string& prefix, Session& session);
+// defers. Each step has the comment.
+int delete_in_batches(const std::string& prefix, const std::string& comment, Session& session);
 
 }  // namespace cairn::client

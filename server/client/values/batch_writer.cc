@@ -14,7 +14,7 @@
 namespace cairn::client {
 namespace {
 
-constexpr std::size_t batch_operations_max = fsm::transaction_operations_max;
+constexpr std::string_view envelope_without_prev_values = R"({"prev_values":false,"operations":[)";
 
 void append_compact_value(std::string_view bytes, std::string& json) {
     std::size_t escape_bytes = 0;
@@ -37,15 +37,23 @@ void append_compact_value(std::string_view bytes, std::string& json) {
 
 // A put with `prev_index` returns the old value, and a transaction can't return many large ones.
 bool needs_own_check(const BatchOperation& operation) {
-    return operation.value &&
-           operation.replaced_bytes > fsm::returned_bytes_max / batch_operations_max;
+    return operation.value && operation.replaced_bytes >
+                                  fsm::returned_bytes_max / fsm::small_transaction_operations_max;
 }
 
-void append_batch_operation(const BatchOperation& operation, std::string& json) {
+void append_partner(const BatchOperation::Partner& partner, std::string& json) {
+    json += partner.is_deleted ? R"({"delete":{)" : R"({"check":{)";
+    server::append_bytes_member("name", partner.name, json);
+    json +=
+        fmt::format(R"(,"{}":{}}}}})", partner.is_deleted ? "prev_index" : "index", partner.index);
+}
+
+void append_batch_operation(const BatchOperation& operation, bool has_own_check,
+                            std::string& json) {
     std::string name;
     server::append_bytes_member("name", operation.name, name);
     std::string condition;
-    if (operation.index && needs_own_check(operation)) {
+    if (operation.index && has_own_check) {
         json += fmt::format(R"({{"check":{{{},"index":{}}}}},)", name, *operation.index);
     } else if (operation.index) {
         condition = *operation.index == 0 ? R"(,"create":true)"
@@ -64,6 +72,10 @@ void append_batch_operation(const BatchOperation& operation, std::string& json) 
         append_compact_value(*operation.value, json);
     }
     json += "}}";
+    if (operation.partner) {
+        json += ',';
+        append_partner(*operation.partner, json);
+    }
 }
 
 }  // namespace
@@ -74,14 +86,16 @@ BatchWriter::Batch BatchWriter::batch_at(const BatchSource& source, std::size_t 
         const BatchOperation operation = source.at(first + batch.count);
         const std::size_t size_before = batch.operations.size();
         batch.operations += batch.count == 0 ? "" : ",";
-        append_batch_operation(operation, batch.operations);
-        operations += needs_own_check(operation) ? 2U : 1U;
+        const bool has_own_check = gets_prev_values() && needs_own_check(operation);
+        append_batch_operation(operation, has_own_check, batch.operations);
+        operations += (has_own_check ? 2U : 1U) + (operation.partner ? 1U : 0U);
         if (batch.count > 0 &&
             (operations > operations_max_ || batch.operations.size() > bytes_max_)) {
             batch.operations.resize(size_before);
             break;
         }
-        batch.deletes = batch.deletes || !operation.value;
+        batch.deletes = batch.deletes || !operation.value ||
+                        (operation.partner && operation.partner->is_deleted);
     }
     return batch;
 }
@@ -91,8 +105,15 @@ std::size_t BatchWriter::fitting(const BatchSource& source, std::size_t first) c
 }
 
 void BatchWriter::fit_to(std::size_t max_value_bytes) {
-    constexpr std::size_t envelope_bytes = std::string_view(R"({"operations":[]})").size();
+    constexpr std::size_t envelope_bytes = envelope_without_prev_values.size() + 2;
     bytes_max_ = std::min(bytes_max_, 6 * max_value_bytes + base_body_bytes - envelope_bytes);
+}
+
+void BatchWriter::fit_to(const WriteLimits& limits) {
+    operations_max_ = cluster_operations_max_ = limits.max_operations();
+    if (const std::optional<std::size_t> max_value_bytes = limits.stated_value_bytes()) {
+        fit_to(*max_value_bytes);
+    }
 }
 
 BatchWriter::Outcome BatchWriter::write(const BatchSource& source, const CommitSink& sink,
@@ -104,11 +125,14 @@ BatchWriter::Outcome BatchWriter::write(const BatchSource& source, const CommitS
         }
         Batch batch = batch_at(source, done);
         const std::size_t size_bytes = batch.operations.size();
-        batch.operations.insert(0, R"({"operations":[)").append("]}");
-        auto [asked, committed] = call(endpoints_, Transaction{batch.operations});
+        batch.operations
+            .insert(0, gets_prev_values() ? R"({"operations":[)" : envelope_without_prev_values)
+            .append("]}");
+        auto [asked, committed] =
+            call(endpoints_, Transaction{.body = batch.operations, .comment = comment_});
         if (asked.verdict.exit_status == exit_done) {
             if (sink(batch.count, committed)) {
-                operations_max_ = std::min(2 * operations_max_, batch_operations_max);
+                operations_max_ = std::min(2 * operations_max_, cluster_operations_max_);
                 done += batch.count;
                 continue;
             }

@@ -1,5 +1,5 @@
-// Writes any number of values, one transaction after the other: for import, sync, undo, revert and
-// delete --batches. For the main thread; blocks.
+// Writes any number of values, one transaction after the other: for import, sync, undo, revert,
+// copy, rename and delete --batches. For the main thread; blocks.
 #pragma once
 
 #include <cstddef>
@@ -8,10 +8,12 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "fsm/transaction.h"
 #include "server/client/api/endpoints.h"
 #include "server/client/api/value_requests.h"
+#include "server/client/values/write_limits.h"
 
 namespace cairn::client {
 
@@ -19,6 +21,14 @@ namespace cairn::client {
 constexpr std::size_t base_body_bytes = std::size_t{64} << 10U;
 
 struct BatchOperation {
+    // The other name of a copy or a rename.
+    struct Partner {
+        std::string name;
+        std::uint64_t index = 0;        // that it must have
+        bool is_deleted = false;        // otherwise it is only checked
+        std::int64_t growth_bytes = 0;  // as quotas count them
+    };
+
     std::string name;
     std::optional<std::string_view> value = {};  // none: the name is deleted
     // The index that the name must have. 0: it must not exist. None: there is no condition.
@@ -30,6 +40,7 @@ struct BatchOperation {
     bool keeps_expiry = false;
     std::string ttl = {};  // as the API takes it; empty: none
     std::string_view lease = {};
+    std::optional<Partner> partner = {};  // always in the same transaction
 };
 
 // Operations by their position, so that they don't have to be in memory. No name occurs twice. The
@@ -51,13 +62,20 @@ class BatchWriter {
     // Receives each applied transaction. Returns false if the response is malformed.
     using CommitSink = std::function<bool(std::size_t count, const CommitResult&)>;
 
-    explicit BatchWriter(Endpoints& endpoints) : endpoints_(endpoints) {}
+    // Every transaction gets the comment. Until fit_to(), they suit clusters of all versions.
+    explicit BatchWriter(Endpoints& endpoints, std::string comment = {})
+        : endpoints_(endpoints), comment_(std::move(comment)) {}
+
+    std::size_t operations_max() const { return cluster_operations_max_; }
+    std::size_t bytes_max() const { return bytes_max_; }
 
     // How many operations from `first` on the next transaction would have.
     std::size_t fitting(const BatchSource& source, std::size_t first) const;
 
     // Keeps transactions within what a node with this --max-value-bytes accepts.
     void fit_to(std::size_t max_value_bytes);
+    // Makes transactions as large as the cluster says that they can be.
+    void fit_to(const WriteLimits& limits);
 
     // Writes until a transaction fails or a deferred stop signal arrives. A retried transaction is
     // applied only once. If a transaction is too large for the node, smaller ones follow, after a
@@ -73,9 +91,15 @@ class BatchWriter {
     };
 
     Batch batch_at(const BatchSource& source, std::size_t first) const;
+    // Older clusters return the values that puts with a condition replace.
+    bool gets_prev_values() const {
+        return cluster_operations_max_ <= fsm::small_transaction_operations_max;
+    }
 
     Endpoints& endpoints_;
-    std::size_t operations_max_ = fsm::transaction_operations_max;
+    std::string comment_;
+    std::size_t cluster_operations_max_ = fsm::small_transaction_operations_max;
+    std::size_t operations_max_ = cluster_operations_max_;  // less after a refusal
     // What nodes accept, unless a small --max-value-bytes or a proxy makes them respond with 413.
     std::size_t bytes_max_ = std::size_t{6} << 20U;
 };

@@ -1,4 +1,5 @@
-// What sync, export --dir, undo and revert change, and how they show it. For the main thread.
+// What sync, export --dir, undo, revert, copy and rename change, and how they show it. For the
+// main thread.
 #pragma once
 
 #include <cstddef>
@@ -38,11 +39,15 @@ struct Untouched {
     std::size_t equal = 0;
     std::optional<std::size_t> extra;  // values that sync --prune would delete
     std::size_t excluded = 0;          // values that export doesn't write
-    std::size_t left_out = 0;          // locks and leases, which undo and revert don't write
+    std::size_t left_out = 0;          // what a plan skips, such as locks
 };
 
-// Prints a line for each, with `folder` before its path, or in JSON `prefix`. With `with_diff`,
-// the changed lines follow. Throws Failure if printing fails.
+// A line with `folder` before the path, or in JSON `prefix`. With `with_diff`, the changed lines
+// follow.
+std::string change_text(const Session& session, const std::string& prefix,
+                        const std::string& folder, const FileChange& change, bool with_diff);
+
+// Prints change_text() for each. Throws Failure if printing fails.
 void print_changes(const Session& session, const std::string& prefix, const std::string& folder,
                    std::span<const FileChange> changes, bool with_diff);
 

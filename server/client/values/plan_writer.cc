@@ -18,6 +18,33 @@
 #include "server/client/values/write_limits.h"
 
 namespace cairn::client {
+namespace {
+
+// Lists the first few names of an error's `failed`.
+std::string failed_names(const Json& failed) {
+    constexpr std::size_t shown_max = 10;
+    std::string names;
+    for (std::size_t i = 0; i < std::min(failed.size(), shown_max); ++i) {
+        names += (i == 0 ? "" : ", ") + server::in_quotes(name_of(failed[i]));
+    }
+    return failed.size() > shown_max
+               ? fmt::format("{} and at least {} more", names, failed.size() - shown_max)
+               : names;
+}
+
+std::string prefix_of_all(const BatchSource& plan) {
+    std::string prefix = plan.at(0).name;
+    for (std::size_t at = 0; at < plan.count; ++at) {
+        const BatchOperation operation = plan.at(at);
+        prefix.erase(std::ranges::mismatch(prefix, operation.name).in1, prefix.end());
+        if (operation.partner) {
+            prefix.erase(std::ranges::mismatch(prefix, operation.partner->name).in1, prefix.end());
+        }
+    }
+    return prefix;
+}
+
+}  // namespace
 
 BatchOperation planned_operation(std::string name, const StoredValue* stored,
                                  std::optional<std::string_view> value, bool keeps_expiry) {
@@ -43,7 +70,7 @@ PlanWriter::PlanWriter(const PlanOptions& options, Session& session, BatchSource
                        std::string rest_advice)
     : options_(options),
       session_(session),
-      writer_(session.endpoints),
+      writer_(session.endpoints, options.comment),
       plan_(std::move(plan)),
       rest_advice_(std::move(rest_advice)),
       order_(plan_.count) {
@@ -54,17 +81,29 @@ BatchSource PlanWriter::ordered() const {
     return {plan_.count, [this](std::size_t at) { return plan_.at(order_[at]); }};
 }
 
+WriteLimits& PlanWriter::limits() {
+    if (!limits_) {
+        writer_.fit_to(limits_.emplace(session_.endpoints));
+    }
+    return *limits_;
+}
+
 void PlanWriter::free_space_first() {
     std::vector<std::size_t> growing;
     order_.clear();
     for (std::size_t at = 0; at < plan_.count; ++at) {
         const BatchOperation operation = plan_.at(at);
-        (operation.growth_bytes < 0 || operation.leaves_lease ? order_ : growing).push_back(at);
+        const std::int64_t growth_bytes =
+            operation.growth_bytes + (operation.partner ? operation.partner->growth_bytes : 0);
+        (growth_bytes < 0 || operation.leaves_lease ? order_ : growing).push_back(at);
     }
     order_.insert(order_.end(), growing.begin(), growing.end());
 }
 
 void PlanWriter::announce() {
+    if (!limits_ && writer_.fitting(ordered(), 0) < plan_.count) {
+        limits();
+    }
     std::size_t count = 0;
     for (std::size_t at = done_; at < plan_.count; at += writer_.fitting(ordered(), at)) {
         ++count;
@@ -89,6 +128,21 @@ int PlanWriter::apply(ChangeCounts counts, Untouched untouched) {
     } catch (const RequestFailure& failure) {
         status = report_progress(report_refusal(failure.asked, plan_.count), 0);
     }
+    return finish(status, counts, untouched);
+}
+
+int PlanWriter::report_outcome(const Asked& asked, std::uint64_t index, ChangeCounts counts,
+                               Untouched untouched) {
+    if (asked.verdict.exit_status != exit_done) {
+        return report_failed_write(asked, plan_.count);
+    }
+    if (index != 0) {
+        indexes_.push_back(index);
+    }
+    return finish(exit_done, counts, untouched);
+}
+
+int PlanWriter::finish(int status, ChangeCounts counts, Untouched untouched) const {
     if (status == exit_done) {
         status = print_summary(session_, options_.dry_run, counts, untouched, indexes_);
     }
@@ -102,14 +156,18 @@ void PlanWriter::check() {
     if (plan_.count == 0 || (!options_.dry_run && smallest.fitting(plan_, 0) == plan_.count)) {
         return;
     }
-    WriteLimits limits(session_.endpoints);
+    // A real run leaves that to the node, which waits a little for the end of an upgrade.
+    limits().check_comment(options_.dry_run ? options_.comment : "");
     std::string allowed;
     std::string forbidden;
     std::size_t largest_bytes = 0;
     std::size_t total_bytes = 0;
     for (std::size_t at = plan_.count; at-- > 0;) {
         const BatchOperation operation = plan_.at(at);
-        (limits.may_write(operation.name) ? allowed : forbidden) = operation.name;
+        (limits().may_write(operation.name) ? allowed : forbidden) = operation.name;
+        if (const auto& partner = operation.partner; partner && partner->is_deleted) {
+            (limits().may_write(partner->name) ? allowed : forbidden) = partner->name;
+        }
         largest_bytes = std::max(largest_bytes, operation.value.value_or("").size());
         total_bytes += operation.name.size() + operation.value.value_or("").size();
     }
@@ -123,7 +181,7 @@ void PlanWriter::check() {
     }
     // The limit for a value also decides whether one transaction can take them all.
     if (const auto max_bytes =
-            limits.max_value_bytes(allowed, options_.atomic ? total_bytes : largest_bytes)) {
+            limits().max_value_bytes(allowed, options_.atomic ? total_bytes : largest_bytes)) {
         if (largest_bytes > *max_bytes) {
             throw RequestFailure{oversized_write(*max_bytes), {}};
         }
@@ -131,17 +189,22 @@ void PlanWriter::check() {
     }
     announce();
     if (options_.dry_run || transactions_ > 1) {
-        check_quotas(limits);
+        check_quotas();
     }
 }
 
-void PlanWriter::check_quotas(WriteLimits& limits) {
-    const auto forecast_plan = [this, start = QuotaForecast(limits), source = ordered()] {
+void PlanWriter::check_quotas() {
+    const auto forecast_plan = [this, start = QuotaForecast(limits()), source = ordered()] {
         QuotaForecast forecast = start;
         for (std::size_t at = 0; at < source.count; forecast.end_transaction()) {
             for (const std::size_t end = at + writer_.fitting(source, at); at < end; ++at) {
                 const BatchOperation operation = source.at(at);
-                forecast.add(operation.name, operation.growth_bytes);
+                forecast.add(
+                    operation.name,
+                    operation.growth_bytes + (operation.value ? std::ssize(options_.comment) : 0));
+                if (const auto& partner = operation.partner; partner && partner->is_deleted) {
+                    forecast.add(partner->name, partner->growth_bytes);
+                }
             }
         }
         return forecast;
@@ -150,6 +213,7 @@ void PlanWriter::check_quotas(WriteLimits& limits) {
         return;
     }
     free_space_first();
+    limits().read_comments(prefix_of_all(plan_));
     if (const std::optional<Excess> excess = forecast_plan().certain_excess()) {
         const Quota& quota = excess->quota;
         const std::string owner = quota.owner == Quota::Owner::token
@@ -185,21 +249,22 @@ int PlanWriter::write() {
         complain("interrupted");
         return report_progress(exit_refused, 0);
     }
-    if (end == End::failed) {
-        const bool is_unknown = asked.verdict.unknown || asked.reply.status == 200;
-        return report_progress(report_refusal(asked, failed_count), is_unknown ? failed_count : 0);
-    }
-    return exit_done;
+    return end == End::failed ? report_failed_write(asked, failed_count) : exit_done;
+}
+
+int PlanWriter::report_failed_write(const Asked& asked, std::size_t count) const {
+    const bool is_unknown = asked.verdict.unknown || asked.reply.status == 200;
+    return report_progress(report_refusal(asked, count), is_unknown ? count : 0);
 }
 
 int PlanWriter::report_refusal(const Asked& asked, std::size_t count) const {
     if (asked.reply.status == 412 && !asked.verdict.unknown) {
         const Json answer = parse_json(asked.reply.body);
-        std::string names;
-        for (const Json& failure : member_of(answer, "failed")) {
-            names += (names.empty() ? "" : ", ") + server::in_quotes(name_of(failure));
+        if (const Json& failed = member_of(answer, "failed");
+            failed.is_array() && !failed.empty()) {
+            return fail(session_, asked,
+                        "somebody else has changed " + failed_names(failed) + " meanwhile");
         }
-        return fail(session_, asked, "somebody else has changed " + names + " meanwhile");
     }
     std::string largest;
     std::size_t largest_bytes = 0;

@@ -1,4 +1,4 @@
-// Applies changes that were planned from what was read before, as sync, undo and revert do. Each
+// Applies changes that were planned from what was read before, as sync, undo and copy do. Each
 // has a condition, so that no newer change is overwritten.
 //
 // For the main thread; blocks. Failures are reported on standard error.
@@ -28,6 +28,7 @@ struct PlanOptions {
     bool dry_run = false;
     bool atomic = false;     // refuses a plan that needs several transactions
     bool keys_only = false;  // the output has no values
+    std::string comment;     // of every transaction
 };
 
 class PlanWriter {
@@ -41,28 +42,38 @@ class PlanWriter {
     void free_space_first();
 
     // Prints a notice if the plan needs several transactions. Throws Failure if --atomic
-    // forbids that.
+    // forbids that, and RequestFailure if a large plan finds no node.
     void announce();
 
     // Call this after announce(). Checks rights, sizes and quotas, and writes unless it is a dry
     // run. Then prints the summary, and how to undo the writes. Returns the exit status.
     int apply(ChangeCounts counts, Untouched untouched);
 
+    // Ends like apply(), after the caller has sent the whole plan in a request of its own. `index`
+    // is that of the transaction, if it was applied.
+    int report_outcome(const Asked& asked, std::uint64_t index, ChangeCounts counts,
+                       Untouched untouched);
+
     bool has_written() const { return !indexes_.empty(); }
 
  private:
     BatchSource ordered() const;
+    // The first call sends requests, and fits the transactions to the cluster.
+    WriteLimits& limits();
     // Functions that return an int return the exit status. The checks throw RequestFailure.
     void check();
-    void check_quotas(WriteLimits& limits);
+    void check_quotas();
     int write();
-    // `count` operations from `done_` on were refused.
+    int finish(int status, ChangeCounts counts, Untouched untouched) const;
+    // These two are about the `count` operations from `done_` on.
+    int report_failed_write(const Asked& asked, std::size_t count) const;
     int report_refusal(const Asked& asked, std::size_t count) const;
     int report_progress(int status, std::size_t unknown_count) const;
 
     const PlanOptions& options_;
     Session& session_;
     BatchWriter writer_;
+    std::optional<WriteLimits> limits_;
     BatchSource plan_;
     std::string rest_advice_;
     std::vector<std::size_t> order_;      // positions in `plan_`

@@ -19,6 +19,7 @@ bool QuotaForecast::has_free(std::uint64_t bytes) const {
 }
 
 void QuotaForecast::add(std::string_view name, std::int64_t growth_bytes) {
+    growth_bytes -= static_cast<std::int64_t>(limits_->comment_bytes(name));
     for (Course& course : courses_) {
         course.growth_bytes += name.starts_with(course.quota.prefix) ? growth_bytes : 0;
     }

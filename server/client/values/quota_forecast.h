@@ -26,6 +26,7 @@ class QuotaForecast {
     // Whether every quota has at least `bytes` free.
     bool has_free(std::uint64_t bytes) const;
 
+    // Adds the write or deletion of a name. It subtracts WriteLimits::comment_bytes() itself.
     void add(std::string_view name, std::int64_t growth_bytes);
     // Records that an added value may expire before the last transaction.
     void add_short_lived(std::uint64_t bytes) { short_lived_bytes_ += bytes; }

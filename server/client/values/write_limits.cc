@@ -6,10 +6,12 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "fsm/limits.h"
+#include "fsm/transaction.h"
 #include "server/base/printable.h"
 #include "server/client/api/cluster_requests.h"
 #include "server/client/api/reason.h"
 #include "server/client/session/session.h"
+#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {
@@ -60,6 +62,7 @@ std::uint64_t stored_bytes(std::string_view name, std::string_view value, std::s
 WriteLimits::WriteLimits(Endpoints& endpoints)
     : endpoints_(endpoints),
       cluster_(endpoints.ask(GetCluster().http(), Repeat::harmless)),
+      status_(parse_json(cluster_.reply.body)),
       clock_(cluster_.reply) {
     if (cluster_.reply.status == 0 || cluster_.reply.status == 401) {
         throw RequestFailure{cluster_, {}};
@@ -86,9 +89,28 @@ bool WriteLimits::may_write(std::string_view name, bool is_prefix) const {
     return token_grants(token_, "write", name, is_prefix);
 }
 
+std::size_t WriteLimits::max_operations() const {
+    return std::clamp<std::size_t>(number_of(status_, "max_operations"),
+                                   fsm::small_transaction_operations_max,
+                                   fsm::transaction_operations_max);
+}
+
+void WriteLimits::check_comment(std::string_view comment) const {
+    // Comments came with the same cluster version as large transactions.
+    if (!comment.empty() && cluster_.reply.status == 200 &&
+        max_operations() == fsm::small_transaction_operations_max) {
+        throw Failure(no_comments_text);
+    }
+}
+
+std::optional<std::size_t> WriteLimits::stated_value_bytes() const {
+    const std::size_t stated = number_of(status_, "max_value_bytes");
+    return stated != 0 ? std::optional(stated) : std::nullopt;
+}
+
 std::optional<std::size_t> WriteLimits::max_value_bytes(const std::string& name,
                                                         std::size_t needed_bytes) {
-    if (const std::size_t stated = number_of(parse_json(cluster_.reply.body), "max_value_bytes")) {
+    if (const std::optional<std::size_t> stated = stated_value_bytes()) {
         return stated;
     }
     Json put = with_bytes("name", name);
@@ -149,19 +171,24 @@ bool WriteLimits::expires_soon(std::int64_t expire_ns) const {
     return !clock().ttl_until(expire_ns - short_ttl_ns);
 }
 
-bool WriteLimits::may_free(const std::string& prefix, std::uint64_t bytes) {
-    std::set<std::string> roots{prefix};
+std::vector<std::string> WriteLimits::readable_roots(const std::string& prefix) const {
+    std::set<std::string> candidates{prefix};
     for (const Json& grant : member_of(token_, "grants")) {
-        roots.insert(name_of(grant, "prefix"));
+        candidates.insert(name_of(grant, "prefix"));
     }
-    std::optional<std::string> last_root;
-    std::size_t pages_left = 200;
-    for (const std::string& root : roots) {
-        if (!root.starts_with(prefix) || !token_grants(token_, "read", root) ||
-            (last_root && root.starts_with(*last_root))) {
-            continue;
+    std::vector<std::string> roots;
+    for (const std::string& root : candidates) {
+        if (root.starts_with(prefix) && token_grants(token_, "read", root) &&
+            (roots.empty() || !root.starts_with(roots.back()))) {
+            roots.push_back(root);
         }
-        last_root = root;
+    }
+    return roots;
+}
+
+bool WriteLimits::may_free(const std::string& prefix, std::uint64_t bytes) {
+    std::size_t pages_left = 200;
+    for (const std::string& root : readable_roots(prefix)) {
         for (std::optional<std::string> after = ""; after && bytes > 0;) {
             const auto page = call(
                 endpoints_, ListValues{.prefix = root, .only = "expiring,tied", .after = *after});
@@ -180,6 +207,31 @@ bool WriteLimits::may_free(const std::string& prefix, std::uint64_t bytes) {
         }
     }
     return bytes == 0;
+}
+
+bool WriteLimits::read_comments(const std::string& prefix) {
+    // This bounds the time and the memory. Older clusters have no comments.
+    std::size_t pages_left = max_operations() > fsm::small_transaction_operations_max ? 1000 : 0;
+    for (const std::string& root : readable_roots(prefix)) {
+        for (std::optional<std::string> after = ""; after && pages_left > 0; --pages_left) {
+            const auto page =
+                call(endpoints_,
+                     ListValues{
+                         .prefix = root, .keys_only = true, .with_details = true, .after = *after});
+            for (const Json& value : page->values) {
+                if (const std::size_t bytes = string_of(value, "comment").size()) {
+                    comment_bytes_[name_of(value)] = bytes;
+                }
+            }
+            after = page->next;
+        }
+    }
+    return !comment_bytes_.empty();
+}
+
+std::size_t WriteLimits::comment_bytes(std::string_view name) const {
+    const auto found = comment_bytes_.find(name);
+    return found == comment_bytes_.end() ? 0 : found->second;
 }
 
 Asked forbidden_write(std::string_view name) {

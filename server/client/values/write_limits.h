@@ -1,11 +1,14 @@
-// What a cluster lets this client write: rights, the size of a value, and quotas. Finding that out
-// takes only reads, except on older nodes. A limit that can't be read isn't checked.
+// What a cluster lets this client write: rights, the size of a value and of a transaction, and
+// quotas. Finding that out takes only reads, except on older nodes. A limit that can't be read
+// isn't checked.
 //
 // For the main thread; blocks.
 #pragma once
 
 #include <algorithm>
 #include <cstdint>
+#include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -18,7 +21,7 @@ namespace cairn::client {
 // A value with at most this much time left may expire while a command writes.
 constexpr std::int64_t short_ttl_ns = 60'000'000'000;
 
-// Returns how much of a quota the value takes.
+// Returns how much of a quota the value takes, without its comment.
 std::uint64_t stored_bytes(std::string_view name, std::string_view value, std::string_view lease);
 
 struct Quota {
@@ -40,6 +43,13 @@ class WriteLimits {
     const NodeClock& clock() const;
     bool may_write(std::string_view name, bool is_prefix = false) const;
 
+    // Of one transaction.
+    std::size_t max_operations() const;
+    // Throws Failure if there is a comment, and the cluster says that it can't store any.
+    void check_comment(std::string_view comment) const;
+
+    // Older nodes don't state their --max-value-bytes.
+    std::optional<std::size_t> stated_value_bytes() const;
     // Returns none if an older node accepts `needed_bytes`. Such a node is sent a write of `name`
     // whose condition can't hold. Throws RequestFailure.
     std::optional<std::size_t> max_value_bytes(const std::string& name, std::size_t needed_bytes);
@@ -52,12 +62,23 @@ class WriteLimits {
     // Whether the readable values under `prefix` that expire soon or have a lease may free `bytes`.
     bool may_free(const std::string& prefix, std::uint64_t bytes);
 
+    // Reads the size of the comments of the readable values under `prefix`. Returns false if there
+    // are none. It lists all these values, so call it only if a quota may be exceeded.
+    bool read_comments(const std::string& prefix);
+    // What replacing or deleting the value frees besides stored_bytes(); 0 until read_comments().
+    std::size_t comment_bytes(std::string_view name) const;
+
  private:
+    // The fewest prefixes that cover the readable names under `prefix`.
+    std::vector<std::string> readable_roots(const std::string& prefix) const;
+
     Endpoints& endpoints_;
     Asked cluster_;
+    Json status_;  // the body of `cluster_`
     mutable NodeClock clock_;
     mutable bool has_asked_for_time_ = false;
     Json token_;  // has no grants if they are unknown, or no token is required
+    std::map<std::string, std::size_t, std::less<>> comment_bytes_;  // by name
 };
 
 // The errors that a node would return, for fail().
