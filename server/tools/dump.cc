@@ -238,6 +238,9 @@ void describe_command(std::string_view bytes, bool with_values, Json& json) {
     if (!command.administrator().empty()) {
         describe_text("administrator", command.administrator(), json);
     }
+    if (with_values && !command.comment().empty()) {  // it can be as private as a value
+        describe_text("comment", command.comment(), json);
+    }
     if (command.is_cluster_full()) {
         json["cluster_full"] = true;
     }
