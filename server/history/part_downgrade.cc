@@ -64,15 +64,22 @@ bool append_downgraded_effects(fsm::Version version, const fsm::TokenTable& toke
 
 // Leaves out the events of added TTLs, whose deadlines are also in the entry's side effects.
 // Returns false if `version` can't express the events.
-bool append_downgraded_events(fsm::Version version, std::span<const Record> records,
+bool append_downgraded_events(fsm::Version version, bool keeps_comments, std::span<Record> records,
                               std::string& out) {
+    const auto drop_comment = [&](Record& record) {
+        return !keeps_comments && !std::exchange(record.comment, {}).empty();
+    };
     const auto only_adds_ttl = [](const Record& record) {
         const auto event = record.kind == Record::Kind::updated ? event_of(record) : std::nullopt;
         return event && event->only_adds_ttl();
     };
     if (version >= fsm::ttl_events_version || std::ranges::none_of(records, only_adds_ttl)) {
-        for (const Record& record : records) {
-            out += record.bytes;
+        for (Record& record : records) {
+            if (drop_comment(record)) {
+                append_record(record, record.body, out);
+            } else {
+                out += record.bytes;
+            }
         }
         return true;
     }
@@ -81,6 +88,7 @@ bool append_downgraded_events(fsm::Version version, std::span<const Record> reco
     for (std::uint32_t position = 0; Record & record : kept) {
         record.end.position = ++position;
         record.last_of_index = position == kept.size();
+        drop_comment(record);
         append_record(record, record.body, out);
     }
     // The new positions wouldn't fit those in another part.
@@ -90,7 +98,7 @@ bool append_downgraded_events(fsm::Version version, std::span<const Record> reco
 }  // namespace
 
 bool downgrade_part(fsm::Version version, const fsm::TokenTable& tokens,
-                    server::v1::HistoryPart& part, bool keeps_users) {
+                    server::v1::HistoryPart& part, bool keeps_users, bool keeps_comments) {
     const std::string original = std::exchange(*part.mutable_records(), {});
     std::string_view rest = original;
     fsm::TimedCursor reached;
@@ -105,7 +113,8 @@ bool downgrade_part(fsm::Version version, const fsm::TokenTable& tokens,
         std::string entry;
         if ((!first.is_event() &&
              !append_downgraded_effects(version, tokens, keeps_users, first, entry)) ||
-            !append_downgraded_events(version, events, entry)) {
+            !append_downgraded_events(version, keeps_comments || version >= fsm::comments_version,
+                                      events, entry)) {
             encode_place(reached, *part.mutable_last());
             return reached.place.index != 0;
         }

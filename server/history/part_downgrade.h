@@ -11,8 +11,10 @@ namespace cairn::history {
 //
 // The part is cut before the first entry that this version can't express. Returns false if that
 // leaves nothing: the client can get past that entry only with a new full backup.
-// With `keeps_users`, the commands for users stay, although they need a later version.
+// With `keeps_users`, the commands for users stay, although they need a later version. The same
+// goes for comments, which are otherwise left out.
 [[nodiscard]] bool downgrade_part(fsm::Version version, const fsm::TokenTable& tokens,
-                                  server::v1::HistoryPart& part, bool keeps_users = false);
+                                  server::v1::HistoryPart& part, bool keeps_users = false,
+                                  bool keeps_comments = false);
 
 }  // namespace cairn::history

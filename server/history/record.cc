@@ -1,5 +1,7 @@
 #include "server/history/record.h"
 
+#include "fsm/access/tokens.h"
+#include "fsm/text.h"
 #include "raft/base/crc32c.h"
 #include "raft/core/invariant.h"
 #include "raft/core/little_endian.h"
@@ -10,26 +12,29 @@ namespace {
 
 constexpr std::size_t crc_bytes = 4;
 constexpr std::size_t fixed_bytes = record_prefix_bytes + 9;
-constexpr std::size_t numbers_bytes_max = fixed_bytes + 17 * varint_bytes_max;
+constexpr std::size_t numbers_bytes_max = fixed_bytes + 18 * varint_bytes_max;
 constexpr unsigned kind_mask = 3;
 static_assert(static_cast<unsigned>(Record::Kind::side_effects) <= kind_mask);
 constexpr unsigned expired_flag = 4;
 constexpr unsigned last_flag = 8;
+constexpr unsigned comment_flag = 16;
 
 // `put_body` writes at most `body_bytes` besides numbers, and returns their end.
 template <class PutBody>
 void append_with_body(const Record& head, std::size_t body_bytes, const PutBody& put_body,
                       std::string& out) {
     const std::size_t offset = out.size();
-    out.resize(offset + numbers_bytes_max + head.by.size() + head.name.size() + body_bytes);
+    out.resize(offset + numbers_bytes_max + head.by.size() + head.name.size() +
+               head.comment.size() + body_bytes);
     char* const begin = out.data() + offset;
-    begin[record_prefix_bytes] =
-        static_cast<char>(static_cast<unsigned>(head.kind) | (head.expired ? expired_flag : 0) |
-                          (head.last_of_index ? last_flag : 0));
+    begin[record_prefix_bytes] = static_cast<char>(
+        static_cast<unsigned>(head.kind) | (head.expired ? expired_flag : 0) |
+        (head.last_of_index ? last_flag : 0) | (head.comment.empty() ? 0 : comment_flag));
     raft::put_little_endian(begin + record_prefix_bytes + 1, head.time_ns);
     char* next = put_varint(head.end.index, begin + fixed_bytes);
     next = put_varint(head.ended_index, put_varint(head.end.position, next));
-    next = put_body(put_text(head.name, put_text(head.by, next)));
+    next = put_text(head.name, put_text(head.by, next));
+    next = put_body(head.comment.empty() ? next : put_text(head.comment, next));
     const auto bytes = static_cast<std::size_t>(next - begin);
     RAFT_ASSERT(offset + bytes <= out.size());
     raft::put_little_endian(begin + crc_bytes,
@@ -63,8 +68,9 @@ Record record_of(const fsm::Event& event) {
             .time_ns = event.time_ns,
             .end = {event.at_index, event.at_position + 1},
             .ended_index = event.ended() == nullptr ? 0 : event.ended()->index,
-            .by = event.by.or_empty(),
-            .name = event.name};
+            .by = event.attribution.author(),
+            .name = event.name,
+            .comment = event.attribution.comment()};
 }
 
 Record record_of_side_effects(fsm::Index index, std::int64_t utc_ns) {
@@ -109,10 +115,11 @@ std::optional<Record> take_record(std::string_view& bytes) {
         .ended_index = reader.number(),
         .by = reader.text(),
         .name = reader.text(),
+        .comment = (flags & comment_flag) != 0 ? reader.text() : std::string_view(),
         .body = reader.rest(),
         .bytes = all};
     if (raft::get_little_endian<std::uint32_t>(all.data()) != raft::crc32c(all.substr(crc_bytes)) ||
-        !reader.is_complete() || flags >= 2 * last_flag ||
+        !reader.is_complete() || flags >= 2 * comment_flag ||
         record.is_event() != (record.end.position > 0)) {
         return std::nullopt;
     }
@@ -121,6 +128,10 @@ std::optional<Record> take_record(std::string_view& bytes) {
 }
 
 std::optional<fsm::Event> event_of(const Record& record) {
+    if (record.by.size() > fsm::token_name_bytes_max || record.by.starts_with('\0') ||
+        (!record.comment.empty() && !fsm::is_valid_comment(record.comment))) {
+        return std::nullopt;
+    }
     VarintReader reader(record.body);
     fsm::Event event{.kind = static_cast<fsm::Event::Kind>(record.kind),
                      .expired = record.expired,
@@ -129,7 +140,7 @@ std::optional<fsm::Event> event_of(const Record& record) {
                      .last_of_index = record.last_of_index,
                      .name = std::string(record.name),
                      .time_ns = record.time_ns,
-                     .by = fsm::Bytes::or_null(record.by),
+                     .attribution = fsm::Attribution(record.by, record.comment),
                      .overdue_index = reader.number()};
     const bool is_deletion = record.kind == Record::Kind::deleted;
     event.value = take_value(reader, is_deletion ? record.ended_index : record.end.index);

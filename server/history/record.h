@@ -2,7 +2,7 @@
 // the messages between nodes and continuous backups all have the same bytes. Plain functions, for
 // any thread.
 //
-//   crc:4 size:4 flags:1 time_ns:8 index position ended_index by name body
+//   crc:4 size:4 flags:1 time_ns:8 index position ended_index by name comment? body
 //
 // Sizes after a colon are little-endian numbers of so many bytes. `size` counts what follows it,
 // and the CRC32C covers `size` too. The other numbers are varints, and texts have their size in
@@ -10,6 +10,7 @@
 //
 //   deadline_ns first_index overwrites lease bytes
 //
+// A flag says whether there is a comment, since cluster version 25.
 // An update that only adds a TTL ends with the index that the value keeps.
 #pragma once
 
@@ -38,6 +39,7 @@ struct Record {
     fsm::Index ended_index = 0;  // of the value that it replaced or deleted; 0: none
     std::string_view by;
     std::string_view name;
+    std::string_view comment = {};
     // These members are set only in records that were read.
     std::string_view body = {};   // for side effects, a serialized SideEffects
     std::string_view bytes = {};  // all of it
