@@ -23,10 +23,15 @@ namespace seed = ::atomix::multiraft::atomic::value::v1;
 
 constexpr std::int64_t nanoseconds_per_second = 1'000'000'000;
 
-// Appends a string or a message as protobuf writes it, for fields 1 to 15.
-void append_field(int number, std::string_view bytes, std::string& out) {
+// These append a string or a message as protobuf writes it, for fields 1 to 15.
+void append_header(int number, std::size_t size_bytes, std::string& out) {
     out += static_cast<char>(number << 3 | 2);
-    append_text(bytes, out);
+    append_varint(size_bytes, out);
+}
+
+void append_field(int number, std::string_view bytes, std::string& out) {
+    append_header(number, bytes.size(), out);
+    out += bytes;
 }
 
 // Takes the header of a string or a message that is all that is left of `rest`, or with `more` at
@@ -158,11 +163,15 @@ void encode_transaction(const server::v1::Transaction& transaction, std::string&
     // A copy of a large transaction would take megabytes, so its envelope is written by hand.
     server::v1::TransactionCommand after;
     set_idempotency(idempotency, after);
-    std::string fields;
-    append_field(server::v1::TransactionCommand::kTransactionFieldNumber,
-                 transaction.SerializeAsString(), fields);
-    append_serialized(after, fields);
-    append_field(server::v1::Command::kTransactionFieldNumber, fields, out);
+    const std::size_t bytes = transaction.ByteSizeLong();
+    const std::size_t all_bytes = 1 + google::protobuf::io::CodedOutputStream::VarintSize64(bytes) +
+                                  bytes + after.ByteSizeLong();
+    constexpr std::size_t later_bytes = 32;  // this header, and the sender
+    out.reserve(out.size() + all_bytes + later_bytes);
+    append_header(server::v1::Command::kTransactionFieldNumber, all_bytes, out);
+    append_header(server::v1::TransactionCommand::kTransactionFieldNumber, bytes, out);
+    append_serialized(transaction, out);
+    append_serialized(after, out);
 }
 
 void encode_clock(std::optional<std::int64_t> utc_offset_ns, std::string& out,

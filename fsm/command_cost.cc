@@ -277,6 +277,10 @@ CommandCost CostEstimator::cost_of(const StateMachine* machine, std::string_view
     std::string_view key;
     if (body.number == Command::kTransactionFieldNumber) {
         cost = cost_of_transaction(machine, body.bytes);
+        // Each value counts its comment.
+        const std::size_t comment_bytes =
+            find_field(command, Command::kCommentFieldNumber).bytes.size();
+        cost.overhead_bytes = cost.operations * (value_overhead_bytes + comment_bytes);
         key = find_field(body.bytes, TransactionCommand::kIdempotencyKeyFieldNumber).bytes;
     } else if (body.number == Command::kEtcdFieldNumber) {
         add_cost_of_txn(machine, txn_in(body.bytes), cost);

@@ -19,6 +19,7 @@ TokenId sender_of(std::string_view command);
 struct CommandCost {
     std::size_t operations = 1;
     std::size_t returned_bytes = 0;  // of values in its output; rather too many than too few
+    std::size_t overhead_bytes = value_overhead_bytes;  // the data can grow by this and the command
 };
 
 // These two predict how many values an operation looks at or deletes in this state: rather too many

@@ -287,9 +287,9 @@ Awaitable<std::optional<Problem>> PlanRun::check_unchanged() {
 }
 
 Awaitable<std::optional<Problem>> PlanRun::write() {
-    // The message and the command each have the values, and encoding needs a third copy.
-    const std::size_t bytes = collector_.held_bytes + 2 * collector_.written_bytes;
-    if (std::optional<Problem> problem = reads_.charge(bytes)) {
+    // The message and the command each have the values. A client that has left may have got
+    // another result from another node, which its key doesn't record if nothing was written.
+    if (std::optional<Problem> problem = reads_.check_limits(2 * collector_.written_bytes)) {
         co_return problem;
     }
     const std::int64_t now_ns =

@@ -74,17 +74,13 @@ server::Task ServiceReads::make_call(Call& call, std::optional<server::ResultOf<
     }
 }
 
-std::optional<Problem> ServiceReads::check_limits() {
+std::optional<Problem> ServiceReads::check_limits(std::size_t more_bytes) {
     if (context_.is_client_gone || std::chrono::steady_clock::now() > deadline_) {
         return Problem{Cause::timeout,
                        "The plan wasn't ready in time; choose a smaller folder, or a longer "
                        "timeout, such as ?timeout=60s."};
     }
-    return charge(held_bytes_());
-}
-
-std::optional<Problem> ServiceReads::charge(std::size_t bytes) {
-    if (charge_.try_set(bytes)) {
+    if (charge_.try_set(held_bytes_() + more_bytes)) {
         return std::nullopt;
     }
     return server::passing(Cause::overloaded, server::too_much_buffered);

@@ -28,8 +28,9 @@ class ServiceReads final : public Reads {
         co_await run_to_end(keep(std::move(procedure), outcome));
         co_return std::move(*outcome);
     }
-    // Counts this much memory for the client, instead of the earlier amount.
-    [[nodiscard]] std::optional<Problem> charge(std::size_t bytes);
+    // Returns a problem if the client has left or its time is over. Otherwise it charges the held
+    // memory, and this much more.
+    [[nodiscard]] std::optional<Problem> check_limits(std::size_t more_bytes = 0);
 
     Procedure<Result<ValuesPage>> list(ValuesQuery query) override;
     Procedure<Result<std::optional<Value>>> get(std::string name, std::optional<Index> at) override;
@@ -46,7 +47,6 @@ class ServiceReads final : public Reads {
     Procedure<server::ResultOf<Call>> await_call(Call call);
     template <class Call>
     server::Task make_call(Call& call, std::optional<server::ResultOf<Call>>& result);
-    std::optional<Problem> check_limits();
     // Converts a value of the last call's result.
     Value value_of(const fsm::Value& value) const;
 

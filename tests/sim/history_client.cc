@@ -5,7 +5,7 @@
 
 #include "cairn/server/v1/transaction.pb.h"
 #include "fsm/transaction.h"
-#include "server/client/history/reversal.h"
+#include "server/plan/rules.h"
 #include "tests/sim/administrator.h"
 
 namespace cairn::sim {
@@ -28,9 +28,9 @@ bool has_same_bytes(const fsm::Value* a, const fsm::Value* b) {
     return a == nullptr || b == nullptr ? a == b : *a->bytes == *b->bytes;
 }
 
-client::StoredValue as_listed(const fsm::Value& value, bool is_lease) {
-    return {std::string(*value.bytes), value.index, std::string(value.lease.or_empty()),
-            value.deadline_ns != 0, is_lease};
+plan::Value as_listed(const fsm::Value& value, bool is_lease) {
+    return {value.bytes, value.index,          value.deadline_ns,
+            value.lease, value.create_index(), is_lease};
 }
 
 }  // namespace
@@ -263,7 +263,7 @@ std::size_t HistoryClient::check_page(const server::Asked<server::ListChanges>& 
     return end;
 }
 
-// ---- revert, as server/client/commands/revert.cc does it
+// ---- revert, with the planner's rules
 
 void HistoryClient::revert() {
     const raft::Index moment = any_moment();
@@ -280,26 +280,24 @@ void HistoryClient::revert() {
 
 void HistoryClient::write_difference(const fsm::Page& then, const fsm::Page& now,
                                      raft::Index moment, raft::Index listed) {
-    std::map<std::string, client::Difference> differences;
+    std::map<std::string, plan::Item> differences;
     for (const fsm::ListItem& item : then.items) {
-        differences[item.name].then = as_listed(item.value, false);
+        differences[item.name].wanted = as_listed(item.value, false);
     }
     for (std::size_t i = 0; i < now.items.size(); ++i) {
-        client::StoredValue value = as_listed(now.items[i].value, now.tied_counts.at(i) > 0);
-        value.create_index = now.items[i].value.create_index();
-        differences[now.items[i].name].now = std::move(value);
+        differences[now.items[i].name].now =
+            as_listed(now.items[i].value, now.tied_counts.at(i) > 0);
     }
     server::v1::Transaction transaction;
     for (const auto& [name, each] : differences) {
-        if ((each.now && each.then && each.now->bytes == each.then->bytes &&
-             each.now->expires == each.then->expires) ||
-            client::left_out_reason(name, each)) {
+        if (plan::has_same_content(each.now, each.wanted) ||
+            plan::restore_omission(name, each.now, each.wanted)) {
             continue;
         }
-        if (each.then) {
+        if (each.wanted) {
             auto& put = *transaction.add_operations()->mutable_put();
             put.set_name(name);
-            put.set_value(each.then->bytes);
+            put.set_value(std::string(*each.wanted->bytes));
             if (each.now) {
                 put.set_prev_index(each.now->index);
             } else {

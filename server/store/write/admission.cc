@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "fsm/command.h"
+#include "fsm/transaction.h"
 
 namespace cairn::server {
 namespace {
@@ -83,10 +84,14 @@ bool Admission::admit_queued(const Writer& writer, std::size_t bytes, Ticket& ti
 Admission::Cost Admission::cost_of(fsm::TokenId owner, std::string_view command) const {
     const fsm::CommandCost cost = estimator_.cost_of(state_.data(), command);
     const std::size_t bytes = command.size() + cost.returned_bytes;
+    // A flood leaves a quarter of the limit, so a transaction that counts as more would starve.
+    const std::size_t operations_max =
+        std::max<std::size_t>(limits_.work_max / 4, fsm::small_transaction_operations_max);
     return {.writer = {owner, limits_.is_large(bytes)},
             .bytes = bytes,
             .returned_bytes = cost.returned_bytes,
-            .work = cost.operations +
+            .overhead_bytes = cost.overhead_bytes,
+            .work = std::min(cost.operations, operations_max) +
                     (limits_.is_large(bytes) ? 0 : bytes / WriteQueueLimits::work_unit_bytes)};
 }
 
@@ -119,7 +124,7 @@ Admission::Ticket Admission::take(const Cost& cost, std::string& command, raft::
         log_.free_bytes -= std::min(log_.free_bytes, bytes);
     }
     estimator_.note(command, index, state_.summary().applied_index());
-    if (const std::uint64_t growth_bytes = command.size() + fsm::value_overhead_bytes;
+    if (const std::uint64_t growth_bytes = command.size() + cost.overhead_bytes;
         growth_bytes > free_data_bytes_) {
         fsm::append_cluster_full(command);
     } else {

@@ -54,7 +54,8 @@ class Admission {
         Writer writer;          // large also if only the result is
         std::size_t bytes = 0;  // of command and result
         std::size_t returned_bytes = 0;
-        std::size_t work = 0;  // see WriteQueueLimits::work_max
+        std::size_t overhead_bytes = 0;  // see fsm::CommandCost
+        std::size_t work = 0;            // see WriteQueueLimits::work_max
     };
     // One write's share of the queue's limits or, once it is proposed, of the log's limits.
     struct Ticket {

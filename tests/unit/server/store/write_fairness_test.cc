@@ -7,6 +7,7 @@
 #include <doctest/doctest.h>
 
 #include "fsm/command_cost.h"
+#include "fsm/transaction.h"
 #include "server/budget/fair_queue.h"
 #include "server/store/write/write_queue.h"
 #include "tests/unit/server/support/write_rig.h"
@@ -123,6 +124,18 @@ struct Rig : WriteRig {
 
 WriteQueueLimits small_limits() {
     return {.held_max = 200, .held_bytes_max = 8U << 20U, .work_max = 1024};
+}
+
+TEST_CASE("write queue: a transaction of the largest size doesn't wait for an empty log") {
+    Rig rig;
+    rig.ask(heavy, set_of("pending", 1));
+    rig.turn();
+    const raft::Index last_index = rig.node.node.core().log().last_index();
+    const auto large = rig.ask(light, reads_of("lock", fsm::planned_operations_max - 1));
+    rig.turn();
+    CHECK(rig.node.node.core().log().last_index() == last_index + 1);
+    rig.round();
+    CHECK(rig.is_applied(large));
 }
 
 TEST_CASE("shared limit: a writer leaves room for the next, and parts come back") {
