@@ -15,7 +15,7 @@ from audit_log import AuditLog
 from client import parse_time
 from commands import cairn, done, lines_of, ports_of
 from quotas import limited
-from stand_in import StandIn
+from stand_in import StandIn, older_node
 
 Result = subprocess.CompletedProcess[bytes]
 
@@ -215,8 +215,12 @@ def test_a_dry_run_knows_the_quotas_of_store_and_token(make_cluster) -> None:
     cluster = limited(make_cluster, 400_000)
     large, small = "x" * 300_000, ""
     done(load(cluster, f"B={large}\n"))
-    both_runs(cluster, f"A={large}\nB={small}\n", 1, "--replace")
-    both_runs(cluster, f"B={small}\nA={large}\n", 0, "--replace")
+    with older_node(cluster.nodes[0]) as node:  # there, each large value has a transaction of its own
+        for text, status in ((f"A={large}\nB={small}\n", 1), (f"B={small}\nA={large}\n", 0)):
+            for more in (("--dry-run",), ()):
+                assert cairn([node.port], "import", "--replace", *more, stdin=text.encode()).returncode == status
+    both_runs(cluster, f"B={large}\nA={large}\n", 1, "--replace")
+    both_runs(cluster, f"B={large}\nA={small}\n", 0, "--replace")
     cluster.require_tokens()
     grants = [{"access": "write", "prefix": "a/", "max_bytes": 1000}, {"access": "write", "prefix": "b/"}]
     token = cluster.nodes[0].client().request("POST", "/v1/tokens", {"name": "team", "grants": grants}).json["token"]

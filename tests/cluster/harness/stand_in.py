@@ -63,3 +63,25 @@ def proxy(node, before=lambda request: None, edit=str):
             client.close()
             request.answer(answer.status, answer.body)
     return StandIn(respond)
+
+
+def older_node(node, before=lambda request: None):
+    """Like proxy(), but as a release without large transactions, comments, and the routes that make plans."""
+    def respond(request):
+        path, _, query = request.path.partition("?")
+        body = json.loads(request.body) if path == "/v1/txn" else {"operations": []}
+        if path in ("/v1/undo", "/v1/revert", "/v1/copy", "/v1/rename"):
+            request.answer(404, {"code": "NOT_FOUND", "reason": "no_such_path", "detail": "This path does not exist."})
+        elif "comment=" in query:
+            request.reject_parameter("comment")
+        elif list(body) != ["operations"] or len(body["operations"]) > 128:
+            request.answer(400, {"detail": "This release has only small transactions.", "outcome": "not_applied"})
+        elif not before(request):
+            client = node.client()
+            sent = {key: request.headers[key] for key in ("Authorization", "Content-Type") if key in request.headers}
+            answer = client.request(request.command, request.path, request.body or None, sent)
+            client.close()
+            hidden = path == "/v1/cluster" and {key: each for key, each in answer.json.items() if key != "max_operations"}
+            kept = [(key, answer.headers[key]) for key in ("Cairn-Index", "Cairn-Now") if key in answer.headers]
+            request.answer(answer.status, hidden or answer.body, headers=kept)
+    return StandIn(respond)

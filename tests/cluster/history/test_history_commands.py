@@ -1,9 +1,9 @@
 """cairn changes, undo, revert and forget, and --at."""
+import itertools
 import json
 import os
 import pathlib
 import re
-import shlex
 import signal
 import threading
 import urllib.parse
@@ -13,7 +13,8 @@ import cluster as harness
 from client import wait_until
 from commands import ALL_BYTES, cairn, done, start
 from folders import files_in, prepare, refused, stored
-from stand_in import StandIn, proxy
+from plan_commands import before_write, last_index, lines_of, take_back
+from stand_in import StandIn, older_node, proxy
 
 ODD = os.fsdecode(b"\x1b[2J\xff")
 
@@ -38,36 +39,6 @@ def delete_prefix(client, prefix):
 
 def contents(ports, name):
     return {rest: value.get("value") for rest, value in stored(ports, name).items()}
-
-
-def lines_of(result, name):
-    assert result.returncode == 0, result
-    return result.stdout.decode().replace(f"{name}/", "").splitlines()
-
-
-def last_index(result):
-    assert result.returncode == 0, result
-    return re.findall(r"at index (\d+)", result.stdout.decode())[-1]
-
-
-def take_back(ports, result):
-    """Runs the command that `result` ends with, on `ports`."""
-    line = re.fullmatch("cairn: to take back what was applied: cairn (.*)", result.stderr.decode().splitlines()[-1])[1]
-    undone = cairn(ports, *shlex.split(re.sub(r"--endpoint \S+", "", line)))
-    assert undone.returncode == 0, undone
-    return undone
-
-
-def before_write(number, action):
-    """For proxy(): runs `action` before the transaction with this number."""
-    writes = []
-
-    def before(request):
-        if "Idempotency-Key" not in request.headers:
-            return False
-        writes.append(request)
-        return len(writes) == number and action(request) is True
-    return before
 
 
 def test_changes_are_blocks(cluster, name):
@@ -155,7 +126,7 @@ def test_undo_can_be_undone(cluster, name):
     undone = last_index(result)
     assert lines_of(result, name) == [*difference, f"created 1, updated 1, deleted 1 at index {undone}; 1 unchanged"]
     assert contents(ports, name) == {"a": "1", "ab": "later", "b": "1", "same": "1"}
-    refused(cairn(ports, "undo", str(index)), f'"{name}/a" has changed since: index {undone}', status=4)
+    assert done(cairn(ports, "undo", str(index))) == b"nothing to change; 4 unchanged\n"
     *changes, counts = map(json.loads, done(cairn(ports, "undo", undone, "--json")).splitlines())
     assert changes[0] == {"change": "update", "name": f"{name}/a"} and counts["index"] > int(undone), counts
     assert contents(ports, name) == {rest: value["value"] for rest, value in after.items()}
@@ -183,9 +154,10 @@ def test_undo_checks_all_names_first(cluster, name):
     client.put(f"{name}/199", "brief")
     client.delete(f"{name}/199")
     bulk.write(cluster.nodes[0], [f"{name}/busy"] * 1100)  # more than a page of other changes
-    for more in ((), ("--dry-run",)):
-        refused(cairn(ports, "undo", index, *more), '/199" has changed since', "nothing was changed",
-                f"cairn revert {name}/ --to {int(index) - 1} --dry-run", status=4)
+    with older_node(cluster.nodes[0]) as node:
+        for through, more in itertools.product((ports, [node.port]), ((), ("--dry-run",))):
+            refused(cairn(through, "undo", index, *more), '/199" has changed since', "nothing was changed",
+                    f"cairn revert {name}/ --to {int(index) - 1} --dry-run", status=4)
     assert list(stored(ports, name)) == ["busy"]
 
 
@@ -288,8 +260,8 @@ def test_steps_say_how_far_they_got(cluster, name):
     client, ports = prepare(cluster)
     bulk.write(cluster.nodes[0], (f"{name}/{i:03}" for i in range(300)))
     index = delete_prefix(client, f"{name}/")
-    refused(cairn(ports, "undo", str(index), "--atomic"), "300 changes are too many")
-    with proxy(cluster.nodes[0], before_write(3, lambda _: client.put(f"{name}/299", "theirs"))) as node:
+    with older_node(cluster.nodes[0], before_write(3, lambda _: client.put(f"{name}/299", "theirs"))) as node:
+        refused(cairn([node.port], "undo", str(index), "--atomic"), "300 changes are too many")
         result = cairn([node.port], "undo", str(index))
     refused(result, "they take 3", '/299" meanwhile', "256 of 300 changes were applied",
             f"see cairn revert {name}/ --to {index - 1}")
@@ -304,7 +276,7 @@ def test_steps_say_how_far_they_got(cluster, name):
         is_interrupted.wait(20 * harness.slowness)
 
     revert = ("revert", name, "--to", str(index - 1), "--keys-only")
-    with proxy(cluster.nodes[0], before_write(1, wait_for_interrupt)) as node, start([node.port], *revert) as reverting:
+    with older_node(cluster.nodes[0], before_write(1, wait_for_interrupt)) as node, start([node.port], *revert) as reverting:
         assert has_arrived.wait(20 * harness.slowness)
         reverting.send_signal(signal.SIGINT)
         is_interrupted.set()
@@ -340,20 +312,25 @@ def test_rights_quotas_and_forget(make_cluster):
     grants = [{"access": "write", "prefix": "a/", "max_bytes": 30_000}]
     small = {"CAIRN_TOKEN": client.request("POST", "/v1/tokens", {"name": "small", "grants": grants}).json["token"]}
     both = transact(client, put("a/secret", "hunter2"), put("b/hidden", "x"))
-    refused(cairn(ports, "undo", str(both), environment=team), "can't read 1 of the changes")
     assert lines_of(cairn(ports, "changes", "--by", "tests", environment=team), "a")[1:] == ["create secret"]
     assert b"  by tests\n" in done(cairn(ports, "changes", environment=team))
     for first in (0, 100):
         then = transact(client, *(put(f"a/{i:03}", "x") for i in range(first, first + 100)))
     index = delete_prefix(client, "a/")
-    refused(cairn(ports, "undo", str(index), environment=partial), "nothing was changed")
-    refused(cairn(ports, "undo", str(index), environment=small), "would exceed the quota")
+    with older_node(cluster.nodes[0]) as node:
+        for through, cause in ((ports, "30000 bytes"), ([node.port], "would exceed the quota")):
+            refused(cairn(through, "undo", str(both), environment=team), "can't read 1 of the changes")
+            refused(cairn(through, "undo", str(index), environment=partial), "nothing was changed")
+            refused(cairn(through, "undo", str(index), environment=small), cause, "nothing was changed")
+            refused(cairn(through, "undo", str(index), "--dry-run", environment=small), "would exceed the quota")
     assert done(cairn(ports, "list", "a/", "--keys-only", environment=admin)) == b""
     # The folder is over its quota in between, unless the deletion comes first.
     transact(client, put("a/z", "x" * 100_000))
     grants[0]["max_bytes"] = 50_000
     enough = {"CAIRN_TOKEN": client.request("POST", "/v1/tokens", {"name": "enough", "grants": grants}).json["token"]}
-    assert b"created 201, updated 0, deleted 1" in cairn(ports, "revert", "a", "--to", str(then), environment=enough).stdout
+    with older_node(cluster.nodes[0]) as node:
+        result = cairn([node.port], "revert", "a", "--to", str(then), environment=enough)
+    assert b"created 201, updated 0, deleted 1" in result.stdout, result
 
     index = last_index(cairn(ports, "set", "a/secret", "new", environment=admin))
     refused(cairn(ports, "forget", "--before", index, environment=team), "token")
@@ -382,13 +359,14 @@ def test_one_command_takes_back_all_batches(cluster, name, directory):
     lines = "".join(json.dumps({"name": f"{name}/{i:03}", "value": "new"}) + "\n" for i in range(300)).encode()
     for words in (("sync", directory, name, "--prune"), ("import", "--replace")):
         before = contents(ports, name)
-        with proxy(cluster.nodes[0], before_write(2, lambda _: client.put(f"{name}/by-{words[0]}", "theirs"))) as node:
+        with older_node(cluster.nodes[0], before_write(2, lambda _: client.put(f"{name}/by-{words[0]}", "theirs"))) as node:
             result = cairn([node.port], *words, stdin=lines)
         after = contents(ports, name)
         assert result.returncode == 0 and after["000"] == after["299"] == "new", result
-        undone = take_back(ports, result)
-        assert contents(ports, name) == {**before, f"by-{words[0]}": "theirs"}
-        redone = take_back(ports, undone)
+        with older_node(cluster.nodes[0]) as node:
+            undone = take_back([node.port], result)
+            assert contents(ports, name) == {**before, f"by-{words[0]}": "theirs"}
+            redone = take_back([node.port], undone)
         assert contents(ports, name) == after
         take_back(ports, redone)
 

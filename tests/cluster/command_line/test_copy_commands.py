@@ -1,0 +1,146 @@
+"""cairn copy and cairn rename, with the node's plan and with the command's own."""
+import datetime
+import json
+import os
+
+import cluster as harness
+import plans
+from commands import ALL_BYTES, cairn, done, ports_of
+from folders import refused
+from plan_commands import before_write, each_planner, last_index, lines_of
+from plans import numbered
+from stand_in import StandIn, older_node
+
+
+def prepare_folders(client, folder):
+    values = {"a/new": "1", "a/other": "1", "a/same": "1", "ab": "1", "b/other": "2", "b/same": "1", "b/extra": "2"}
+    plans.write(client, {f"{folder}/{rest}": value for rest, value in values.items()})
+    return values
+
+
+@harness.quick
+def test_copy_a_folder(cluster, name):
+    client = plans.ready(cluster)
+    for planner, ports in each_planner(cluster):
+        folder = f"{name}/{planner}"
+        before, words = prepare_folders(client, folder), ("copy", f"{folder}/a", f"{folder}/b")
+        *lines, left_out, summary = lines_of(cairn(ports, *words, "--dry-run"), folder)
+        assert lines == ["create b/new", "  + 1"] and left_out.startswith("left out b/other ("), (lines, left_out)
+        assert summary == "would create 1, update 0, delete 0; 1 unchanged; 1 left out"
+        assert plans.contents(client, f"{folder}/") == before
+        refused(cairn(ports, *words), "add --overwrite", status=0)
+        assert plans.contents(client, f"{folder}/") == {**before, "b/new": "1"}
+        change, counts = map(json.loads, done(cairn(ports, *words, "--overwrite", "--json")).splitlines())
+        assert change == {"change": "update", "name": f"{folder}/b/other"} and counts["unchanged"] == 2, counts
+        assert done(cairn(ports, *words)) == b"nothing to change; 3 unchanged\n"
+
+
+@harness.quick
+def test_rename_a_folder(cluster, name):
+    client = plans.ready(cluster)
+    for planner, ports in each_planner(cluster):
+        folder = f"{name}/{planner}"
+        before, words = prepare_folders(client, folder), ("rename", f"{folder}/a/", f"{folder}/b")
+        result = cairn(ports, *words)
+        refused(result, f'"{folder}/b/other" ', "nothing was changed", "add --overwrite", status=4)
+        assert result.stdout == b"" and plans.contents(client, f"{folder}/") == before
+        assert json.loads(cairn(ports, *words, "--json").stdout)["change"] == "conflict"
+        result = cairn(ports, *words, "--overwrite")
+        assert lines_of(result, folder) == [
+            "create b/new", "  + 1", "delete a/new", "update b/other", "  - 2", "  + 1", "delete a/other", "delete a/same",
+            f"created 1, updated 1, deleted 3 at index {last_index(result)}; 1 unchanged"]
+        assert plans.contents(client, f"{folder}/") == {
+            "ab": "1", "b/new": "1", "b/other": "1", "b/same": "1", "b/extra": "2"}
+        done(cairn(ports, "undo", last_index(result)))
+        assert plans.contents(client, f"{folder}/") == before
+
+
+def test_a_name_without_a_slash_is_the_value_if_it_exists(cluster, name):
+    client = plans.ready(cluster)
+    for planner, ports in each_planner(cluster):
+        folder = f"{name}/{planner}"
+        plans.write(client, {f"{folder}/db": "value", f"{folder}/db/host": "folder"})
+        for command, source, target in (("copy", "db", "copy"), ("rename", "db", "into/"), ("rename", "db", "moved")):
+            done(cairn(ports, command, f"{folder}/{source}", f"{folder}/{target}"))
+        assert plans.contents(client, f"{folder}/") == {"copy": "value", "into/db": "value", "moved/host": "folder"}
+        refused(cairn(ports, "copy", f"{folder}/copy", f"{folder}/moved/host"), "add --overwrite", status=4)
+        refused(cairn(ports, "copy", f"{folder}/none", f"{folder}/new"), f"{folder}/none", status=3)
+        for source, target in (("moved", "moved/inside"), ("copy", "copy"), ("copy", "")):
+            done(cairn(ports, "rename", f"{folder}/{source}", f"{folder}/{target}"), 2)
+
+
+def test_command_lines_of_copy(cluster, name):
+    with StandIn(lambda request: request.answer(500, {})) as node:
+        for words in ((), ("a",), ("", "b"), ("a", ""), ("a/", "a/b"), ("a", "b", "--curl"), ("a", "b" * 4097)):
+            assert cairn([node.port], "copy", *words).returncode == 2, words
+        assert not node.asked
+    plans.write(plans.ready(cluster), {name: "1"})
+    for words in (("copy", name), ("rename", "-m", "why", "a", name)):
+        assert done(cairn(ports_of(cluster), "complete", *words)) == f"{name}\n".encode()
+
+
+def test_locks_stay_and_other_values_keep_their_expiry(cluster, name):
+    client = plans.ready(cluster)
+    for planner, ports in each_planner(cluster):
+        folder = f"{name}/{planner}"
+        for rest, more in (("brief", {"ttl": "4m"}), ("offer", {"ttl": "2h"}), ("owner", {}),
+                           ("tied", {"lease": f"{folder}/a/owner"})):
+            client.put(f"{folder}/a/{rest}", "1", **more)
+        before = plans.listed(client, f"{folder}/")
+        lines = lines_of(cairn(ports, "rename", f"{folder}/a", f"{folder}/b", "--keys-only"), folder)
+        assert "create b/offer (with an expiry)" in lines and lines[-1].endswith("; 3 left out"), lines
+        after = plans.listed(client, f"{folder}/")
+        assert list(after) == ["a/brief", "a/owner", "a/tied", "b/offer"]
+        old, new = (datetime.datetime.fromisoformat(value["expire"]) for value in (before["a/offer"], after["b/offer"]))
+        assert abs(new - old).total_seconds() < 5 * harness.slowness, (old, new)
+        refused(cairn(ports, "copy", f"{folder}/a/brief", f"{folder}/c"), "the value is left out")
+
+
+def test_any_bytes_are_copied_and_secrets_stay_hidden(cluster, name):
+    client = plans.ready(cluster)
+    odd = os.fsdecode(b"\x1b[2J\xff")
+    done(cairn(ports_of(cluster), "set", f"{name}/{odd}/{odd}", "-", stdin=ALL_BYTES))
+    client.put(f"{name}/password", "hunter2")
+    for planner, ports in each_planner(cluster):
+        assert b"\x1b" not in done(cairn(ports, "copy", f"{name}/{odd}", f"{name}/{planner}{odd}"))
+        assert done(cairn(ports_of(cluster), "get", f"{name}/{planner}{odd}/{odd}")) == ALL_BYTES
+        assert b"hunter2" not in done(cairn(ports, "copy", f"{name}/password", f"{name}/{planner}"))
+
+
+def test_steps_keep_a_value_and_its_source_together(cluster, name):
+    client = plans.ready(cluster)
+    for command in ("copy", "rename"):
+        source, target = f"{name}/{command}/a/", f"{name}/{command}/b/"
+        plans.write(client, numbered(source, 200, "mine"))
+        interfere = before_write(3, lambda _, source=source: client.put(f"{source}00150", "theirs"))
+        with older_node(cluster.nodes[0], interfere) as node:
+            refused(cairn([node.port], command, source, target), f'"{source}00150" meanwhile', "128 of 200 changes")
+            assert plans.contents(client, target) == numbered("", 128, "mine")
+            assert len(plans.contents(client, source)) == (200 if command == "copy" else 72)
+            assert cairn([node.port], command, source, target).returncode == 0
+        assert plans.contents(client, target) == {**numbered("", 200, "mine"), "00150": "theirs"}
+
+
+@harness.long
+def test_a_renamed_value_counts_twice(cluster, name):
+    client, ports = plans.ready(cluster), ports_of(cluster)
+    plans.write(client, numbered(f"{name}/a/", 5001, "x"))
+    for more in (("--dry-run",), ()):
+        done(cairn(ports, "copy", f"{name}/a/", f"{name}/b/", "--atomic", *more))
+        refused(cairn(ports, "rename", f"{name}/a/", f"{name}/c/", "--atomic", *more), "too many", "nothing was changed")
+    refused(cairn(ports, "rename", f"{name}/a/", f"{name}/c/"), "they take 2", status=0)
+    assert plans.contents(client, f"{name}/") == {**numbered("b/", 5001, "x"), **numbered("c/", 5001, "x")}
+
+
+def test_rights_for_a_copy(make_cluster):
+    cluster = make_cluster(1).require_tokens()
+    client = plans.ready(cluster)
+    plans.write(client, numbered("a/", 100, "x"))
+    team = {"CAIRN_TOKEN": cluster.create_token("read a/", "write b/")[0]}
+    for planner, ports in each_planner(cluster):
+        for more in ((), ("--dry-run",)):
+            refused(cairn(ports, "rename", "a", f"b/{planner}", *more, environment=team), "token", "nothing was changed")
+            refused(cairn(ports, "copy", "secret", f"b/{planner}", *more, environment=team), "token")
+        assert not plans.listed(client, f"b/{planner}/")
+        assert cairn(ports, "copy", "a", f"b/{planner}", environment=team).returncode == 0
+        assert len(plans.listed(client, f"b/{planner}/")) == 100

@@ -1,0 +1,133 @@
+"""Commands write a change in one transaction wherever it fits, and in steps beyond that."""
+import json
+import pathlib
+
+import cluster as harness
+import greedy
+import plans
+from commands import cairn, done, lines_of, ports_of
+from folders import refused, stored
+from plan_commands import before_write, last_index, take_back
+from plans import OPERATIONS_MAX, numbered
+from stand_in import proxy
+
+
+def settings(directory, count, value):
+    path = pathlib.Path(directory, "settings.env")
+    path.write_text("".join(f"K{number:05}={value}\n" for number in range(count)), encoding="utf-8")
+    return str(path)
+
+
+def indexes(client, name):
+    return {value["index"] for value in plans.listed(client, f"{name}/").values()}
+
+
+def paths(node):
+    return [target.partition("?")[0] for target in node.asked]
+
+
+@harness.quick
+def test_each_command_takes_one_transaction(cluster, name, directory):
+    client, ports = plans.ready(cluster), ports_of(cluster)
+    then = last_index(cairn(ports, "sync", settings(directory, 600, "synced"), name, "--atomic"))
+    for words, value in ((("import", settings(directory, 600, "imported"), name, "--replace"), "imported"),
+                         (("undo", "--last", name, "--atomic"), "synced"), (("undo", "--last", name), "imported"),
+                         (("revert", name, "--to", then, "--atomic"), "synced")):
+        result = cairn(ports, *words)
+        assert (result.returncode, result.stderr) == (0, b""), result
+        assert plans.contents(client, f"{name}/") == numbered("K", 600, value) and len(indexes(client, name)) == 1
+
+
+@harness.long
+def test_the_limit_and_one_more(cluster, name, directory):
+    client, ports = plans.ready(cluster), ports_of(cluster)
+    done(cairn(ports, "sync", settings(directory, OPERATIONS_MAX, "1"), name, "--atomic"))
+    assert len(indexes(client, name)) == 1
+    larger = settings(directory, OPERATIONS_MAX + 1, "2")
+    refused(cairn(ports, "sync", larger, name, "--atomic"), "10001 changes are too many", "nothing was changed")
+    result = cairn(ports, "sync", larger, name, "-m", "both steps")
+    refused(result, "they take 2", status=0)
+    assert {value["comment"] for value in plans.listed(client, f"{name}/", "&details=true").values()} == {"both steps"}
+    refused(cairn(ports, "undo", "--last", name, "--dry-run"), "takes back one transaction", status=0)
+    refused(take_back(ports, result), "they take 2", status=0)
+    assert plans.contents(client, f"{name}/") == numbered("K", OPERATIONS_MAX, "1")
+    assert cairn(ports, "import", larger, name, "--replace").stdout == b"imported 10001 values\n"
+    assert len(indexes(client, name)) == 2
+
+
+@harness.long
+def test_a_small_node_takes_the_largest_steps(make_cluster, directory):
+    greedy.skip_with_sanitizer()
+    cluster = greedy.start_with_memory(make_cluster(1, start=False), 256 * greedy.MIB)
+    client, ports = plans.ready(cluster), ports_of(cluster)
+    result = cairn(ports, "import", settings(directory, 2 * OPERATIONS_MAX, "x" * 560), "a/")
+    assert result.stdout == b"imported 20000 values\n", result
+    take_back(ports, result)
+    assert not plans.listed(client, "a/") and greedy.peak_bytes(cluster.nodes[0]) < 256 * greedy.MIB
+
+
+def test_a_small_change_needs_no_more_requests(cluster, name, directory):
+    plans.ready(cluster)
+    with proxy(cluster.nodes[0]) as node:
+        index = last_index(cairn([node.port], "sync", settings(directory, 128, "1"), name, "-m", "why"))
+        assert paths(node) == ["/v1/values", "/v1/txn"]
+        for words in (("undo", index), ("revert", f"{name}/", "--to", index), ("rename", f"{name}/", f"{name}-new")):
+            node.asked.clear()
+            done(cairn([node.port], *words, "-m", "why"))
+            assert paths(node) == [f"/v1/{words[0]}"] * 2
+
+
+def test_a_message_lists_only_a_few_names(cluster, name, directory):
+    client = plans.ready(cluster)
+    interfere = before_write(1, lambda _: plans.write(client, numbered(f"{name}/K", 600, "theirs")))
+    with proxy(cluster.nodes[0], interfere) as node:
+        result = cairn([node.port], "sync", settings(directory, 600, "mine"), name)
+    refused(result, '/K00009" and at least ', " more meanwhile", "nothing was changed", status=4)
+    assert b"K00010" not in result.stderr, result
+
+
+def test_an_import_with_leases_is_one_transaction(cluster, name):
+    client, ports = plans.ready(cluster), ports_of(cluster)
+    client.put(f"{name}/000", "kept")
+    tied = ({"name": f"{name}/{i:03}", "value": "x", "lease": f"{name}/lease"} for i in range(200))
+    lines = lines_of(*tied, {"name": f"{name}/lease", "value": "", "ttl": "1h"})
+    assert done(cairn(ports, "import", stdin=lines)) == b"imported 200 values, kept 1 that exist\n"
+    values = stored(ports, name)
+    assert values["199"]["lease"] == f"{name}/lease" and values["199"]["index"] == values["lease"]["index"], values
+
+
+def test_an_import_unties_values_before_their_lease_gets_a_lease(cluster, name):
+    client, ports = plans.ready(cluster), ports_of(cluster)
+    client.put(f"{name}/a", "old")
+    client.put(f"{name}/b", "old", lease=f"{name}/a")
+    lines = lines_of({"name": f"{name}/a", "value": "new", "lease": f"{name}/b"}, {"name": f"{name}/b", "value": "new"})
+    assert done(cairn(ports, "import", "--replace", stdin=lines)) == b"imported 2 values\n"
+    assert {rest: value.get("lease") for rest, value in stored(ports, name).items()} == {"a": f"{name}/b", "b": None}
+
+
+def test_a_plan_beyond_the_node_is_written_in_steps(make_cluster):
+    cluster = make_cluster(1, ("--max-value-bytes", "4096"))
+    client, ports = plans.ready(cluster), ports_of(cluster)
+    for number in range(60):
+        client.put(f"a/{number:05}", "x" * 4000)
+    index = str(client.request("DELETE", "/v1/values?prefix=a/").json["index"])
+    refused(cairn(ports, "undo", index, "--atomic", "--keys-only"), "too large for one transaction", "nothing was changed")
+    result = cairn(ports, "undo", index, "--json", "-m", "each step")
+    *changes, counts = map(json.loads, result.stdout.splitlines())
+    assert (result.returncode, len(changes), len(counts["indexes"])) == (0, 60, 3), result
+    assert {value["comment"] for value in plans.listed(client, "a/", "&details=true").values()} == {"each step"}
+
+
+def test_the_command_plans_if_the_node_has_no_memory_for_it(cluster, name):
+    client = plans.ready(cluster)
+    index = plans.write(client, numbered(f"{name}/", 300, "x"))
+
+    def refuse_plans(request):
+        if request.path.startswith("/v1/undo"):
+            request.answer(409, {"reason": "too_many_changes", "outcome": "not_applied"})
+        return request.path.startswith("/v1/undo")
+
+    with proxy(cluster.nodes[0], refuse_plans) as node:
+        done(cairn([node.port], "undo", str(index), "--atomic"))
+        assert paths(node).count("/v1/undo") == paths(node).count("/v1/txn") == 1
+    assert not plans.listed(client, f"{name}/")
