@@ -99,7 +99,8 @@ TEST_CASE("access: what each route requires") {
             return Needs::nothing;
         }
         if (path == "/v1/cluster" || path.starts_with("/metrics") || path == "/v1/stream" ||
-            path == "/v1/whoami" || path == "/v1/changes") {  // it shows what the token may read
+            path == "/v1/whoami" || path == "/v1/changes" ||
+            path == "/v1/undo") {  // these two find only what the token may read
             return Needs::token;
         }
         if (path.starts_with("/v1/values") || path.starts_with("/v1/raw") ||
@@ -107,7 +108,9 @@ TEST_CASE("access: what each route requires") {
             path.starts_with("/v1/history")) {
             return reads ? Needs::read : Needs::write;
         }
-        return path.starts_with("/ofrep/") ? Needs::read : Needs::admin;
+        // These plans find nothing to write.
+        const bool is_plan = path == "/v1/revert" || path == "/v1/copy" || path == "/v1/rename";
+        return path.starts_with("/ofrep/") || is_plan ? Needs::read : Needs::admin;
     };
     for (const Route& route : all_routes()) {
         CAPTURE(route.path);
@@ -118,16 +121,19 @@ TEST_CASE("access: what each route requires") {
             : method == "PUT"                                        ? put_x
             : route.path == "/v1/stores/{name}" && method == "PATCH" ? R"({"max_bytes":1})"
             : method == "PATCH"                                      ? R"({"ttl":"1s"})"
-            : route.path == "/v1/txn"              ? R"({"operations":[{"delete":{"name":"a"}}]})"
-            : method != "POST"                     ? ""
-            : route.path.starts_with("/v1/values") ? R"({"set":{"value":"eA=="}})"
-            : route.path == "/v1/stores"           ? R"({"name":"a"})"
-            : route.path == "/v1/cluster/leader"   ? R"({"id":1})"
-            : route.path == "/v1/cluster/forget"   ? R"({"before":1})"
-            : route.path.ends_with("/confirm")     ? R"({"ages_ms":{}})"
-            : route.path == "/v1/cluster/members"  ? R"({"id":9,"raft":"h:1"})"
-            : route.path == "/v1/tokens"           ? R"({"name":"n","grants":[{"access":"admin"}]})"
-                                                   : "";
+            : route.path == "/v1/txn"    ? R"({"operations":[{"delete":{"name":"a"}}]})"
+            : route.path == "/v1/undo"   ? R"({"indexes":[1]})"
+            : route.path == "/v1/revert" ? R"({"prefix":"a/","to":1})"
+            : route.path == "/v1/copy" || route.path == "/v1/rename" ? R"({"from":"a/","to":"ab/"})"
+            : method != "POST"                                       ? ""
+            : route.path.starts_with("/v1/values")                   ? R"({"set":{"value":"eA=="}})"
+            : route.path == "/v1/stores"                             ? R"({"name":"a"})"
+            : route.path == "/v1/cluster/leader"                     ? R"({"id":1})"
+            : route.path == "/v1/cluster/forget"                     ? R"({"before":1})"
+            : route.path.ends_with("/confirm")                       ? R"({"ages_ms":{}})"
+            : route.path == "/v1/cluster/members"                    ? R"({"id":9,"raft":"h:1"})"
+            : route.path == "/v1/tokens" ? R"({"name":"n","grants":[{"access":"admin"}]})"
+                                         : "";
         const std::string path =
             route.path == "/v1/values"                 ? "/v1/values?prefix=a"
             : route.path == "/v1/cluster/members/{id}" ? "/v1/cluster/members/9"
