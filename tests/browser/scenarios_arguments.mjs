@@ -58,6 +58,14 @@ const arguments_of_calls = [
   [(c, x) => c.elect(x, "me", work), "string"],
   [(c, x) => c.elect("k", x, work), "string"],
   [(c, x) => c.elect("k", "me", x), "function"],
+  [(c, x) => c.undo(x), "number"],
+  [(c, x) => c.undo([x]), "number"],
+  [(c, x) => c.revert(x), ""],
+  [(c, x) => c.revert({ to: 1, prefix: x }), "string missing"],
+  ...["copy", "rename"].flatMap((method) => [
+    [(c, x) => c[method](x, "b"), "string"],
+    [(c, x) => c[method]("a", x), "string"],
+  ]),
   [(c, x) => c.txn(x), ""],
   [(c, x) => c.txn([x]), ""],
   [(c, x) => c.txn([{ put: x }]), ""],
@@ -79,6 +87,8 @@ const arguments_of_calls = [
 ];
 
 const call = { signal: "", timeout: "string" };
+const write = { ...call, comment: "string" };
+const plan = { ...write, dryRun: "boolean", names: "array", plannedAt: "number", skipConflicts: "boolean" };
 const read = { ...call, consistency: "" };
 const put = { ttl: "string", lease: "string", keepExpiry: "boolean", index: "number", create: "boolean" };
 const stream = { ...call, prefix: "boolean", onSynced: "function", onConnection: "function" };
@@ -87,14 +97,16 @@ const connecting = { token: "string function", store: "string", timeout: "string
 /** Each call with options, and the kinds of samples that are right for each option. */
 const options_of_calls = [
   [(c, o) => c.get("k", o), read],
-  [(c, o) => c.set("k", "v", o), { ...call, ...put }],
-  [(c, o) => c.update("k", "v", o), { ...call, ...put }],
-  [(c, o) => c.renew("k", "5s", 1, o), call],
-  [(c, o) => c.delete("k", o), { ...call, index: "number" }],
-  [(c, o) => c.deletePrefix("k", o), call],
+  [(c, o) => c.set("k", "v", o), { ...write, ...put }],
+  [(c, o) => c.update("k", "v", o), { ...write, ...put }],
+  [(c, o) => c.renew("k", "5s", 1, o), write],
+  [(c, o) => c.delete("k", o), { ...write, index: "number" }],
+  [(c, o) => c.deletePrefix("k", o), write],
   [(c, o) => c.list("k", o), { ...read, search: "string" }],
   [(c, o) => c.names("k", o), read],
-  [(c, o) => c.txn([{ get: { name: "k" } }], o), call],
+  [(c, o) => c.txn([{ get: { name: "k" } }], o), { ...write, prevValues: "boolean" }],
+  [(c, o) => c.undo(1, o), { ...plan, restoreTtls: "boolean" }],
+  ...["copy", "rename"].map((method) => [(c, o) => c[method]("a", "b", o), { ...plan, overwrite: "boolean", prune: "boolean" }]),
   [(c, o) => c.history("k", o), read],
   [(c, o) => c.watch("k", o), stream],
   [(c, o) => c.events("k", o), { ...stream, cursor: "string" }],

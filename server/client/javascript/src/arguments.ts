@@ -102,6 +102,13 @@ export function either(one: Rule, other: Rule): Rule {
   };
 }
 
+export function arrayOf(rule: Rule): Rule {
+  return {
+    expected: `an array in which each element is ${rule.expected}`,
+    accepts: (given) => Array.isArray(given) && Array.from(given).every((element) => rule.accepts(element)),
+  };
+}
+
 /** `where` is the call, such as "set()"; `what` is the argument. */
 export function check(where: string, what: string, given: unknown, rule: Rule): void {
   if (!rule.accepts(given)) throw new ArgumentError(`${where}: ${what} must be ${rule.expected}, not ${shown(given)}`);

@@ -27,6 +27,8 @@ export interface PastChange extends Expiry {
   time: string;
   /** Name of the token that made it. */
   by?: string;
+  /** Why it was made. */
+  comment?: string;
   /** A TTL ended the value. */
   expired?: boolean;
   /** The update only gave a permanent value a TTL. */
@@ -74,9 +76,10 @@ export function changesRequest(
 }
 
 function pastChangeOf(wire: WireChange): PastChange {
-  const { type, name, index, time, by, expired, prev_value } = wire;
+  const { type, name, index, time, by, comment, expired, prev_value } = wire;
   const change: PastChange = { type, name, value: decodeValue(wire) ?? "", index, time, ...expiryOf(wire) };
   if (by !== undefined) change.by = by;
+  if (comment !== undefined) change.comment = comment;
   if (expired) change.expired = true;
   if (wire.expiry_changed) change.expiryChanged = true;
   if (wire.value_index !== undefined) change.valueIndex = wire.value_index;

@@ -38,10 +38,14 @@ import {
   read_rules,
   set_rules,
   store_rules,
+  txn_rules,
   watch_rules,
+  write_rules,
   type DeleteOptions,
+  type WriteOptions,
 } from "./options.js";
 import {
+  deletePrefixRequest,
   deleteRequest,
   getRequest,
   namePath,
@@ -54,6 +58,7 @@ import {
   type Request,
   type SetOptions,
   type StreamMessage,
+  type TransactionOptions,
 } from "./requests.js";
 import { objectWith, readJsonOrBytes } from "./responses.js";
 import { createStoreRequest, deleteStoreRequest, storeOf, updateStoreRequest, type StoreInfo, type StoreSettings } from "./stores.js";
@@ -104,6 +109,8 @@ export interface Version {
   time: string;
   /** Name of the token that wrote it. */
   by?: string;
+  /** Why it was written. */
+  comment?: string;
   /** Name of the value that this version was tied to. */
   lease?: string;
   /** A TTL ended the value. */
@@ -189,18 +196,18 @@ export class BaseClient {
     }
   }
 
-  async set(name: string, value: Bytes, given: SetOptions & CallOptions = {}): Promise<Written> {
+  async set(name: string, value: Bytes, given: SetOptions & WriteOptions = {}): Promise<Written> {
     return this.write("set()", name, value, checkedOptions("set()", given, set_rules));
   }
 
   /** As set(), but fails with status 412 if there is no value. */
-  async update(name: string, value: Bytes, given: SetOptions & CallOptions = {}): Promise<Written> {
+  async update(name: string, value: Bytes, given: SetOptions & WriteOptions = {}): Promise<Written> {
     const options = checkedOptions("update()", given, set_rules);
     if (options.create) throw new ArgumentError("update(): create is not supported; use set()");
     return this.write("update()", name, value, { index: "*", ...options });
   }
 
-  private async write(where: string, name: string, value: Bytes, options: SetOptions & CallOptions): Promise<Written> {
+  private async write(where: string, name: string, value: Bytes, options: SetOptions & WriteOptions): Promise<Written> {
     check(where, "the name", name, a_name);
     check(where, "the value", value, a_value);
     checkCombination(where, options);
@@ -210,20 +217,20 @@ export class BaseClient {
   }
 
   /** Sets when the value with this index expires, counted from now. The index stays the same. */
-  async renew(name: string, ttl: string, index: number, given: CallOptions = {}): Promise<void> {
+  async renew(name: string, ttl: string, index: number, given: WriteOptions = {}): Promise<void> {
     check("renew()", "the name", name, a_name);
     check("renew()", "the ttl", ttl, a_duration);
     check("renew()", "the index", index, an_index);
-    const options = checkedOptions("renew()", given, call_rules);
-    await this.nodes.ask(renewRequest(name, ttl, index), "harmless", options);
+    const { comment, ...options } = checkedOptions("renew()", given, write_rules);
+    await this.nodes.ask(renewRequest(name, ttl, index, comment), "harmless", options);
   }
 
   /** Returns the deleted value; null if there was none. With an index, fails with status 412 unless the value has it. */
   async delete(name: string, given: DeleteOptions = {}): Promise<Value | null> {
     check("delete()", "the name", name, a_name);
-    const { index, ...options } = checkedDeleteOptions(name, given);
+    const { index, comment, ...options } = checkedDeleteOptions(name, given);
     try {
-      return valueOf((await this.nodes.ask(deleteRequest(name, index), "keyed", options, objectWith("index", name))) as Wire);
+      return valueOf((await this.nodes.ask(deleteRequest(name, index, comment), "keyed", options, objectWith("index", name))) as Wire);
     } catch (error) {
       if (error instanceof CairnError && isMissingValue(error)) return null;
       throw error;
@@ -231,10 +238,10 @@ export class BaseClient {
   }
 
   /** Deletes all values whose names start with the prefix, at once. Returns how many there were. */
-  async deletePrefix(prefix: string, given: CallOptions = {}): Promise<number> {
+  async deletePrefix(prefix: string, given: WriteOptions = {}): Promise<number> {
     check("deletePrefix()", "the prefix", prefix, a_name);
-    const options = checkedOptions("deletePrefix()", given, call_rules);
-    const request: Request = { method: "DELETE", path: withQuery("/v1/values", { prefix }) };
+    const { comment, ...options } = checkedOptions("deletePrefix()", given, write_rules);
+    const request = deletePrefixRequest(prefix, comment);
     return ((await this.nodes.ask(request, "keyed", options, objectWith("deleted"))) as { deleted: number }).deleted;
   }
 
@@ -288,9 +295,10 @@ export class BaseClient {
   }
 
   /** Applies all operations at one index, or throws an error with status 412 and `failed`. */
-  async txn(operations: readonly Operation[], given: CallOptions = {}): Promise<TransactionResult> {
-    const request = transactionRequest(checkedOperations(operations));
-    const answer = await this.nodes.ask(request, "keyed", checkedOptions("txn()", given, call_rules), objectWith("results"));
+  async txn(operations: readonly Operation[], given: TransactionOptions & CallOptions = {}): Promise<TransactionResult> {
+    const checked = checkedOperations(operations);
+    const options = checkedOptions("txn()", given, txn_rules);
+    const answer = await this.nodes.ask(transactionRequest(checked, options), "keyed", options, objectWith("results"));
     const { index, results } = answer as { index: number; results: (OperationResult & JsonBytes & WirePrevious)[] };
     return {
       index,

@@ -1,12 +1,14 @@
-// The whole client. The dashboard needs neither folders nor locks, so it loads only the base class.
-import { a_function, a_name, a_string, check, checkedOptions } from "./arguments.js";
+// The whole client. The dashboard needs neither folders nor locks, and plans only later, so it loads only the base class.
+import { a_function, a_moment, a_name, a_string, check, checkedOptions } from "./arguments.js";
 import { BaseClient, type TransactionResult } from "./client.js";
 import { FollowedFolder, type Folder, type OnChange } from "./folder.js";
 import { elect, lock, type ElectOptions, type HeldLock, type LockOptions, type Work } from "./lock.js";
 import { binaryOf } from "./names.js";
 import type { CallOptions, ConnectOptions } from "./nodes.js";
-import { call_rules, checkedDeleteOptions, checkedOperations, elect_rules, lock_rules, type DeleteOptions } from "./options.js";
-import type { Operation } from "./requests.js";
+import { call_rules, checkedDeleteOptions, checkedOperations, elect_rules, lock_rules, type DeleteOptions, type WriteOptions } from "./options.js";
+import { copy_rules, revert_rules, some_indexes, undo_rules } from "./plan_options.js";
+import { sendPlan, type CopyOptions, type Indexes, type Plan, type RevertOptions, type UndoOptions } from "./plans.js";
+import type { Operation, TransactionOptions } from "./requests.js";
 import type { Value } from "./values.js";
 
 export class Client extends BaseClient {
@@ -17,13 +19,13 @@ export class Client extends BaseClient {
     return this.releasing(locks, () => checkedDeleteOptions(name, given).index, given, () => super.delete(name, given));
   }
 
-  override async deletePrefix(prefix: string, given: CallOptions = {}): Promise<number> {
+  override async deletePrefix(prefix: string, given: WriteOptions = {}): Promise<number> {
     check("deletePrefix()", "the prefix", prefix, a_name);
     const locks = [...this.held].filter(({ name }) => binaryOf(name).startsWith(binaryOf(prefix)));
     return this.releasing(locks, () => undefined, given, () => super.deletePrefix(prefix, given));
   }
 
-  override async txn(given_operations: readonly Operation[], given: CallOptions = {}): Promise<TransactionResult> {
+  override async txn(given_operations: readonly Operation[], given: TransactionOptions & CallOptions = {}): Promise<TransactionResult> {
     const operations = checkedOperations(given_operations);
     const deletes = operations.flatMap((each) => ("delete" in each && each.delete) || []);
     const conditions = [...deletes, ...operations.flatMap((each) => ("check" in each && each.check) || [])];
@@ -47,6 +49,35 @@ export class Client extends BaseClient {
     })();
     for (const each of locks) each.deletions = Promise.allSettled([each.deletions, deletion]);
     return deletion;
+  }
+
+  /** Takes back the writes at these indexes, in one transaction. A newer change of one of their values is a conflict. */
+  async undo(indexes: Indexes | readonly Indexes[], given: UndoOptions = {}): Promise<Plan> {
+    check("undo()", "the indexes", indexes, some_indexes);
+    return sendPlan(this.nodes, { action: "undo", indexes: [indexes].flat(), ...checkedOptions("undo()", given, undo_rules) });
+  }
+
+  /** Makes the values of `prefix` or `name` what they were at the moment `to`, in one transaction. */
+  async revert(given: RevertOptions): Promise<Plan> {
+    const options = checkedOptions("revert()", given, revert_rules);
+    check("revert()", "to", options.to, a_moment);
+    return sendPlan(this.nodes, { action: "revert", ...options });
+  }
+
+  /** Copies a value, or a folder if both names end with a slash, in one transaction. */
+  async copy(from: string, to: string, given: CopyOptions = {}): Promise<Plan> {
+    return this.transfer("copy", from, to, given);
+  }
+
+  /** Like copy(), but also deletes the source. Without `overwrite`, a target that differs is a conflict. */
+  async rename(from: string, to: string, given: CopyOptions = {}): Promise<Plan> {
+    return this.transfer("rename", from, to, given);
+  }
+
+  private transfer(action: "copy" | "rename", from: string, to: string, given: CopyOptions): Promise<Plan> {
+    check(`${action}()`, "the source", from, a_name);
+    check(`${action}()`, "the target", to, a_name);
+    return sendPlan(this.nodes, { action, from, to, ...checkedOptions(`${action}()`, given, copy_rules) });
   }
 
   /**

@@ -1,4 +1,4 @@
-import { parseJson } from "./names.js";
+import { nameOf, parseJson } from "./names.js";
 
 const brand = Symbol.for("cairn-client.CairnError");
 
@@ -17,6 +17,8 @@ export class CairnError extends Error {
   readonly currentIndex: number | undefined;
   /** The conditions of a transaction that failed. */
   readonly failed: readonly FailedCondition[] | undefined;
+  /** What keeps an undo, a copy or a rename from being applied; at most 1,000. */
+  readonly conflicts: readonly Conflict[] | undefined;
   /** Seconds after which the call may succeed. Check `outcome` before you repeat a write. */
   readonly retryAfter: number | undefined;
 
@@ -28,6 +30,7 @@ export class CairnError extends Error {
     this.outcome = about.outcome;
     this.currentIndex = about.currentIndex;
     this.failed = about.failed;
+    this.conflicts = about.conflicts;
     this.retryAfter = about.retryAfter;
     Object.defineProperty(this, brand, { value: true });
   }
@@ -45,6 +48,21 @@ export interface FailedCondition {
   currentIndex?: number;
 }
 
+export interface Conflict {
+  name: string;
+  /** Such as `changed` or `exists`. */
+  reason: string;
+  /** A phrase for people that follows the name. */
+  detail: string;
+  /** The name that would be copied or renamed to this one. */
+  source?: string;
+  /** With the reason `changed`, this and the next three describe the newest write that is in the way. */
+  index?: number;
+  time?: string;
+  by?: string;
+  comment?: string;
+}
+
 export interface ErrorDetails {
   status?: number;
   code: string;
@@ -52,6 +70,7 @@ export interface ErrorDetails {
   outcome?: "not_applied" | "unknown";
   currentIndex?: number;
   failed?: readonly FailedCondition[];
+  conflicts?: readonly Conflict[];
   retryAfter?: number;
   cause?: unknown;
 }
@@ -65,6 +84,7 @@ interface Problem {
   outcome?: "not_applied" | "unknown";
   current_index?: number;
   failed?: { operation: number; name: string; current_index?: number }[];
+  conflicts?: (Conflict & { source_base64?: string })[];
 }
 
 /** Older nodes send no reason. These parts of their texts identify the errors that callers decide by. */
@@ -110,6 +130,7 @@ export async function errorOf(response: Response): Promise<CairnError> {
       name,
       currentIndex: current_index,
     })),
+    conflicts: problem.conflicts?.map(({ source_base64, ...rest }) => (source_base64 ? { ...rest, source: nameOf(atob(source_base64)) } : rest)),
   });
 }
 

@@ -15,13 +15,14 @@ export type {
   WatchOptions,
   Written,
 } from "./client.js";
-export type { FailedCondition } from "./error.js";
+export type { Conflict, FailedCondition } from "./error.js";
 export type { Folder, OnChange } from "./folder.js";
 export type { ElectOptions, Held, LockOptions, Work } from "./lock.js";
 export type { CallOptions, ConnectOptions } from "./nodes.js";
 export type { StreamOptions } from "./opening.js";
-export type { DeleteOptions } from "./options.js";
-export type { Consistency, Operation, Request, SetOptions } from "./requests.js";
+export type { DeleteOptions, WriteOptions } from "./options.js";
+export type { CopyOptions, Indexes, Plan, PlanEntry, PlannedChange, PlanOptions, RevertOptions, Skipped, UndoOptions } from "./plans.js";
+export type { Consistency, Operation, Request, SetOptions, TransactionOptions } from "./requests.js";
 export type { StoreInfo, StoreMove, StoreSettings } from "./stores.js";
 export type { Change, Update } from "./stream.js";
 export type { Bytes, Expiry, Value } from "./values.js";

@@ -21,10 +21,12 @@ import {
   type Rule,
 } from "./arguments.js";
 import type { CallOptions } from "./nodes.js";
-import type { Operation, Request, SetOptions } from "./requests.js";
+import type { Commented, Operation, Request, SetOptions } from "./requests.js";
 import type { Value } from "./values.js";
 
-export interface DeleteOptions extends CallOptions {
+export interface WriteOptions extends CallOptions, Commented {}
+
+export interface DeleteOptions extends WriteOptions {
   /** Fails with status 412 unless the value still has this index. */
   index?: number;
 }
@@ -37,12 +39,14 @@ export const connect_rules = {
   openSocket: a_function,
 };
 export const call_rules = { signal: a_signal, timeout: a_duration };
+export const write_rules = { comment: a_text, ...call_rules };
+export const txn_rules = { prevValues: a_boolean, ...write_rules };
 export const read_rules = { consistency: oneOf("linearizable", "lease", "local"), ...call_rules };
 export const get_rules = { at: a_moment, ...read_rules };
 export const list_rules = { search: a_text, ...get_rules };
 export const changes_rules = { prefix: a_name, since: a_moment, until: a_moment, by: a_text, ...read_rules };
 const put_rules = { ttl: a_duration, lease: a_name, keepExpiry: a_boolean, index: an_index, create: a_boolean };
-export const set_rules = { ...put_rules, index: either(an_index, oneOf("*")), ...call_rules };
+export const set_rules = { ...put_rules, index: either(an_index, oneOf("*")), ...write_rules };
 export const watch_rules = { prefix: a_boolean, onSynced: a_function, onConnection: a_function, ...call_rules };
 export const events_rules = { cursor: a_string, cluster: a_string, ...watch_rules };
 export const elect_rules = { ttl: a_duration, ...call_rules };
@@ -72,7 +76,7 @@ function without(given: object, names: readonly string[]): Members {
 
 export function checkedDeleteOptions(name: string, given: DeleteOptions): DeleteOptions {
   const options: DeleteOptions = isRead(given, name) ? without(given, ["name", ...content_members]) : given;
-  return checkedOptions("delete()", options, { index: an_index, ...call_rules });
+  return checkedOptions("delete()", options, { index: an_index, ...write_rules });
 }
 
 const operation_rules: Record<string, Record<string, Rule>> = {

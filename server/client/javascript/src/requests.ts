@@ -10,6 +10,16 @@ export interface Request {
   body?: string;
 }
 
+export interface Commented {
+  /** Says why, in up to 500 bytes. The history keeps it beside the author. */
+  comment?: string;
+}
+
+export interface TransactionOptions extends Commented {
+  /** False: a put with `index` doesn't return the value that it replaces. */
+  prevValues?: boolean;
+}
+
 export interface SetOptions {
   /** Such as "30s" or "1h30m". Without it and `keepExpiry`, the value has no TTL. */
   ttl?: string;
@@ -85,23 +95,28 @@ function expiryMembers({ ttl, lease, keepExpiry }: SetOptions): object {
   return { ttl, lease, keep_expiry: keepExpiry || undefined };
 }
 
-export function setRequest(name: string, value: Bytes, options: SetOptions = {}): Request {
-  const { index, create } = options;
-  const body = { ...encodeValue(value), ...expiryMembers(options) };
+export function setRequest(name: string, value: Bytes, options: SetOptions & Commented = {}): Request {
+  const { index, create, comment } = options;
+  // Older nodes reject `comment`, also when it is empty.
+  const body = { ...encodeValue(value), ...expiryMembers(options), comment: comment || undefined };
   const request = jsonRequest("PUT", namePath("/v1/values/", name), body);
   if (create) request.headers = { ...request.headers, "If-None-Match": "*" };
   return withCondition(request, index);
 }
 
-export function renewRequest(name: string, ttl: string, index: number): Request {
-  return withCondition(jsonRequest("PATCH", namePath("/v1/values/", name), { ttl }), index);
+export function renewRequest(name: string, ttl: string, index: number, comment?: string): Request {
+  return withCondition(jsonRequest("PATCH", namePath("/v1/values/", name), { ttl, comment: comment || undefined }), index);
 }
 
-export function deleteRequest(name: string, index?: number): Request {
-  return withCondition({ method: "DELETE", path: namePath("/v1/values/", name) }, index);
+export function deleteRequest(name: string, index?: number, comment?: string): Request {
+  return withCondition({ method: "DELETE", path: withQuery(namePath("/v1/values/", name), { comment: comment || undefined }) }, index);
 }
 
-export function transactionRequest(operations: readonly Operation[]): Request {
+export function deletePrefixRequest(prefix: string, comment?: string): Request {
+  return { method: "DELETE", path: withQuery("/v1/values", { prefix, comment: comment || undefined }) };
+}
+
+export function transactionRequest(operations: readonly Operation[], { comment, prevValues }: TransactionOptions = {}): Request {
   const encoded = operations.map((operation) => {
     if ("put" in operation) {
       const { name, value, index, create } = operation.put;
@@ -110,7 +125,7 @@ export function transactionRequest(operations: readonly Operation[]): Request {
     if ("delete" in operation) return { delete: { name: operation.delete.name, prev_index: operation.delete.index } };
     return operation;
   });
-  return jsonRequest("POST", "/v1/txn", { operations: encoded });
+  return jsonRequest("POST", "/v1/txn", { operations: encoded, comment: comment || undefined, prev_values: prevValues === false ? false : undefined });
 }
 
 export type StreamKind = "watch" | "events";

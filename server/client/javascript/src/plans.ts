@@ -1,0 +1,169 @@
+// Undo, revert, copy and rename. The node plans them; this sends the request, and follows the pages of a dry run.
+import { momentText, type Moment } from "./changes.js";
+import type { Conflict } from "./error.js";
+import { binaryOf, isText, nameOf } from "./names.js";
+import type { CallOptions, Nodes } from "./nodes.js";
+import { jsonRequest, type Commented } from "./requests.js";
+import { objectWith } from "./responses.js";
+import { decodeValue, expiryOf, type Bytes, type Expiry, type JsonBytes } from "./values.js";
+
+export interface PlanOptions extends CallOptions, Commented {
+  /** Writes nothing, and returns each entry with its content. */
+  dryRun?: boolean;
+  /** Changes only these names. For a copy or a rename, give the source or the target. */
+  names?: readonly string[];
+  /** The `index` of a dry run. Fails with status 412 if one of that plan's values has changed since. */
+  plannedAt?: number;
+  /** Skips the names that have a conflict. Without it, a conflict fails with status 409. */
+  skipConflicts?: boolean;
+}
+
+export interface UndoOptions extends PlanOptions {
+  /** Also takes back values with a TTL, unless they look like locks. */
+  restoreTtls?: boolean;
+}
+
+export interface RevertOptions extends PlanOptions {
+  to: Moment;
+  prefix?: string;
+  name?: string;
+  /** Reverts every value of the store. */
+  all?: boolean;
+}
+
+export interface CopyOptions extends PlanOptions {
+  /** Replaces targets that differ. */
+  overwrite?: boolean;
+  /** Deletes the values of the target folder that have no source. */
+  prune?: boolean;
+}
+
+/** An index, or a range such as "14-17". */
+export type Indexes = number | string;
+
+export type PlanRequest =
+  | ({ action: "undo"; indexes: readonly Indexes[] } & UndoOptions)
+  | ({ action: "revert" } & RevertOptions)
+  | ({ action: "copy" | "rename"; from: string; to: string } & CopyOptions);
+
+/** Only a dry run has `value`, `expire`, `lease`, `previous` and `sourceIndex`. */
+export interface PlanEntry extends Expiry {
+  name: string;
+  /** The wanted content. Missing: no value. */
+  value?: Bytes;
+  /** What the name has at the plan's moment. Missing: no value. */
+  previous?: { value: Bytes; index: number } & Expiry;
+  /** The name that is copied or renamed to this one. */
+  source?: string;
+  sourceIndex?: number;
+}
+
+export interface PlannedChange extends PlanEntry {
+  type: "created" | "updated" | "deleted";
+  /** The new name, if this deletes the source of a rename. */
+  target?: string;
+}
+
+export interface Skipped extends PlanEntry {
+  /** Such as `unchanged` or `temporary`. */
+  reason: string;
+  /** A phrase for people that follows the name, such as "has an expiry". */
+  detail: string;
+}
+
+export interface Plan {
+  /** The index of the transaction, or the moment of a dry run. Missing: nothing had to be written. */
+  index?: number;
+  changes: PlannedChange[];
+  skipped: Skipped[];
+  /** Empty, except in a dry run. */
+  conflicts: (Conflict & PlanEntry)[];
+  /** The number of names that already have the wanted content. */
+  unchanged: number;
+  /** The index that a revert goes back to. */
+  to?: number;
+  /** The lists are incomplete. */
+  truncated?: boolean;
+}
+
+interface WireEntry extends JsonBytes {
+  prev_value?: JsonBytes & Expiry & { index: number };
+  source_base64?: string;
+  target_base64?: string;
+  source_index?: number;
+}
+
+type WirePlan = Omit<Plan, "changes" | "skipped" | "conflicts"> & { changes: WireEntry[]; skipped?: WireEntry[]; conflicts?: WireEntry[]; next?: string };
+
+const base64Of = (name: string) => btoa(binaryOf(name));
+
+function nameMember(member: string, name: string | undefined): object {
+  return name === undefined || isText(name) ? { [member]: name } : { [`${member}_base64`]: base64Of(name) };
+}
+
+function ownMembers(request: PlanRequest): object {
+  if (request.action === "undo") return { indexes: request.indexes, restore_ttls: request.restoreTtls };
+  if (request.action !== "revert") {
+    return { ...nameMember("from", request.from), ...nameMember("to", request.to), overwrite: request.overwrite, prune: request.prune };
+  }
+  const { prefix, name, all, to } = request;
+  return { prefix, name, all, to: typeof to === "number" ? to : momentText(to) };
+}
+
+function bodyOf(request: PlanRequest): object {
+  const { dryRun, names, plannedAt, skipConflicts, comment } = request;
+  const binary_names = names?.filter((name) => !isText(name)).map(base64Of);
+  return {
+    ...ownMembers(request),
+    dry_run: dryRun,
+    names: names?.filter(isText),
+    names_base64: binary_names?.length ? binary_names : undefined,
+    planned_at: plannedAt,
+    skip_conflicts: skipConflicts,
+    comment: comment || undefined,
+  };
+}
+
+function entryOf<Entry extends PlanEntry>(wire: WireEntry): Entry {
+  const { value, value_base64, prev_value, source_base64, target_base64, source_index, ...rest } = wire;
+  const wanted = decodeValue({ value, value_base64 });
+  return {
+    ...rest,
+    ...(wanted !== null && { value: wanted }),
+    ...(prev_value && { previous: { value: decodeValue(prev_value) ?? "", index: prev_value.index, ...expiryOf(prev_value) } }),
+    ...(source_base64 !== undefined && { source: nameOf(atob(source_base64)) }),
+    ...(target_base64 !== undefined && { target: nameOf(atob(target_base64)) }),
+    ...(source_index !== undefined && { sourceIndex: source_index }),
+  } as Entry;
+}
+
+/** Only a dry run can have several pages. They all show the same moment. */
+export async function* planPages(nodes: Nodes, request: PlanRequest): AsyncGenerator<Plan> {
+  const { action, dryRun, signal, timeout } = request;
+  const body = bodyOf(request);
+  let position = {};
+  while (true) {
+    const sent = jsonRequest("POST", `/v1/${action}`, { ...body, ...position });
+    const response = await nodes.ask(sent, dryRun ? "harmless" : "keyed", { signal, timeout }, objectWith("changes"));
+    const { changes, skipped = [], conflicts = [], next, ...rest } = response as WirePlan;
+    yield { ...rest, changes: changes.map(entryOf<PlannedChange>), skipped: skipped.map(entryOf<Skipped>), conflicts: conflicts.map(entryOf<Conflict & PlanEntry>) };
+    if (next === undefined) return;
+    position = { planned_at: rest.index, ...(action === "revert" && { to: rest.to }), ...nameMember("after", next) };
+  }
+}
+
+export function joinedPlan(pages: readonly Plan[]): Plan {
+  return {
+    ...pages[0],
+    changes: pages.flatMap(({ changes }) => changes),
+    skipped: pages.flatMap(({ skipped }) => skipped),
+    conflicts: pages.flatMap(({ conflicts }) => conflicts),
+    unchanged: pages.reduce((sum, { unchanged }) => sum + unchanged, 0),
+  };
+}
+
+export async function sendPlan(nodes: Nodes, request: PlanRequest): Promise<Plan> {
+  const pages: Plan[] = [];
+  for await (const page of planPages(nodes, request)) pages.push(page);
+  return joinedPlan(pages);
+}
