@@ -149,6 +149,22 @@ export async function watchCopies(page) {
   return () => page.evaluate(() => window.copied);
 }
 
+/** Makes the page see a cluster that has neither large transactions nor comments. */
+export async function showAsOlder(page) {
+  await page.route(({ pathname }) => pathname === "/v1/cluster", async (route) => {
+    const json = await route.fetch().then((response) => response.json()).catch(() => null);
+    await (json ? route.fulfill({ json: { ...json, max_operations: 128 } }) : route.abort()).catch(() => {});
+  });
+  await page.reload();
+}
+
+/** `handle` gets each undo, revert, copy and rename that is no dry run. Returns a function that ends this. */
+export async function routePlanWrites(page, handle) {
+  const pattern = /\/v1\/(undo|revert|copy|rename)\?/;
+  await page.route(pattern, (route) => (route.request().postDataJSON().dry_run ? route.continue() : handle(route)));
+  return () => page.unroute(pattern);
+}
+
 /** The line that says what has just been done. */
 export const toast = (page) => page.locator(".toast");
 

@@ -1,8 +1,9 @@
 // Runs each row of bulk_writes.json against every command and dialog that writes many values.
 //
 // A row turns the folder app/ from `now` into `wanted`. Both map the start of names to [count, bytes of each value].
-// `temporary` adds a value of 100 kB outside the folder. With `refusal`, the log must not grow; with `is_unsure`, writing must begin.
+// `temporary` adds values of 100 kB outside the folder. With `refusal`, the log must not grow; with `is_unsure`, writing must begin.
 // `except` is for imports: they delete nothing, and the command keeps the order of its file.
+// A small --max-value-bytes limits a request to 77 kB, so that the changes take several transactions.
 import { execFile } from "node:child_process";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -19,13 +20,16 @@ const exportOf = (values) => values.map(({ name, value }) => `${JSON.stringify({
 
 const statusOf = (client) => client.request({ method: "GET", path: "/v1/cluster" });
 
+/** Values that count as about `bytes` toward a quota. */
+const fillers = (prefix, bytes, more) => Array.from({ length: bytes / 2000 }, (_, i) => ({ name: `${prefix}${100 + i}`, value: "x".repeat(1790), ...more }));
+
 async function fill(client, values) {
-  for (let i = 0; i < values.length; i += 128) await client.txn(values.slice(i, i + 128).map((put) => ({ put })));
+  for (let i = 0; i < values.length; i += 32) await client.txn(values.slice(i, i + 32).map((put) => ({ put })));
   return (await statusOf(client)).commit_index;
 }
 
 async function prepare(cluster, admin, store, row) {
-  await admin.set("filler", "");
+  await admin.deletePrefix("filler/");
   await admin.createStore(store);
   const client = connect(cluster.base, { token: cluster.token, store });
   const wanted = valuesOf(row.wanted);
@@ -34,9 +38,9 @@ async function prepare(cluster, admin, store, row) {
   const last = await fill(client, valuesOf(row.now));
   if (row.temporary) {
     await client.set("lease", "");
-    await client.set("temporary", "x".repeat(100_000), row.temporary);
+    await fill(client, fillers("temporary/", 100_000, row.temporary));
   }
-  if (row.other_store_bytes) await until("the space is free", () => admin.set("filler", "x".repeat(row.other_store_bytes)).catch((error) => equal(error.status, 507, "the status")));
+  if (row.other_store_bytes) await until("the space is free", () => fill(admin, fillers("filler/", row.other_store_bytes)).catch((error) => equal(error.status, 507, "the status")));
   if (row.store_bytes) {
     await admin.updateStore(store, { maxBytes: row.store_bytes });
     await until("the quota applies", async () => (await client.usage()).maxBytes === row.store_bytes);
@@ -94,7 +98,7 @@ const tools = {
 
 for (const [name, tool] of Object.entries(tools)) {
   scenario(`bulk writes: ${name}`, async (browser) => {
-    const cluster = await startCluster(1, true, ["--max-data-bytes", "1000000"]);
+    const cluster = await startCluster(1, true, ["--max-data-bytes", "1000000", "--max-value-bytes", "2000"]);
     const admin = connect(cluster.base, { token: cluster.token });
     for (const [number, row] of rows.filter(({ except }) => !except?.includes(name)).entries()) {
       const setup = await prepare(cluster, admin, `row-${number}`, row);

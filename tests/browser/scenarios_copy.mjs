@@ -1,6 +1,6 @@
 // Copying, comparing and renaming values and folders.
 import { connect } from "cairn-client";
-import { checkAccess, choose, equal, good, open, panel, quickScenario, row, scenario, startCluster, toast, until } from "./harness.mjs";
+import { checkAccess, choose, equal, good, open, panel, quickScenario, routePlanWrites, row, scenario, showAsOlder, startCluster, toast, until } from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 async function fill(client, values) {
@@ -29,8 +29,10 @@ async function begin(page, action, target, menu = "Actions for this list") {
   await compareWith(page, target);
 }
 
-async function undo(page) {
+/** An undo in several transactions needs a click on its `action`. */
+async function undo(page, action) {
   await toast(page).getByRole("button", { name: "Undo" }).click();
+  if (action) await press(page, action);
   await toast(page).getByText(/^Undid/).waitFor();
 }
 
@@ -98,11 +100,12 @@ scenario("copy: nothing is written if either side changed after the preview", as
   same(await contents(client), { "a/y": "2", "a/z": "3", "b/x": "4", "b/y": "2", tied: "" }, "what was left alone or unticked stays");
   await client.set("b/x", "6");
   await toast(page).getByRole("button", { name: "Undo" }).click();
-  await toast(page).getByText("b/x has changed since. Undo never overwrites a newer change. Nothing was undone.").waitFor();
+  await says(page, "b/x has changed since. Undo never overwrites a newer change.");
+  equal(await client.get("a/x"), null, "nothing is undone unasked");
   await close();
 });
 
-scenario("copy: the page follows a renamed value, whose expiry survives the undo", async (browser) => {
+scenario("copy: the page follows a renamed value, whose expiry survives an undo after a reload", async (browser) => {
   const { client, page, close } = await prepare(browser, {}, "#/values?prefix=app/&name=app/tiemout");
   await client.set("app/tiemout", "5", { ttl: "1h" });
   await row(page, "app/tiemout").waitFor();
@@ -112,6 +115,8 @@ scenario("copy: the page follows a renamed value, whose expiry survives the undo
   await panel(page, "web/timeout").waitFor();
   await row(page, "web/timeout").waitFor();
   same(await contents(client), { "web/timeout": "5" }, "renamed");
+  await page.reload();
+  await panel(page, "web/timeout").waitFor();
   await page.keyboard.press("Control+k");
   await page.keyboard.type("undo");
   await page.getByRole("option", { name: /Undo/ }).click();
@@ -125,8 +130,8 @@ scenario("copy: a rename in several transactions survives a lost response and a 
   const values = numbered("old/", 150);
   const { client, page, close } = await prepare(browser, values, "#/values?prefix=old/");
   let writes = 0;
-  await page.route("**/v1/txn*", async (route) => {
-    if (!route.request().postData().includes('"put"')) return route.continue();
+  await showAsOlder(page);
+  await routePlanWrites(page, async (route) => {
     writes += 1;
     if (writes === 1) return route.fetch().then(() => route.abort());
     if (writes !== 3) return route.continue();
@@ -141,7 +146,7 @@ scenario("copy: a rename in several transactions survives a lost response and a 
   await press(page, "Rename 86 values");
   await toast(page).getByText("Renamed 150 values from old/ to new/.").waitFor();
   await row(page, "new/1000").waitFor();
-  await undo(page);
+  await undo(page, "Undo 300 changes");
   same(await contents(client), values, "after one undo");
   await row(page, "old/1000").waitFor();
   await close(/507|ERR_FAILED/);
@@ -150,8 +155,9 @@ scenario("copy: a rename in several transactions survives a lost response and a 
 scenario("copy: a TTL that comes halfway stops it, and one undo takes back what was written twice", async (browser) => {
   const { client, page, close } = await prepare(browser, { ...numbered("a/", 70), "b/1000": "old", "b/only": "stays" }, "#/values?prefix=a/");
   let writes = 0;
-  await page.route("**/v1/txn*", async (route) => {
-    if (route.request().postData().includes('"put"') && (writes += 1) === 1) await client.renew("a/1069", "1h", (await client.get("a/1069")).index);
+  await showAsOlder(page);
+  await routePlanWrites(page, async (route) => {
+    if ((writes += 1) === 1) await client.renew("a/1069", "1h", (await client.get("a/1069")).index);
     await route.continue();
   });
   await begin(page, "Copy to…", "b/");
@@ -202,7 +208,8 @@ scenario("copy: an undo keeps a TTL that was changed since", async (browser) => 
     const name = `${target}offer`;
     await client.renew(name, ttl, (await client.get(name)).index);
     await toast(page).getByRole("button", { name: "Undo" }).click();
-    equal(await toast(page).getByText(/Undid|undone/).textContent(), `${name} has changed since. Undo never overwrites a newer change. Nothing was undone.`, action);
+    await says(page, `${name} has changed since. Undo never overwrites a newer change.`);
+    await press(page, "Cancel");
   }
   await close();
 });
@@ -210,8 +217,8 @@ scenario("copy: an undo keeps a TTL that was changed since", async (browser) => 
 scenario("copy: one undo takes back a second attempt that got no response", async (browser) => {
   const { client, page, close } = await prepare(browser, { ...numbered("a/", 70), "b/1000": "old" }, "#/values?prefix=a/");
   let writes = 0;
-  await page.route("**/v1/txn*", async (route) => {
-    if (!route.request().postData().includes('"put"')) return route.continue();
+  await showAsOlder(page);
+  const unroute = await routePlanWrites(page, async (route) => {
     const response = await route.fetch();
     if ((writes += 1) > 1) return route.abort();
     await fill(client, { "a/1000": "newer", "a/1069": "newer" });
@@ -220,28 +227,31 @@ scenario("copy: one undo takes back a second attempt that got no response", asyn
   await begin(page, "Copy to…", "b/");
   for (const name of ["Copy 70 values", "Compare again", "Copy 7 values"]) await press(page, name);
   await says(page, /check whether .* applied/i);
-  await page.unrouteAll({ behavior: "wait" });
+  await unroute();
   await page.keyboard.press("Escape");
-  await toast(page).getByRole("button", { name: "Undo" }).click();
-  equal(await toast(page).getByText(/Undid|undone/).textContent(), "Undid the changes of 70 values.", "the message");
+  await undo(page);
+  await toast(page).getByText("Undid 70 changes").waitFor();
   same(await contents(client, "b/"), { "b/1000": "old" }, "after one undo");
   await close(/ERR_FAILED/);
 });
 
 scenario("copy: an undo that stops halfway can be finished", async (browser) => {
   const { client, page, close } = await prepare(browser, numbered("a/", 70), "#/values?prefix=a/");
+  await showAsOlder(page);
   await begin(page, "Rename…", "b/");
   await press(page, "Rename 70 values");
   await dialog(page).waitFor({ state: "detached" });
   let writes = 0;
-  await page.route("**/v1/txn*", (route) => {
-    if (!route.request().postData().includes('"put"') || (writes += 1) !== 2) return route.continue();
+  await routePlanWrites(page, (route) => {
+    if ((writes += 1) !== 2) return route.continue();
     return route.fulfill({ status: 507, json: { status: 507, detail: "The store is full.", code: "QUOTA_EXCEEDED", outcome: "not_applied" } });
   });
   await toast(page).getByRole("button", { name: "Undo" }).click();
-  await toast(page).getByText("Undid 64 of 70 values; undo again for the rest.").waitFor();
-  equal(await toast(page).getByRole("button").count(), 1, "buttons");
-  await undo(page);
+  await press(page, "Undo 140 changes");
+  await says(page, "Changed 128 of 140 values. To finish, compare again.");
+  await press(page, "Compare again");
+  await press(page, "Undo 12 changes");
+  await toast(page).getByText("Undid 12 changes").waitFor();
   same(await contents(client), numbered("a/", 70), "after the second undo");
   await close(/507/);
 });
@@ -252,8 +262,7 @@ scenario("copy: an undo restores two values that each fill a request", async (br
   for (const [name, value] of Object.entries(values)) await client.set(name, value);
   await begin(page, "Rename…", "b/");
   await press(page, "Rename 1 value");
-  await toast(page).getByRole("button", { name: "Undo" }).click();
-  equal(await toast(page).getByText(/Undid|undone/).textContent(), "Undid the changes of 1 value.", "the message");
+  await undo(page);
   for (const [name, value] of Object.entries(values)) good((await client.get(name)).value === value, name);
   await close();
 });
@@ -278,11 +287,11 @@ scenario("copy: a secret stays hidden if only one of its names suggests it", asy
 
 scenario("copy: a rename without any response says so, and finds out later", async (browser) => {
   const { client, page, close } = await prepare(browser, { "old/x": "1" }, "#/values?prefix=old/");
-  await page.route("**/v1/txn*", (route) => (route.request().postData().includes('"put"') ? route.fetch().then(() => route.abort()) : route.continue()));
+  const unroute = await routePlanWrites(page, (route) => route.fetch().then(() => route.abort()));
   await begin(page, "Rename…", "new/");
   await press(page, "Rename 1 value");
   await says(page, /check whether .* applied\. No value is lost\./i);
-  await page.unrouteAll({ behavior: "wait" });
+  await unroute();
   await press(page, "Compare again");
   await toast(page).getByText("Renamed 1 value from old/ to new/.").waitFor();
   await row(page, "new/x").waitFor();
@@ -317,36 +326,48 @@ scenario("copy: rights and quotas are explained first, in another store", async 
   await close(/401/);
 });
 
-scenario("unit: the plan of a copy or a rename", async () => {
-  const plan = await load("folders/copy_plan.ts");
-  const hour_ms = 3_600_000;
-  const held = (value, hours) => ({ value, index: 7, expire: hours && new Date(hours * hour_ms).toISOString() });
-  const pairsOf = (route, sources, targets) => plan.pairsOf(route, new Map(Object.entries(sources)), new Map(Object.entries(targets)), new Set(), 0);
-  same([plan.targetOf("app2", "app/", true), plan.targetOf("b/", "a/x", false), plan.targetOf("b/x␊\\xff", "a/x\n\udcff", false)], ["app2/", "b/x", "b/x\n\udcff"], "targets");
-  const route = { source: "a/", target: "b/", is_folder: true, is_rename: true };
-  const pairs = pairsOf(route, { "a/1": held("v", 1), "a/2": held("v"), "a/3": held("v") }, { "b/1": held("v", 2), "b/2": held("v"), "b/3": { ...held(""), lease: "l" }, "b/4": held("") });
-  same(pairs.map(({ kind }) => kind), ["changed", "equal", "skipped", "extra"], "kinds");
-  const [expiring, of_equal, , extra] = pairs.map((pair) => plan.moveOf(pair, true));
-  same(plan.operationsOf(expiring, hour_ms - 1500), [{ put: { name: "b/1", value: "v", ttl: "1500ms", index: 7 } }, { delete: { name: "a/1", index: 7 } }], "the time that is left");
-  same([plan.isOutlived(expiring, hour_ms - 1), plan.isOutlived(expiring, hour_ms)], [false, true], "expired after the preview");
-  same(plan.operationsOf(plan.inverseOf(expiring, 9, hour_ms), hour_ms), [{ put: { name: "b/1", value: "v", ttl: `${hour_ms}ms`, create: true } }], "an undo revives nothing that expired");
-  same(plan.operationsOf(of_equal, 0), [{ check: { name: "b/2", index: 7 } }, { delete: { name: "a/2", index: 7 } }], "an equal target is checked");
-  same(plan.operationsOf(extra, 0), [{ delete: { name: "b/4", index: 7 } }, { check: { name: "a/4", index: 0 } }], "a deletion checks the source");
+scenario("copy: a folder moves up, without the value that would land inside it again", async (browser) => {
+  const { client, page, close } = await prepare(browser, { "a/b/x": "1", "a/b/b/x": "2", "a/b/same": "3", "a/same": "3" }, "#/values?prefix=a/b/");
+  await begin(page, "Rename…", "a/");
+  await says(page, "1 value will stay in a/b/.");
+  same(await page.locator(".preview-counts button").allTextContents(), ["1 new", "1 left alone", "1 equal"], "counts");
+  await press(page, "Rename 2 values");
+  await toast(page).getByText("Renamed 2 values").waitFor();
+  same(await contents(client), { "a/b/b/x": "2", "a/same": "3", "a/x": "1" }, "renamed");
+  await close();
+});
 
-  const up = { ...route, source: "a/b/", target: "a/" };
-  const nested = { "a/b/x": held("1"), "a/b/b/x": held("2") };
-  const moved = pairsOf(up, nested, nested);
-  same(moved.map(({ target_name }) => target_name), ["a/b/x", "a/x"], "the source isn't only there");
-  good(plan.planRefusal(up, moved, null).startsWith("a/b/b/x would land inside a/b/"), "a name on both sides");
-  equal(plan.planRefusal(up, moved.slice(1), null), "", "without it");
+scenario("copy: a value whose name ends with a slash is copied alone", async (browser) => {
+  const { client, page, close } = await prepare(browser, { "a/": "1", "a/x": "2" }, "#/values?name=a/");
+  await panel(page).getByText(/^index \d+$/).waitFor();
+  await begin(page, "Copy to…", "b/", "Actions for this value");
+  await press(page, "Copy 1 value");
+  await dialog(page).waitFor({ state: "detached" });
+  same(await contents(client, "b/"), { "b/": "1" }, "the target");
+  await close();
+});
 
-  const sizesOf = (length, value, old, max_value_bytes) => {
-    const side = (prefix, content) => Object.fromEntries(Object.keys(numbered(prefix, length)).map((name) => [name, held(content)]));
-    const moves = pairsOf(route, side("a/", value), old ? side("b/", old) : {}).map((pair) => plan.moveOf(pair, true));
-    return plan.transactionsOf(moves, max_value_bytes).map((batch) => batch.length);
-  };
-  same(sizesOf(65, "v"), [64, 1], "by operations");
-  same(sizesOf(7, "v".repeat(1e6)), [6, 1], "by the request");
-  same(sizesOf(4, "v", "w".repeat(1e6)), [3, 1], "by the response");
-  same(sizesOf(12, "\x01".repeat(1000), "", 1000), [11, 1], "by a small --max-value-bytes");
+scenario("copy: what the node refuses as one transaction takes steps, after another click", async (browser) => {
+  const { client, page, close } = await prepare(browser, numbered("a/", 8), "#/values?prefix=a/");
+  const refusal = { status: 409, json: { status: 409, code: "CONFLICT", reason: "too_many_changes", outcome: "not_applied" } };
+  await routePlanWrites(page, (route) => (route.request().postDataJSON().names.length > 2 ? route.fulfill(refusal) : route.continue()));
+  await begin(page, "Rename…", "b/");
+  await press(page, "Rename 8 values");
+  await says(page, "This is too much for one transaction. Nothing was written.");
+  await says(page, "This takes 2 transactions");
+  await client.set("a/1007", "newer");
+  await press(page, "Rename 8 values");
+  await says(page, "changed since the preview. Nothing was written.");
+  await client.set("a/1007", "7");
+  for (const name of ["Compare again", "Rename 8 values"]) await press(page, name);
+  await says(page, "This takes 2 transactions");
+  await press(page, "Rename 8 values");
+  await toast(page).getByText("Renamed 8 values").waitFor();
+  same(await contents(client), numbered("b/", 8), "renamed");
+  await close(/409/);
+});
+
+scenario("unit: the target of a copy, as it is typed", async () => {
+  const { targetOf } = await load("folders/comparison.ts");
+  same([targetOf("app2", "app/", true), targetOf("b/", "a/x", false), targetOf("b/x␊\\xff", "a/x\n\udcff", false)], ["app2/", "b/x", "b/x\n\udcff"], "targets");
 });

@@ -34,6 +34,8 @@ scenario("flags: a switch and its Undo keep TTL, lease and white space, and over
   await flag(page, "beta", false).waitFor();
   same(await stored(), { ...before, value: "\ufeff False\r\n" }, "after the switch");
   equal((await client.history("beta")).versions.length, 2, "selecting wrote nothing");
+  await message(page, "beta is now False.");
+  await page.reload();
   await button(page, "Undo").click();
   await message(page, "beta is True again.");
   same(await stored(), before, "after Undo");

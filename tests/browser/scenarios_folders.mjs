@@ -163,7 +163,7 @@ longScenario("folders: a file that can't be imported says why", async (browser) 
   equal((await cairn.usage()).values, 0, "values");
   // More than this node takes in one request.
   await offer(page, lines(...many(200, "x".repeat(1900))));
-  await dialog(page).getByText("This takes 2 transactions").waitFor();
+  await dialog(page).getByText("This takes 6 transactions").waitFor();
   await button(page, "Import 200 values").click();
   await toast(page).getByText("Imported 200 values.").waitFor();
   equal((await cairn.usage()).values, 200, "values");

@@ -1,6 +1,6 @@
 // The history: searching it, folders at an earlier moment, undo and revert, and the client's methods for it.
 import { connect, nameFromBytes } from "cairn-client";
-import { checkAccess, choose, equal, good, longScenario, open, panel, quickScenario, row, scenario, startCluster, toast, until, watchCopies } from "./harness.mjs";
+import { checkAccess, choose, equal, good, longScenario, open, panel, quickScenario, routePlanWrites, row, scenario, showAsOlder, startCluster, toast, until, watchCopies } from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 const odd_name = `shop/${nameFromBytes(Uint8Array.of(0xff))} &+\n`;
@@ -22,8 +22,8 @@ async function all(items) {
 const contents = async (cairn, prefix, options) => (await all(cairn.list(prefix, options))).map(({ name, value }) => `${name}=${value}`).join();
 
 async function fill(cairn, prefix, count) {
-  for (let from = 0; from < count; from += 125) {
-    await cairn.txn(Array.from({ length: Math.min(125, count - from) }, (_, i) => ({ put: { name: prefix + (10_000 + from + i), value: "x" } })));
+  for (let from = 0; from < count; from += 5000) {
+    await cairn.txn(Array.from({ length: Math.min(5000, count - from) }, (_, i) => ({ put: { name: prefix + (10_000 + from + i), value: "x" } })));
   }
 }
 
@@ -42,12 +42,8 @@ async function signIn(page, token) {
   await page.keyboard.press("Enter");
 }
 
-scenario("history: unit: moments as people type them, and what an undo or a revert writes", async () => {
-  const { fixedMoment, parseMoment, planOf, revertSteps, searchedPrefix, transactionsOf, typedMoment, undoSteps } = await load(
-    "past/moments.ts",
-    "past/restore_plan.ts",
-    "events/event_filters.tsx",
-  );
+scenario("history: unit: moments and names as people type them", async () => {
+  const { fixedMoment, parseMoment, searchedPrefix, typedMoment } = await load("past/moments.ts", "events/event_filters.tsx");
   const now_ms = new Date(2026, 11, 26, 15).getTime();
   const shown = (typed) => typedMoment(parseMoment(typed, now_ms));
   same(["57", "1h 30min ago", "14:05", "16:05:09", "2026-12-24"].map(shown), ["57", "1h30m ago", "2026-12-26 14:05:00", "2026-12-25 16:05:09", "2026-12-24 00:00:00"], "moments");
@@ -56,28 +52,23 @@ scenario("history: unit: moments as people type them, and what an undo or a reve
   equal(Date.parse(parseMoment("15:00:00", now_ms)), now_ms + 999, "a shown time covers its second");
   equal(Date.parse(fixedMoment("10m", now_ms)), now_ms - 600_000, "a duration as a time");
   equal(searchedPrefix({ prefix: "shop/", search: "\\xff &+␊" }), odd_name, "a name as it is shown");
+});
 
-  const stored = (values) => new Map(Object.entries(values).map(([name, more]) => [name, { value: "1", index: 7, ...more }]));
-  const told = (steps) => steps.map(({ name, omission, is_newer }) => `${name}:${is_newer ? "newer" : omission}`).join();
-  const past = stored({ ".etcd-leases/1": {}, gone: {}, lock: { expire: "t" }, same: {}, taken: {}, tied: { lease: "l" } });
-  const steps = revertSteps(past, stored({ holder: {}, live: { lease: "l" }, new: {}, same: { index: 9 }, taken: { expire: "t", index: 9 } }));
-  const plan = planOf(steps, new Set(["holder"]), null);
-  equal(told(plan.steps), ".etcd-leases/1:an etcd lease,gone:,holder:other values are tied to it,live:tied to a lease,lock:had a TTL,new:,taken:has a TTL,tied:was tied to a lease", "a revert");
-  same(transactionsOf(plan.steps).map(told), ["new:,gone:"], "deletions come first");
-  equal(planOf(steps, new Set(), [{ access: "write", prefix: "new" }]).refusal, "Your token can't change gone and 1 more.", "rights");
-  const change = (name, type, more) => ({ name, type, index: 7, value: "1", previous: type === "created" ? undefined : { value: "0" }, ...more });
-  const changes = [change("again", "deleted"), change("ended", "deleted", { expired: true }), change("later", "updated"), change("renewed", "created")];
-  const currents = stored({ later: { index: 8 }, renewed: { expire: "t" } });
-  equal(told(undoSteps(changes, currents, new Set(["again"]))), "again:newer,ended:expired,later:newer,renewed:has a TTL", "an undo");
-  equal(told(revertSteps(stored({ a: {} }), stored({ a: { expire: "t" } }))), "a:", "a revert of an added TTL");
-  const override = stored({ a: { value: "debug", expire: "t", index: 9 } });
-  equal(told(revertSteps(stored({ a: {} }), override, new Set("a"))), "a:", "a revert of an override");
-  const overriding = { type: "updated", name: "a", ...override.get("a"), previous: { value: "info", index: 1 } };
-  equal([override, new Map()].map((now) => told(undoSteps([overriding], now, new Set()))).join(), "a:,a:", "its undo");
-  const ttls = ["deleted", "expired", "live", "written"].map((name) => change(name, "updated", { index: 8, expire: "t", expiryChanged: true, valueIndex: 7 }));
-  equal(told(undoSteps(ttls, stored({ live: { expire: "t" }, written: { index: 9 } }), new Set(["deleted"]))), "deleted:newer,expired:,live:,written:newer", "added TTLs");
-  const many = Array.from({ length: 10_001 }, (_, i) => ({ name: `n${i}`, current: null, wanted: "", omission: "" }));
-  same([planOf(many, new Set(), null).needs_command, planOf(many.slice(1), new Set(), null).refusal], [true, ""], "the limit");
+scenario("history: a revert leaves out locks and leases, and takes back overrides", async (browser) => {
+  const cluster = await startCluster(1);
+  const cairn = connect(cluster.base);
+  const putAll = (values) => cairn.txn(Object.entries(values).map(([name, more]) => ({ put: { name: `a/${name}`, value: "1", ...more } })));
+  await cairn.set("lease", "");
+  const { index } = await putAll({ gone: {}, lock: { ttl: "1h" }, same: {}, taken: {}, tied: { lease: "lease" }, override: {} });
+  await cairn.txn(["gone", "lock", "taken", "tied"].map((name) => ({ delete: { name: `a/${name}` } })));
+  await putAll({ holder: {}, live: { lease: "a/holder" }, new: {}, same: {}, taken: { ttl: "1h" }, override: { value: "debug", ttl: "1h" } });
+  const { page, close } = await open(browser, cluster, `#/values?prefix=a/&at=${index}`);
+  await button(page, "Revert to this…").click();
+  await button(page, "Revert 3 changes").waitFor();
+  const rows = await dialog(page).locator("summary").evaluateAll((found) => found.map(({ children }) => `${children[0].textContent} ${children[1].textContent}`));
+  equal(rows.join(), "delete a/new,change a/override,restore a/gone,skip a/holder,skip a/live,skip a/lock,skip a/taken,skip a/tied", "rows");
+  await dialog(page).getByText("loses its TTL").waitFor();
+  await close();
 });
 
 scenario("history: the client reads changes and earlier moments, page by page", async () => {
@@ -186,8 +177,10 @@ quickScenario("history: a transaction is found by name, time and token, and undo
   await dialog(page).getByText("shop/b has changed since the preview. Nothing was written.").waitFor();
   await button(page, "Compare again").click();
   await dialog(page).getByText("shop/b has changed since. Undo never").waitFor();
-  good(await button(dialog(page), "Undo").isDisabled(), "the undo is refused");
   equal((await admin.get("shop/a")).index, both.index, "the other value");
+  await button(page, "Undo 1 other change").click();
+  await toast(page).getByText(/^Undid 1 change .* Left out 1\.$/).waitFor();
+  same([await admin.get("shop/a"), (await admin.get("shop/b")).value], [null, "newer"], "after the undo of the rest");
   await close();
 });
 
@@ -203,6 +196,7 @@ scenario("history: a deleted folder is viewed as it was, and reverted in steps",
   await cairn.set("tied", "1", { lease: "shop/holder" });
   await cairn.deletePrefix("shop/prod/");
   const { page, close } = await open(browser, cluster, "#/values?prefix=shop/", { bypassCSP: true });
+  await showAsOlder(page);
   await row(page, "Deployment (apps/v1), 30 B").waitFor();
   good(await row(page, object).locator(".head").evaluate((head) => head.scrollWidth <= head.clientWidth), "a long name is cut");
   await choose(page, "Actions for this list", "View earlier state");
@@ -277,12 +271,13 @@ longScenario("history: a revert stops at a newer change and goes on; one that is
   const { index } = await cairn.set("mark", "1");
   await cairn.deletePrefix("a/");
   const { page, close } = await open(browser, cluster, `#/values?prefix=a/&at=${index}`);
+  await showAsOlder(page);
   await until("the last page", () => page.getByRole("treegrid").press("End").then(() => row(page, "11199").count()));
   await button(page, "Revert to this…").click();
   await button(page, "Revert 1,200 changes").waitFor();
   let is_first = true;
-  await page.route("**/v1/txn?*", async (route) => {
-    if (is_first && route.request().postData().includes('"put"')) {
+  await routePlanWrites(page, async (route) => {
+    if (is_first) {
       is_first = false;
       await cairn.set("a/10200", "newer");
     }
@@ -295,7 +290,7 @@ longScenario("history: a revert stops at a newer change and goes on; one that is
   await button(page, "Revert 1,072 changes").click();
   await toast(page).getByText("Reverted 1,072 changes in 9 transactions.").waitFor();
   equal(await contents(cairn, "a/"), await contents(cairn, "a/", { at: index }), "the folder");
-  await fill(cairn, "a/more/", 10_001);
+  await fill(cairn, "a/more/", 50_001);
   await button(page, "Revert to this…").click();
   await dialog(page).locator("pre", { hasText: `cairn revert a/ --to ${index} --store default --endpoint ${cluster.base}` }).waitFor();
   await close();

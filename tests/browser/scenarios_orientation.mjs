@@ -175,7 +175,6 @@ longScenario("orientation: a deletion and a large import are undone, and a deep 
   await toast(page).getByText("Imported 300 values.").waitFor();
   await page.keyboard.press("Control+k");
   await page.keyboard.type("undo\n");
-  await button(page, "Undo 300 changes").click();
   await until("only the first value is left", async () => (await cairn.usage()).values === 1);
   await go(page, "#/events?search=early");
   await page.getByRole("link", { name: "search all of it" }).click();

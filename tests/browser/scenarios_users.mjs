@@ -146,8 +146,10 @@ scenario("users: single names and ranges can be opened and edited", async (brows
   await button(page, "Create").click();
   await toast(page).getByText("Value created.").waitFor();
   await button(toast(page), "Undo").click();
-  await page.getByText("Open the value and delete it there.").waitFor();
-  await page.keyboard.press("Escape");
+  await toast(page).getByText("Undid 1 change").waitFor();
+  await button(toast(page), "Undo").click();
+  await until("the undo is undone", () => cluster.api("GET", "/v1/values/new"));
+  await page.getByRole("dialog").waitFor({ state: "detached" });
   same(refused, [], "refused requests");
   await choose(page, "Actions for this value", "Delete…");
   await page.getByText("Your account can't list them.").waitFor();

@@ -93,8 +93,15 @@ export function nameStore(home: string): void {
   show({ ...place.get() }, "replaceState", history.state);
 }
 
+export const last_change_key = "cairn-last-change";
+
 /** Reloads the page for the next token, which may belong to another store. */
 export function reloadWithoutStore(): void {
+  try {
+    sessionStorage.removeItem(last_change_key);
+  } catch {
+    // Without storage, nothing was kept.
+  }
   history.replaceState(null, "", formatPlace({ view: place.get().view }, "").replace("#/cluster", "#/"));
   void reloadPage();
 }

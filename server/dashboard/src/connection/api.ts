@@ -39,6 +39,8 @@ export interface Cluster {
   cluster_id: string;
   cluster_name?: string;
   max_value_bytes?: number;
+  /** Of one transaction. Older nodes don't say. */
+  max_operations?: number;
   /** The leader, term, indexes and usage are those of this store. Missing: the default store. */
   store?: string;
   node: number;

@@ -15,6 +15,7 @@ export interface ListedValue extends JsonBytes, Expiry {
   index: number;
   time?: string;
   by?: string;
+  comment?: string;
   create_index?: number;
   version?: number;
   tied?: number;

@@ -5,6 +5,7 @@ import { deleteRequest } from "cairn-client/requests";
 import type { Value } from "cairn-client/values";
 import { visibleName } from "../base/bytes";
 import { cairn } from "../connection/connection";
+import { CommentField, useComment } from "../parts/comment";
 import { CopyButton } from "../parts/copy";
 import { curlLine } from "../connection/curl";
 import { EndsWith } from "../parts/ends_with";
@@ -19,15 +20,16 @@ interface Props {
   onClose(): void;
   onGone(): void;
   /** Somebody else has changed it meanwhile. */
-  onConflict(): Promise<void>;
+  onConflict(comment: string): Promise<void>;
 }
 
 export function DeleteValue({ value, base, onClose, onGone, onConflict }: Props) {
   const [was_gone, setWasGone] = useState(false);
   const [stage, setStage] = useState<"looking" | "asking" | "done">("looking");
+  const { comment, is_valid, field } = useComment();
   const run = async () => {
     try {
-      await deleteValue(value.name, value.index, isPermanent(value));
+      await deleteValue(value.name, value.index, isPermanent(value), comment);
       setStage("done");
     } catch (error) {
       if (!hasStatus(error, 412)) throw error;
@@ -35,7 +37,7 @@ export function DeleteValue({ value, base, onClose, onGone, onConflict }: Props)
         setWasGone(true);
         return "The value was already deleted or has expired.";
       }
-      await onConflict();
+      await onConflict(field.typed);
       return "";
     }
     onGone();
@@ -46,16 +48,17 @@ export function DeleteValue({ value, base, onClose, onGone, onConflict }: Props)
       title={`Delete ${visibleName(value.name)}?`}
       action="Delete"
       dangerous
-      disabled={stage === "looking"}
+      disabled={stage === "looking" || !is_valid}
       onClose={was_gone ? onGone : onClose}
       run={run}
     >
       <p>
         The value is deleted only if its index is still {value.index}. Clients that watch it are notified. <CopyButton
-          text={() => curlLine(base, deleteRequest(value.name, value.index))}
+          text={() => curlLine(base, deleteRequest(value.name, value.index, comment))}
         />
       </p>
       {stage !== "done" && <EndsWith names={[value.name]} onShown={() => setStage("asking")} />}
+      <CommentField {...field} />
     </Confirm>
   );
 }

@@ -5,6 +5,7 @@ import { withSetting, type Flag } from "../base/flag_text";
 import { problemText } from "../connection/api";
 import { cairn } from "../connection/connection";
 import { mayBeApplied, withLeader } from "../connection/leader";
+import type { Done } from "../parts/last_change";
 import { tell, tellFailure } from "../parts/toast";
 
 /** The version of a flag that the user saw. */
@@ -15,9 +16,9 @@ export interface SeenFlag {
 }
 
 /** Returns the new index. */
-async function replaceText(name: string, index: number, text: string): Promise<number> {
+async function replaceText(name: string, index: number, text: string, comment?: string): Promise<number> {
   try {
-    return (await cairn.set(name, text, { index, keepExpiry: true })).index;
+    return (await cairn.set(name, text, { index, keepExpiry: true, comment })).index;
   } catch (error) {
     if (mayBeApplied(error)) throw error;
     if (hasReason(error, "unknown_member", "cluster_too_old")) {
@@ -40,13 +41,16 @@ export async function reportingFailure(name: string, write: () => Promise<void>)
 }
 
 /** Shows a message with Undo, or throws an error for problemText(). */
-export async function setFlag({ name, index, flag }: SeenFlag, setting: Flag["setting"]): Promise<void> {
+export async function setFlag({ name, index, flag }: SeenFlag, setting: Flag["setting"], comment?: string): Promise<void> {
   const { text, word } = withSetting(flag, setting);
-  const written = await replaceText(name, index, text);
-  // An undo from the history would leave out a flag with a TTL or a lease.
-  const undo = async () => {
-    await replaceText(name, written, flag.text);
-    tell(`${visibleName(name)} is ${flag.word} again.`, []);
-  };
-  tell(`${visibleName(name)} is now ${word}.`, [written], () => void reportingFailure(name, undo));
+  const written = await replaceText(name, index, text, comment);
+  tell(`${visibleName(name)} is now ${word}.`, [written], { flag: { name, text: flag.text, word: flag.word } });
+}
+
+export function undoFlag({ flag, indexes: [index] }: Done): void {
+  if (!flag || index === undefined) return;
+  void reportingFailure(flag.name, async () => {
+    await replaceText(flag.name, index, flag.text);
+    tell(`${visibleName(flag.name)} is ${flag.word} again.`, []);
+  });
 }

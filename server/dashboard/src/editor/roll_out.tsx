@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 import type { Value } from "cairn-client/values";
 import { visibleName } from "../base/bytes";
 import { flagOf, isFlagName } from "../base/flag_text";
+import { CommentField, useComment } from "../parts/comment";
 import { Confirm } from "../parts/dialog";
 import type { MenuItem } from "../parts/menu";
 import { setFlag, type SeenFlag } from "./flag_write";
@@ -16,13 +17,14 @@ export function PercentageDialog({ seen, onClose }: { seen: SeenFlag; onClose():
   const [typed, setTyped] = useState(String(percent));
   const wanted = flagOf(`${typed}%`);
   const is_changed = wanted !== undefined && wanted.setting !== percent;
+  const { comment, is_valid, field: comment_field } = useComment();
   const save = async () => {
-    await setFlag(seen, Number(typed));
+    await setFlag(seen, Number(typed), comment);
     return "";
   };
   const field = { min: 0, max: 100, value: typed, onInput: (event: { currentTarget: HTMLInputElement }) => setTyped(event.currentTarget.value) };
   return (
-    <Confirm title={`${is_switch ? "Roll out" : "Change"} ${visibleName(name)}`} action="Save" disabled={!is_changed} run={save} onClose={onClose}>
+    <Confirm title={`${is_switch ? "Roll out" : "Change"} ${visibleName(name)}`} action="Save" disabled={!is_changed || !is_valid} run={save} onClose={onClose}>
       <div class="flag-fields">
         <input type="range" aria-label="Percentage" autofocus {...field} />
         <input type="number" aria-label="Exact percentage" class="short" inputMode="numeric" aria-invalid={!wanted} {...field} />%
@@ -35,6 +37,7 @@ export function PercentageDialog({ seen, onClose }: { seen: SeenFlag; onClose():
       {is_switch && !isFlagName(name) && (
         <p class="warn">This value is not in flags/. A program that expects true or false here can't read a percentage.</p>
       )}
+      <CommentField {...comment_field} />
     </Confirm>
   );
 }

@@ -15,6 +15,7 @@ import { expiryOptions, isPermanent, lastExpiry, wasPermanent, no_input, type Ex
 import type { AskedExpiry } from "./expiry_question";
 import { Store } from "../base/store";
 import { bytesOfDraft, draftOf, empty_draft, sameBytes, textDraft, type Draft } from "./value_text";
+import { sentComment } from "../parts/comment";
 import { tell } from "../parts/toast";
 
 export interface EditState extends ExpiryInput {
@@ -26,6 +27,8 @@ export interface EditState extends ExpiryInput {
   draft: Draft;
   /** Null: the draft isn't what its format says. */
   bytes: Bytes | null;
+  /** For the next write, as it was typed. */
+  comment: string;
   busy: boolean;
   /** What a save sent that may or may not have been applied; null: there is none. */
   unconfirmed: Bytes | null;
@@ -83,8 +86,8 @@ export function hasNewText({ draft, bytes, basis }: EditState): boolean {
 }
 
 /** Without `index`, any version is deleted. Unlike DELETE, a transaction returns the index that Undo needs. */
-export async function deleteValue(name: string, index: number | undefined, offers_undo: boolean): Promise<void> {
-  const written = await cairn.txn([{ delete: index === undefined ? { name } : { name, index } }]);
+export async function deleteValue(name: string, index: number | undefined, offers_undo: boolean, comment?: string): Promise<void> {
+  const written = await cairn.txn([{ delete: index === undefined ? { name } : { name, index } }], { comment });
   tell("Value deleted.", offers_undo && written.results[0]?.deleted ? [written.index] : []);
 }
 
@@ -112,6 +115,7 @@ export class ValueEdit {
       draft,
       bytes: bytesOfDraft(draft),
       ...no_input,
+      comment: "",
       busy: false,
       unconfirmed: null,
       note: null,
@@ -148,7 +152,7 @@ export class ValueEdit {
   revert(): void {
     this.keepDiscarded();
     this.setDraft(draftOf(this.state.get().basis?.value ?? ""));
-    this.state.update({ ...no_input, note: null });
+    this.state.update({ ...no_input, comment: "", note: null });
   }
 
   /** Empty if nothing would be lost. */
@@ -209,7 +213,7 @@ export class ValueEdit {
     // It was a restore.
     if (!hasNewText(this.state.get())) this.show(value.value);
     const note = { text: `Your earlier save was applied. The index is now ${value.index}.`, bad: false };
-    this.state.update({ basis: value, unconfirmed: null, clash: null, note });
+    this.state.update({ basis: value, comment: "", unconfirmed: null, clash: null, note });
     return true;
   }
 
@@ -231,7 +235,7 @@ export class ValueEdit {
   saveRequest(): Request | null {
     const state = this.state.get();
     const { name, basis, bytes: value } = state;
-    return value === null ? null : setRequest(name, value, { ...expiryOptions(basis, state), ...conditionOf(basis) });
+    return value === null ? null : setRequest(name, value, { ...expiryOptions(basis, state), ...conditionOf(basis), comment: sentComment(state.comment) });
   }
 
   /** Whether it was saved. */
@@ -318,11 +322,11 @@ export class ValueEdit {
   }
 
   private async send(value: Bytes, options: SetOptions): Promise<boolean> {
-    const { name, basis, clash, bytes } = this.state.get();
+    const { name, basis, clash, bytes, comment } = this.state.get();
     const before = clash?.theirs ?? basis;
     let index: number;
     try {
-      ({ index } = await cairn.set(name, value, options));
+      ({ index } = await cairn.set(name, value, { ...options, comment: sentComment(comment) }));
     } catch (error) {
       if (!options.keepExpiry || !lacksKeepExpiry(error)) throw error;
       const expiry = await this.askExpiry("upgrade", before);
@@ -335,7 +339,7 @@ export class ValueEdit {
     const saved = { name, value, index, ...expiryOf(options.keepExpiry ? (before ?? {}) : { lease: options.lease }) };
     const is_edited_since = this.state.get().bytes !== bytes;
     const note = is_edited_since ? null : { text: `Saved. The index is now ${index}.`, bad: false };
-    this.state.update({ basis: saved, is_foreign: false, ...no_input, unconfirmed: null, clash: null, note });
+    this.state.update({ basis: saved, is_foreign: false, ...no_input, comment: "", unconfirmed: null, clash: null, note });
     this.forgetDiscarded();
     this.is_created = true;
     return true;
@@ -345,8 +349,8 @@ export class ValueEdit {
   async remove(): Promise<boolean> {
     this.state.update({ busy: true });
     try {
-      const { name, clash } = this.state.get();
-      await withLeader(() => deleteValue(name, undefined, isPermanent(clash?.theirs ?? {})));
+      const { name, clash, comment } = this.state.get();
+      await withLeader(() => deleteValue(name, undefined, isPermanent(clash?.theirs ?? {}), sentComment(comment)));
       return true;
     } catch (error) {
       await this.explain(error, "delete");

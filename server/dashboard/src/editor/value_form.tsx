@@ -2,6 +2,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Bytes, Value } from "cairn-client/values";
 import { hasHiddenSpace, visibleLine, visibleName } from "../base/bytes";
+import { CommentField, isCommentValid } from "../parts/comment";
 import { Question } from "../parts/dialog";
 import { useLacksLeader, waiting_text } from "../connection/leader";
 import { allowingGrants, mayWrite, scopeText, writablePrefixes } from "../connection/rights";
@@ -226,14 +227,14 @@ export function ValueForm({ edit, live, onSaved }: Props) {
   const is_waiting = useLacksLeader() && busy;
   const { submit, is_checking, question } = useCheckedSave(edit, onSaved);
   const drop = useFileDrop(fixed ? null : edit);
-  const can_save = !busy && bytes !== null && may_write && edit.is_dirty;
+  const can_save = !busy && bytes !== null && may_write && edit.is_dirty && isCommentValid(state.comment);
   return (
     <form
       class={drop.is_over ? "editor dropping" : "editor"}
       {...drop.handlers}
       onSubmit={(event) => {
         event.preventDefault();
-        if (may_write) void submit();
+        if (may_write && isCommentValid(state.comment)) void submit();
       }}
     >
       {is_new && <NameField edit={edit} />}
@@ -257,6 +258,7 @@ export function ValueForm({ edit, live, onSaved }: Props) {
             {busy ? "Saving…" : is_checking ? "Checking…" : basis && !is_new ? "Save" : "Create"}
           </button>
           <Expiry edit={edit} />
+          <CommentField typed={state.comment} onType={(comment) => edit.state.update({ comment })} />
           {edit.is_dirty && !is_new && <span class="badge warn">Not saved yet</span>}
           <Target scope="store" />
         </footer>

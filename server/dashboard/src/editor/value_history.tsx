@@ -7,6 +7,7 @@ import { problemText } from "../connection/api";
 import { serverNow } from "../connection/clock";
 import { cairn, connection } from "../connection/connection";
 import { moment } from "../base/format";
+import { Comment } from "../parts/comment";
 
 export interface Versions extends History {
   /** Not read yet. */
@@ -67,7 +68,7 @@ export function Author({ name, index }: { name: string; index: number }) {
   const time = moment(version.time, serverNow());
   return (
     <span class="author">
-      {index ? "Written" : "Deleted"} {version.by ? <>by <b>{version.by}</b></> : "without a token"} ({time}).
+      {index ? "Written" : "Deleted"} {version.by ? <>by <b>{version.by}</b></> : "without a token"} ({time}). <Comment text={version.comment} />
     </span>
   );
 }
@@ -116,6 +117,7 @@ export function Timeline({ history, shown, exists, has_draft, onShow }: Timeline
                 <b>{kind}</b> <time title={version.time}>{moment(version.time, serverNow())}</time>
                 <small>{version.index}</small>
                 {version.by && <span class="cut">by {version.by}</span>}
+                <Comment text={version.comment} is_cut />
               </button>
             </li>
           );

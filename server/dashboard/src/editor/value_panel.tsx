@@ -7,6 +7,7 @@ import { toBytes, type Bytes, type Value } from "cairn-client/values";
 import { sizeText, visibleName } from "../base/bytes";
 import { serverNow } from "../connection/clock";
 import { connection } from "../connection/connection";
+import { Comment, CommentField, isCommentValid } from "../parts/comment";
 import { copyAndTell } from "../parts/copy";
 import { curlLine } from "../connection/curl";
 import { Question } from "../parts/dialog";
@@ -136,7 +137,7 @@ function contentOf({ versions }: Versions, version: Version): Bytes | null {
 function VersionView({ history, version, live, fixed, edit }: VersionProps) {
   const { versions, truncated } = history;
   const [with_now, setWithNow] = useState(false);
-  const { busy, note } = useStore(edit.state);
+  const { busy, note, comment } = useStore(edit.state);
   const before = versions[versions.indexOf(version) + 1];
   const kind = changeText(version, before, truncated);
   const restored = contentOf(history, version);
@@ -151,7 +152,7 @@ function VersionView({ history, version, live, fixed, edit }: VersionProps) {
     <div class="version">
       <p class="note">
         <b>{kind}</b> {moment(version.time, serverNow())}
-        {version.by && ` by ${version.by}`} · index {version.index}
+        {version.by && ` by ${version.by}`} · index {version.index} <Comment text={version.comment} />
       </p>
       <div class="bar">
         <span class="choice" role="group" aria-label="Compare with">
@@ -168,13 +169,14 @@ function VersionView({ history, version, live, fixed, edit }: VersionProps) {
             type="button"
             class="primary"
             title={fixed ?? undefined}
-            disabled={busy || fixed !== null}
+            disabled={busy || fixed !== null || !isCommentValid(comment)}
             onClick={() => void restore()}
           >
             Restore
           </button>
         )}
       </div>
+      {restored !== null && !is_current && !fixed && <CommentField typed={comment} onType={(text) => edit.state.update({ comment: text })} />}
       {fixed && !is_current && <p class="note">{fixed}</p>}
       {note?.bad && (
         <p class="bad" role="status">
@@ -190,7 +192,7 @@ function VersionView({ history, version, live, fixed, edit }: VersionProps) {
   );
 }
 
-function Facts({ value }: { value: Value }) {
+function Facts({ value, comment }: { value: Value; comment: string | undefined }) {
   const size = useMemo(() => toBytes(value.value).length, [value]);
   const kind = kubernetesKind(value.value);
   return (
@@ -199,6 +201,7 @@ function Facts({ value }: { value: Value }) {
       <span>{sizeText(size)}</span>
       {kind && <span>{kind}</span>}
       <LeaseFacts value={value} />
+      <Comment text={comment} />
     </p>
   );
 }
@@ -268,7 +271,7 @@ function OpenValue({ name, version: wanted, takes_focus, useActions, live, failu
       actions={<Menu label="Actions for this value" items={actions} />}
       onClose={close}
     >
-      {live && <Facts value={live} />}
+      {live && <Facts value={live} comment={history.versions.find(({ index }) => index === live.index)?.comment} />}
       {failure && (
         <p class="warn" role="status">
           {failure} What you see may be out of date.
@@ -303,7 +306,8 @@ function OpenValue({ name, version: wanted, takes_focus, useActions, live, failu
           base={base}
           onClose={() => setDeleting(null)}
           onGone={closeValue}
-          onConflict={async () => {
+          onConflict={async (comment) => {
+            edit.state.update({ comment });
             await edit.readTheirs("delete");
             setDeleting(null);
           }}

@@ -10,7 +10,7 @@ import { timeText } from "../past/moments";
 import { ReadFailure } from "../past/read_failure";
 import { readEntry, useRead, type LogEntry } from "../past/reading";
 import { UndoDialog } from "../past/restore_dialog";
-import { hiddenRefusal } from "../past/restore_plan";
+import { Comment } from "../parts/comment";
 import { SidePanel } from "../parts/side_panel";
 import { closeValue, formatPlace } from "../base/place";
 import { commonFolder, folderOf, kindOf } from "../past/timeline";
@@ -27,7 +27,7 @@ function differenceOf(change: PastChange): NamedDifference {
 
 /** Why Undo is of no use; empty: its dialog decides. */
 function undoObstacle({ changes, hidden }: LogEntry, grants: Grants): string {
-  if (hidden > 0) return hiddenRefusal(hidden);
+  if (hidden > 0) return `This write also changed ${counted(hidden, "value")} that your token can't read, so you can't undo it.`;
   if (changes.every(({ expired }) => expired)) return "An expiry can't be undone.";
   return changes.some(({ name }) => mayWrite(grants, name)) ? "" : `Your ${credentialWord()} can't change these values.`;
 }
@@ -57,6 +57,7 @@ function EntryView({ entry, name }: { entry: LogEntry; name: string }) {
         <time dateTime={changes[0]?.time}>{timeText(changes[0]?.time ?? "")}</time>
         {by && <span>by {by}</span>}
         <span>{`${is_whole ? "" : "at least "}${counted(changes.length, "change")}`}</span>
+        <Comment text={changes.find((change) => change.comment)?.comment} />
       </p>
       <div class="panel-body">
         <div class="bar">
@@ -68,7 +69,7 @@ function EntryView({ entry, name }: { entry: LogEntry; name: string }) {
         {obstacle && <p class="note">{obstacle}</p>}
         <DifferenceList key={name} label="Changes" items={items} below={valueLink} />
       </div>
-      {is_undoing && <UndoDialog entry={entry} onClose={() => setUndoing(false)} />}
+      {is_undoing && <UndoDialog index={index} onClose={() => setUndoing(false)} />}
     </>
   );
 }

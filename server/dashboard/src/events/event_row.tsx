@@ -2,6 +2,7 @@
 import { moment } from "../base/format";
 import { serverNow } from "../connection/clock";
 import { ChangedCell } from "../parts/changed_cell";
+import { Comment } from "../parts/comment";
 import { NameCell } from "../parts/name_cell";
 import { commonName, groupText, type Gap, type Hole, type Line } from "../past/timeline";
 import { SecretText } from "../parts/secret_text";
@@ -30,6 +31,8 @@ export function EventRow({ line, onToggle }: { line: Line; onToggle(): void }) {
   const events = line.type === "group" ? line.events : [line.event];
   const kind = events.every((event) => event.kind === events[0]?.kind) ? events[0]?.kind : "mixed";
   const is_inner = line.type === "event" && line.is_inner;
+  const content = line.type === "group" ? groupText(write, events) : <SecretText {...line.event} />;
+  const comment = is_inner ? undefined : write.comment;
   return (
     <>
       <span class="cell-time" role="gridcell">
@@ -44,8 +47,8 @@ export function EventRow({ line, onToggle }: { line: Line; onToggle(): void }) {
         )}
         {is_inner && <span class="inner" />}
       </NameCell>
-      <span class={`cell-value ${line.type}`} role="gridcell">
-        {line.type === "group" ? groupText(write, events) : <SecretText {...line.event} />}
+      <span class={`cell-value ${line.type}${comment ? " commented" : ""}`} role="gridcell">
+        {comment ? <><span class="cut">{content}</span> <Comment text={comment} is_cut /></> : content}
       </span>
       <ChangedCell {...(is_inner ? { index: 0 } : write)} />
     </>

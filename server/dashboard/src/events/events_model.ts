@@ -207,7 +207,7 @@ export class EventsModel {
     // The list has moved on.
     if (position < 0) return [];
     const { search } = this.search;
-    const changes = search ? page.changes.filter(({ name, value }) => containsWords(search, name, value)) : page.changes;
+    const changes = search ? page.changes.filter(({ name, value, comment = "" }) => containsWords(search, name, value) || containsWords(search, "", comment)) : page.changes;
     const writes = takePage(hole, { ...page, changes }, bytes).filter((write) => write.index > hole.after && this.isAfterSince(write));
     const { after, quiet_until = 0 } = hole;
     const rest: Entry[] = page.next !== undefined ? [hole] : [];

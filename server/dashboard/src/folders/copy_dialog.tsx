@@ -5,13 +5,16 @@ import { count, counted } from "../base/format";
 import { problemText } from "../connection/api";
 import { mayBeApplied } from "../connection/leader";
 import { readPage } from "../connection/lease_reads";
-import { mayRead } from "../connection/rights";
+import { mayRead, mayWrite, type Grants } from "../connection/rights";
 import { useGrants } from "../connection/session";
+import { CommentField, useComment } from "../parts/comment";
 import { Dialog } from "../parts/dialog";
-import { folderOf, footprintsOf, lock_ttl_ms, moveOf, planRefusal, startsTicked, targetOf, type Move, type Pair, type Route } from "./copy_plan";
+import { NeedsSteps } from "./batch_writer";
+import { compare, folderOf, targetOf, type Comparison, type Pair, type Route } from "./comparison";
 import { CopyPreview } from "./copy_preview";
-import { batchesOf, compare, follow, Transfer, type Comparison } from "./copy_run";
+import { batchesOf, footprintsOf, namesText, type Choice } from "./node_plan";
 import { TaskStatus, useObstacle, useTask, type FolderDialogProps } from "./task";
+import { follow, Transfer } from "./transfer";
 import { shortageOf } from "./write_checks";
 
 type Subject = Omit<Route, "target">;
@@ -53,19 +56,33 @@ function TargetField({ subject, typed, disabled, onType }: { subject: Subject; t
   );
 }
 
-function usePlan(comparison: Comparison | undefined, ticked: ReadonlySet<Pair>) {
+function rightsRefusal(choices: readonly Choice[], grants: Grants): string {
+  const barred = choices.flatMap(({ changes }) => changes.map(({ name }) => name)).filter((name) => !mayWrite(grants, name));
+  return barred.length > 0 ? `You have no right to change ${namesText(barred)}. You can still compare.` : "";
+}
+
+interface Selection {
+  comparison?: Comparison;
+  ticked: ReadonlySet<Pair>;
+  /** The comparison was used for writing, and is no longer true. */
+  is_used?: boolean;
+  /** It was refused as one transaction. */
+  needs_steps?: boolean;
+}
+
+function usePlan({ comparison, ticked, needs_steps = false }: Selection) {
   const grants = useGrants();
-  const moves = useMemo(() => new Map(comparison?.pairs.map((pair) => [pair, moveOf(pair, comparison.route.is_rename)])), [comparison]);
   return useMemo(() => {
     const pairs = comparison?.pairs.filter((pair) => ticked.has(pair)) ?? [];
-    const batches = batchesOf(pairs.map((pair) => moves.get(pair) as Move));
+    const choices = pairs.flatMap(({ choice }) => choice ?? []);
+    const batches = batchesOf(choices, needs_steps);
     const deleted = pairs.filter(({ kind }) => kind === "extra").length;
     if (!comparison) return { batches, deleted, copied: 0, refusal: "" };
     const { route, capacities } = comparison;
-    const footprints = batches.map((batch) => batch.flatMap(footprintsOf));
-    const refusal = planRefusal(route, pairs, grants) || shortageOf(route.is_rename ? "This rename" : "This copy", footprints, capacities);
+    const footprints = capacities.length > 0 ? batches.map((batch) => batch.flatMap(footprintsOf)) : [];
+    const refusal = rightsRefusal(choices, grants) || shortageOf(route.is_rename ? "This rename" : "This copy", footprints, capacities);
     return { batches, deleted, copied: pairs.length - deleted, refusal };
-  }, [moves, ticked, grants]);
+  }, [comparison, ticked, needs_steps, grants]);
 }
 
 type Plan = ReturnType<typeof usePlan>;
@@ -76,9 +93,8 @@ function actionText({ is_rename }: Subject, { copied, deleted }: Plan): string {
 }
 
 function doneText({ source, target, is_rename, is_folder }: Route, { written, unconfirmed }: Transfer): string {
-  // A move begins with the step for its target.
-  const deleted = [...written.keys()].filter(([step]) => step?.after === null).length;
-  const copied = written.size - deleted;
+  const deleted = written.filter(({ changes }) => changes.some((change) => change.type === "deleted" && change.target === undefined)).length;
+  const copied = written.length - deleted;
   const parts = [
     copied > 0 && `${is_rename ? "Renamed" : "Copied"} ${is_folder ? `${counted(copied, "value")} from ` : ""}${visibleName(source)} to ${visibleName(target)}.`,
     deleted > 0 && `Deleted ${counted(deleted, "value")} in ${visibleName(target)}.`,
@@ -97,7 +113,7 @@ function Outlook({ comparison, plan, obstacle }: { comparison: Comparison; plan:
   return (
     <>
       {pairs.some(({ kind }) => kind === "skipped") && (
-        <p class="note">Locks, leases and values tied to a lease are left alone. A value that expires within {lock_ttl_ms / 60_000} minutes counts as a lock.</p>
+        <p class="note">Locks, leases and values tied to a lease are left alone. A value that expires within 5 minutes counts as a lock.</p>
       )}
       {staying > 0 && <p class="note">{counted(staying, "value")} will stay in {visibleName(route.source)}.</p>}
       {hindrance && <p class="warn">{hindrance}</p>}
@@ -115,15 +131,14 @@ function Outlook({ comparison, plan, obstacle }: { comparison: Comparison; plan:
   );
 }
 
-function conclude(comparison: Comparison, plan: Plan, transfer: Transfer, expired: number): void {
+function conclude(comparison: Comparison, plan: Plan, transfer: Transfer): void {
   const { route, pairs } = comparison;
-  transfer.tell(`${doneText(route, transfer)}${expired > 0 ? ` Skipped ${count(expired)} that expired after the preview.` : ""}`.trim());
-  if (!route.is_rename || stayingCount(comparison, plan) > 0 || transfer.written.size === 0) return;
-  follow(route);
-  const created = new Set([...transfer.written.keys()].flat().filter(({ before }) => !before).map(({ name }) => name));
+  const has_moved = route.is_rename && stayingCount(comparison, plan) === 0 && transfer.written.length > 0;
+  const created = new Set(transfer.written.flatMap(({ changes }) => changes).filter(({ type }) => type === "created").map(({ name }) => name));
   // A target that had values before is still there after an undo.
-  if (pairs.some(({ target, target_name }) => target && !created.has(target_name))) return;
-  transfer.onUndone = () => follow({ ...route, source: route.target, target: route.source });
+  const goes_back = has_moved && !pairs.some(({ target, target_name }) => target && !created.has(target_name));
+  transfer.tell(doneText(route, transfer) || "There was nothing to write.", goes_back ? { ...route, source: route.target, target: route.source } : undefined);
+  if (has_moved) follow(route);
 }
 
 /** What outlives a comparison, as long as the target stays. */
@@ -131,27 +146,27 @@ interface Attempts {
   target: string;
   transfer: Transfer;
   unticked: Set<string>;
-  /** The last attempt is complete when `size` moves are written. */
-  ending?: { size: number; finish(expired: number): void };
+  /** The last attempt is complete when `size` choices are written. */
+  ending?: { size: number; finish(): void };
 }
 
 /** The steps from a typed target to its comparison, and to the writes. */
 function useTransfer(subject: Subject, onClose: () => void) {
   const task = useTask();
-  const [state, setState] = useState<{ comparison?: Comparison; ticked: ReadonlySet<Pair>; is_used?: boolean }>({ ticked: new Set() });
-  const plan = usePlan(state.comparison, state.ticked);
+  const [state, setState] = useState<Selection>({ ticked: new Set() });
+  const plan = usePlan(state);
   const kept = useRef<Attempts>({ target: "", transfer: new Transfer(), unticked: new Set<string>() });
   const read = (target: string) => task.start(async (stop) => {
     setState({ ticked: new Set() });
     if (kept.current.target !== target) kept.current = { target, transfer: new Transfer(), unticked: new Set() };
     const { transfer, unticked, ending } = kept.current;
-    const known = transfer.written.size;
+    const known = transfer.written.length;
     await transfer.settle(stop);
-    if (transfer.written.size === ending?.size) return ending.finish(0);
-    if (transfer.written.size > known) transfer.tell(doneText({ ...subject, target }, transfer));
+    if (transfer.written.length === ending?.size) return ending.finish();
+    if (transfer.written.length > known) transfer.tell(doneText({ ...subject, target }, transfer));
     const comparison = await compare({ ...subject, target }, stop);
     stop.throwIfAborted();
-    setState({ comparison, ticked: new Set(comparison.pairs.filter((pair) => startsTicked(pair, subject.is_rename) && !unticked.has(pair.target_name))) });
+    setState({ comparison, ticked: new Set(comparison.pairs.filter((pair) => pair.choice && pair.kind !== "extra" && !unticked.has(pair.target_name))) });
   });
   const tick = (pairs: readonly Pair[], is_ticked: boolean) => {
     const ticked = new Set(state.ticked);
@@ -161,25 +176,29 @@ function useTransfer(subject: Subject, onClose: () => void) {
     }
     setState({ ...state, ticked });
   };
-  const write = (comparison: Comparison) => task.start(async (stop, show) => {
+  const write = (comparison: Comparison, comment: string | undefined) => task.start(async (stop, show) => {
     setState({ ...state, is_used: true });
-    const [{ transfer }, { route }] = [kept.current, comparison];
-    const [known, total] = [transfer.written.size, plan.copied + plan.deleted];
-    const finish = (expired: number) => {
+    const [{ transfer }, { route, preview }] = [kept.current, comparison];
+    const [known, total] = [transfer.written.length, plan.copied + plan.deleted];
+    const finish = () => {
       onClose();
-      conclude(comparison, plan, transfer, expired);
+      conclude(comparison, plan, transfer);
     };
     kept.current.ending = { size: known + total, finish };
     if (plan.batches.length > 1) show(0, total);
-    await transfer.write(plan.batches, stop, (done) => plan.batches.length > 1 && show(done, total)).catch((error: unknown) => {
-      const [done, is_unsure] = [transfer.written.size - known, mayBeApplied(error) && transfer.unconfirmed.length > 0];
+    await transfer.write(preview, plan.batches, comment, stop, (done) => plan.batches.length > 1 && show(done, total)).catch((error: unknown) => {
+      if (error instanceof NeedsSteps) {
+        setState({ ...state, needs_steps: true });
+        throw error;
+      }
+      const [done, is_unsure] = [transfer.written.length - known, mayBeApplied(error) && transfer.unconfirmed.length > 0];
       if (done === 0 && !is_unsure) throw new Error(`${problemText(error)} Nothing was written.`);
       transfer.tell(doneText(route, transfer));
       const progress = done > 0 ? `${is_unsure ? "At least " : ""}${count(done)} of ${counted(total, "value")} are done. ` : "";
       throw new Error(`${problemText(error)} ${progress}No value is lost. Compare again to finish, or close this and undo it.`);
     });
     transfer.unconfirmed = [];
-    finish(total - (transfer.written.size - known));
+    finish();
   });
   return { ...state, task, plan, read, tick, write };
 }
@@ -190,6 +209,7 @@ function TransferDialog({ onClose, ...subject }: Subject & { onClose(): void }) 
   const target = targetOf(typed, source, is_folder);
   const obstacle = useObstacle();
   const { task, plan, ticked, is_used, read, tick, write, comparison: last } = useTransfer(subject, onClose);
+  const { comment, is_valid, field } = useComment();
   const comparison = last?.route.target === target ? last : undefined;
   const is_writing = Boolean(is_used && task.is_busy);
   const has_failed = Boolean(comparison && is_used && !task.is_busy);
@@ -213,6 +233,7 @@ function TransferDialog({ onClose, ...subject }: Subject & { onClose(): void }) 
         </p>
         {comparison && <CopyPreview comparison={comparison} ticked={ticked} disabled={Boolean(is_used)} onTick={tick} />}
         <div aria-live="polite">{comparison && !is_used && <Outlook comparison={comparison} plan={plan} obstacle={obstacle} />}</div>
+        {comparison && plan.batches.length > 0 && <CommentField {...field} disabled={is_writing} />}
       </div>
       <TaskStatus task={task} verb={is_rename ? "Renamed" : "Copied"} />
       <footer class="dialog-foot">
@@ -222,7 +243,7 @@ function TransferDialog({ onClose, ...subject }: Subject & { onClose(): void }) 
           </button>
         )}
         {comparison && !has_failed && (
-          <button key="write" type="button" class={plan.deleted > 0 ? "danger" : "primary"} disabled={task.is_busy || plan.batches.length === 0 || Boolean(obstacle || plan.refusal)} onClick={() => void write(comparison)}>
+          <button key="write" type="button" class={plan.deleted > 0 ? "danger" : "primary"} disabled={task.is_busy || plan.batches.length === 0 || Boolean(obstacle || plan.refusal) || !is_valid} onClick={() => void write(comparison, comment)}>
             {is_writing ? "Working…" : actionText(subject, plan)}
           </button>
         )}

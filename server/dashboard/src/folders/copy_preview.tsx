@@ -7,9 +7,7 @@ import { maskedPreviewOf, previewOf } from "../base/preview";
 import { hasUnscannedText, isSecret, maskPasswords } from "../base/secrets";
 import { Difference } from "../editor/difference";
 import { Mask } from "../parts/secret_text";
-import { canTick, hasSameExpiry, type Pair } from "./copy_plan";
-import type { Comparison } from "./copy_run";
-import type { StoredValue } from "./value_reads";
+import type { Comparison, Content as PairContent, Pair } from "./comparison";
 
 const page_rows = 100;
 
@@ -28,10 +26,10 @@ function hidesAll({ source_name, target_name, source, target }: Pair): boolean {
 }
 
 /** Why it is left alone, or how it ends. */
-function remarkOf({ source, target, reason }: Pair, now_ms: number): string {
+function remarkOf({ source, target, kind, reason }: Pair, now_ms: number): string {
   if (reason) return reason;
-  const ending = (held: StoredValue | null) => (held?.expire ? `expires in ${span(Date.parse(held.expire) - now_ms)}` : "permanent");
-  if (source && target && !hasSameExpiry(source, target)) return `${ending(target)} → ${ending(source)}`;
+  const ending = (held: PairContent | null) => (held?.expire ? `expires in ${span(Date.parse(held.expire) - now_ms)}` : "permanent");
+  if (source && target && kind === "changed" && ending(source) !== ending(target)) return `${ending(target)} → ${ending(source)}`;
   return (source ?? target)?.expire ? ending(source ?? target) : "";
 }
 
@@ -89,7 +87,7 @@ function Row({ pair, comparison: { route, at_ms }, ticked, disabled, onTick }: P
   return (
     <div class="copy-row">
       <span class="copy-tick">
-        {canTick(pair, route.is_rename) && (
+        {pair.choice && (
           <input type="checkbox" aria-label={`${verb} ${name}`} checked={ticked.has(pair)} disabled={disabled} onChange={() => onTick([pair], !ticked.has(pair))} />
         )}
       </span>
@@ -111,7 +109,7 @@ export function CopyPreview(props: Props) {
   const groups = useMemo(() => order.map((kind) => ({ kind, members: pairs.filter((pair) => pair.kind === kind) })).filter(({ members }) => members.length > 0), [pairs]);
   const listed = groups.flatMap(({ kind, members }) => ((chosen ? kind === chosen : kind !== "equal" || route.is_rename) ? members : []));
   // Deletions are ticked together only in their own list.
-  const together = listed.filter((pair) => canTick(pair, route.is_rename) && (pair.kind !== "extra" || chosen === "extra"));
+  const together = listed.filter((pair) => pair.choice && (pair.kind !== "extra" || chosen === "extra"));
   const ticked_count = together.filter((pair) => ticked.has(pair)).length;
   const has_all = ticked_count === together.length;
   return (

@@ -6,10 +6,11 @@ import { count, counted } from "../base/format";
 import { problemText } from "../connection/api";
 import { cairn } from "../connection/connection";
 import { EndsWith } from "../parts/ends_with";
+import { CommentField, useComment } from "../parts/comment";
 import { CopyButton } from "../parts/copy";
 import { Dialog } from "../parts/dialog";
 import { deleted_together_max, Deletion } from "./deletion";
-import { commandLine, TaskStatus, useObstacle, useTask, type FolderDialogProps } from "./task";
+import { commandLine, commentOption, TaskStatus, useObstacle, useTask, type FolderDialogProps } from "./task";
 import { tell } from "../parts/toast";
 
 /** For more values, the person has to type the folder's name. */
@@ -44,6 +45,7 @@ export function DeleteDialog({ prefix, onClose }: FolderDialogProps) {
   const [has_looked, setLooked] = useState(false);
   const task = useTask();
   const obstacle = useObstacle();
+  const { comment, is_valid, field } = useComment();
   const countNow = async () => {
     const now = await cairn.usage(prefix);
     setUsage(now);
@@ -57,7 +59,7 @@ export function DeleteDialog({ prefix, onClose }: FolderDialogProps) {
   const run = async (stop: AbortSignal, show: (done: number, total: number) => void) => {
     const values = await countNow();
     if (values > clicked_away_max && !is_typed) throw new Error("The folder has grown meanwhile. Nothing was deleted.");
-    const deletion = new Deletion(cairn, prefix, stop, (deleted) => show(deleted, values));
+    const deletion = new Deletion(cairn, prefix, stop, (deleted) => show(deleted, values), comment);
     if (values > deleted_together_max) show(0, values);
     await deletion.run(values).catch((error: unknown) => {
       if (deletion.deleted === 0) throw error;
@@ -70,7 +72,7 @@ export function DeleteDialog({ prefix, onClose }: FolderDialogProps) {
     onClose();
   };
   const must_type = usage !== null && usage.values > clicked_away_max;
-  const is_ready = Boolean(usage?.values) && has_looked && (is_typed || !must_type) && !task.is_busy && !obstacle;
+  const is_ready = Boolean(usage?.values) && has_looked && (is_typed || !must_type) && !task.is_busy && !obstacle && is_valid;
   const close = task.progress ? task.stop : onClose;
   return (
     <Dialog title={`Delete folder ${visibleName(prefix)}?`} onClose={close}>
@@ -85,7 +87,8 @@ export function DeleteDialog({ prefix, onClose }: FolderDialogProps) {
           {Boolean(usage?.values) && !task.progress && <EndsWith prefix={prefix} onShown={() => setLooked(true)} />}
           {obstacle && <p class="warn">{obstacle} Nothing can be deleted now.</p>}
           {must_type && <Confirmation word={confirmationOf(prefix)} typed={typed} onType={setTyped} />}
-          <CopyButton label="Copy as command" text={() => commandLine("delete", prefix, " --prefix --batches")} />
+          {Boolean(usage?.values) && <CommentField {...field} disabled={task.is_busy} />}
+          <CopyButton label="Copy as command" text={() => commandLine("delete", prefix, ` --prefix --batches${commentOption(comment)}`)} />
         </div>
         <TaskStatus task={task} verb="Deleted" />
         <footer class="dialog-foot">

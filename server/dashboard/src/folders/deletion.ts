@@ -3,7 +3,7 @@ import type { BaseClient } from "cairn-client/client";
 import { hasStatus } from "cairn-client/error";
 import { withQuery } from "cairn-client/requests";
 import { deletePrefix } from "../connection/connection";
-import { operations_max } from "../parts/parts_of";
+import { step_operations } from "../connection/write_limits";
 
 export const deleted_together_max = 10_000;
 
@@ -27,6 +27,7 @@ export class Deletion {
     private readonly folder: string,
     private readonly stop: AbortSignal,
     private readonly onProgress: (deleted: number) => void,
+    private readonly comment?: string,
   ) {
     this.crowded = folder;
   }
@@ -35,8 +36,8 @@ export class Deletion {
   async run(expected: number): Promise<void> {
     if (await this.deletePrefix(this.folder)) return;
     let after: string | undefined;
-    for (let pages = 2 * Math.ceil(expected / operations_max) + 100; pages > 0; pages -= 1) {
-      const path = withQuery("/v1/values", { prefix: this.folder, keys_only: "true", limit: operations_max, after });
+    for (let pages = 2 * Math.ceil(expected / step_operations) + 100; pages > 0; pages -= 1) {
+      const path = withQuery("/v1/values", { prefix: this.folder, keys_only: "true", limit: step_operations, after });
       const page = (await this.client.request({ method: "GET", path })) as { values: { name: string }[]; next?: string };
       await this.deletePage(page.values.map(({ name }) => name));
       after = page.next;
@@ -61,7 +62,7 @@ export class Deletion {
   private async deleteNames(names: string[]): Promise<void> {
     if (names.length === 0) return;
     const is_done = await this.send(async () => {
-      const { results, index } = await this.client.txn(names.map((name) => ({ delete: { name } })));
+      const { results, index } = await this.client.txn(names.map((name) => ({ delete: { name } })), { comment: this.comment });
       return { deleted: results.filter((result) => result.deleted).length, index };
     });
     if (is_done || names.length === 1) return;
@@ -70,7 +71,7 @@ export class Deletion {
   }
 
   private deletePrefix(prefix: string): Promise<boolean> {
-    return this.send(() => deletePrefix(prefix));
+    return this.send(() => deletePrefix(prefix, this.comment));
   }
 
   /** False: it is too much for one request. */

@@ -7,13 +7,14 @@ import { problemText } from "../connection/api";
 import { serverNow } from "../connection/clock";
 import { cairn } from "../connection/connection";
 import { session } from "../connection/session";
+import { CommentField, useComment } from "../parts/comment";
 import { Dialog } from "../parts/dialog";
-import { BatchWriter } from "./batch_writer";
+import { BatchWriter, NeedsSteps } from "./batch_writer";
 import { Faults, FileField, OtherFormat, readChosen, type ChosenFile } from "./import_file";
-import { batchesOf, becomesPermanent, footprintOfItem, nameFaults, placeEntries, planImport, sourcesOf, storedBytes } from "./import_plan";
+import { becomesPermanent, footprintOfItem, nameFaults, placeEntries, planImport, sourcesOf, storedBytes } from "./import_plan";
 import type { CurrentValue, Item, PlacedEntry, Source } from "./import_plan";
 import { ImportPreview } from "./import_preview";
-import { putOf, readCurrents } from "./import_run";
+import { batchesOf, checkSizes, putItems, readCurrents } from "./import_run";
 import type { Fault } from "./import_text";
 import { readCapacities, shortageOf, type Capacity } from "./write_checks";
 import { TaskStatus, useObstacle, useTask, type Task, type FolderDialogProps } from "./task";
@@ -28,24 +29,26 @@ interface Comparison {
   at_ms: number;
 }
 
-async function write(batches: Item[][], stop: AbortSignal, show: ReportProgress): Promise<void> {
+async function write(batches: Item[][], comment: string | undefined, stop: AbortSignal, show: ReportProgress): Promise<void> {
   const total = batches.flat().length;
   const expired = new Set<string>();
   const writer = new BatchWriter<Item>({
-    operationOf: (item) => putOf(item, serverNow(), expired),
-    labelOf: ({ entry }) => `Line ${entry.line}: ${visibleName(entry.name)}`,
-    advice: "import the file with cairn import",
+    send: (items) => putItems(items, expired, comment),
     stop,
     onProgress: (written) => show(written + expired.size, total),
   });
   if (batches.length > 1) show(0, total);
-  await writer.write(batches).catch((error: unknown) => {
+  try {
+    checkSizes(batches.flat());
+    await writer.write(batches);
+  } catch (error) {
+    if (error instanceof NeedsSteps) throw error;
     const sure = error instanceof CairnError && error.outcome === "unknown" ? "At least " : "";
     const done = writer.written > 0 ? `${sure}${count(writer.written)} of ${counted(total, "value")} were written.` : sure ? "" : "Nothing was written.";
-    throw new Error(`${problemText(error)} ${done}`);
-  });
+    throw new Error(`${problemText(error)} ${done}`, { cause: error });
+  }
   const { size } = expired;
-  tell(`Imported ${counted(writer.written, "value")}.${size > 0 ? ` Skipped ${count(size)} that expired after the preview.` : ""}`, writer.indexes);
+  tell(`Imported ${counted(writer.written, "value")}.${size > 0 ? ` Skipped ${count(size)} that expired after the preview.` : ""}`, writer.indexes, { restores_ttls: true });
 }
 
 interface Progress {
@@ -56,6 +59,8 @@ interface Progress {
   comparison?: Comparison;
   /** The comparison was used for writing, and is no longer true. */
   is_used?: boolean;
+  /** It was refused as one transaction. */
+  needs_steps?: boolean;
 }
 
 /** The steps from a file to its comparison with the cluster. */
@@ -83,7 +88,13 @@ function useComparison(prefix: string, task: Task, obstacle: string) {
       void task.start(async (stop, show) => compareIn(await readChosen(file), undefined, stop, show));
     },
     compare: (source = state.source) => void task.start((stop, show) => compareIn(state.file as ChosenFile, source, stop, show)),
-    markUsed: () => setState({ ...state, is_used: true }),
+    write: (work: (stop: AbortSignal, show: ReportProgress) => Promise<void>) => {
+      setState({ ...state, is_used: true });
+      void task.start((stop, show) => work(stop, show).catch((error: unknown) => {
+        if (error instanceof NeedsSteps) setState({ ...state, needs_steps: true });
+        throw error;
+      }));
+    },
   };
 }
 
@@ -127,15 +138,15 @@ function Outlook({ transactions, hindrance }: { transactions: number; hindrance:
   );
 }
 
-function usePlan(comparison: Comparison | undefined, replaces: boolean) {
+function usePlan(comparison: Comparison | undefined, replaces: boolean, needs_steps: boolean) {
   return useMemo(() => {
     const items = comparison ? planImport(comparison.entries, comparison.currents, replaces, comparison.at_ms) : [];
-    const batches = batchesOf(items);
+    const batches = batchesOf(items, needs_steps);
     const footprints = batches.map((batch) => batch.map((item) => footprintOfItem(item, comparison?.at_ms)));
     const differs = items.some(({ action }) => action === "change" || action === "keep");
     const lasting = items.filter(becomesPermanent).length;
     return { items, batches, differs, lasting, total: batches.flat().length, shortage: shortageOf("This import", footprints, comparison?.capacities ?? []) };
-  }, [comparison, replaces]);
+  }, [comparison, replaces, needs_steps]);
 }
 
 /** Anywhere on the page: the browser would leave it for a file that misses the dialog. */
@@ -155,20 +166,18 @@ function useDrop(onFile: (file: File) => void): void {
 export function ImportDialog({ prefix, onClose }: FolderDialogProps) {
   const task = useTask();
   const obstacle = useObstacle();
-  const { file, sources = [], source = null, faults = [], comparison, is_used, choose, compare, markUsed } = useComparison(prefix, task, obstacle);
+  const { file, sources = [], source = null, faults = [], comparison, is_used, needs_steps = false, choose, compare, write: run } = useComparison(prefix, task, obstacle);
   const [replaces, setReplaces] = useState(false);
-  const { items, batches, differs, lasting, total, shortage } = usePlan(comparison, replaces);
+  const { items, batches, differs, lasting, total, shortage } = usePlan(comparison, replaces, needs_steps);
+  const { comment, is_valid, field } = useComment();
   // Not drawn again for each step of the progress.
   const preview = useMemo(() => comparison && <ImportPreview items={items} now_ms={comparison.at_ms} />, [items]);
   const hindrance = obstacle || shortage;
   const is_writing = Boolean(is_used && task.is_busy);
-  const has_failed = task.result?.is_bad === true && file !== undefined;
+  const has_failed = task.result?.is_bad === true && file !== undefined && (is_used || !needs_steps);
   const close = is_writing && batches.length > 1 ? task.stop : onClose;
   useDrop((dropped) => !is_writing && choose(dropped));
-  const start = () => {
-    markUsed();
-    void task.start((stop, show) => write(batches, stop, show).then(onClose));
-  };
+  const start = () => run((stop, show) => write(batches, comment, stop, show).then(onClose));
   return (
     <Dialog title={prefix ? `Import into ${visibleName(prefix)}` : "Import"} wide={items.length > 0} onClose={close}>
       <div class="dialog-body import">
@@ -185,6 +194,7 @@ export function ImportDialog({ prefix, onClose }: FolderDialogProps) {
         )}
         {lasting > 0 && !is_used && <p class="warn">This makes {counted(lasting, "value")} permanent: the file has no expiry or lease for {lasting === 1 ? "it" : "them"}.</p>}
         {comparison && !is_used && <Outlook transactions={batches.length} hindrance={hindrance} />}
+        {total > 0 && <CommentField {...field} disabled={is_writing} />}
       </div>
       <TaskStatus task={task} verb={is_used ? "Wrote" : "Compared"} />
       <footer class="dialog-foot">
@@ -194,7 +204,7 @@ export function ImportDialog({ prefix, onClose }: FolderDialogProps) {
           </button>
         )}
         {!has_failed && (task.is_busy || comparison) && (
-          <button type="button" class="primary" disabled={task.is_busy || total === 0 || hindrance !== ""} onClick={start}>
+          <button type="button" class="primary" disabled={task.is_busy || total === 0 || hindrance !== "" || !is_valid} onClick={start}>
             {task.is_busy ? "Working…" : total === 0 ? "Import" : `Import ${counted(total, "value")}`}
           </button>
         )}

@@ -1,20 +1,20 @@
-// What an import would do: where the names of a file go, how they differ from the cluster's, and the transactions. Pure.
+// What an import would do: where the names of a file go, and how they differ from the cluster's. Pure.
 import { binaryOf } from "cairn-client/names";
 import { toBytes, type Bytes, type Expiry } from "cairn-client/values";
 import { visibleName } from "../base/bytes";
 import { mayWrite, type Grants } from "../connection/rights";
 import { faults_max, ttlMs, type Entry } from "./import_reader";
 import type { Fault } from "./import_text";
-import { orderedBatches, type Footprint } from "./transactions";
+import type { Footprint } from "./transactions";
 
-export const name_bytes_max = 4096;
+const name_bytes_max = 4096;
 const value_overhead_bytes = 200;
 const sources_max = 8;
 // An import sets a deadline only as exactly as the page knows the cluster's clock.
 const same_expiry_ms = 2000;
 
 /** The etcd API finds its leases only under their own names. */
-export const isEtcdLease = (name: string) => name.startsWith(".etcd-leases/");
+const isEtcdLease = (name: string) => name.startsWith(".etcd-leases/");
 
 /** The start of the file's names that the open folder replaces; empty: it goes before them. Null: the names stay. */
 export type Source = string | null;
@@ -151,5 +151,3 @@ export function footprintOfItem({ entry: { name, value, lease, ttl, expire_ms },
   const sizes = { old_bytes: current?.stored_bytes ?? 0, new_bytes: storedBytes(name, value, lease) };
   return { name, lease, ...sizes, expire_ms: ttl === undefined ? expire_ms : now_ms + ttlMs(ttl) };
 }
-
-export const batchesOf = (items: readonly Item[]) => orderedBatches(items.filter(isWritten), footprintOfItem);

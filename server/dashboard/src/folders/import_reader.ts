@@ -31,7 +31,7 @@ type Members = Record<string, unknown>;
 
 // From "index" on, they describe the value in the cluster that it came from.
 const known_members = new Set(
-  "name name_base64 value value_base64 lease lease_base64 expire ttl index create_index version time by type cursor prev_value".split(" "),
+  "name name_base64 value value_base64 lease lease_base64 expire ttl index create_index version time by comment type cursor prev_value".split(" "),
 );
 
 class Mistake extends Error {}

@@ -4,7 +4,7 @@ import { count } from "../base/format";
 import { useStore } from "../base/store";
 import { problemText } from "../connection/api";
 import { connection } from "../connection/connection";
-import { nameWord, targetOptions } from "../connection/curl";
+import { nameWord, shellWord, targetOptions } from "../connection/curl";
 import { useLacksLeader } from "../connection/leader";
 import { recount } from "./usage";
 
@@ -84,6 +84,9 @@ export function commandLine(verb: string, names: string | string[], options = ""
   const words = operands.map((name) => nameWord(name)).join(" ");
   return operands.some((name) => name.startsWith("-")) ? `cairn ${verb}${all} -- ${words}` : `cairn ${verb} ${words}${all}`;
 }
+
+/** The option that gives a command this comment, for commandLine(). */
+export const commentOption = (comment: string | undefined) => (comment ? ` ${shellWord(`--comment=${comment}`)}` : "");
 
 export interface FolderDialogProps {
   prefix: string;

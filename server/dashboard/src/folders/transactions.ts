@@ -1,11 +1,16 @@
 // Reads and writes more values than one transaction takes.
 import type { BaseClient, OperationResult } from "cairn-client/client";
 import { hasStatus } from "cairn-client/error";
-import { operations_max } from "../parts/parts_of";
+import { step_operations } from "../connection/write_limits";
 
-// As JSON, this fits into the body of a request. A transaction returns the values that it replaces, up to 4 MiB.
-const sent_bytes_max = 1 << 20;
+// A transaction can return the values that it replaces, up to 4 MiB.
 const returned_bytes_max = 3 << 20;
+
+/** The most that one transaction gets. */
+export interface BatchLimits {
+  operations: number;
+  sent: number;
+}
 
 /** What a write changes, as quotas count it. A value that doesn't exist has 0 bytes. */
 export interface Footprint {
@@ -22,7 +27,7 @@ export interface Footprint {
  * One list for each transaction. What frees space comes first: if the result is within a quota, then so is every step. Values
  * with a lease come last, after their lease. Pure.
  */
-export function orderedBatches<Item>(items: readonly Item[], footprintOf: (item: Item) => Footprint, sent_max = sent_bytes_max): Item[][] {
+export function orderedBatches<Item>(items: readonly Item[], footprintOf: (item: Item) => Footprint, limits: BatchLimits): Item[][] {
   const rankOf = ({ lease, old_bytes, new_bytes }: Footprint) => (lease ? 2 : 0) + (new_bytes < old_bytes ? 0 : 1);
   const ordered = items.map((item) => ({ item, ...footprintOf(item) })).sort((a, b) => rankOf(a) - rankOf(b));
   const batches: Item[][] = [];
@@ -32,7 +37,7 @@ export function orderedBatches<Item>(items: readonly Item[], footprintOf: (item:
     const [old_bytes, new_bytes] = sizes.new_bytes === 0 ? [0, name.length] : [sizes.old_bytes, sizes.new_bytes];
     const load = given ?? { operations: 1, sent: new_bytes, returned: old_bytes };
     const last = batches[batches.length - 1];
-    const fits = last && operations + load.operations <= operations_max && sent + load.sent <= sent_max && returned + load.returned <= returned_bytes_max;
+    const fits = last && operations + load.operations <= limits.operations && sent + load.sent <= limits.sent && returned + load.returned <= returned_bytes_max;
     if (fits) last.push(item);
     else batches.push([item]);
     if (!fits) [operations, sent, returned] = [0, 0, 0];
@@ -41,10 +46,16 @@ export function orderedBatches<Item>(items: readonly Item[], footprintOf: (item:
   return batches;
 }
 
+/** For batches that were refused as one transaction. */
+export function splitAtLeastOnce<Item>(batches: Item[][]): Item[][] {
+  const [only = []] = batches;
+  return batches.length === 1 && only.length > 1 ? [only.slice(0, only.length >> 1), only.slice(only.length >> 1)] : batches;
+}
+
 /** A transaction refuses to return more than 4 MiB, and a node with a small --max-value-bytes takes few long names. */
 export async function readNames(client: BaseClient, names: string[], signal: AbortSignal): Promise<OperationResult[]> {
-  if (names.length > operations_max) {
-    const parts = [names.slice(0, operations_max), names.slice(operations_max)];
+  if (names.length > step_operations) {
+    const parts = [names.slice(0, step_operations), names.slice(step_operations)];
     return (await Promise.all(parts.map((part) => readNames(client, part, signal)))).flat();
   }
   try {

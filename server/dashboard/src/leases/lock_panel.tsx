@@ -9,6 +9,7 @@ import { problemText } from "../connection/api";
 import { serverNow } from "../connection/clock";
 import { mayRead, mayWrite } from "../connection/rights";
 import { credentialWord, useGrants } from "../connection/session";
+import { Comment } from "../parts/comment";
 import { Countdown } from "../parts/countdown";
 import { SidePanel } from "../parts/side_panel";
 import { closeValue, formatPlace, type Place } from "../base/place";
@@ -47,7 +48,7 @@ interface PartProps {
 }
 
 function Facts({ row, addressOf }: PartProps) {
-  const { name, index, text, time, by, expire, lease } = row;
+  const { name, index, text, time, by, comment, expire, lease } = row;
   const etcd_id = etcdLeaseId(name);
   const { result } = usePolled(name, interval_ms, (signal) => readWaiters({ prefix: name, last: name }, signal));
   const waiters = result?.counts.get(name);
@@ -61,6 +62,7 @@ function Facts({ row, addressOf }: PartProps) {
         </Fact>
       )}
       {by && <Fact name="Token">{by}</Fact>}
+      {comment && <Fact name="Comment"><Comment text={comment} /></Fact>}
       {waiters !== undefined && <Fact name="Waiting"><WaiterCount waiters={waiters} /></Fact>}
       {expire && <Fact name="Expires in"><Countdown expire={expire} name={name} index={index} /></Fact>}
       {!expire && !lease && <Fact name="Expires">never</Fact>}

@@ -5,6 +5,7 @@ import { useState } from "preact/hooks";
 import { visibleName } from "../base/bytes";
 import { cairn, connection } from "../connection/connection";
 import { curlLine } from "../connection/curl";
+import { CommentField, useComment } from "../parts/comment";
 import { CopyButton } from "../parts/copy";
 import { Confirm } from "../parts/dialog";
 import { EndsWith } from "../parts/ends_with";
@@ -20,10 +21,11 @@ interface Props {
 export function Release({ row, onClose }: Props) {
   const { name, index } = row;
   const [stage, setStage] = useState<"looking" | "asking" | "changed" | "gone">("looking");
+  const { comment, is_valid, field } = useComment();
   const run = async () => {
     let outcome = "Released.";
     try {
-      await cairn.delete(name, { index });
+      await cairn.delete(name, { index, comment });
     } catch (error) {
       if (!hasStatus(error, 412)) throw error;
       if (error.currentIndex) {
@@ -40,7 +42,7 @@ export function Release({ row, onClose }: Props) {
       title={`Release ${visibleName(name)}?`}
       action="Release"
       dangerous
-      disabled={stage !== "asking"}
+      disabled={stage !== "asking" || !is_valid}
       onClose={() => onClose(stage === "gone")}
       run={run}
     >
@@ -52,7 +54,8 @@ export function Release({ row, onClose }: Props) {
         </p>
       )}
       {(stage === "looking" || stage === "asking") && <EndsWith names={[name]} onShown={() => setStage("asking")} />}
-      <CopyButton text={() => curlLine(connection.get().base, deleteRequest(name, index))} />
+      <CommentField {...field} />
+      <CopyButton text={() => curlLine(connection.get().base, deleteRequest(name, index, comment))} />
     </Confirm>
   );
 }

@@ -6,9 +6,10 @@ import type { ComponentChildren } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { problemText } from "../connection/api";
 import { mayBeApplied, useLacksLeader, waiting_text, withLeader } from "../connection/leader";
+import type { Done } from "./last_change";
 import { Sign } from "./sign";
 import { Target, type Scope } from "./target";
-import { tell, type Done } from "./toast";
+import { tell } from "./toast";
 
 interface DialogProps {
   title: string;

@@ -1,8 +1,5 @@
 // Splits the work on many values into requests. Pure.
 
-/** The most operations in one transaction. */
-export const operations_max = 128;
-
 /** In parts of at most `size`. */
 export function partsOf<Item>(items: readonly Item[], size: number): Item[][] {
   const count = Math.ceil(items.length / size);

@@ -1,15 +1,10 @@
 // A line that says what has just been done, and goes. After a change of values it offers Undo.
 import type { ComponentType } from "preact";
+import { useEffect } from "preact/hooks";
 import { useKey } from "../base/keys";
 import { Store, useStore } from "../base/store";
-
-export interface Done {
-  text: string;
-  /** The writes that Undo takes back, oldest first; empty: there are none. */
-  indexes: readonly number[];
-  /** Takes the change back, in place of an undo from the history. */
-  undo?: () => void;
-}
+import { serverNow } from "../connection/clock";
+import { last_change, restoreLastChange, setLastChange, type Done, type UndoDetails } from "./last_change";
 
 const shown_ms = 6000;
 const undo_shown_ms = 20_000;
@@ -18,29 +13,35 @@ const told = new Store<(Done & { is_failure?: boolean }) | null>(null);
 const undoing = new Store<Done | null>(null);
 let timer: ReturnType<typeof setTimeout> | undefined;
 
-/** The palette offers to undo this change, also after its line has gone. */
-export const last_change = new Store<Done | null>(null);
+const offersUndo = ({ indexes, settle }: Done) => indexes.length > 0 || settle !== undefined;
 
-/** A change passes its `indexes`, even if they are empty: Undo must not take back an earlier change in its place. */
-export function tell(text: string, indexes?: readonly number[], undo?: () => void): void {
+function show(message: Done & { is_failure?: boolean }, duration_ms: number): void {
   clearTimeout(timer);
-  told.set({ text, indexes: indexes ?? [], undo });
-  if (indexes) last_change.set(indexes.length > 0 ? told.get() : null);
-  timer = setTimeout(() => told.set(null), indexes?.length ? undo_shown_ms : shown_ms);
+  told.set(message);
+  timer = setTimeout(() => told.set(null), duration_ms);
 }
 
-/** For a failed change that has no dialog or form to show its error. With `undo`, the message offers Undo. */
-export function tellFailure(text: string, undo?: () => void): void {
-  clearTimeout(timer);
-  told.set({ text, indexes: [], undo, is_failure: true });
-  timer = setTimeout(() => told.set(null), failure_shown_ms);
+/** A change passes its `indexes`, even if they are empty: Undo must not take back an earlier change in its place. */
+export function tell(text: string, indexes?: readonly number[], details?: UndoDetails): void {
+  const done = { text, indexes: indexes ?? [], ...details };
+  show(done, offersUndo(done) ? undo_shown_ms : shown_ms);
+  if (indexes) setLastChange(offersUndo(done) ? done : null);
+}
+
+/** For a failed change that has no dialog or form to show its error. */
+export function tellFailure(text: string): void {
+  show({ text, indexes: [], is_failure: true }, failure_shown_ms);
+}
+
+/** After a reload, the message stays for the rest of its time. */
+function showAgain(change: Done): void {
+  const left_ms = Math.min(undo_shown_ms, (change.made_ms ?? 0) + undo_shown_ms - serverNow());
+  if (left_ms > 0) show(change, left_ms);
 }
 
 export function undoLastChange(): void {
   told.set(null);
-  const change = last_change.get();
-  if (change?.undo) change.undo();
-  else undoing.set(change);
+  undoing.set(last_change.get());
 }
 
 function UndoButton() {
@@ -52,21 +53,31 @@ function UndoButton() {
   );
 }
 
-export function Toast({ UndoDialog }: { UndoDialog: ComponentType<{ change: Done; onClose(): void }> }) {
+interface Props {
+  UndoDialog: ComponentType<{ change: Done; onClose(): void }>;
+  undoFlag(change: Done): void;
+}
+
+export function Toast({ UndoDialog, undoFlag }: Props) {
   const done = useStore(told);
   const undone = useStore(undoing);
+  useEffect(() => restoreLastChange(showAgain), []);
+  useEffect(() => {
+    if (!undone?.flag) return;
+    undoing.set(null);
+    undoFlag(undone);
+  }, [undone]);
   return (
     <>
       <div class="toast" role="status">
         {done && (
           <p class={done.is_failure ? "failure" : ""}>
             <span>{done.text}</span>
-            {done.indexes.length > 0 && <UndoButton />}
-            {done.is_failure && done.undo && <button type="button" onClick={done.undo}>Undo</button>}
+            {offersUndo(done) && <UndoButton />}
           </p>
         )}
       </div>
-      {undone && <UndoDialog change={undone} onClose={() => undoing.set(null)} />}
+      {undone && !undone.flag && <UndoDialog change={undone} onClose={() => undoing.set(null)} />}
     </>
   );
 }

@@ -7,6 +7,7 @@ import { count } from "../base/format";
 import { maskedPreviewOf, previewOf } from "../base/preview";
 import { Difference } from "../editor/difference";
 import { isSecret, mayHavePassword } from "../base/secrets";
+import { Comment } from "../parts/comment";
 import { Mask } from "../parts/secret_text";
 
 export interface NamedDifference {
@@ -16,6 +17,8 @@ export interface NamedDifference {
   badge: "good" | "warn" | "bad" | "";
   /** The row shows this instead of the beginning of the value. */
   remark: string;
+  /** Of the write that the remark is about. */
+  comment?: string;
   old: Bytes | null;
   now: Bytes | null;
 }
@@ -29,7 +32,7 @@ interface RowProps {
   below?(name: string): ComponentChildren;
 }
 
-function Row({ item: { name, label, badge, remark, old, now }, starts_open, below }: RowProps) {
+function Row({ item: { name, label, badge, remark, comment, old, now }, starts_open, below }: RowProps) {
   const is_secret = isSecret(name, old, now);
   const [is_open, setOpen] = useState(() => starts_open && !is_secret && !mayHavePassword(old) && !mayHavePassword(now));
   const value = now ?? old ?? "";
@@ -39,6 +42,7 @@ function Row({ item: { name, label, badge, remark, old, now }, starts_open, belo
         <span class={`badge ${badge}`}>{label}</span> <span class="mono preview-name">{visibleName(name)}</span>{" "}
         {remark ? <span class="preview-remark">{remark}</span> : !is_open && <span class="preview-remark mono cut">{is_secret ? <Mask /> : (maskedPreviewOf(value) ?? previewOf(value))}</span>}
       </summary>
+      {is_open && comment && <p class="note"><Comment text={comment} /></p>}
       {is_open && <Difference old={old} now={now} />}
       {is_open && below?.(name)}
     </details>

@@ -5,10 +5,10 @@ import { isMissing } from "cairn-client/error";
 import { problemText } from "../connection/api";
 import { cairn, connection } from "../connection/connection";
 import type { Query } from "../connection/lease_reads";
-import { held_bytes_max } from "../folders/value_reads";
 
-/** The page holds no more than this of one write or folder. The command line has no such limit. */
-export const held_values_max = 50_000;
+/** The page holds no more than this of one write. The command line has no such limit. */
+const held_values_max = 50_000;
+const held_bytes_max = 32 << 20;
 
 const change_overhead_bytes = 100;
 
@@ -54,21 +54,6 @@ export async function readEntry(index: number, signal: AbortSignal): Promise<Log
     after = page.next;
   } while (after !== undefined && changes.length < held_values_max && bytes < held_bytes_max);
   return { index, changes: changes.reverse(), hidden, is_whole: after === undefined };
-}
-
-/** Reads several writes, oldest first, as if they were one. A name that several have changed keeps its last change. */
-export async function readEntries(indexes: readonly number[], signal: AbortSignal): Promise<LogEntry> {
-  const changes = new Map<string, PastChange>();
-  let [hidden, bytes, is_whole] = [0, 0, true];
-  for (const index of indexes) {
-    const entry = await readEntry(index, signal);
-    for (const change of entry.changes) changes.set(change.name, change);
-    hidden += entry.hidden;
-    bytes += bytesOfChanges(entry.changes);
-    is_whole = entry.is_whole && changes.size <= held_values_max && bytes <= held_bytes_max;
-    if (!is_whole) break;
-  }
-  return { index: indexes.at(-1) ?? 0, changes: [...changes.values()], hidden, is_whole };
 }
 
 export interface ReadState<Result> {

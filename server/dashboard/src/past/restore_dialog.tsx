@@ -1,20 +1,25 @@
-// Shows what an undo or a revert would write, and writes it.
+// Shows the node's plan for an undo or a revert, and has the node apply it.
 import type { ComponentChildren } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
+import type { Conflict } from "cairn-client/error";
+import type { Plan, PlanEntry } from "cairn-client/plans";
 import { visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
 import { problemText } from "../connection/api";
 import { mayBeApplied } from "../connection/leader";
-import type { BatchWriter } from "../folders/batch_writer";
-import { commandLine, TaskStatus, useObstacle, useTask } from "../folders/task";
+import { BatchWriter, NeedsSteps } from "../folders/batch_writer";
+import { applyChoices, batchesOf, checkUnchanged, namesText, type Choice, type Preview } from "../folders/node_plan";
+import { commandLine, commentOption, TaskStatus, useObstacle, useTask } from "../folders/task";
+import { follow } from "../folders/transfer";
+import { CommentField, useComment } from "../parts/comment";
 import { CopyButton } from "../parts/copy";
 import { Dialog } from "../parts/dialog";
+import type { Done } from "../parts/last_change";
+import { tell } from "../parts/toast";
 import { DifferenceList, type NamedDifference } from "./difference_list";
 import { ReadFailure } from "./read_failure";
-import { readEntries, useRead, type LogEntry } from "./reading";
-import { isWritten, transactionsOf, type Plan, type Step } from "./restore_plan";
-import { checkUnchanged, planRevert, planUndo, restoreWriter } from "./restore_run";
-import { tell, type Done } from "../parts/toast";
+import { useRead } from "./reading";
+import { readOwnUndo, readRestore, type Restore } from "./restore_preview";
 
 /** The list has this order, with the actions that can do harm first. */
 const actions = {
@@ -27,24 +32,31 @@ const actions = {
 
 type Action = keyof typeof actions;
 
-function actionOf(step: Step): Action {
-  if (step.is_newer) return "newer";
-  if (!isWritten(step)) return "skip";
-  return step.wanted === null ? "delete" : step.current ? "change" : "restore";
+const change_actions = { created: "restore", updated: "change", deleted: "delete" } as const;
+
+/** A value that is already back needs no row. */
+const leftOut = ({ skipped }: Plan) => skipped.filter(({ reason }) => reason !== "unchanged");
+
+function conflictRemark({ index, by, previous }: Conflict & PlanEntry): string {
+  return `${previous ? "written again" : "deleted"}${index === undefined ? " since" : ` at index ${index}`}${by ? ` by ${by}` : ""}`;
 }
 
-function differenceOf(step: Step): NamedDifference {
-  const { name, current, wanted, omission, is_newer } = step;
-  const remark = is_newer ? (current ? `written again at index ${current.index}` : "deleted since") : omission || (current?.expire ? "loses its TTL" : "");
-  return { ...actions[actionOf(step)], name, remark, old: current?.value ?? null, now: wanted };
+function rowsOf(plan: Plan): (NamedDifference & { action: Action })[] {
+  const rowOf = (action: Action, { name, value, previous }: PlanEntry, remark: string) => ({ ...actions[action], action, name, remark, old: previous?.value ?? null, now: value ?? null });
+  return [
+    ...plan.conflicts.map((conflict) => ({ ...rowOf("newer", conflict, conflictRemark(conflict)), comment: conflict.comment })),
+    ...plan.changes.map((change) => rowOf(change_actions[change.type], change, change.type === "updated" && change.previous?.expire && !change.expire ? "loses its TTL" : "")),
+    ...leftOut(plan).map((skipped) => rowOf("skip", skipped, skipped.detail)),
+  ];
 }
 
-function Steps({ steps }: { steps: readonly Step[] }) {
+function Rows({ plan }: { plan: Plan }) {
   const [chosen, setChosen] = useState<Action | null>(null);
   const groups = useMemo(() => {
-    const all = (Object.keys(actions) as Action[]).map((action) => ({ action, items: steps.filter((step) => actionOf(step) === action).map(differenceOf) }));
-    return all.filter(({ items }) => items.length > 0);
-  }, [steps]);
+    const rows = rowsOf(plan);
+    return (Object.keys(actions) as Action[]).map((action) => ({ action, items: rows.filter((row) => row.action === action) })).filter(({ items }) => items.length > 0);
+  }, [plan]);
+  if (groups.length === 0) return null;
   const listed = groups.flatMap(({ action, items }) => (chosen === null || chosen === action ? items : []));
   return (
     <>
@@ -60,18 +72,32 @@ function Steps({ steps }: { steps: readonly Step[] }) {
   );
 }
 
-/** An undo never brings back a value with a TTL. */
-const canBeUndone = (steps: readonly Step[]) => !steps.some((step) => isWritten(step) && step.current?.expire);
+/** Without `restoreTtls`, an undo brings back no value with a TTL. */
+const canBeUndone = ({ changes }: Plan) => !changes.some(({ expire, previous }) => expire ?? previous?.expire);
 
-function Preview({ plan: { steps, refusal, needs_command }, transactions, command }: { plan: Plan; transactions: number; command: string }) {
+function conflictText({ conflicts, changes }: Plan): string {
+  const changed = `${namesText(conflicts.map(({ name }) => name))} ${conflicts.length > 1 ? "have" : "has"} changed since.`;
+  const advice = changes.length > 0 ? "You can undo the rest, or" : "To do that,";
+  return `${changed} Undo never overwrites a newer change. ${advice} view the folder before this write and revert it.`;
+}
+
+function emptyText(preview: Preview): string {
+  if (preview.request.action === "undo" && preview.unchanged > 0) return "These values are already what they were before this write.";
+  return leftOut(preview).length > 0 ? "There is nothing to write." : "There is no difference.";
+}
+
+function Outlook({ restore: { preview, refusal, needs_command }, transactions, command }: { restore: Restore; transactions: number; command: string }) {
   return (
     <>
       {refusal && <p class="warn" role="status">{refusal}</p>}
       {needs_command && <pre class="restore-command">{command}</pre>}
-      {!refusal && transactions === 0 && <p role="status">{steps.length > 0 ? "There is nothing to write." : "There is no difference."}</p>}
-      {steps.length > 0 && <Steps steps={steps} />}
-      {!steps.every(isWritten) && <p class="note">Locks, leases and other temporary values are left out: they aren't revived, changed or deleted.</p>}
-      {!refusal && transactions === 1 && <p class="note">This is one transaction{canBeUndone(steps) && ", which you can undo"}. If one of these values changes first, nothing is written.</p>}
+      {preview && preview.conflicts.length > 0 && <p class="warn" role="status">{conflictText(preview)}</p>}
+      {preview && preview.conflicts.length + transactions === 0 && <p role="status">{emptyText(preview)}</p>}
+      {preview && <Rows plan={preview} />}
+      {preview && leftOut(preview).length > 0 && <p class="note">Locks, leases and other temporary values are left out: they aren't revived, changed or deleted.</p>}
+      {preview && !refusal && transactions === 1 && (
+        <p class="note">This is one transaction{canBeUndone(preview) && ", which you can undo"}. If one of these values changes first, nothing is written.</p>
+      )}
       {!refusal && transactions > 1 && (
         <p class="warn">
           This takes {count(transactions)} transactions. Other clients can see a part of it meanwhile. It stops if one of these values changes.
@@ -81,71 +107,97 @@ function Preview({ plan: { steps, refusal, needs_command }, transactions, comman
   );
 }
 
-function doneText(verb: Props["verb"], { written, indexes }: BatchWriter<Step>, left_out: number): string {
+function doneText(preview: Preview, { written, indexes }: BatchWriter<Choice>): string {
   const where = indexes.length === 1 ? `in a new write at index ${indexes[0]}` : `in ${count(indexes.length)} transactions`;
-  return `${verb === "Undo" ? "Undid" : "Reverted"} ${counted(written, "change")} ${where}.${left_out > 0 ? ` Left out ${count(left_out)}.` : ""}`;
+  const left_out = leftOut(preview).length + preview.conflicts.length;
+  return `${preview.request.action === "undo" ? "Undid" : "Reverted"} ${counted(written, "change")} ${where}.${left_out > 0 ? ` Left out ${count(left_out)}.` : ""}`;
+}
+
+async function write(preview: Preview, batches: Choice[][], comment: string | undefined, stop: AbortSignal, show: (done: number, total: number) => void): Promise<void> {
+  const total = batches.flat().length;
+  const onProgress = (written: number) => batches.length > 1 && show(written, total);
+  const writer = new BatchWriter<Choice>({ send: (choices) => applyChoices(preview, choices, comment), stop, onProgress });
+  onProgress(0);
+  try {
+    await checkUnchanged(preview, batches.flat(), stop);
+    await writer.write(batches);
+  } catch (error) {
+    if (error instanceof NeedsSteps) throw error;
+    const none = mayBeApplied(error) ? "" : " Nothing was written.";
+    const state = writer.written > 0 ? ` Changed ${count(writer.written)} of ${counted(total, "value")}. To finish, compare again.` : none;
+    throw new Error(problemText(error) + state, { cause: error });
+  }
+  tell(doneText(preview, writer), canBeUndone(preview) ? writer.indexes : []);
 }
 
 interface Props {
   title: string;
   verb: "Undo" | "Revert";
-  command: string;
-  /** Explains how to finish an undo or a revert that has stopped halfway. */
-  to_finish: string;
-  /** Skips the confirmation if the plan is one transaction and leaves nothing out. */
-  is_confirmed?: boolean;
-  plan(signal: AbortSignal): Promise<Plan>;
+  /** Returns the command line with these further options. */
+  command(options: string): string;
+  read(signal: AbortSignal): Promise<Restore>;
+  onDone?(): void;
   onClose(): void;
   children: ComponentChildren;
 }
 
-function RestoreDialog({ title, verb, command, to_finish, is_confirmed, plan: readPlan, onClose, children }: Props) {
-  const read = useRead(command, readPlan);
-  const plan = read.result;
-  const batches = useMemo(() => transactionsOf(plan?.steps ?? []), [plan]);
-  const total = batches.reduce((sum, batch) => sum + batch.length, 0);
+/** The steps from a plan to its writes. A preview is written at most once. */
+function useRestore({ command, read: readPlan, onDone, onClose }: Props, comment: string | undefined) {
+  const read = useRead(command(""), readPlan);
+  const restore = read.result;
   const task = useTask();
-  const obstacle = useObstacle();
-  /** A preview is written at most once. */
-  const [tried, setTried] = useState<Plan | undefined>();
-  const is_tried = plan !== undefined && tried === plan;
-  const run = async (stop: AbortSignal, show: (done: number, total: number) => void) => {
-    setTried(plan);
-    if (batches.length > 1) show(0, total);
-    const writer = restoreWriter(stop, (written) => batches.length > 1 && show(written, total));
-    await checkUnchanged(batches.flat(), stop).then(() => writer.write(batches)).catch((error: unknown) => {
-      const none = mayBeApplied(error) ? "" : " Nothing was written.";
-      const state = writer.written > 0 ? ` Changed ${count(writer.written)} of ${counted(total, "value")}. ${to_finish}` : none;
-      throw new Error(problemText(error) + state);
+  const [attempt, setAttempt] = useState<{ restore: Restore; is_used: boolean; needs_steps: boolean }>();
+  const { is_used = false, needs_steps = false } = attempt && attempt.restore === restore ? attempt : {};
+  const batches = useMemo(() => batchesOf(restore?.choices ?? [], needs_steps), [restore, needs_steps]);
+  const start = () => void task.start(async (stop, show) => {
+    if (!restore?.preview) return;
+    setAttempt({ restore, is_used: true, needs_steps });
+    await write(restore.preview, batches, comment, stop, show).catch((error: unknown) => {
+      if (error instanceof NeedsSteps) setAttempt({ restore, is_used: false, needs_steps: true });
+      throw error;
     });
-    tell(doneText(verb, writer, (plan?.steps.length ?? 0) - total), canBeUndone(batches.flat()) ? writer.indexes : []);
     onClose();
-  };
-  const result = is_tried ? task.result : null;
-  const is_possible = plan !== undefined && !plan.refusal && total > 0;
+    onDone?.();
+  });
+  return { read, batches, start, is_used, is_first: !attempt, task: { ...task, result: is_used || needs_steps ? task.result : null } };
+}
+
+function RestoreDialog(props: Props) {
+  const { title, verb, onClose, children } = props;
+  const { comment, is_valid, field } = useComment();
+  const { read, batches, start, is_used, is_first, task } = useRestore(props, comment);
+  const restore = read.result;
+  const obstacle = useObstacle();
+  const total = restore?.choices.length ?? 0;
+  const is_possible = restore !== undefined && !restore.refusal && total > 0;
+  const has_conflicts = Boolean(restore?.preview?.conflicts.length);
+  const has_failed = is_used && task.result?.is_bad;
+  const command = props.command(`${has_conflicts ? " --skip-conflicts" : ""}${commentOption(comment)}`);
   useEffect(() => {
-    if (is_confirmed && is_possible && !tried && !obstacle && batches.length === 1 && total === plan.steps.length) void task.start(run);
-  }, [plan]);
+    const is_complete = restore?.preview && !has_conflicts && leftOut(restore.preview).length === 0;
+    if (restore?.is_confirmed && is_possible && is_complete && is_first && !obstacle && batches.length === 1) start();
+  }, [restore]);
   const close = task.is_busy ? task.stop : onClose;
   return (
     <Dialog title={title} wide onClose={close}>
       <div class="dialog-body">
         <p>{children}</p>
         {read.error !== undefined && <ReadFailure {...read} />}
-        {read.error === undefined && !plan && <p class="note" role="status">Comparing…</p>}
-        {plan && <Preview plan={plan} transactions={batches.length} command={command} />}
+        {read.error === undefined && !restore && <p class="note" role="status">Comparing…</p>}
+        {restore && <Outlook restore={restore} transactions={batches.length} command={command} />}
         {obstacle && <p class="warn">{obstacle} Nothing can be written now.</p>}
+        {is_possible && <CommentField {...field} disabled={task.is_busy} />}
       </div>
-      <TaskStatus task={{ ...task, result }} verb="Changed" />
+      <TaskStatus task={task} verb="Changed" />
       <footer class="dialog-foot">
-        {result?.is_bad && (
+        {has_failed && (
           <button key="again" type="button" onClick={read.again}>
             Compare again
           </button>
         )}
-        {!result && (
-          <button key="write" type="button" class="primary" disabled={!is_possible || is_tried || obstacle !== ""} onClick={() => void task.start(run)}>
-            {is_possible ? `${verb} ${counted(total, "change")}` : verb}
+        {!has_failed && (
+          <button key="write" type="button" class="primary" disabled={!is_possible || is_used || obstacle !== "" || !is_valid} onClick={start}>
+            {is_possible ? `${verb} ${counted(total, has_conflicts ? "other change" : "change")}` : verb}
           </button>
         )}
         <CopyButton label="Copy as command" text={() => command} />
@@ -157,14 +209,13 @@ function RestoreDialog({ title, verb, command, to_finish, is_confirmed, plan: re
   );
 }
 
-export function UndoDialog({ entry, onClose }: { entry: LogEntry; onClose(): void }) {
+export function UndoDialog({ index, onClose }: { index: number; onClose(): void }) {
   return (
     <RestoreDialog
-      title={`Undo the write at index ${entry.index}?`}
+      title={`Undo the write at index ${index}?`}
       verb="Undo"
-      command={commandLine("undo", String(entry.index))}
-      to_finish="To finish, view the folder before this write and revert it."
-      plan={(signal) => planUndo(entry, signal)}
+      command={(options) => commandLine("undo", String(index), options)}
+      read={(signal) => readRestore({ action: "undo", indexes: [index] }, signal)}
       onClose={onClose}
     >
       Its values become what they were before it.
@@ -172,19 +223,18 @@ export function UndoDialog({ entry, onClose }: { entry: LogEntry; onClose(): voi
   );
 }
 
-/** Takes back a change that this page has made. */
-export function UndoOwnChange({ change: { text, indexes }, onClose }: { change: Done; onClose(): void }) {
+/** Takes back a change that this tab has made. */
+export function UndoOwnChange({ change, onClose }: { change: Done; onClose(): void }) {
   return (
     <RestoreDialog
       title="Undo your change?"
       verb="Undo"
-      command={indexes.map((index) => commandLine("undo", String(index))).reverse().join(" &&\n")}
-      to_finish="To finish, view the folder before your change and revert it."
-      is_confirmed
-      plan={async (signal) => planUndo(await readEntries(indexes, signal), signal)}
+      command={(options) => commandLine("undo", change.indexes.map(String), options)}
+      read={(signal) => readOwnUndo(change, signal)}
+      onDone={() => change.way_back && follow(change.way_back)}
       onClose={onClose}
     >
-      This takes back “{text}”
+      This takes back “{change.text}”
     </RestoreDialog>
   );
 }
@@ -202,9 +252,8 @@ export function RevertDialog({ prefix, index, label, onClose }: RevertProps) {
     <RestoreDialog
       title={`Revert ${visibleName(prefix) || "all names"}?`}
       verb="Revert"
-      command={prefix ? commandLine("revert", prefix, ` --to ${index}`) : commandLine("revert --all --to", String(index))}
-      to_finish="To finish, compare again."
-      plan={(signal) => planRevert(prefix, index, signal)}
+      command={(options) => (prefix ? commandLine("revert", prefix, ` --to ${index}${options}`) : commandLine("revert --all --to", String(index), options))}
+      read={(signal) => readRestore({ action: "revert", to: index, ...(prefix ? { prefix } : { all: true }) }, signal)}
       onClose={onClose}
     >
       {prefix ? <>All names that start with <code>{visibleName(prefix)}</code></> : "All names in the store"} become what they were as of {label}.

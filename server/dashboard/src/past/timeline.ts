@@ -27,6 +27,7 @@ export interface Write {
   is_whole: boolean;
   at_ms: number;
   by?: string;
+  comment?: string;
 }
 
 /** Writes that weren't read. They are read from the newest on. */
@@ -79,7 +80,7 @@ function changeText({ type, value, previous, expiryChanged }: PastChange, previe
 export function takePage(hole: Hole, { changes, next }: ChangesPage, bytes: number): Write[] {
   const writes = hole.begun ? [hole.begun] : [];
   for (const change of changes) {
-    const { index, name, time, by } = change;
+    const { index, name, time, by, comment } = change;
     if (writes.at(-1)?.index !== index) writes.push({ type: "write", index, events: [], is_whole: true, at_ms: Date.parse(time) });
     const write = writes.at(-1) as Write;
     const is_secret = isSecret(name, change.value, change.previous?.value ?? null);
@@ -88,6 +89,7 @@ export function takePage(hole: Hole, { changes, next }: ChangesPage, bytes: numb
     write.events.push({ kind: kindOf(change), name, text, masked: masked === text ? undefined : masked, is_secret });
     // Expiries have no author, and can share their index with a write.
     write.by ??= by;
+    write.comment ??= comment;
   }
   const last = writes.at(-1);
   hole.begun_bytes = bytes + (last === hole.begun ? (hole.begun_bytes ?? 0) : 0);

@@ -14,7 +14,8 @@ import { useStore } from "../base/store";
 import { searchPage } from "../base/search_page";
 import { containsWords, nodeSearch, search_limit_text } from "../base/value_rows";
 import { all_stores, loadStores } from "../stores/all_stores";
-import { last_change, undoLastChange } from "../parts/toast";
+import { last_change } from "../parts/last_change";
+import { undoLastChange } from "../parts/toast";
 import { focusValue } from "../editor/value_focus";
 
 const names_max = 10;

@@ -1,0 +1,147 @@
+// Reads the node's plan for an undo, a revert, a copy or a rename, and has the node apply the chosen part of it.
+import { CairnError, hasReason } from "cairn-client/error";
+import { joinedPlan, planPages, sendPlan, type Plan, type PlanEntry, type PlannedChange, type PlanRequest } from "cairn-client/plans";
+import type { Nodes } from "cairn-client/nodes";
+import { visibleName } from "../base/bytes";
+import { count } from "../base/format";
+import { currentNodes } from "../connection/connection";
+import { bodyBytesMax, hasLargeTransactions, operationsMax } from "../connection/write_limits";
+import { changedText, type Sent } from "./batch_writer";
+import { nameBytes, storedBytes, valueBytes } from "./import_plan";
+import { orderedBatches, splitAtLeastOnce, type Footprint } from "./transactions";
+
+const held_entries_max = 50_000;
+const held_bytes_max = 96 << 20;
+/** About what an operation takes beside its name and its value. */
+const operation_bytes = 32;
+
+/** A dry run, and the request that gave it. */
+export interface Preview extends Plan {
+  request: PlanRequest;
+}
+
+/** The changes that one name selects. They are in the same transaction. */
+export interface Choice {
+  name: string;
+  changes: PlannedChange[];
+}
+
+/** During an upgrade, the node in use can be too old to plan. */
+async function withPlanner<Result>(work: (nodes: Nodes) => Promise<Result>): Promise<Result> {
+  const nodes = currentNodes();
+  for (const base of nodes.in_order) {
+    nodes.moveTo(base);
+    try {
+      return await work(nodes);
+    } catch (error) {
+      if (!hasReason(error, "no_such_path")) throw error;
+    }
+  }
+  throw new Error("The nodes in reach are too old for this. Finish their upgrade, or use the command line.");
+}
+
+const entriesOf = ({ changes, skipped, conflicts }: Plan): PlanEntry[] => [...skipped, ...conflicts, ...changes];
+
+/** Returns null if the plan is too large for the page or for the node. */
+export function readPreview(request: PlanRequest, signal: AbortSignal): Promise<Preview | null> {
+  return withPlanner(async (nodes) => {
+    const pages: Plan[] = [];
+    let [entries, bytes] = [0, 0];
+    try {
+      for await (const page of planPages(nodes, { ...request, dryRun: true, signal })) {
+        pages.push(page);
+        for (const { name, value, previous } of entriesOf(page)) {
+          entries += 1;
+          bytes += name.length + (value?.length ?? 0) + (previous?.value.length ?? 0);
+        }
+        if (entries > held_entries_max || bytes > held_bytes_max) return null;
+      }
+    } catch (error) {
+      if (hasReason(error, "too_many_changes")) return null;
+      // Callers take any other 404 for a node that is too old.
+      throw hasReason(error, "no_such_value") ? new CairnError(error.message, { ...error, status: 400 }) : error;
+    }
+    const plan = joinedPlan(pages);
+    // A moment such as "10m" would move.
+    return { ...plan, request: request.action === "revert" ? { ...request, to: plan.to ?? request.to } : request };
+  });
+}
+
+/** Returns the choice for each name that selects a change. The target's name selects both halves of a rename. */
+export function choicesOf({ changes }: Plan): Map<string, Choice> {
+  const choices = new Map<string, Choice>();
+  for (const change of changes) {
+    const name = change.target ?? change.name;
+    choices.set(name, { name, changes: [...(choices.get(name)?.changes ?? []), change] });
+  }
+  return choices;
+}
+
+export function footprintsOf({ changes }: Choice): Footprint[] {
+  return changes.map(({ name, value, expire, previous }) => ({
+    name,
+    old_bytes: previous ? storedBytes(name, previous.value) : 0,
+    new_bytes: value === undefined ? 0 : storedBytes(name, value),
+    expire_ms: expire === undefined ? undefined : Date.parse(expire),
+  }));
+}
+
+const sum = (numbers: number[]) => numbers.reduce((total, number) => total + number, 0);
+
+// Each tick plans the transactions again, and measuring all values takes long.
+const known_sizes = new WeakMap<Choice, Footprint & { sent: number }>();
+
+function footprintOfChoice(choice: Choice): Footprint {
+  const { name, changes } = choice;
+  let sizes = known_sizes.get(choice);
+  if (!sizes) {
+    const parts = footprintsOf(choice);
+    const sent = sum(changes.map((change) => operation_bytes + nameBytes(change.name) + valueBytes(change.value ?? "")));
+    sizes = { name, sent, old_bytes: sum(parts.map(({ old_bytes }) => old_bytes)), new_bytes: sum(parts.map(({ new_bytes }) => new_bytes)) };
+    known_sizes.set(choice, sizes);
+  }
+  // Older clusters also count the check of a source, and the replaced values.
+  const is_old = !hasLargeTransactions();
+  const has_pair = changes.some(({ source, target }) => (source ?? target) !== undefined);
+  return { ...sizes, load: { operations: is_old && has_pair ? 2 : changes.length, sent: sizes.sent, returned: is_old ? sizes.old_bytes : 0 } };
+}
+
+/** This is a forecast. With `needs_steps`, the node has refused a single transaction. */
+export function batchesOf(choices: readonly Choice[], needs_steps: boolean): Choice[][] {
+  const batches = orderedBatches(choices, footprintOfChoice, { operations: operationsMax(), sent: bodyBytesMax() });
+  return needs_steps ? splitAtLeastOnce(batches) : batches;
+}
+
+/** The node writes these choices as the preview showed them. It skips a value that has become a lease since. */
+export async function applyChoices(preview: Preview, choices: readonly Choice[], comment: string | undefined): Promise<Sent<Choice>> {
+  const request = { ...preview.request, names: choices.map(({ name }) => name), plannedAt: preview.index, comment };
+  const done = await withPlanner((nodes) => sendPlan(nodes, request));
+  const applied = choicesOf(done);
+  return { index: done.index, written: choices.filter(({ name }) => done.truncated || applied.has(name)) };
+}
+
+/**
+ * Throws if the node's plan for one of the choices has changed. The writes can't replace this: each checks only its own
+ * names, and a value doesn't change when it becomes a lease.
+ */
+export async function checkUnchanged(preview: Preview, choices: readonly Choice[], signal: AbortSignal): Promise<void> {
+  const now = await readPreview(preview.request, signal);
+  if (!now) throw new Error("The values have grown since the preview.");
+  const stateOf = (previous: PlanEntry["previous"]) => [previous?.index, previous?.expire === undefined].join();
+  // In a folder that moves up, a name can have a conflict and a change. The change counts.
+  const entries = new Map(entriesOf(now).map((entry) => [entry.name, entry]));
+  const planned = new Set(now.changes.map(({ name }) => name));
+  const changed = choices.flatMap(({ changes }) => {
+    const names = changes.flatMap(({ name, previous, source, sourceIndex }) => {
+      const entry = entries.get(name);
+      if (entry && stateOf(entry.previous) !== stateOf(previous)) return name;
+      return planned.has(name) && entry?.sourceIndex === sourceIndex ? [] : (source ?? name);
+    });
+    return names.slice(0, 1);
+  });
+  if (changed.length > 0) throw new Error(changedText(changed));
+}
+
+export function namesText([first = "", ...others]: readonly string[]): string {
+  return `${visibleName(first)}${others.length > 0 ? ` and ${count(others.length)} more` : ""}`;
+}
