@@ -9,7 +9,7 @@ from commands import cairn, done, lines_of, ports_of
 from folders import refused, stored
 from plan_commands import before_write, last_index, take_back
 from plans import OPERATIONS_MAX, numbered
-from stand_in import proxy
+from stand_in import StandIn, proxy
 
 
 def settings(directory, count, value):
@@ -131,3 +131,12 @@ def test_the_command_plans_if_the_node_has_no_memory_for_it(cluster, name):
         done(cairn([node.port], "undo", str(index), "--atomic"))
         assert paths(node).count("/v1/undo") == paths(node).count("/v1/txn") == 1
     assert not plans.listed(client, f"{name}/")
+
+
+def test_a_node_need_not_compare_a_huge_folder_twice():
+    change = {"name": "a/b", "type": "deleted", "prev_value": {"value": "x", "index": 7}}
+    for unchanged, route in ((99_999, "/v1/revert"), (100_000, "/v1/txn")):
+        plan = {"index": 9, "changes": [change], "skipped": [], "conflicts": [], "unchanged": unchanged}
+        with StandIn(lambda request, plan=plan: request.answer(200, plan)) as node:
+            done(cairn([node.port], "revert", "a/", "--to", "5"))
+            assert paths(node) == ["/v1/revert", route]
