@@ -212,3 +212,14 @@ longScenario("changes: a rename beyond one transaction takes steps, and so does 
   same([(await cairn.usage("a/")).values, (await cairn.usage("b/")).values], [6000, 0], "after the undo");
   await close();
 });
+
+longScenario("changes: a rename of 28 MiB is undone, although the node can't plan that at once", async (browser) => {
+  const { cairn, page, close } = await prepare(browser, "#/values?prefix=a/");
+  for (const { name, value } of numbered("a/", 28)) await cairn.set(name, value.padEnd(1 << 20, "x"));
+  await compare(page, "Rename…", "b/");
+  await confirm(page, "", "Rename 28 values");
+  await button(toast(page), "Undo").click();
+  await confirm(page, "", "Undo 56 changes");
+  same([(await cairn.usage("a/")).values, (await cairn.usage("b/")).values], [28, 0], "after the undo");
+  await close(/409/);
+});

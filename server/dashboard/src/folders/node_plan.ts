@@ -1,11 +1,12 @@
 // Reads the node's plan for an undo, a revert, a copy or a rename, and has the node apply the chosen part of it.
+import { changesPageOf, changesRequest } from "cairn-client/changes";
 import { CairnError, hasReason } from "cairn-client/error";
-import { joinedPlan, planPages, sendPlan, type Plan, type PlanEntry, type PlannedChange, type PlanRequest } from "cairn-client/plans";
+import { joinedPlan, planPages, sendPlan, type Indexes, type Plan, type PlanEntry, type PlannedChange, type PlanRequest } from "cairn-client/plans";
 import type { Nodes } from "cairn-client/nodes";
 import { visibleName } from "../base/bytes";
 import { count } from "../base/format";
 import { currentNodes } from "../connection/connection";
-import { bodyBytesMax, hasLargeTransactions, operationsMax } from "../connection/write_limits";
+import { bodyBytesMax, hasLargeTransactions, isTooLarge, operationsMax } from "../connection/write_limits";
 import { changedText, type Sent } from "./batch_writer";
 import { nameBytes, storedBytes, valueBytes } from "./import_plan";
 import { orderedBatches, splitAtLeastOnce, type Footprint } from "./transactions";
@@ -42,13 +43,51 @@ async function withPlanner<Result>(work: (nodes: Nodes) => Promise<Result>): Pro
 
 const entriesOf = ({ changes, skipped, conflicts }: Plan): PlanEntry[] => [...skipped, ...conflicts, ...changes];
 
+/** Returns the names that these writes have changed, or none if the page can't hold their plan. */
+async function readChangedNames(nodes: Nodes, indexes: readonly Indexes[], signal: AbortSignal | undefined): Promise<string[]> {
+  const names = new Set<string>();
+  for (const index of indexes.map(Number)) {
+    let after: string | undefined;
+    do {
+      const request = changesRequest({ since: index - 1, until: index }, { keys_only: "true", limit: 1000, after });
+      const page = changesPageOf(await nodes.ask(request, "harmless", { signal }));
+      for (const { name } of page.changes) names.add(name);
+      if (names.size > held_entries_max) return [];
+      after = page.next;
+    } while (after !== undefined);
+  }
+  return [...names].sort();
+}
+
+/** A node holds all values of an undo at once. If they are too many for it, this asks for half of the names at a time. */
+async function* dryRunPages(nodes: Nodes, request: PlanRequest): AsyncGenerator<Plan> {
+  let has_pages = false;
+  try {
+    for await (const page of planPages(nodes, request)) {
+      has_pages = true;
+      yield page;
+    }
+  } catch (error) {
+    if (has_pages || request.action !== "undo" || !isTooLarge(error)) throw error;
+    const names = request.names ?? (await readChangedNames(nodes, request.indexes, request.signal));
+    if (names.length <= 1) throw error;
+    let { plannedAt } = request;
+    for (const half of splitAtLeastOnce([[...names]])) {
+      for await (const page of dryRunPages(nodes, { ...request, names: half, plannedAt })) {
+        plannedAt ??= page.index;
+        yield page;
+      }
+    }
+  }
+}
+
 /** Returns null if the plan is too large for the page or for the node. */
 export function readPreview(request: PlanRequest, signal: AbortSignal): Promise<Preview | null> {
   return withPlanner(async (nodes) => {
     const pages: Plan[] = [];
     let [entries, bytes] = [0, 0];
     try {
-      for await (const page of planPages(nodes, { ...request, dryRun: true, signal })) {
+      for await (const page of dryRunPages(nodes, { ...request, dryRun: true, signal })) {
         pages.push(page);
         for (const { name, value, previous } of entriesOf(page)) {
           entries += 1;
@@ -57,7 +96,7 @@ export function readPreview(request: PlanRequest, signal: AbortSignal): Promise<
         if (entries > held_entries_max || bytes > held_bytes_max) return null;
       }
     } catch (error) {
-      if (hasReason(error, "too_many_changes")) return null;
+      if (isTooLarge(error)) return null;
       // Callers take any other 404 for a node that is too old.
       throw hasReason(error, "no_such_value") ? new CairnError(error.message, { ...error, status: 400 }) : error;
     }
