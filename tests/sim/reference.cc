@@ -308,7 +308,7 @@ void Reference::take(const fsm::Event& event, std::int64_t stamp_ns, std::int64_
     if (event.kind != fsm::Event::Kind::deleted) {
         value = event.value;
     }
-    versions_[event.name].push_back({event.at_index, value});
+    versions_[event.name].push_back({event.at_index, value, event.attribution.comment_bytes()});
     if (!event.expired) {
         return;
     }
@@ -564,7 +564,11 @@ fsm::Usage Reference::usage_at(const std::string& prefix, raft::Index index) con
         if (const fsm::Value* const value =
                 name.starts_with(prefix) ? stored_at(name, index) : nullptr) {
             ++sum.values;
-            sum.bytes += fsm::test::data_bytes(name, *value->bytes, value->lease.or_empty());
+            const auto write = std::ranges::find_if(versions, [value](const Version& each) {
+                return each.value && each.index == value->index;
+            });
+            sum.bytes += fsm::test::data_bytes(name, *value->bytes, value->lease.or_empty()) +
+                         write->comment_bytes;
         }
     }
     return sum;

@@ -141,6 +141,7 @@ class Reference {
     struct Version {
         raft::Index index = 0;
         std::optional<fsm::Value> value;
+        std::size_t comment_bytes = 0;  // not of a touch
     };
     // What a token allows; the tests create no others.
     struct Right {

@@ -36,7 +36,8 @@ std::string oldest_of_largest_share(const std::vector<Item>& items) {
 }
 
 std::uint64_t budget_of(const VersionModel::Earlier& version) {
-    return version_overhead_bytes + version.value_bytes + version.lease_bytes;
+    return version_overhead_bytes + version.value_bytes + version.lease_bytes +
+           version.comment_bytes;
 }
 
 }  // namespace
@@ -125,7 +126,8 @@ std::vector<std::string> VersionModel::texts(const std::string& name,
 }
 
 std::uint64_t VersionModel::bytes_of(const std::string& name, const Past& past) {
-    std::uint64_t sum = past.deletion ? deleted_overhead_bytes + name.size() : 0;
+    std::uint64_t sum =
+        past.deletion ? deleted_overhead_bytes + name.size() + past.deletion->comment_bytes : 0;
     for (const Earlier& version : past.versions) {
         sum += budget_of(version);
     }

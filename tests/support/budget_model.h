@@ -25,6 +25,7 @@ class VersionModel {
         std::uint64_t value_bytes = 0;
         std::uint64_t lease_bytes = 0;
         Index ended_at = 0;  // by the next version; a deletion that is the newest: its own index
+        std::uint64_t comment_bytes = 0;
     };
 
     void on_created(const std::string& name, Index index);

@@ -77,6 +77,7 @@ std::string ValueModel::run(std::string_view command) {
         return "invalid";
     }
     is_cluster_full_ = parsed.is_cluster_full();
+    comment_bytes_ = version_ >= comments_version ? parsed.comment().size() : 0;
     const bool keeps_expiry =
         std::ranges::any_of(parsed.transaction().transaction().operations(),
                             [](const auto& each) { return each.put().keep_expiry(); });
@@ -325,6 +326,7 @@ void ValueModel::write(const std::string& name, ModelValue value) {
         (found == values.end() ? "created " : "updated ") + name + " " + value.text();
     if (version_ >= transactions_version) {
         value.author = circumstances_.token_name;
+        value.comment_bytes = comment_bytes_;
         if (found != values.end()) {
             past.on_replaced(name, earlier_of(found->second));
         } else {
@@ -346,7 +348,8 @@ void ValueModel::remove(const std::string& name, const std::string& how) {
         past.on_deleted(name, earlier_of(old),
                         {.text = how + "#" + std::to_string(index_),
                          .author = how == "expired" ? "" : circumstances_.token_name,
-                         .ended_at = index_});
+                         .ended_at = index_,
+                         .comment_bytes = how == "expired" ? 0 : comment_bytes_});
     }
     std::vector<std::string> ending;
     for (const auto& [other, value] : values) {
@@ -361,7 +364,8 @@ void ValueModel::remove(const std::string& name, const std::string& how) {
 
 VersionModel::Earlier ValueModel::earlier_of(const ModelValue& value) const {
     const ModelValue kept = kept_of(value);
-    return {short_text_of(kept), kept.author, kept.bytes.size(), kept.lease.size(), index_};
+    return {short_text_of(kept), kept.author, kept.bytes.size(),
+            kept.lease.size(),   index_,      kept.comment_bytes};
 }
 
 std::vector<std::string> ValueModel::versions(const std::string& name) const {
@@ -375,7 +379,7 @@ Usage ValueModel::usage(std::string_view prefix) const {
     for (const auto& [name, value] : values) {
         if (name.starts_with(prefix)) {
             ++sum.values;
-            sum.bytes += data_bytes(name, value.bytes, value.lease);
+            sum.bytes += data_bytes(name, value.bytes, value.lease) + value.comment_bytes;
         }
     }
     return sum;

@@ -34,6 +34,7 @@ struct ModelValue {
     std::int64_t deadline_ns = 0;
     std::string lease = {};
     std::string author = {};
+    std::uint64_t comment_bytes = 0;
 
     std::string text() const;
 };
@@ -109,7 +110,8 @@ class ValueModel {
     VersionModel::Earlier earlier_of(const ModelValue& value) const;
 
     Circumstances circumstances_;
-    bool is_cluster_full_ = false;  // according to the current command
+    bool is_cluster_full_ = false;     // according to the current command
+    std::uint64_t comment_bytes_ = 0;  // likewise
     Index index_ = 0;
     Version version_ = 1;
 };
