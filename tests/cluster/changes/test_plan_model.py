@@ -53,7 +53,10 @@ def test_an_undo_restores_what_it_does_not_report(make_cluster):
         for index, wanted, written in history.random.sample(history.writes[-6:], 3):
             names = {name for name in wanted | written if wanted.get(name) != written.get(name)}
             before, after, skipped = apply(history, "undo", counts, indexes=[index])
-            check_restored(names, wanted, before, after, skipped)
+            # A temporary value that the write left as it was is skipped as unchanged, whatever has happened since.
+            rewritten = {name for name in skipped
+                         if is_temporary(wanted.get(name)) and content_of(wanted[name]) == content_of(written.get(name))}
+            check_restored(names - rewritten, wanted, before, after, skipped)
             for name in before.keys() | after.keys():
                 if name not in names or (name in before and before[name]["index"] != index):
                     assert before.get(name) == after.get(name), f"the undo of {index} has overwritten {name}"

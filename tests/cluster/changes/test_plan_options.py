@@ -1,8 +1,8 @@
 """What undo, revert, copy and rename share: pages, planned_at, retries and limits."""
 import cluster as harness
 from audit_log import AuditLog
-from plans import (OPERATIONS_MAX, carry_out, changes_at, contents, numbered, outline, preview, preview_pages, ready, send,
-                   write)
+from plans import (OPERATIONS_MAX, carry_out, changes_at, contents, listed, numbered, outline, preview, preview_pages, ready,
+                   send, write)
 from stores import expect
 
 
@@ -119,13 +119,14 @@ def test_a_retry_gets_the_first_response(cluster, name):
         assert contents(client, folder)["00000"] == "later"
 
 
-def test_a_retry_of_a_plan_without_changes_writes_nothing_later(cluster, name):
+def test_a_retry_of_a_plan_without_changes_is_planned_again(cluster, name):
     client, key = ready(cluster), {"Idempotency-Key": name}
     write(client, {f"{name}/a": "1", f"{name}/b": "1"})
     route = {"source": f"{name}/a", "to": f"{name}/b", "overwrite": True}
-    first = expect(send(client, "copy", key, **route), 200)
+    assert "index" not in expect(send(client, "copy", key, **route), 200).json
     write(client, {f"{name}/b": "2"})
-    assert send(client, "copy", key, **route).json == first.json and contents(client, f"{name}/b") == {"": "2"}
+    assert "Idempotency-Replayed" not in expect(send(client, "copy", key, **route), 200).headers
+    assert contents(client, f"{name}/b") == {"": "1"}
 
 
 def test_retries_that_overlap_are_applied_once(cluster, name):
@@ -152,6 +153,15 @@ def test_the_largest_plan(cluster, name):
     done = carry_out(client, "copy", source=p + "a/", to=p + "b/")
     assert (len(done["skipped"]), done["unchanged"], done["truncated"]) == (OPERATIONS_MAX, OPERATIONS_MAX + 1, True)
     assert contents(client, p + "c/") == {}
+
+
+def test_a_plan_that_times_out_is_whole_or_absent(cluster, name):
+    client, p = ready(cluster), f"{name}/"
+    write(client, numbered(p + "a/", 5000, "x"))
+    response = client.request("POST", "/v1/copy?timeout=1ms", {"from": p + "a/", "to": p + "b/"})
+    outcome = "applied" if response.status == 200 else expect(response, 504).json["outcome"]
+    count = len(listed(client, p + "b/", f"&at={write(client, {p + 'later': ''})}"))
+    assert count in {"applied": [5000], "not_applied": [0], "unknown": [0, 5000]}[outcome]
 
 
 def test_a_plan_that_exceeds_a_body(cluster, name):

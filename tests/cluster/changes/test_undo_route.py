@@ -1,9 +1,12 @@
 """POST /v1/undo and /v1/revert."""
 import base64
+import re
+import time
 
 import cluster as harness
 from client import parse_time
 from plans import carry_out, changes_at, contents, outline, preview, ready, send, write
+from process_clock import HOUR, ProcessClock
 from stores import eventually, expect
 
 
@@ -151,6 +154,27 @@ def test_a_revert_of_everything_and_its_moments(make_cluster):
     expect(send(client, "revert", all=True, to=good), 410, "index_too_old")
     expect(send(client, "undo", indexes=[bad]), 410, "index_too_old")
     expect(send(client, "copy", source="a", to="z", planned_at=good), 410, "index_too_old")
+
+
+def test_a_revert_refuses_a_moment_in_doubt(make_cluster):
+    def shift(wall_seconds, boot_seconds):
+        clock.shift(wall_seconds, boot_seconds)
+        goal = time.time() + wall_seconds - 30
+        eventually(lambda: parse_time(client.get("a", "?details=true").headers["Cairn-Now"]) > goal, "the cluster follows")
+
+    cluster = make_cluster(1, start=False)
+    clock = ProcessClock(cluster.directory)
+    cluster.nodes[0].environment.update(clock.environment)
+    client = ready(cluster.start())
+    early = write(client, {"a": "early"})
+    shift(HOUR, HOUR)
+    good = write(client, {"a": "good"})
+    shift(3 * HOUR, HOUR)  # the machine was paused
+    write(client, {"a": "bad"})
+    for dry_run in (True, False):
+        detail = expect(send(client, "revert", name="a", to="10m", dry_run=dry_run), 400).json["detail"]
+        assert re.findall(r"index (\d+)", detail) == [str(good), str(early)], detail
+    assert contents(client, "a") == {"": "bad"}
 
 
 def test_wrong_reverts(cluster, name):

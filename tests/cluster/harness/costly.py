@@ -86,6 +86,10 @@ def requests(node):
     yield "search tied values", http("GET", "/v1/values?only=leases,tied&prefix=tied/&search=nothing"), 200
     yield "delete a lease with 10,000 values", http("DELETE", "/v1/values/leases/0"), 200
     yield "delete 10 such leases", http("DELETE", "/v1/values?prefix=leases/"), 409
+    yield "transaction: 10,000 puts", transaction([{"put": {"name": f"many/{i}", "value": "x"}} for i in range(10000)]), 200
+    yield "transaction: 10,000 gets", transaction([{"get": {"name": f"many/{i}"}} for i in range(10000)]), 200
+    yield "copy 10,000 values", http("POST", "/v1/copy?timeout=60s", _text({"from": "many/", "to": "copied/"})), 200
+    yield "rename too many values", http("POST", "/v1/rename?timeout=60s", _text({"from": "many/", "to": "moved/"})), 409
 
 
 def floods(node):
