@@ -134,6 +134,10 @@ def test_an_old_backup_has_whole_transactions_and_no_comments(make_cluster, dire
         client.put("later", "", comment="saved")
     restored = restore(make_cluster, cluster, continuous).nodes[0].client()
     assert [comment_of(restored, name) for name in ("second", "later")] == [None, "saved"]
+    cairn(cluster, "backup", full)
+    refused = cairn(cluster, "restore", full, "--data-dir", f"{full}-data", program=old, status=None)
+    assert refused.returncode and "upgrade" in refused.stderr, refused
+    assert "corrupt" in cairn(cluster, "restore", continuous, "--data-dir", f"{full}-data", program=old, status=1).stderr
 
 
 def old_outline(cluster: harness.Cluster, old: str, *words: object) -> dict[str, str]:
@@ -156,7 +160,7 @@ def differences(plan: Json, old: dict[str, str]) -> list[tuple[str, str | None, 
 def test_the_node_plans_as_the_old_command_line_does(make_cluster):
     old, cluster = old_program(24), make_cluster(1, ["--unsafe-no-fsync"])
     client, found, count = ready(cluster), collections.defaultdict(list), 0
-    for seed in range(int(os.environ.get("PLAN_SEEDS", 30))):
+    for seed in range(30):
         history = History(client, f"{seed}/", seed)
         indexes = [index for index, _, _ in history.writes]
         chosen = [[index] for index in indexes[-5:] + indexes[:1]] + [indexes[-4::2], [f"{indexes[-6]}-{indexes[-2]}"]]
