@@ -195,6 +195,7 @@ service_sources = files(
 
 # undo, revert, copy and rename: the planner, and the call that runs it on a node
 plan_sources = files(
+  'plan/collector.cc',
   'plan/copy.cc',
   'plan/plan_call.cc',
   'plan/planner.cc',

@@ -31,6 +31,10 @@ struct Value {
     bool is_temporary() const { return expire_ns != 0 || lease; }
 };
 
+inline std::size_t content_bytes(const std::optional<Value>& value) {
+    return value ? value->bytes.or_empty().size() : 0;
+}
+
 // One event of the history.
 struct Change {
     std::string name;

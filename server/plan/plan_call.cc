@@ -6,7 +6,7 @@
 
 #include "fsm/transaction.h"
 #include "server/base/clock.h"
-#include "server/base/duration.h"
+#include "server/plan/collector.h"
 #include "server/plan/planner.h"
 #include "server/plan/searches.h"
 #include "server/plan/service_reads.h"
@@ -17,153 +17,9 @@ namespace {
 
 using server::Awaitable;
 using server::Cause;
-using server::Reason;
 
-constexpr std::size_t preview_bytes_max = std::size_t{2} << 20;
 constexpr std::size_t preview_examined_max = 100'000;
-constexpr std::size_t listed_conflicts_max = 1000;
-constexpr std::size_t listed_skips_max = 10'000;
 constexpr std::size_t undone_indexes_max = 10'000;  // each takes a read
-
-std::size_t bytes_in(const std::optional<Value>& value) {
-    return value ? value->bytes.or_empty().size() : 0;
-}
-
-// Collects the items of a plan, as far as one response and one transaction can have them.
-class Collector {
- public:
-    Collector(bool is_dry_run, fsm::Version version, std::size_t body_bytes_max)
-        : is_dry_run_(is_dry_run),
-          is_large_allowed_(version >= fsm::large_transactions_version),
-          body_bytes_max_(body_bytes_max) {}
-
-    bool add(Item item);
-    // Moves the content out of the items. `now_ns` is for the time that values have left.
-    server::v1::Transaction take_transaction(std::int64_t now_ns);
-
-    PlanResult result;
-    Names depended_names;  // see find_outdating_change()
-    std::size_t change_count = 0;
-    std::size_t held_bytes = 0;
-    std::size_t written_bytes = 0;
-    bool is_too_large = false;
-
- private:
-    // Before its version, a put with a condition returns the old value, and results are limited.
-    bool needs_own_check(const Item& item) const {
-        return !is_large_allowed_ && item.wanted &&
-               bytes_in(item.now) > fsm::returned_bytes_max / fsm::small_transaction_operations_max;
-    }
-    void count_change(const Item& item);
-    void add_operations(const Item& item, std::int64_t now_ns,
-                        server::v1::Transaction& transaction) const;
-
-    const bool is_dry_run_;
-    const bool is_large_allowed_;
-    const std::size_t body_bytes_max_;
-    std::size_t operation_count_ = 0;
-    std::size_t conflict_count_ = 0;
-    std::size_t skip_count_ = 0;
-};
-
-bool Collector::add(Item item) {
-    const std::size_t name_bytes = item.name.size() + item.source.size();
-    const bool is_change = item.change_count() != 0;
-    result.has_conflicts = result.has_conflicts || item.kind == Item::Kind::conflict;
-    if (is_dry_run_) {
-        held_bytes += sizeof(Item) + name_bytes + bytes_in(item.now) + bytes_in(item.wanted);
-        result.items.push_back(std::move(item));
-        return held_bytes < preview_bytes_max;
-    }
-    if (!is_change && item.kind == Item::Kind::skipped && ++skip_count_ > listed_skips_max) {
-        result.is_truncated = true;
-        return true;
-    }
-    if (item.reason != Item::Reason::temporary && item.reason != Item::Reason::lease &&
-        item.reason != Item::Reason::conflict) {
-        depended_names.insert(item.name);
-        if (!item.source.empty()) {
-            depended_names.insert(item.source);
-        }
-    }
-    if (is_change) {
-        count_change(item);
-    } else {
-        item.now.reset();
-        item.wanted.reset();
-    }
-    if (item.now && !needs_own_check(item)) {
-        item.now->bytes = nullptr;
-    }
-    conflict_count_ += item.kind == Item::Kind::conflict ? 1 : 0;
-    held_bytes += 2 * (sizeof(Item) + name_bytes) + bytes_in(item.now) + bytes_in(item.wanted);
-    result.items.push_back(std::move(item));
-    return !is_too_large && conflict_count_ < listed_conflicts_max;
-}
-
-void Collector::count_change(const Item& item) {
-    constexpr std::size_t operation_bytes = 24;
-    const std::size_t operations =
-        1U + (item.source.empty() ? 0 : 1) + (needs_own_check(item) ? 1 : 0);
-    change_count += item.change_count();
-    operation_count_ += operations;
-    written_bytes += operations * operation_bytes + item.name.size() + item.source.size() +
-                     (item.kind == Item::Kind::change ? bytes_in(item.wanted) : 0);
-    is_too_large =
-        written_bytes > body_bytes_max_ ||
-        (is_large_allowed_
-             ? std::cmp_greater(change_count, fsm::transaction_operations_max)
-             : std::cmp_greater(operation_count_, fsm::small_transaction_operations_max));
-}
-
-server::v1::Transaction Collector::take_transaction(std::int64_t now_ns) {
-    server::v1::Transaction transaction;
-    transaction.set_omits_prev_values(is_large_allowed_);
-    for (Item& item : result.items) {
-        if (item.change_count() != 0) {
-            add_operations(item, now_ns, transaction);
-        }
-        for (std::optional<Value>* const value : {&item.now, &item.wanted}) {
-            if (value->has_value()) {
-                (*value)->bytes = nullptr;
-            }
-        }
-    }
-    return transaction;
-}
-
-void Collector::add_operations(const Item& item, std::int64_t now_ns,
-                               server::v1::Transaction& transaction) const {
-    const auto add = [&transaction](const std::string& name, Index index, bool deletes) {
-        server::v1::TransactionOperation& operation = *transaction.add_operations();
-        if (deletes) {
-            fsm::set_any_name(name, *operation.mutable_delete_());
-            operation.mutable_delete_()->set_prev_index(index);
-        } else {
-            fsm::set_any_name(name, *operation.mutable_check());
-            operation.mutable_check()->set_index(index);
-        }
-    };
-    const bool is_put = item.kind == Item::Kind::change && item.wanted;
-    if (!is_put || needs_own_check(item)) {
-        add(item.name, item.now->index, !item.wanted);
-    }
-    if (is_put) {
-        server::Put put{.name = item.name, .value = std::string(*item.wanted->bytes)};
-        put.create = !item.now;
-        if (item.now && !needs_own_check(item)) {
-            put.prev_index = item.now->index;
-        }
-        if (item.wanted->expire_ns != 0) {
-            put.ttl_ns =
-                std::clamp<std::int64_t>(item.wanted->expire_ns - now_ns, 1, fsm::ttl_ns_max);
-        }
-        move_put(put, *transaction.add_operations()->mutable_put());
-    }
-    if (!item.source.empty()) {
-        add(item.source, item.wanted->index, item.deletes_source());
-    }
-}
 
 Problem changed_since(std::string_view name, std::string_view moment) {
     return {Cause::wrong_index, (name.empty() ? "A value" : server::shown(name)) +
@@ -342,11 +198,8 @@ Awaitable<PlanResult> PlanRun::replay(Index index) {
 }
 
 Problem PlanRun::too_large() const {
-    return {Cause::conflict,
-            "The changes are too many or too large for one transaction. This command makes them in "
-            "steps: " +
-                command_for(call_.request),
-            Reason::too_many_changes};
+    return too_many_changes(call_.request,
+                            "The changes are too many or too large for one transaction.");
 }
 
 Awaitable<Result<PlanResult>> serve(server::Service& service, server::Context& context,

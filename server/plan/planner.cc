@@ -216,9 +216,21 @@ Procedure<Result<std::optional<Change>>> find_outdating_change(const Request& re
     co_return found;
 }
 
-std::string command_for(const Request& request) {
-    return "cairn " +
-           std::visit([](const auto& action) { return command_words(action); }, request.action);
+Problem too_many_changes(const Request& request, std::string_view sentence) {
+    const auto* const undo = std::get_if<Undo>(&request.action);
+    const auto* const copy = std::get_if<Copy>(&request.action);
+    const bool has_other_options = request.names || (undo != nullptr && undo->restores_ttls) ||
+                                   (copy != nullptr && (copy->prunes || request.skips_conflicts));
+    return {
+        server::Cause::conflict,
+        std::string(sentence) +
+            (has_other_options
+                 ? " Send them in parts, with \"names\". Without your other options, this"
+                 : " This") +
+            " command makes them in steps: cairn " +
+            std::visit([](const auto& action) { return command_words(action); }, request.action) +
+            (undo != nullptr && request.skips_conflicts ? " --skip-conflicts" : ""),
+        server::Reason::too_many_changes};
 }
 
 }  // namespace cairn::plan

@@ -9,7 +9,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
-#include <string>
+#include <string_view>
 
 #include "server/plan/plan.h"
 #include "server/plan/reads.h"
@@ -45,7 +45,8 @@ Procedure<Result<std::optional<Change>>> find_outdating_change(const Request& re
 // Whether it only creates, renews or ends a temporary value, such as a lock.
 bool is_temporary_change(const Change& change);
 
-// The command line that carries the request out in steps, such as "cairn undo 12 14-17".
-std::string command_for(const Request& request);
+// The problem for a plan beyond a limit, which `sentence` names. It adds the command that carries
+// the request out in steps.
+Problem too_many_changes(const Request& request, std::string_view sentence);
 
 }  // namespace cairn::plan

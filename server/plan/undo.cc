@@ -12,10 +12,6 @@ namespace {
 
 using server::Cause;
 
-std::size_t content_bytes(const std::optional<Value>& value) {
-    return value ? value->bytes.or_empty().size() : 0;
-}
-
 class UndoPlanner {
  public:
     UndoPlanner(const Undo& undo, Planning& planning, PageBuilder& page)
@@ -283,11 +279,8 @@ std::vector<std::string_view> UndoPlanner::names_if(const Predicate& predicate) 
 }
 
 Problem UndoPlanner::too_large() const {
-    return {Cause::conflict,
-            "The changes are too large for the memory of this node. This command undoes them in "
-            "steps: " +
-                command_for(page_.request()),
-            server::Reason::too_many_changes};
+    return too_many_changes(page_.request(),
+                            "The changes are too large for the memory of this node.");
 }
 
 }  // namespace

@@ -1,0 +1,125 @@
+#include "server/plan/collector.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "fsm/transaction.h"
+
+namespace cairn::plan {
+namespace {
+
+constexpr std::size_t preview_bytes_max = std::size_t{2} << 20;
+constexpr std::size_t listed_conflicts_max = 1000;
+constexpr std::size_t listed_skips_max = 10'000;
+
+}  // namespace
+
+bool Collector::needs_own_check(const Item& item) const {
+    return !is_large_allowed_ && item.wanted &&
+           content_bytes(item.now) >
+               fsm::returned_bytes_max / fsm::small_transaction_operations_max;
+}
+
+bool Collector::add(Item item) {
+    const std::size_t name_bytes = item.name.size() + item.source.size();
+    const bool is_change = item.change_count() != 0;
+    result.has_conflicts = result.has_conflicts || item.kind == Item::Kind::conflict;
+    if (is_dry_run_) {
+        held_bytes +=
+            sizeof(Item) + name_bytes + content_bytes(item.now) + content_bytes(item.wanted);
+        result.items.push_back(std::move(item));
+        return held_bytes < preview_bytes_max;
+    }
+    if (!is_change && item.kind == Item::Kind::skipped && ++skip_count_ > listed_skips_max) {
+        result.is_truncated = true;
+        return true;
+    }
+    if (item.reason != Item::Reason::temporary && item.reason != Item::Reason::lease &&
+        item.reason != Item::Reason::conflict) {
+        depended_names.insert(item.name);
+        if (!item.source.empty()) {
+            depended_names.insert(item.source);
+        }
+    }
+    if (is_change) {
+        count_change(item);
+    } else {
+        item.now.reset();
+        item.wanted.reset();
+    }
+    if (item.now && !needs_own_check(item)) {
+        item.now->bytes = nullptr;
+    }
+    conflict_count_ += item.kind == Item::Kind::conflict ? 1 : 0;
+    held_bytes +=
+        2 * (sizeof(Item) + name_bytes) + content_bytes(item.now) + content_bytes(item.wanted);
+    result.items.push_back(std::move(item));
+    return !is_too_large && conflict_count_ < listed_conflicts_max;
+}
+
+void Collector::count_change(const Item& item) {
+    constexpr std::size_t operation_bytes = 24;
+    const std::size_t operations =
+        1U + (item.source.empty() ? 0 : 1) + (needs_own_check(item) ? 1 : 0);
+    change_count += item.change_count();
+    operation_count_ += operations;
+    written_bytes += operations * operation_bytes + item.name.size() + item.source.size() +
+                     (item.kind == Item::Kind::change ? content_bytes(item.wanted) : 0);
+    is_too_large =
+        written_bytes > body_bytes_max_ ||
+        (is_large_allowed_
+             ? std::cmp_greater(change_count, fsm::transaction_operations_max)
+             : std::cmp_greater(operation_count_, fsm::small_transaction_operations_max));
+}
+
+server::v1::Transaction Collector::take_transaction(std::int64_t now_ns) {
+    server::v1::Transaction transaction;
+    transaction.set_omits_prev_values(is_large_allowed_);
+    for (Item& item : result.items) {
+        if (item.change_count() != 0) {
+            add_operations(item, now_ns, transaction);
+        }
+        for (std::optional<Value>* const value : {&item.now, &item.wanted}) {
+            if (value->has_value()) {
+                (*value)->bytes = nullptr;
+            }
+        }
+    }
+    return transaction;
+}
+
+void Collector::add_operations(const Item& item, std::int64_t now_ns,
+                               server::v1::Transaction& transaction) const {
+    const auto add = [&transaction](const std::string& name, Index index, bool deletes) {
+        server::v1::TransactionOperation& operation = *transaction.add_operations();
+        if (deletes) {
+            fsm::set_any_name(name, *operation.mutable_delete_());
+            operation.mutable_delete_()->set_prev_index(index);
+        } else {
+            fsm::set_any_name(name, *operation.mutable_check());
+            operation.mutable_check()->set_index(index);
+        }
+    };
+    const bool is_put = item.kind == Item::Kind::change && item.wanted;
+    if (!is_put || needs_own_check(item)) {
+        add(item.name, item.now->index, !item.wanted);
+    }
+    if (is_put) {
+        server::Put put{.name = item.name, .value = std::string(*item.wanted->bytes)};
+        put.create = !item.now;
+        if (item.now && !needs_own_check(item)) {
+            put.prev_index = item.now->index;
+        }
+        if (item.wanted->expire_ns != 0) {
+            put.ttl_ns =
+                std::clamp<std::int64_t>(item.wanted->expire_ns - now_ns, 1, fsm::ttl_ns_max);
+        }
+        move_put(put, *transaction.add_operations()->mutable_put());
+    }
+    if (!item.source.empty()) {
+        add(item.source, item.wanted->index, item.deletes_source());
+    }
+}
+
+}  // namespace cairn::plan
