@@ -139,7 +139,7 @@ def test_the_command_line_signs_in_as_a_user(make_cluster):
                       [f"--user=alice:{password}", "--token-file", cluster.token_path]):
         commands.done(cairn("get", "app/a", *arguments), 2)
     for arguments in (["--user", f"alice:{password}"], [f"--user=alice:{password}"]):
-        index, _ = (cluster.nodes[0].client().put("app/b", value).json["index"] for value in ("first", "later"))
+        _, index, _ = (cluster.nodes[0].client().put("app/b", value).json["index"] for value in ("old", "undone", "later"))
         hint = cairn("undo", str(index), *arguments)
         assert b"--user alice" in hint.stdout + hint.stderr, hint
     created = cairn("token", "create", "job", "--backup", "--user=root", CAIRN_PASSWORD=users.password_of("root"))
