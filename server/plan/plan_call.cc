@@ -46,6 +46,10 @@ class PlanRun {
  private:
     Awaitable<std::optional<Problem>> plan();
     Awaitable<std::optional<Problem>> resolve(server::Moment moment, Revert& revert);
+    Awaitable<std::optional<Problem>> check_same_moment(const Revert& revert, std::int64_t ago_ns);
+    // Returns the time of the newest change under the prefix up to that index, or 0.
+    Awaitable<Result<std::int64_t>> last_change_ns(std::string prefix, Index until);
+    Awaitable<Result<server::ListChanges::Answer>> find(server::FindChanges query);
     Awaitable<std::optional<Problem>> check_unchanged();
     Awaitable<std::optional<Problem>> write();
     Problem too_large() const;
@@ -107,23 +111,63 @@ Awaitable<std::optional<Problem>> PlanRun::plan() {
     co_return std::nullopt;
 }
 
+Awaitable<Result<server::ListChanges::Answer>> PlanRun::find(server::FindChanges query) {
+    Result<server::ListChanges::Answer> found = co_await service_.call(context_, std::move(query));
+    // Only a denial has the line that the request needs in the audit log.
+    context_.receipt.is_settled =
+        !found && end_of(found.error().cause).kind == server::RequestEnd::Kind::denied;
+    co_return found;
+}
+
 // No change is between a moment and itself, so this only looks the moment up.
 Awaitable<std::optional<Problem>> PlanRun::resolve(server::Moment moment, Revert& revert) {
     revert.to = moment.index;
     if (moment.utc_ns) {
-        server::FindChanges find{revert.prefix.value_or(revert.name.value_or("")),
-                                 {.since = moment, .until = moment, .needs_exact_until = true}};
-        const Result<server::ListChanges::Answer> found =
-            co_await service_.call(context_, std::move(find));
+        const auto found =
+            co_await find({revert.prefix.value_or(revert.name.value_or("")),
+                           {.since = moment, .until = moment, .needs_exact_until = true}});
         if (!found) {
-            context_.receipt.discard_preparation(found.error().cause);
             co_return found.error();
         }
         revert.to = context_.receipt.served->index;
-        context_.receipt = {};
     }
     collector_.result.to = revert.to;
+    if (moment.ago_ns && call_.planned_at) {
+        co_return co_await check_same_moment(revert, *moment.ago_ns);
+    }
     co_return std::nullopt;
+}
+
+// The duration has counted back from the preview, which was at some time after `planned_at`. All
+// such times give the same plan, unless one of the values changed in the period that they cover.
+Awaitable<std::optional<Problem>> PlanRun::check_same_moment(const Revert& revert,
+                                                             std::int64_t ago_ns) {
+    const Result<std::int64_t> planned_ns = co_await last_change_ns("", planning_.index);
+    if (!planned_ns) {
+        co_return planned_ns.error();
+    }
+    for (const std::optional<std::string>& prefix : {revert.prefix, revert.name}) {
+        const Result<std::int64_t> changed_ns =
+            prefix ? co_await last_change_ns(*prefix, revert.to) : 0;
+        if (!changed_ns) {
+            co_return changed_ns.error();
+        }
+        if (*changed_ns != 0 && *changed_ns > *planned_ns - ago_ns) {
+            co_return server::invalid(
+                "That duration may mean another moment now than in the preview. With "
+                "\"planned_at\", pass the index that the preview has returned as \"to\".");
+        }
+    }
+    co_return std::nullopt;
+}
+
+Awaitable<Result<std::int64_t>> PlanRun::last_change_ns(std::string prefix, Index until) {
+    const auto found = co_await find(
+        {std::move(prefix), {.until = server::Moment{until}, .limit = 1, .keys_only = true}});
+    if (!found) {
+        co_return found.error();
+    }
+    co_return found->changes.empty() ? 0 : found->changes.front().time_ns;
 }
 
 // The conditions of the write cover only the time since the state was read.
@@ -161,6 +205,9 @@ Awaitable<std::optional<Problem>> PlanRun::write() {
     Problem problem = output.error();
     if (problem.cause == Cause::wrong_index && !problem.failed.empty()) {
         problem.detail = changed_since(problem.failed.front().name, "it was read").detail;
+    }
+    if (problem.cause == Cause::quota_exceeded && !call_.guard.comment.empty()) {
+        problem.detail += " The comment counts too, once for each value.";
     }
     co_return problem;
 }

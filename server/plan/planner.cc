@@ -81,7 +81,8 @@ std::string command_words(const Undo& undo) {
     for (const IndexRange& range : undo.ranges) {
         words += ' ' + range_text(range);
     }
-    return undo.ranges.size() > shown_ranges_max ? "undo INDEX…" : words;
+    return (undo.ranges.size() > shown_ranges_max ? "undo INDEX…" : words) +
+           (undo.restores_ttls ? " --restore-ttls" : "");
 }
 
 // The flags come first, so that names with a dash can follow "--".
@@ -95,7 +96,8 @@ std::string operand_words(std::initializer_list<std::string_view> names) {
 }
 
 std::string command_words(const Revert& revert) {
-    const std::string name = revert.name.value_or(revert.prefix.value_or(""));
+    const bool is_name = revert.name && (!revert.prefix || revert.prefix == *revert.name + '/');
+    const std::string& name = is_name ? *revert.name : *revert.prefix;
     return "revert --to " + std::to_string(revert.to) +
            (name.empty() ? " --all" : operand_words({name}));
 }
@@ -103,6 +105,21 @@ std::string command_words(const Revert& revert) {
 std::string command_words(const Copy& copy) {
     return std::string(copy.is_rename ? "rename" : "copy") +
            (copy.overwrites ? " --overwrite" : "") + operand_words({copy.from, copy.to});
+}
+
+// These return whether that command lacks a part of the request, apart from its names.
+bool lacks_flags(const Undo& /*undo*/, const Request& /*request*/) {
+    return false;
+}
+
+bool lacks_flags(const Revert& revert, const Request& /*request*/) {
+    const std::string prefix = revert.prefix.value_or("");
+    return !prefix.empty() &&
+           (!prefix.ends_with('/') || (revert.name && prefix != *revert.name + '/'));
+}
+
+bool lacks_flags(const Copy& copy, const Request& request) {
+    return copy.prunes || request.skips_conflicts;
 }
 
 // The folder whose values a plan reads, also if it has no item for them.
@@ -218,9 +235,10 @@ Procedure<Result<std::optional<Change>>> find_outdating_change(const Request& re
 
 Problem too_many_changes(const Request& request, std::string_view sentence) {
     const auto* const undo = std::get_if<Undo>(&request.action);
-    const auto* const copy = std::get_if<Copy>(&request.action);
-    const bool has_other_options = request.names || (undo != nullptr && undo->restores_ttls) ||
-                                   (copy != nullptr && (copy->prunes || request.skips_conflicts));
+    const bool has_other_options =
+        request.names ||
+        std::visit([&](const auto& action) { return lacks_flags(action, request); },
+                   request.action);
     return {
         server::Cause::conflict,
         std::string(sentence) +

@@ -2,7 +2,8 @@
 // it for the API, and the command line for older nodes and for plans beyond the node's memory.
 //
 // It has no I/O and no clock, and runs on any thread, one at a time. Arguments by reference must
-// outlive a procedure. An exception of Reads or of the sink passes through to whoever resumed it.
+// outlive a procedure. An exception of Reads or of the sink reaches the code that has resumed the
+// procedure.
 #pragma once
 
 #include <cstddef>

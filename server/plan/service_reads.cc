@@ -77,7 +77,7 @@ server::Task ServiceReads::make_call(Call& call, std::optional<server::ResultOf<
 std::optional<Problem> ServiceReads::check_limits(std::size_t more_bytes) {
     if (context_.is_client_gone || std::chrono::steady_clock::now() > deadline_) {
         return Problem{Cause::timeout,
-                       "The plan wasn't ready in time; choose a smaller folder, or a longer "
+                       "The plan wasn't ready in time; change less at once, or choose a longer "
                        "timeout, such as ?timeout=60s."};
     }
     if (charge_.try_set(held_bytes_() + more_bytes)) {

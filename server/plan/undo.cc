@@ -30,26 +30,37 @@ class UndoPlanner {
         bool is_gone = false;            // that change has deleted it
         bool has_lost_lock = false;      // a later lock with this name has ended
         std::optional<Change> conflict;  // the newest
+        bool was_changed = true;         // by the undone writes, all together
+        bool is_on_page = false;
+        const std::string* source = nullptr;  // the name from which an undone write has moved it
     };
 
     Procedure<std::optional<Problem>> read_range(IndexRange range);
     void add_undone(Change& change);
+    // Returns whether there are names beyond the page.
+    bool keep_page();
     void add_other(Change& change);
     Procedure<std::optional<Problem>> read_conflicting_values();
+    Procedure<std::optional<Problem>> find_renewals();
     Procedure<std::optional<Problem>> mark_leases();
-    void add_item(const std::string& name, Target& target);
+    void add_item(const std::string& name, const Target& target);
+    std::optional<Omission> omission_for_source(const Target& target) const;
 
     bool is_restored(const Target& target) const;
     std::optional<Omission> omission_of(std::string_view name, const Target& target) const;
     template <class Predicate>
     std::vector<std::string_view> names_if(const Predicate& predicate) const;
-    bool has_room() const { return planning_.held_bytes <= planning_.held_bytes_max; }
+    bool fits_memory() const { return planning_.held_bytes <= planning_.held_bytes_max; }
     Problem too_large() const;
 
     const Undo& undo_;
     Planning& planning_;
     PageBuilder& page_;
-    std::map<std::string, Target, std::less<>> targets_;
+    using Targets = std::map<std::string, Target, std::less<>>;
+    Targets targets_;
+    // The deletion that add_undone() got last, if that was its last change. A rename writes each
+    // target right before it deletes the source.
+    const Targets::value_type* deleted_ = nullptr;
 };
 
 Procedure<std::optional<Problem>> UndoPlanner::run() {
@@ -57,10 +68,7 @@ Procedure<std::optional<Problem>> UndoPlanner::run() {
     for (auto range = undo_.ranges.rbegin(); range != undo_.ranges.rend() && !problem; ++range) {
         problem = co_await read_range(*range);
     }
-    const bool has_more = targets_.size() > page_.request().items_max;
-    while (targets_.size() > page_.request().items_max) {
-        targets_.erase(std::prev(targets_.end()));
-    }
+    const bool has_more = keep_page();
     // The conditions of a write wouldn't do: they miss a name that was created and deleted again.
     const std::vector<std::string_view> names = names_if(
         [this](std::string_view name, const Target& target) { return !omission_of(name, target); });
@@ -74,17 +82,19 @@ Procedure<std::optional<Problem>> UndoPlanner::run() {
     if (!problem) {
         problem = co_await read_conflicting_values();
     }
+    if (!problem && undo_.restores_ttls) {
+        problem = co_await find_renewals();
+    }
     if (!problem) {
         problem = co_await mark_leases();
     }
     if (problem) {
         co_return problem;
     }
-    for (auto& [name, target] : targets_) {
-        if (!page_.begin(name)) {
-            break;
+    for (const auto& [name, target] : targets_) {
+        if (target.is_on_page && page_.begin(name)) {
+            add_item(name, target);
         }
-        add_item(name, target);
     }
     if (has_more) {
         page_.end_early();
@@ -98,7 +108,7 @@ Procedure<std::optional<Problem>> UndoPlanner::read_range(IndexRange range) {
     const auto take = [&](Change& change) {
         has_changes = true;
         add_undone(change);
-        return has_room();
+        return fits_memory();
     };
     for (Index index = range.last; index >= range.first && range.last <= planning_.index; --index) {
         const Result<std::size_t> hidden =
@@ -113,7 +123,7 @@ Procedure<std::optional<Problem>> UndoPlanner::read_range(IndexRange range) {
                                   ", so it can't undo them all; use another token, or cairn revert "
                                   "for your own folder."};
         }
-        if (!has_room()) {
+        if (!fits_memory()) {
             co_return too_large();
         }
     }
@@ -129,12 +139,20 @@ Procedure<std::optional<Problem>> UndoPlanner::read_range(IndexRange range) {
 
 // Changes come newest first, and a name can have several in one entry.
 void UndoPlanner::add_undone(Change& change) {
-    if (change.name <= page_.request().after || !page_.request().selects(change.name)) {
+    const Targets::value_type* const deleted = std::exchange(deleted_, nullptr);
+    if (!page_.request().selects(change.name)) {
         return;
     }
     const auto [entry, is_newest] = targets_.try_emplace(std::move(change.name));
     Target& target = entry->second;
     target.first_index = change.index;
+    if (!change.after && !change.is_expiry) {
+        deleted_ = &*entry;
+    } else if (deleted != nullptr && deleted->second.first_index == change.index &&
+               deleted->second.then && change.after &&
+               *deleted->second.then->bytes == *change.after->bytes) {
+        target.source = &deleted->first;
+    }
     if (is_newest) {
         constexpr std::size_t overhead_bytes = 400;
         planning_.held_bytes += overhead_bytes + entry->first.size() + content_bytes(change.after);
@@ -156,6 +174,32 @@ void UndoPlanner::add_undone(Change& change) {
         target.then = has_expired ? std::nullopt : std::move(change.before);
         planning_.held_bytes += content_bytes(target.then);
     }
+}
+
+// The sources of the page's names stay too, because their fate decides that of their targets.
+bool UndoPlanner::keep_page() {
+    Names sources;
+    auto next = targets_.upper_bound(page_.request().after);
+    for (std::size_t count = 0; next != targets_.end() && count < page_.request().items_max;
+         ++count, ++next) {
+        next->second.is_on_page = true;
+        if (next->second.source != nullptr) {
+            sources.insert(*next->second.source);
+        }
+    }
+    const bool has_more = next != targets_.end();
+    std::erase_if(targets_, [&](const Targets::value_type& entry) {
+        const auto& [name, target] = entry;
+        const bool is_erased = !target.is_on_page && !sources.contains(name);
+        planning_.held_bytes -=
+            is_erased ? content_bytes(target.now) + content_bytes(target.then) : 0;
+        return is_erased;
+    });
+    for (auto& [name, target] : targets_) {
+        target.was_changed = !is_restored(target);
+        target.source = target.is_on_page ? target.source : nullptr;
+    }
+    return has_more;
 }
 
 void UndoPlanner::add_other(Change& change) {
@@ -201,7 +245,7 @@ Procedure<std::optional<Problem>> UndoPlanner::read_conflicting_values() {
                 targets_.find(change.name)->second.now = std::move(change.after);
                 --missing_count;
             }
-            return missing_count != 0 && has_room();
+            return missing_count != 0 && fits_memory();
         };
         ChangesQuery query{common_prefix(names), index - 1, index};
         do {
@@ -211,11 +255,30 @@ Procedure<std::optional<Problem>> UndoPlanner::read_conflicting_values() {
             }
             query.after = std::ranges::all_of(page->changes, take) ? std::move(page->next) : "";
         } while (!query.after.empty());
-        if (!has_room()) {
+        if (!fits_memory()) {
             co_return too_large();
         }
         if (missing_count != 0) {
             co_return Problem{Cause::forbidden, "The rights of this token have changed."};
+        }
+    }
+    co_return std::nullopt;
+}
+
+// Somebody may rely on a value that they have renewed, and the history doesn't show that.
+Procedure<std::optional<Problem>> UndoPlanner::find_renewals() {
+    for (auto& [name, target] : targets_) {
+        if (!target.now || target.now->expire_ns == 0 || target.conflict ||
+            omission_of(name, target)) {
+            continue;
+        }
+        Result<std::optional<Value>> now = co_await planning_.reads.get(name, planning_.index);
+        if (!now) {
+            co_return now.error();
+        }
+        if (now->has_value() && !has_same_expiry(**now, *target.now)) {
+            target.now->expire_ns = (*now)->expire_ns;
+            target.conflict = Change{name};
         }
     }
     co_return std::nullopt;
@@ -236,20 +299,45 @@ Procedure<std::optional<Problem>> UndoPlanner::mark_leases() {
     co_return std::nullopt;
 }
 
-void UndoPlanner::add_item(const std::string& name, Target& target) {
-    const bool is_unchanged = is_restored(target);
-    const std::optional<Omission> omission = omission_of(name, target);
-    Item item{name, std::move(target.now), std::move(target.then)};
-    if (is_unchanged) {
+void UndoPlanner::add_item(const std::string& name, const Target& target) {
+    Item item{name, target.now, target.then};
+    const bool is_renewed = target.conflict && target.conflict->index == 0;
+    if (is_restored(target)) {
         page_.add_unchanged(std::move(item));
+    } else if (is_renewed) {
+        page_.add_conflict(std::move(item), Item::Reason::changed, "has got another TTL since");
     } else if (target.conflict) {
-        item.changed_by = std::move(target.conflict);
-        page_.add_conflict(std::move(item), Item::Reason::changed, "has changed since");
-    } else if (omission) {
+        item.changed_by = target.conflict;
+        // A write that stored the same content again has nothing to take back here.
+        if (target.was_changed) {
+            page_.add_conflict(std::move(item), Item::Reason::changed, "has changed since");
+        } else {
+            page_.add_omitted(std::move(item), {Item::Reason::conflict, "has changed since"});
+        }
+    } else if (const auto omission = omission_of(name, target)) {
         page_.add_omitted(std::move(item), *omission);
+    } else if (const auto of_source = omission_for_source(target)) {
+        page_.add_omitted(std::move(item), *of_source);
     } else {
         page_.add(std::move(item));
     }
+}
+
+// Unless its source comes back, a moved value must stay where it is, or neither name would have it.
+std::optional<Omission> UndoPlanner::omission_for_source(const Target& target) const {
+    constexpr std::string_view detail = "was moved here from a name that is left out";
+    if (target.source == nullptr) {
+        return std::nullopt;
+    }
+    const Target& source = targets_.at(*target.source);
+    if (is_restored(source) || (source.conflict && !page_.request().skips_conflicts)) {
+        return std::nullopt;
+    }
+    if (source.conflict) {
+        return Omission{Item::Reason::conflict, detail};
+    }
+    const std::optional<Omission> omission = omission_of(*target.source, source);
+    return omission ? std::optional(Omission{omission->reason, detail}) : std::nullopt;
 }
 
 bool UndoPlanner::is_restored(const Target& target) const {

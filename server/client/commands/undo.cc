@@ -54,6 +54,9 @@ class UndoCommand final : public ClusterCommand {
                      "newest one there");
         app.add_flag("--skip-conflicts", skips_conflicts_,
                      "Leave out the names that have changed since, and take back the rest");
+        app.add_flag("--restore-ttls", restores_ttls_,
+                     "Also take back values with a TTL, unless they look like locks;\nfor a copy "
+                     "or a rename");
         add_plan_flags(app, options_);
     }
 
@@ -90,18 +93,19 @@ class UndoCommand final : public ClusterCommand {
             if (follows_full_step(change, session)) {
                 complain(
                     "warning: this takes back one transaction, and a full one came just before it; "
-                    "for a "
-                    "whole sync or import, use the cairn undo that it printed");
+                    "for a whole sync or import, use the cairn undo that it printed");
             }
             ranges_ = {{number_of(change, "index"), number_of(change, "index")}};
         }
-        return run_plan({.action = plan::Undo{ranges_}, .skips_conflicts = skips_conflicts_},
-                        options_, session);
+        return run_plan(
+            {.action = plan::Undo{ranges_, restores_ttls_}, .skips_conflicts = skips_conflicts_},
+            options_, session);
     }
 
     std::vector<std::string> operands_;
     bool is_last_ = false;
     bool skips_conflicts_ = false;
+    bool restores_ttls_ = false;
     std::vector<IndexRange> ranges_;
     PlanOptions options_;
 };

@@ -64,10 +64,11 @@ bool is_lock_or_gone(const Json& change, Session& session) {
 }
 
 Failure unclear_last_failure(const Json& temporary, const Json& earlier, const Session& session) {
-    complain(
-        fmt::format("the write of {} at index {} is temporary, and may be a lock or a setting; to "
-                    "take it back, use cairn delete",
-                    server::in_quotes(name_of(temporary)), number_of(temporary, "index")));
+    complain(fmt::format(
+        "the write of {} at index {} is temporary, and may be a lock or a setting; to "
+        "take it back, use cairn delete, or for a copy or a rename, cairn undo {} --restore-ttls",
+        server::in_quotes(name_of(temporary)), number_of(temporary, "index"),
+        number_of(temporary, "index")));
     return Failure(
         fmt::format("nothing was changed; to take back the earlier write of {}: cairn undo {}{}",
                     server::in_quotes(name_of(earlier)), number_of(earlier, "index"),

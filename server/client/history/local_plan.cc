@@ -151,8 +151,10 @@ plan::Result<plan::Summary> make_local_plan(const plan::Request& request, const 
     BlockingReads reads(session);
     plan::Planning planning{
         .reads = reads, .index = present_index(session), .held_bytes_max = held_bytes_max()};
-    // Only a copy looks at the time that values have left.
-    if (std::holds_alternative<plan::Copy>(request.action)) {
+    // Only these look at the time that values have left.
+    const auto* const undo = std::get_if<plan::Undo>(&request.action);
+    if (std::holds_alternative<plan::Copy>(request.action) ||
+        (undo != nullptr && undo->restores_ttls)) {
         planning.now_ns = WriteLimits(session.endpoints).clock().utc_ns();
     }
     plan::Result<plan::Summary> result;

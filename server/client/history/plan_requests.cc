@@ -16,6 +16,9 @@ const char* add_action(const plan::Undo& undo, Json& body) {
         body["indexes"].push_back(first == last ? Json(first)
                                                 : Json(fmt::format("{}-{}", first, last)));
     }
+    if (undo.restores_ttls) {
+        body["restore_ttls"] = true;
+    }
     return "/v1/undo";
 }
 

@@ -25,8 +25,9 @@
 namespace cairn::client {
 namespace {
 
-// The limits of the API's routes.
-constexpr std::uint64_t node_indexes_max = 10'000;
+// A node reads each index for each page of the preview and for the write, within its timeout.
+constexpr std::uint64_t node_indexes_max = 100;
+// A page of a preview ends after so many values, and a write would look at all of them at once.
 constexpr std::size_t node_examined_max = 100'000;
 
 std::uint64_t index_count(const plan::Undo& undo) {

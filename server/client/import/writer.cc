@@ -65,7 +65,8 @@ class Writer {
 };
 
 // Whether a value can't be tied to its lease, although it might be after the batch's values without
-// a lease are written. Those can make room in a lease, or turn a lease into an ordinary value.
+// a lease are written. Those can take values out of a full lease, or turn a lease into an ordinary
+// value.
 bool needs_leases_first(const Asked& asked, const Writer::Batch& batch) {
     std::set<std::string_view> untied;
     for (const Entry& entry : batch) {

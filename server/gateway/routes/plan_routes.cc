@@ -30,8 +30,11 @@ std::string main_name_of(const plan::Request& request) {
     if (const auto* const revert = std::get_if<plan::Revert>(&request.action)) {
         return revert->name.value_or(revert->prefix.value_or(""));
     }
-    const auto* const copy = std::get_if<plan::Copy>(&request.action);
-    return copy != nullptr ? copy->to : "";
+    const auto* const undo = std::get_if<plan::Undo>(&request.action);
+    if (undo == nullptr) {
+        return std::get<plan::Copy>(request.action).to;
+    }
+    return undo->ranges.empty() ? "" : std::to_string(undo->ranges.front().first);
 }
 
 Awaitable<HttpResponse> serve_plan(ApiRequest& request, PlanAction action) {

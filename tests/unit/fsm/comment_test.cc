@@ -104,6 +104,11 @@ TEST_CASE("comments: they count toward the limits for the data and for the versi
     CHECK(snapshot_of(teams.machine).find(comment) == std::string::npos);
 }
 
+TEST_CASE("comments: they count in the memory of an event") {
+    CHECK(Event{.attribution = Attribution("ci", "why")}.memory_bytes() ==
+          Event().memory_bytes() + 3);
+}
+
 TEST_CASE("comments: the values of a change share one after a restart, too") {
     Teams teams;
     run(teams, Operations().put("a", 1).put("b", 1), "first");

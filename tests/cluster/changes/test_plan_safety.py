@@ -1,0 +1,87 @@
+"""An undo loses no moved value, and a plan writes nothing that its preview hasn't shown."""
+import time
+
+from audit_log import AuditLog
+from commands import cairn, ports_of
+from plans import carry_out, contents, numbered, preview, preview_pages, ready, send, write
+from stores import expect
+
+
+def test_a_renamed_value_stays_if_its_old_name_is_left_out(cluster, name):
+    client, p = ready(cluster), f"{name}/"
+    client.put(p + "s/a", "moved", ttl="24h")
+    write(client, {p + "t/a": "replaced", p + "s/b": "plain"})
+    renamed = carry_out(client, "rename", source=p + "s/", to=p + "t/", overwrite=True)["index"]
+    undone = carry_out(client, "undo", indexes=[renamed])
+    assert {each["name"]: each["reason"] for each in undone["skipped"]} == {p + "s/a": "temporary", p + "t/a": "temporary"}
+    assert contents(client, p) == {"s/b": "plain", "t/a": "moved"}
+    assert cairn(ports_of(cluster), "undo", str(renamed), "--restore-ttls").returncode == 0
+    assert contents(client, p) == {"s/a": "moved", "s/b": "plain", "t/a": "replaced"}
+    assert "expire" in client.get(p + "s/a").json
+
+
+def test_a_renamed_value_stays_if_its_old_name_is_a_skipped_conflict(cluster, name):
+    for source, target in ((f"{name}/1/a/", f"{name}/1/z/"), (f"{name}/2/z/", f"{name}/2/a/")):
+        client = ready(cluster)
+        write(client, numbered(source, 3, "same"))
+        renamed = carry_out(client, "rename", source=source, to=target)["index"]
+        write(client, {source + "00001": "another"})
+        pages = preview_pages(client, "undo", indexes=[renamed], skip_conflicts=True, limit=1)
+        skipped = {each["name"] for page in pages for each in page["skipped"]}
+        assert skipped == {source + "00001", target + "00001"}
+        carry_out(client, "undo", indexes=[renamed], skip_conflicts=True)
+        assert contents(client, target) == {"00001": "same"}
+        assert contents(client, source) == {"00000": "same", "00001": "another", "00002": "same"}
+
+
+def test_a_renewed_copy_is_a_conflict(cluster, name):
+    client, p = ready(cluster), f"{name}/"
+    client.put(p + "a", "1", ttl="1h")
+    copied = carry_out(client, "copy", source=p + "a", to=p + "b")["index"]
+    expect(client.request("PATCH", f"/v1/values/{p}b", {"ttl": "24h"}), 200)
+    refused = expect(send(client, "undo", indexes=[copied], restore_ttls=True), 409, "conflicting_changes")
+    assert [each["name"] for each in refused.json["conflicts"]] == [p + "b"]
+
+
+def test_a_name_that_the_write_did_not_change_blocks_no_undo(cluster, name):
+    client, p = ready(cluster), f"{name}/"
+    write(client, {p + "a": "good", p + "b": "same"})
+    bad = write(client, {p + "a": "bad", p + "b": "same"})
+    write(client, {p + "b": "later"})
+    assert [each["name"] for each in carry_out(client, "undo", indexes=[bad])["skipped"]] == [p + "b"]
+    assert contents(client, p) == {"a": "good", "b": "later"}
+
+
+def test_a_revert_depends_on_the_values_that_it_does_not_list(cluster, name):
+    client, p = ready(cluster), f"{name}/"
+    good = write(client, {p + "a": "good", p + "b": "untouched"})
+    write(client, {p + "a": "bad"})
+    planned_at = preview(client, "revert", prefix=p, to=good)["index"]
+    write(client, {p + "b": "later"})
+    expect(send(client, "revert", prefix=p, to=good, planned_at=planned_at), 412)
+    carry_out(client, "revert", prefix=p, to=good, planned_at=planned_at, names=[p + "a"])
+    assert contents(client, p) == {"a": "good", "b": "later"}
+
+
+def test_a_duration_that_has_passed_a_change_since_the_preview_is_refused(cluster, name):
+    client, p = ready(cluster), f"{name}/"
+    write(client, {p + "a": "good"})
+    planned_at = write(client, {p + "a": "bad"})
+    time.sleep(1)  # a moment is accurate to half a second
+    expect(send(client, "revert", prefix=p, to="1ms", planned_at=planned_at), 400)
+    planned_at = write(client, {p + "a": "worse"})
+    time.sleep(0.6)
+    write(client, {f"{name}-elsewhere": ""})
+    planned_at = preview(client, "revert", prefix=p, to=planned_at)["index"]
+    assert carry_out(client, "revert", prefix=p, to="1ms", planned_at=planned_at)["changes"] == []
+
+
+def test_the_transaction_of_a_copy_checks_its_source(make_cluster, name):
+    cluster = make_cluster(size=1, start=False)
+    log = AuditLog(cluster.nodes[0])
+    cluster.start()
+    client = ready(cluster)
+    write(client, {f"{name}/a": "1"})
+    carry_out(client, "copy", source=f"{name}/a", to=f"{name}/b")
+    (line,) = log.lines("/v1/copy")
+    assert line["operations"] == [{"type": "put", "name": f"{name}/b"}, {"type": "check", "name": f"{name}/a"}]
