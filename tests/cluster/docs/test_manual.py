@@ -158,7 +158,8 @@ def restore_scheduled_backup(lab):
     last = write_and_wait_for_backup(lab, "just before the restore")
     before = voters(lab)
     lab.follow("backup.md#Restore a backup")
-    assert voters(lab) == before and lab.reader.run("cairn get last") == last
+    wait_until(lambda: voters(lab) == before, 20 * harness.slowness, "the same nodes vote")
+    assert lab.reader.run("cairn get last") == last
     lab.run("10.0.0.1", "systemctl restart cairn")  # its settings must suit its data
     write_and_wait_for_backup(lab, "after the restore")
 
