@@ -183,6 +183,12 @@ def test_python_client(directory):
 
 
 @benchmark
+def test_transactions(directory):
+    output = run("transactions", directory, "--rounds 1 --operations 10000")
+    check_figures(output, "CPU time of 10000 operations", "beside a deletion", "beside a transaction that overwrites")
+
+
+@benchmark
 def test_users(directory):
     needs("wrk")
     check_figures(run("users", directory, "--rounds 2"), "against a token's", "against probes")
