@@ -122,7 +122,7 @@ def check_one_node(row, make_cluster, directory):
         is_cut_off = "no_leader" in kinds_of(sick)
         check_clients(cluster.nodes, directory, ("GET", "PUT"), ("etcdctl", "PUT") if is_cut_off else None)
         if not is_cut_off:
-            eventually(lambda: row.kind in {problem["kind"] for problem in healthy[0].status()["members"][0]["problems"]},
+            eventually(lambda: row.kind in {each["kind"] for each in healthy[0].status()["members"][0].get("problems", [])},
                        "the other nodes know it")
 
 

@@ -145,8 +145,9 @@ def test_a_start_writes_what_the_history_lacks(make_cluster):
 
 
 def rot_log(node):
-    """The node finds a missing file sooner than wrong bytes."""
+    """The node finds a missing file sooner than wrong bytes. It may be paused."""
     sorted(pathlib.Path(node.data_dir).glob("wal/segment-*"))[-2].unlink()
+    node.resume()
     node.wait_for_log("the Raft log is damaged")
 
 
@@ -169,6 +170,7 @@ def test_a_node_that_cannot_repair_its_log_keeps_serving_the_data(make_cluster, 
     with small_disk(node, "tmpfs", 600) as disk:
         fill(start_on_own_disk(cluster))
         overwrite_without_snapshot(node)
+        node.pause()  # or it could compact its log while the disk fills
         for number, path in enumerate(list(pathlib.Path(node.data_dir).rglob("*"))):
             if path.is_file():
                 os.link(path, f"{disk.filler}-{number}")  # deleting the file frees no space
