@@ -439,7 +439,8 @@ def request_that_ends_during_a_short_outage(scene):
 def check_log_entries(scene, waiters):
     first = scene.node.client().put("job", "test").json["index"]
     program = scene.start("lock", "job", "1m", "5m", waiters)
-    eventually(lambda: scene.node.client().request("GET", "/v1/waiters").json["waiters"] == [{"name": "job", "count": waiters}])
+    all_waiting = [{"name": "job", "count": waiters}]
+    eventually(lambda: scene.node.client().request("GET", "/v1/waiters").json["waiters"] == all_waiting)
     began = time.monotonic()
     scene.node.client().delete("job")
     assert program.output() == ["held"] * waiters
