@@ -96,6 +96,10 @@ Awaitable<std::optional<Problem>> PlanRun::plan() {
         if (count > undone_indexes_max) {
             co_return too_large();
         }
+        if (!undo->ranges.empty() && undo->ranges.back().last > present_.index) {
+            co_return Problem{Cause::too_old, "The index is ahead of this cluster, which is at " +
+                                                  std::to_string(present_.index) + "."};
+        }
     } else if (auto* const revert = std::get_if<Revert>(&call_.request.action)) {
         if (std::optional<Problem> problem = co_await resolve(*call_.to, *revert)) {
             co_return problem;

@@ -104,6 +104,15 @@ Procedure<std::optional<Problem>> UndoPlanner::run() {
 
 // It reads one entry at a time, because only then does a node report the hidden changes.
 Procedure<std::optional<Problem>> UndoPlanner::read_range(IndexRange range) {
+    if (range.last > planning_.index) {
+        // If the index is also ahead of the cluster, the command line gets the node's own error.
+        const Result<std::size_t> read =
+            co_await read_changes(planning_.reads, {"", range.last - 1, range.last},
+                                  [](Change& /*change*/) { return false; });
+        if (!read) {
+            co_return read.error();
+        }
+    }
     bool has_changes = false;
     const auto take = [&](Change& change) {
         has_changes = true;

@@ -14,6 +14,7 @@
 #include "fsm/transaction.h"
 #include "server/base/printable.h"
 #include "server/base/shell_word.h"
+#include "server/client/api/cluster_requests.h"
 #include "server/client/history/local_plan.h"
 #include "server/client/history/plan_json.h"
 #include "server/client/history/plan_requests.h"
@@ -77,6 +78,7 @@ class PlanRun {
     // Returns false, before it has printed anything, if this process must make the plan instead.
     bool read_node_plan();
     void make_own_plan();
+    bool undoes_the_future() const;
     void add(const plan::Item& item);
     // Throws, unless it is fine that there is nothing to plan for.
     void fail_without_values(const std::string& detail) const;
@@ -103,10 +105,16 @@ int PlanRun::run() {
     if (const std::optional<plan::Problem> problem = plan::check(request_)) {
         throw Failure(as_message(problem->detail), exit_usage);
     }
-    if (!read_node_plan()) {
-        changes_.clear();
-        planned_at_ = 0;
-        make_own_plan();
+    const int status = report_failures(session_, [this] {
+        if (!read_node_plan()) {
+            changes_.clear();
+            planned_at_ = 0;
+            make_own_plan();
+        }
+        return exit_done;
+    });
+    if (status != exit_done) {
+        return status == exit_refused && undoes_the_future() ? exit_not_found : status;
     }
     if (totals_.conflict_count > 0) {
         return report_conflicts();
@@ -117,6 +125,15 @@ int PlanRun::run() {
         complain("to replace the targets with other content too, add --overwrite");
     }
     return write();
+}
+
+// A node refuses such an index, but no value was changed at it either.
+bool PlanRun::undoes_the_future() const {
+    if (undo_ == nullptr) {
+        return false;
+    }
+    const auto cluster = call(session_.endpoints, GetCluster());
+    return cluster && number_of(cluster->all, "commit_index") < undo_->ranges.back().last;
 }
 
 bool PlanRun::read_node_plan() {

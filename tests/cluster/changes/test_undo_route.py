@@ -118,8 +118,10 @@ def test_wrong_undos(cluster, name):
     for other in ({"to": 1}, {"overwrite": True}, {"index": index}):
         expect(send(client, "undo", indexes=[index], **other), 400, "unknown_member")
     empty = write(client, {f"{name}/missing": None})
-    for indexes in ([empty], [index, empty], [empty + 1000]):
+    for indexes in ([empty], [index, empty]):
         expect(send(client, "undo", indexes=indexes), 404, "no_such_value")
+    expect(send(client, "undo", indexes=[empty + 1000]), 410, "index_too_old")
+    expect(send(client, "undo", indexes=[index], planned_at=index - 1), 404, "no_such_value")
     assert contents(client, name) == {"": "x"}
 
 

@@ -131,6 +131,8 @@ def test_undo_can_be_undone(cluster, name):
     assert changes[0] == {"change": "update", "name": f"{name}/a"} and counts["index"] > int(undone), counts
     assert contents(ports, name) == {rest: value["value"] for rest, value in after.items()}
     refused(cairn(ports, "undo", "1"), "no value was changed at index 1", status=3)
+    ahead = cairn(ports, "undo", "99999999", "--json")
+    assert (ahead.returncode, json.loads(ahead.stdout)["reason"]) == (3, "index_too_old"), ahead
 
 
 def test_any_bytes_come_back(cluster, name):
