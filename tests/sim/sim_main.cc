@@ -82,6 +82,7 @@ const char* const wanted[] = {
     "stream resumed",
     "stream told of a gap",
     "stream reader fell behind",
+    "transaction whole for a stream before its last event",
     "event taken without a format",
     "disk full",
     "disk failed",

@@ -214,6 +214,7 @@ void Watchers::tick() {
 
 void Watchers::connect_later(Watcher& watcher) {
     watcher.stream.reset();
+    watcher.expects_more = false;
     if (std::exchange(watcher.is_open, false)) {
         checker::Received closed;
         closed.kind = Told::closed;
@@ -358,7 +359,39 @@ void Watchers::take(Watcher& watcher, const std::string& message) {
         world_.trace.sometimes("stream told of a gap");
     }
     watcher.cursor = fsm::Cursor::parse(parsed.cursor());
+    if (!is_unformatted(watcher.stream)) {
+        check_more(watcher, next, parsed.more());
+    }
     all.push_back(std::move(next));
+}
+
+// Readers of overlapping prefixes share an event, but each needs its own `more`.
+void Watchers::check_more(Watcher& watcher, const checker::Received& told, bool more) const {
+    const checker::StreamSelection& selection = records_[watcher.number].selection;
+    const Reference& reference = world_.observer.reference();
+    const std::span<const fsm::Event> events = reference.events();
+    const std::size_t next = reference.first_after(*watcher.cursor);
+    const bool is_change = told.kind == Told::event || told.kind == Told::value;
+    const bool was_expected = std::exchange(watcher.expects_more, is_change && more);
+    // A node that has lost its history can't keep the promise. A watch may skip the rest.
+    require(!was_expected || is_change || told.kind == Told::gap || selection.watch,
+            "a stream has announced more changes, and sent none");
+    if (!is_change || next == 0 || fsm::Cursor::after(events[next - 1]) != *watcher.cursor) {
+        return;
+    }
+    const raft::Index index = events[next - 1].at_index;
+    bool is_whole = true;  // each version of a single name is whole
+    for (std::size_t at = next;
+         selection.prefix && at < events.size() && events[at].at_index == index; ++at) {
+        is_whole = is_whole && !selects(selection, events[at]);
+    }
+    require(more || is_whole, "a change at ", index, " lacks `more` for ", selection.name);
+    // A watch also sets it if it has skipped a part of an earlier transaction.
+    require(!more || !is_whole || (selection.watch && selection.prefix), "a change at ", index,
+            " has `more` for ", selection.name, ", but none follows");
+    if (is_whole && !events[next - 1].last_of_index) {
+        world_.trace.sometimes("transaction whole for a stream before its last event");
+    }
 }
 
 // The watches of the etcd API announce the size of whole revisions before they take the events.

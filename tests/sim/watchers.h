@@ -76,6 +76,7 @@ class Watchers {
         bool will_read = false;
         std::uint64_t attempt = 0;
         std::optional<fsm::Cursor> cursor;
+        bool expects_more = false;  // the last change on this stream had `more`
     };
 
     bool is_worth_a_try(const SimNode& node) const;
@@ -87,6 +88,7 @@ class Watchers {
     bool take_message(Watcher& watcher);
     bool take_event(Watcher& watcher);
     void take(Watcher& watcher, const std::string& message);
+    void check_more(Watcher& watcher, const checker::Received& told, bool more) const;
     void check_unread_events(const Watcher& watcher) const;
     void check_complete_index(const Watcher& watcher) const;
     Gateway& gateway_of(raft::NodeId node);

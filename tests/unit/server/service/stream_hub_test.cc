@@ -82,6 +82,24 @@ TEST_CASE("stream hub: an event is rendered once for all who want it") {
     CHECK_FALSE(other->next());
 }
 
+TEST_CASE("stream hub: overlapping prefixes each get their own `more`") {
+    Bench bench;
+    const auto outer = bench.subscribe(Kind::events, "app/", true);
+    bench.open(1);
+    const auto inner = bench.subscribe(Kind::events, "app/db/", true);
+    bench.open(1);
+    take_all(*outer);
+    take_all(*inner);
+    const auto batch = std::make_shared<EventBatch>();
+    batch->applied_index = 2;
+    batch->events = {created("app/db/host", 2), created("app/name", 2)};
+    batch->events[0].last_of_index = false;
+    batch->events[1].at_position = 1;
+    bench.hub.on_events(batch);
+    CHECK(take_all(*outer).at(0).value("more", false));
+    CHECK(!take_one(*inner).contains("more"));
+}
+
 TEST_CASE("stream hub: several events of one entry have cursors of their own") {
     Bench bench;
     const auto events = bench.subscribe(Kind::events, "", true);
