@@ -127,6 +127,10 @@ IoResult<void> keep_ended(const Record& record, fsm::EndedValues& ended) {
 // Only the first record of a name can have ended a value that is older than the file.
 IoResult<void> follow_whole_file(ChangeFile& file, fsm::EndedValues& ended) {
     IoResult<void> kept;
+    // If the window has the whole range, its names give the count without another look at the
+    // index.
+    bool sees_whole_range = ended.first_name() == ended.names().first;
+    std::int64_t seen_created = 0;
     const auto visit = [&](std::string_view name, const NameSummary& summary) {
         if (kept && ended.wants(name, summary.ended_index)) {
             const IoResult<Record> record = file.read_record(summary.offset);
@@ -137,14 +141,21 @@ IoResult<void> follow_whole_file(ChangeFile& file, fsm::EndedValues& ended) {
         if (ended.names().is_one() && ended.names().contains(name)) {
             ended.count(summary.ended_index != 0, summary.created);
         }
-        return kept && !ended.is_after_window(name);
+        const bool is_in_window = !ended.is_after_window(name);
+        if (ended.names().ends_after(name)) {
+            seen_created += summary.created;
+            sees_whole_range = sees_whole_range && is_in_window;
+        }
+        return kept && is_in_window;
     };
     RAFT_RETURN_IF_FAILED(file.visit_names(ended.first_name(), visit));
     RAFT_RETURN_IF_FAILED(kept);
-    const IoResult<std::int64_t> created =
-        ended.is_counting() && !ended.names().is_one() ? file.created_in(ended.names()) : 0;
-    RAFT_RETURN_IF_FAILED(created);
-    ended.created += *created;
+    if (ended.is_counting() && !ended.names().is_one()) {
+        const IoResult<std::int64_t> created =
+            sees_whole_range ? seen_created : file.created_in(ended.names());
+        RAFT_RETURN_IF_FAILED(created);
+        ended.created += *created;
+    }
     ended.followed = file.last().place;
     return {};
 }
