@@ -1,7 +1,10 @@
 // The subscribers of tests/bench/websockets. They share one thread and use epoll directly, so that
 // they need less CPU time than the server.
 //
-//   websocket_load SUBSCRIBERS PATH
+//   websocket_load SUBSCRIBERS PATH [NAMES]
+//
+// A "*" in the path stands for the subscriber's number. With NAMES, each subscribes as on
+// /v1/stream to the names "watched0", "watched1" and so on, and a change has that many messages.
 //
 // Each message contains "#CHANGE", the number of its change. Standard input has a command per line:
 //
@@ -11,6 +14,7 @@
 //
 // Once all have that change, it prints the time (CLOCK_MONOTONIC, in ns) and the bytes of their
 // frames. A missing, repeated or wrong message ends the program with status 1.
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <charconv>
@@ -43,6 +47,7 @@ constexpr std::uint32_t source_address_count = 8;
 constexpr std::chrono::seconds command_timeout{60};
 constexpr unsigned char text_frame = 0x81;
 constexpr unsigned char ping_frame = 0x89;
+constexpr unsigned char pong_frame = 0x8a;
 
 void require(bool holds, std::string_view problem, std::string_view detail = "") {
     if (!holds) {
@@ -60,6 +65,13 @@ void check_call(bool has_succeeded, const char* call) {
 void send_all(int socket, std::string_view bytes) {
     check_call(::send(socket, bytes.data(), bytes.size(), MSG_NOSIGNAL) == std::ssize(bytes),
                "send");
+}
+
+// The payload has at most 125 bytes. A mask of zeros leaves it as it is.
+std::string client_frame(unsigned char kind, std::string_view payload) {
+    std::string frame{
+        static_cast<char>(kind), static_cast<char>(0x80 | payload.size()), 0, 0, 0, 0};
+    return frame.append(payload);
 }
 
 int connect_from(std::uint32_t source_address, std::uint16_t port) {
@@ -82,18 +94,27 @@ struct Subscriber {
     int socket = -1;
     bool is_connecting = false;  // until its first message
     bool is_upgraded = false;
-    bool has_change = false;
+    std::size_t messages = 0;  // of the current change
     std::string unparsed;
 };
 
 class Subscribers {
  public:
-    Subscribers(std::size_t count, const std::string& path)
+    Subscribers(std::size_t count, const std::string& path, std::size_t names)
         : request_("GET " + path +
                    " HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\n"
                    "Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
                    "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"),
-          subscribers_(count) {}
+          subscribers_(count),
+          messages_per_change_(std::max<std::size_t>(names, 1)) {
+        for (std::size_t id = 0; id < names; ++id) {
+            const std::string number = std::to_string(id);
+            subscriptions_ +=
+                client_frame(text_frame, R"({"id":)" + number +
+                                             R"(,"subscribe":{"kind":"watch","name":"watched)" +
+                                             number + R"("}})");
+        }
+    }
 
     // Returns the bytes of the frames that had the change.
     std::size_t run(const std::string& line) {
@@ -107,7 +128,7 @@ class Subscribers {
         missing_ = subscribers_.size();
         frame_bytes_ = 0;
         for (Subscriber& subscriber : subscribers_) {
-            subscriber.has_change = false;
+            subscriber.messages = 0;
             if (command == "connect") {
                 disconnected_.push_back(&subscriber);
             }
@@ -138,11 +159,15 @@ class Subscribers {
                                          ports_[attempts_ % ports_.size()]);
         epoll_event event{EPOLLIN, {&subscriber}};
         check_call(::epoll_ctl(epoll_, EPOLL_CTL_ADD, subscriber.socket, &event) == 0, "epoll_ctl");
-        send_all(subscriber.socket, request_);
+        std::string request = request_;
+        if (const std::size_t star = request.find('*'); star != std::string::npos) {
+            request.replace(star, 1, std::to_string(&subscriber - subscribers_.data()));
+        }
+        send_all(subscriber.socket, request);
     }
 
     void reconnect(Subscriber& subscriber, std::string_view reason) {
-        require(may_reconnect_ && !subscriber.has_change, "a subscriber has failed: ", reason);
+        require(may_reconnect_ && subscriber.messages == 0, "a subscriber has failed: ", reason);
         ::close(subscriber.socket);
         connecting_ -= subscriber.is_connecting ? 1 : 0;
         subscriber = {};
@@ -167,6 +192,9 @@ class Subscribers {
                 }
                 subscriber.is_upgraded = true;
                 rest.remove_prefix(end + 4);
+                if (!subscriptions_.empty()) {
+                    send_all(subscriber.socket, subscriptions_);
+                }
             }
         }
         while (subscriber.is_upgraded && take_frame(subscriber, rest)) {
@@ -190,9 +218,7 @@ class Subscribers {
         }
         const std::string_view payload = rest.substr(header_bytes, payload_bytes);
         if (byte(0) == ping_frame) {
-            // A mask of zeros leaves the payload as it is.
-            std::string pong{'\x8a', static_cast<char>(0x80 | payload_bytes), 0, 0, 0, 0};
-            send_all(subscriber.socket, pong.append(payload));
+            send_all(subscriber.socket, client_frame(pong_frame, payload));
         } else {
             require(byte(0) == text_frame, "not a whole, uncompressed text message: ", payload);
             take_message(subscriber, payload);
@@ -206,16 +232,18 @@ class Subscribers {
         const std::size_t mark = message.find('#');
         std::uint64_t change = 0;
         std::from_chars(message.data() + (mark + 1), message.data() + message.size(), change);
-        require(mark != std::string_view::npos && change == change_ && !subscriber.has_change,
+        require(mark != std::string_view::npos && change == change_ &&
+                    subscriber.messages < messages_per_change_,
                 "unexpected message: ", message);
         connecting_ -= subscriber.is_connecting ? 1 : 0;
         subscriber.is_connecting = false;
-        subscriber.has_change = true;
-        --missing_;
+        missing_ -= ++subscriber.messages == messages_per_change_ ? 1 : 0;
     }
 
     std::string request_;
+    std::string subscriptions_;  // frames
     std::vector<Subscriber> subscribers_;
+    std::size_t messages_per_change_;
     std::deque<Subscriber*> disconnected_;
     int epoll_ = ::epoll_create1(0);
     std::array<char, 65536> input_{};
@@ -233,8 +261,8 @@ class Subscribers {
 }  // namespace
 
 int main(int argc, char** argv) {
-    require(argc == 3, "usage: websocket_load SUBSCRIBERS PATH");
-    Subscribers subscribers(std::stoul(argv[1]), argv[2]);
+    require(argc == 3 || argc == 4, "usage: websocket_load SUBSCRIBERS PATH [NAMES]");
+    Subscribers subscribers(std::stoul(argv[1]), argv[2], argc == 4 ? std::stoul(argv[3]) : 0);
     for (std::string line; std::getline(std::cin, line);) {
         const std::size_t frame_bytes = subscribers.run(line);
         const std::chrono::nanoseconds now = Clock::now().time_since_epoch();

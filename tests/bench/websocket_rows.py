@@ -16,6 +16,9 @@ from websocket_servers import WATCH_PATH, Instance
 # After these, Cairn's index has three digits like the number of the change, so all messages have the same size.
 INITIAL_CHANGES = 100
 WARM_UP_CHANGES = 20  # a new TCP connection acknowledges its first segments at once, which costs more
+NAMES_PER_SOCKET = 100
+# Together they end before the first heartbeat.
+SETTLING_SECONDS, QUIET_SECONDS = 2, 4
 
 
 @dataclasses.dataclass
@@ -30,8 +33,8 @@ class Load:
 class Subscribers(contextlib.AbstractContextManager):
     """A process of websocket_load.cc, which describes the commands."""
 
-    def __init__(self, load: Load, count: int):
-        self.process = subprocess.Popen(harness.dying_with_parent([load.program, str(count), WATCH_PATH]),
+    def __init__(self, load: Load, count: int, path: str = WATCH_PATH, names: int = 0):
+        self.process = subprocess.Popen(harness.dying_with_parent([load.program, str(count), path, str(names)]),
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         os.sched_setaffinity(self.process.pid, {load.core})
         self.change = INITIAL_CHANGES
@@ -106,6 +109,61 @@ def delivery(server, load: Load) -> dict[str, float]:
                 "a message on the wire, bytes": subscribers.frame_bytes / load.subscribers}
 
 
+def numbered_names(server, load: Load, names: int, subscribers: Subscribers) -> float:
+    """Returns the microseconds for a delivery, without those that the writes need when nobody subscribes."""
+    instance = server.instances()[0]
+
+    def publish() -> None:
+        subscribers.change += 1
+        server.publish_each(instance, subscribers.change, names)
+
+    def receive() -> None:
+        subscribers.change += 1
+        subscribers.run("receive", [], lambda: server.publish_each(instance, subscribers.change, names))
+
+    def used_us(change) -> float:
+        for _ in range(WARM_UP_CHANGES):
+            change()
+        with profiled(instance.pid, load.profile_path):
+            before_us = cpu_microseconds(instance.pid)
+            for _ in range(load.changes):
+                change()
+            return cpu_microseconds(instance.pid) - before_us
+
+    with subscribers:
+        writes_us = used_us(publish)
+        subscribers.run("connect", [instance])
+        return (used_us(receive) - writes_us) / load.changes
+
+
+def own_names(server, load: Load) -> dict[str, float]:
+    used_us = numbered_names(server, load, load.subscribers, Subscribers(load, load.subscribers, WATCH_PATH + "*"))
+    return {"CPU time for a delivery, each subscriber on its own name, µs": used_us / load.subscribers}
+
+
+def many_names(server, load: Load) -> dict[str, float]:
+    sockets = max(load.subscribers // NAMES_PER_SOCKET, 1)
+    used_us = numbered_names(server, load, NAMES_PER_SOCKET, Subscribers(load, sockets, "/v1/stream", NAMES_PER_SOCKET))
+    return {f"CPU time for a delivery, {NAMES_PER_SOCKET} names on each socket, µs": used_us / sockets / NAMES_PER_SOCKET}
+
+
+def quiet(server, load: Load) -> dict[str, float]:
+    instance = publish_initial_changes(server)[0]
+
+    def share_of_core() -> float:
+        time.sleep(SETTLING_SECONDS)
+        with profiled(instance.pid, load.profile_path):
+            before_us = cpu_microseconds(instance.pid)
+            time.sleep(QUIET_SECONDS)
+            return (cpu_microseconds(instance.pid) - before_us) / QUIET_SECONDS / 1e4
+
+    empty = share_of_core()
+    with Subscribers(load, load.subscribers) as subscribers:
+        subscribers.run("connect", [instance])
+        subscribers.receive_change(server, instance)
+        return {"CPU time without subscribers, % of a core": empty, "the same with quiet subscribers": share_of_core()}
+
+
 def connection(server, load: Load) -> dict[str, float]:
     instance = publish_initial_changes(server)[0]
     # The early subscribers warm up the server. They stay connected, or the others would reuse their memory.
@@ -133,5 +191,6 @@ def reconnection(role: str, server, load: Load) -> dict[str, float]:
         return {f"until all have reconnected after a kill (Cairn: {role}), ms": took_ms}
 
 
-CPU_ROWS = {"delivery": delivery, "connection": connection}
+CPU_ROWS = {"delivery": delivery, "own-names": own_names, "many-names": many_names, "quiet": quiet, "connection": connection}
+NUMBERED_ROWS = ("own-names", "many-names")  # Nchan has no request that publishes to many channels
 ROWS = {**CPU_ROWS, **{f"kill-{role}": functools.partial(reconnection, role) for role in ("follower", "leader")}}

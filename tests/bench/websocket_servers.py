@@ -1,6 +1,7 @@
 """The servers of tests/bench/websockets. Each pushes the same messages from one thread.
 
-instances() lists the processes of a system, Cairn's leader first. publish() sets the value on one of them.
+instances() lists the processes of a system, Cairn's leader first. publish() sets the value on one of them, and
+publish_each() sets the numbered values.
 """
 import contextlib
 import glob
@@ -17,7 +18,7 @@ import greedy
 import systems
 from client import wait_until
 
-sys.path.append(os.path.dirname(common.HERE))
+sys.path.insert(0, os.path.dirname(common.HERE))  # the system can have a package named watchdog too
 import npm_packages  # noqa: E402
 
 NAME = "watched"
@@ -35,9 +36,18 @@ def value_of(change: int) -> str:
     return f"#{change}".ljust(VALUE_BYTES, "x")
 
 
-def put(port: int, body: dict) -> None:
+def text_of(body: dict) -> str:
+    return json.dumps(body, separators=(",", ":"))
+
+
+def message_of(name: str, change: int) -> str:
+    """The message that Cairn makes of the value."""
+    return text_of({"type": "value", "name": name, "value": value_of(change), "index": change, "cursor": str(change)})
+
+
+def send(port: int, method: str, path: str, body: str) -> None:
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=30)) as connection:
-        connection.request("PUT", VALUE_PATH, json.dumps(body, separators=(",", ":")), {"Content-Type": "application/json"})
+        connection.request(method, path, body, {"Content-Type": "application/json"})
         response = connection.getresponse()
         text = response.read()
         assert response.status in (200, 201, 202), (response.status, text)
@@ -57,7 +67,13 @@ class Cairn(systems.Cairn):
         return [Instance(node.process.pid, node.http_port) for node in (self.cluster.leader(), *self.cluster.followers())]
 
     def publish(self, instance: Instance, change: int) -> None:
-        put(instance.port, {"value": value_of(change)})
+        send(instance.port, "PUT", VALUE_PATH, text_of({"value": value_of(change)}))
+
+    def publish_each(self, instance: Instance, change: int, names: int) -> None:
+        puts = [{"put": {"name": f"{NAME}{number}", "value": value_of(change)}} for number in range(names)]
+        # Earlier releases take only small transactions.
+        for first in range(0, names, 100):
+            send(instance.port, "POST", "/v1/txn", text_of({"operations": puts[first:first + 100]}))
 
     def kill(self, instance: Instance) -> None:
         next(node for node in self.cluster.nodes if node.http_port == instance.port).kill()
@@ -75,9 +91,7 @@ class Pair(systems.Peer):
         return list(map(Instance, self.pids(), self.client_ports))
 
     def publish(self, instance: Instance, change: int) -> None:
-        """Sends the message that Cairn makes of the value."""
-        put(instance.port,
-            {"type": "value", "name": NAME, "value": value_of(change), "index": change, "cursor": str(change)})
+        send(instance.port, "PUT", VALUE_PATH, message_of(NAME, change))
 
     def kill(self, instance: Instance) -> None:
         self.processes[self.pids().index(instance.pid)].kill()
@@ -112,6 +126,9 @@ class UWebSockets(Pair):
         # npm runs no install script, so the program stays in its platform's package. The shortest name is for glibc.
         self.program = min(glob.glob(f"{packages_directory}/node_modules/@oven/bun-linux-*/bin/bun"), key=len)
         self.script = os.path.join(packages_directory, "server.mjs")
+
+    def publish_each(self, instance: Instance, change: int, names: int) -> None:
+        send(instance.port, "POST", "/v1/txn", "\n".join(message_of(f"{NAME}{number}", change) for number in range(names)))
 
     def command(self, port: int) -> list[str]:
         return ["env", "DO_NOT_TRACK=1", self.program, self.script, str(port)]  # uploads no crash reports

@@ -1,11 +1,21 @@
 // A peer for tests/bench/websockets: Bun's WebSocket server is uWebSockets. Usage: bun server.mjs PORT
 /* global Bun */
-const topic = "watched";
-let current = "";
+const current = new Map();
+
+function set(server, topic, message) {
+  current.set(topic, message);
+  server.publish(topic, message);
+}
+
+function subscribe(socket, topic) {
+  socket.subscribe(topic);
+  socket.send(current.get(topic));
+}
 
 async function publish(request, server) {
-  current = await request.text();
-  server.publish(topic, current);
+  const text = await request.text();
+  if (request.method === "PUT") set(server, "watched", text);
+  else text.split("\n").forEach((message, number) => set(server, `watched${number}`, message));
   return new Response();
 }
 
@@ -15,15 +25,17 @@ Bun.serve({
   development: false,
   // Not async, so that an upgrade doesn't pay for a promise.
   fetch(request, server) {
-    if (request.method === "PUT") return publish(request, server);
-    return server.upgrade(request) ? undefined : new Response(null, { status: 426 });
+    if (request.method !== "GET") return publish(request, server);
+    const data = request.url.slice(request.url.lastIndexOf("/") + 1);
+    return server.upgrade(request, { data }) ? undefined : new Response(null, { status: 426 });
   },
   websocket: {
     perMessageDeflate: false,
     open(socket) {
-      socket.subscribe(topic);
-      socket.send(current);
+      if (socket.data !== "stream") subscribe(socket, socket.data);
     },
-    message() {},
+    message(socket, text) {
+      subscribe(socket, JSON.parse(text).subscribe.name);
+    },
   },
 });
