@@ -252,6 +252,7 @@ connection_sources = files(
   'connections/http/request_gate.cc',
   'connections/http/request_trace.cc',
   'connections/streams/frame_guard.cc',
+  'connections/streams/send_turns.cc',
   'connections/streams/stream_output.cc',
   'connections/streams/stream_session.cc',
   'connections/streams/websocket_session.cc',

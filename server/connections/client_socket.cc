@@ -32,7 +32,9 @@ std::size_t ClientSocket::count_received(std::size_t bytes) {
 }
 
 std::size_t ClientSocket::count_sent(std::size_t bytes) {
-    is_active_ = true;
+    if (!std::exchange(is_active_, true) && listener_ != nullptr) {
+        listener_->on_activity();
+    }
     // A read, or a write that sends nothing, can mean full buffers.
     unmeasured_bytes_ += bytes > 0 ? bytes : unmeasured_bytes_max;
     if (const SharedAccount& account = slot_.account(); account && bytes + uncounted_bytes_ > 0) {

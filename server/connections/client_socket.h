@@ -23,6 +23,12 @@
 
 namespace cairn::server {
 
+class ActivityListener {
+ public:
+    virtual ~ActivityListener() = default;
+    virtual void on_activity() = 0;
+};
+
 class ClientSocket {
  public:
     using executor_type = Executor;
@@ -57,6 +63,8 @@ class ClientSocket {
     bool may_have_filled() const { return unmeasured_bytes_ >= unmeasured_bytes_max; }
     // Whether it has sent or received anything since the last call.
     bool take_activity() { return std::exchange(is_active_, false); }
+    // The listener learns when take_activity() has become true. It may be null.
+    void set_listener(ActivityListener* listener) { listener_ = listener; }
     // Makes close() reset the connection, so that the kernel frees the unsent bytes at once.
     void discard_on_close();
 
@@ -65,11 +73,12 @@ class ClientSocket {
     template <class Buffers>
     std::size_t write_some(const Buffers& from, error_code& error) {
         if (!tls_) {
-            // The kernel sends one small buffer faster than several.
-            std::array<char, 1024> joined;
-            if (std::distance(net::buffer_sequence_begin(from), net::buffer_sequence_end(from)) >
-                    1 &&
-                net::buffer_size(from) <= joined.size()) {
+            // The kernel sends one buffer faster than a list, even a list of one.
+            const auto first = net::buffer_sequence_begin(from);
+            if (std::distance(first, net::buffer_sequence_end(from)) == 1) {
+                return count_sent(socket_.write_some(net::const_buffer(*first), error));
+            }
+            if (std::array<char, 1024> joined; net::buffer_size(from) <= joined.size()) {
                 const std::size_t bytes = net::buffer_copy(net::buffer(joined), from);
                 return count_sent(
                     socket_.write_some(net::const_buffer(joined.data(), bytes), error));
@@ -199,7 +208,8 @@ class ClientSocket {
     net::ip::tcp::endpoint remote_;
     ConnectionSlot slot_;
     std::unique_ptr<raft::TlsSession> tls_;  // null also after close()
-    std::size_t uncounted_bytes_ = 0;        // of the last read
+    ActivityListener* listener_ = nullptr;
+    std::size_t uncounted_bytes_ = 0;  // of the last read
     std::size_t unmeasured_bytes_ = unmeasured_bytes_max;
     bool is_drained_ = false;  // the last read would have blocked
     bool is_active_ = true;

@@ -46,7 +46,8 @@ Connection::Connection(std::shared_ptr<GatewayState> gateway, ClientSocket socke
       socket_(std::move(socket)),
       account_(socket_.slot().account()),
       place_(gateway_->connections.size()) {
-    gateway_->connections.push_back(this);
+    gateway_->connections.push_back({this});
+    socket_.set_listener(this);
     gateway_->statistics->connections.set(gateway_->connections.size());
     if (!socket_.slot().is_taken()) {
         gateway_->excess.enter(excess_place_, ExcessConnections::Purpose::unknown);
@@ -54,9 +55,9 @@ Connection::Connection(std::shared_ptr<GatewayState> gateway, ClientSocket socke
 }
 
 Connection::~Connection() {
-    std::vector<Connection*>& all = gateway_->connections;
+    ConnectionTable& all = gateway_->connections;
     all[place_] = all.back();
-    all[place_]->place_ = place_;
+    all[place_].connection->place_ = place_;
     all.pop_back();
     gateway_->statistics->connections.set(all.size());
     if (all.empty() && gateway_->on_empty) {
@@ -96,20 +97,22 @@ void Connection::reject(ClientLimit limit) {
 void Connection::review_memory(bool is_measured) {
     constexpr std::uint32_t sweeps_before_trim = 4;
     // Large buffers drain without a call, and a stale charge could get others closed.
-    const std::uint32_t sweeps_per_review =
-        socket_.slot().buffer_bytes() > 2 * small_buffer_bytes_max ? 2 : 16;
+    const auto is_large = [this] {
+        return socket_.slot().buffer_bytes() > 2 * small_buffer_bytes_max;
+    };
+    const std::uint32_t sweeps_per_review = is_large() ? 2 : sweeps_per_measurement;
     idle_sweeps_ = socket_.take_activity() ? 0 : idle_sweeps_ + 1;
     if (idle_sweeps_ == sweeps_before_trim) {
         trim();
     }
     // The kernel also receives for a connection that the node doesn't read. Measuring after
     // each small message would add a tenth to the cost of a broadcast.
-    ++sweeps_;
     if (!is_measured || is_closed_) {
         socket_.slot().set_buffer_bytes(0);
-    } else if (socket_.may_have_filled() || (sweeps_ + place_) % sweeps_per_review == 0) {
+    } else if (socket_.may_have_filled() || (gateway_->sweeps + place_) % sweeps_per_review == 0) {
         socket_.slot().set_buffer_bytes(socket_.buffer_bytes() + buffer_bytes());
     }
+    row().is_busy = idle_sweeps_ < sweeps_before_trim || is_large();
 }
 
 void take_first_slot(GatewayState& gateway, ClientSocket& socket) {

@@ -22,6 +22,7 @@
 #include "server/base/random_number.h"
 #include "server/budget/pool.h"
 #include "server/connections/client_socket.h"
+#include "server/connections/connection_table.h"
 #include "server/connections/excess_connections.h"
 #include "server/connections/gateway_options.h"
 #include "server/connections/handshake_queue.h"
@@ -62,8 +63,9 @@ struct GatewayState : std::enable_shared_from_this<GatewayState> {
     const std::shared_ptr<Service> service;
     const GatewayOptions options;
     const std::shared_ptr<GatewayStatistics> statistics = service->statistics();
-    SendTurns turns;                       // of the streams
-    std::vector<Connection*> connections;  // in no order
+    SendTurns turns;  // of the streams
+    ConnectionTable connections;
+    std::uint32_t sweeps = 0;
     HandshakeQueue handshakes{turns};
     ExcessConnections excess;
     // Of the last sweep, which is exact enough for deadlines.
@@ -82,16 +84,20 @@ struct FrontEnd {
     std::function<void(std::shared_ptr<GatewayState> gateway, ClientSocket socket)> start;
 };
 
-class Connection {
+class Connection : private ActivityListener {
  public:
+    // The buffers of a connection that isn't busy are measured this rarely.
+    static constexpr std::uint32_t sweeps_per_measurement = 16;
+
     Connection(std::shared_ptr<GatewayState> gateway, ClientSocket socket);
-    virtual ~Connection();
+    ~Connection() override;
     Connection(const Connection&) = delete;
     Connection& operator=(const Connection&) = delete;
 
     // Ends it at once. Destroys nothing before the next turn of the event loop.
     virtual void close() {
         is_closed_ = true;
+        row().is_busy = true;
         socket_.close();
     }
     // Called after its deadline.
@@ -113,7 +119,8 @@ class Connection {
     void count_refusal();
     // Closes it, frees its slot and its socket's buffers at once, and counts that.
     void reject(ClientLimit limit);
-    // Once in each sweep: trims it if it has become idle, and updates its charge for Use::socket.
+    // At most once in a sweep: trims it if it has become idle, and updates its charge for
+    // Use::socket.
     void review_memory(bool is_measured);
 
     TimePoint opened_at() const { return opened_at_; }
@@ -131,14 +138,20 @@ class Connection {
     void stop_waiting_for_client() { waiting_since_ = TimePoint::max(); }
 
     TimePoint deadline() const { return deadline_; }
-    void set_deadline(std::chrono::milliseconds from_now) { deadline_ = gateway_->now + from_now; }
-    void set_deadline_at(TimePoint at) { deadline_ = at; }
+    void set_deadline(std::chrono::milliseconds from_now) {
+        set_deadline_at(gateway_->now + from_now);
+    }
+    void set_deadline_at(TimePoint at) {
+        if (std::exchange(deadline_, at) != at) {
+            row().deadline = at;
+        }
+    }
     // For sending this much.
     void set_write_deadline(std::size_t bytes) {
         const GatewayOptions& options = gateway_->options;
         set_deadline(std::chrono::milliseconds(options.write_timeout_ms) + options.time_for(bytes));
     }
-    void clear_deadline() { deadline_ = TimePoint::max(); }
+    void clear_deadline() { set_deadline_at(TimePoint::max()); }
 
  protected:
     // What it holds beyond its idle size, and has no other charge for.
@@ -152,6 +165,7 @@ class Connection {
     // Another session takes over the socket.
     ClientSocket hand_over() {
         excess_place_.unlink();
+        socket_.set_listener(nullptr);
         return std::move(socket_);
     }
 
@@ -159,13 +173,15 @@ class Connection {
     ClientSocket socket_;
 
  private:
+    ConnectionRow& row() { return gateway_->connections[place_]; }
+    void on_activity() override { row().is_busy = true; }
+
     SharedAccount account_;
     ExcessConnections::Place excess_place_{*this};
     TimePoint waiting_since_ = TimePoint::max();
     std::size_t place_;  // in gateway_->connections
     TimePoint deadline_ = TimePoint::max();
     const TimePoint opened_at_ = gateway_->now;
-    std::uint32_t sweeps_ = 0;
     std::uint32_t idle_sweeps_ = 0;
     bool is_closed_ = false;
 };

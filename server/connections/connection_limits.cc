@@ -66,14 +66,23 @@ void ConnectionLimits::sweep() {
     pool_.set_store_count(view.tokens.state()->stores.size());
     // Events and snapshots keep deleted values for a while.
     pool_.set_data_bytes(view.all_data_bytes + view.freed_bytes);
-    const bool is_measured = pool_.connections() > pool_.limits().busy_connections_max;
-    for (Connection* connection : gateway_.connections) {
-        connection->review_memory(is_measured);
-    }
+    review_memory();
     close_largest();
     close_unauthenticated();
     for (std::size_t limit = 0; limit < client_limit_names.size(); ++limit) {
         report(static_cast<ClientLimit>(limit));
+    }
+}
+
+void ConnectionLimits::review_memory() {
+    const bool is_measured = pool_.connections() > pool_.limits().busy_connections_max;
+    const bool concerns_all = std::exchange(was_measured_, is_measured) != is_measured;
+    std::size_t phase = ++gateway_.sweeps;
+    for (const ConnectionRow& row : gateway_.connections) {
+        const bool is_due = phase++ % Connection::sweeps_per_measurement == 0;
+        if (row.is_busy || concerns_all || (is_measured && is_due)) {
+            row.connection->review_memory(is_measured);
+        }
     }
 }
 
@@ -82,10 +91,12 @@ void ConnectionLimits::close_largest() {
     if (levels.empty()) {
         return;
     }
-    std::vector<Connection*> candidates = gateway_.connections;
-    std::erase_if(candidates, [&levels](Connection* each) {
-        return each->is_closed() || !levels.contains(each->account());
-    });
+    std::vector<Connection*> candidates;
+    for (const ConnectionRow& row : gateway_.connections) {
+        if (!row.connection->is_closed() && levels.contains(row.connection->account())) {
+            candidates.push_back(row.connection);
+        }
+    }
     // Among equals the newest go first, which leaves the allocator whole pages to return.
     std::ranges::sort(candidates, std::greater(), [](Connection* each) {
         return std::pair(each->socket().slot().buffer_bytes() / small_buffer_bytes_max,
@@ -118,7 +129,8 @@ void ConnectionLimits::close_unauthenticated() {
     const TimePoint opened_before =
         gateway_.now - std::chrono::milliseconds(gateway_.options.idle_timeout_ms);
     std::size_t closed = 0;
-    for (Connection* connection : gateway_.connections) {
+    for (const ConnectionRow& row : gateway_.connections) {
+        Connection* const connection = row.connection;
         if (connection->account()->user == unauthenticated_user && !connection->is_closed() &&
             connection->opened_at() < opened_before && closed++ < rejections_per_sweep_max) {
             connection->reject(ClientLimit::unauthenticated);

@@ -19,6 +19,7 @@ class ConnectionLimits {
     void sweep();
 
  private:
+    void review_memory();
     void close_largest();
     void close_unauthenticated();
     // All gateways together log one warning per minute for each limit.
@@ -27,6 +28,7 @@ class ConnectionLimits {
     GatewayState& gateway_;
     Pool& pool_;
     std::uint64_t seen_refusals_ = 0;
+    bool was_measured_ = false;
 };
 
 }  // namespace cairn::server

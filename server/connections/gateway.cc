@@ -78,10 +78,11 @@ void Gateway::Sweeper::sweep() {
     const Pool& pool = state->service->pool();
     const std::optional<Pressure> pressure = pool.pressure(seen_denials, last_sweep);
     // close() only begins the end of a connection: the vector stays as it is.
-    for (Connection* connection : state->connections) {
+    for (const ConnectionRow& row : state->connections) {
+        Connection* const connection = row.connection;
         if (is_over) {
             connection->close();
-        } else if (connection->deadline() <= last_sweep) {
+        } else if (row.deadline <= last_sweep) {
             connection->expire();
         }
         if (has_new_tokens && !connection->is_closed()) {
@@ -110,8 +111,8 @@ Gateway::~Gateway() {
     sweeper_->stop();
     state_->draining = true;
     state_->on_empty = nullptr;
-    for (Connection* connection : state_->connections) {
-        connection->close();
+    for (const ConnectionRow& row : state_->connections) {
+        row.connection->close();
     }
     state_->service->stop();
 }
@@ -227,8 +228,8 @@ void Gateway::drain(std::function<void()> done) {
         state_->on_empty();
         return;
     }
-    for (Connection* connection : state_->connections) {
-        connection->drain();
+    for (const ConnectionRow& row : state_->connections) {
+        row.connection->drain();
     }
 }
 

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <list>
 
+#include "server/base/clock.h"
 #include "server/connections/streams/send_turns.h"
 
 namespace cairn::server {

@@ -31,7 +31,9 @@ StreamHub::StreamHub(Backend& backend, const StreamLimits& limits, Pool& pool, C
 
 template <class Visit>
 void StreamHub::for_each_subscription(Visit visit) {
-    std::ranges::for_each(formatted_, visit);
+    for (auto& [at, subscriptions] : formatted_) {
+        std::ranges::for_each(subscriptions, visit);
+    }
     std::ranges::for_each(unformatted_, visit);
 }
 
@@ -59,10 +61,14 @@ std::unique_ptr<Subscription> StreamHub::subscribe(StreamRequest request,
     if (!charge.try_set(subscription_bytes + 3 * request.name.size())) {
         return nullptr;
     }
-    Subscriptions& list = request.format != nullptr ? formatted_ : unformatted_;
     std::unique_ptr<Subscription> subscription(
         new Subscription(*this, std::move(request), std::move(caller), std::move(charge)));
-    list.push_back(*subscription);
+    if (subscription->request().format != nullptr) {
+        ++beat_intervals_[subscription->beat_interval()];
+        schedule_beat(*subscription, now());
+    } else {
+        unformatted_.push_back(*subscription);
+    }
     ++size_;
     subscription->catch_up_->ask();
     return subscription;
@@ -86,6 +92,10 @@ void StreamHub::erase_topic(const StreamRequest& request) {
 void StreamHub::forget(Subscription& subscription) {
     if (subscription.was_opened_) {
         count_open(subscription, -1);
+    }
+    if (subscription.request().format != nullptr &&
+        --beat_intervals_.at(subscription.beat_interval()) == 0) {
+        beat_intervals_.erase(subscription.beat_interval());
     }
     --size_;
     awaiting_progress_.erase(&subscription);
@@ -210,22 +220,35 @@ void StreamHub::tick(std::chrono::steady_clock::time_point now) {
     }
 }
 
+void StreamHub::schedule_beat(Subscription& subscription,
+                              std::chrono::steady_clock::time_point at) {
+    constexpr std::chrono::milliseconds granularity(50);
+    formatted_[at - at.time_since_epoch() % granularity].push_back(subscription);
+}
+
 void StreamHub::beat(std::chrono::steady_clock::time_point now) {
     const Subscription::Beat beat{
         .now = now,
-        .before = std::exchange(beaten_at_, now).value_or(now),
+        .is_first = !std::exchange(beaten_at_, now),
         .founding_id = store_->founding_id,
         .is_current = node_clock_.steady_ns() < view_.current_until_ns_of(*store_),
         .is_cut_off = store_->is_cut_off,
         .is_stuck = store_->is_stuck};
-    beat_interval_ = Subscription::beat_interval_max;
-    for (Subscription& subscription : formatted_) {
-        subscription.beat(beat);
-        beat_interval_ = std::min(beat_interval_, subscription.beat_interval());
-    }
     const std::uint64_t tokens = view_.tokens.version();
-    if (std::exchange(reviewed_tokens_, tokens) != tokens || beat.is_cut_off || beat.is_stuck ||
-        view_.is_cut_off) {
+    const bool concerns_all = std::exchange(reviewed_tokens_, tokens) != tokens ||
+                              beat.is_cut_off || beat.is_stuck || view_.is_cut_off;
+    Subscriptions due;
+    while (!formatted_.empty() && (concerns_all || formatted_.begin()->first <= now)) {
+        due.splice(due.end(), formatted_.begin()->second);
+        formatted_.erase(formatted_.begin());
+    }
+    while (!due.empty()) {
+        Subscription& subscription = due.front();
+        subscription.beat(beat);
+        due.pop_front();
+        schedule_beat(subscription, std::max(now, subscription.next_beat_at()));
+    }
+    if (concerns_all) {
         for (Subscription& subscription : unformatted_) {
             subscription.beat(beat);
         }

@@ -70,7 +70,10 @@ class StreamHub : public EventListener {
     // Sends progress messages, and ends streams if the node is cut off.
     void beat(std::chrono::steady_clock::time_point now);
     // When the streams need the next beat, counted from the last.
-    std::chrono::milliseconds beat_interval() const { return beat_interval_; }
+    std::chrono::milliseconds beat_interval() const {
+        return beat_intervals_.empty() ? Subscription::beat_interval_max
+                                       : beat_intervals_.begin()->first;
+    }
 
  private:
     friend class CatchUp;
@@ -91,6 +94,7 @@ class StreamHub : public EventListener {
     void erase_topic(const StreamRequest& request);
     void forget(Subscription& subscription);
     void count_open(const Subscription& subscription, int change);
+    void schedule_beat(Subscription& subscription, std::chrono::steady_clock::time_point at);
     void put(const EventBatch& batch, const fsm::Event& event);
 
     std::chrono::steady_clock::time_point now() const {
@@ -112,7 +116,11 @@ class StreamHub : public EventListener {
     Pool& pool_;
     ChargeQueue& charges_;
     StreamStatistics& statistics_;
-    Subscriptions formatted_;
+    // By the time of the next beat that they need, rounded down. A subscription that was active
+    // meanwhile only moves to a later list then, so a delivery doesn't touch these.
+    std::map<std::chrono::steady_clock::time_point, Subscriptions> formatted_;
+    // The number of formatted subscriptions for each beat interval.
+    std::map<std::chrono::milliseconds, std::size_t> beat_intervals_;
     Subscriptions unformatted_;  // these need no progress messages, so most beats leave them out
     std::size_t size_ = 0;
     std::unordered_set<Subscription*> awaiting_progress_;  // order-free: each is treated alike
@@ -127,7 +135,6 @@ class StreamHub : public EventListener {
     std::uint64_t seen_denials_ = 0;
     std::uint64_t reviewed_tokens_ = 0;  // TokenView::version()
     std::optional<std::chrono::steady_clock::time_point> beaten_at_;
-    std::chrono::milliseconds beat_interval_ = Subscription::beat_interval_max;
 };
 
 }  // namespace cairn::server

@@ -14,7 +14,8 @@ Subscription::Subscription(StreamHub& hub, StreamRequest request, std::shared_pt
       request_(std::move(request)),
       caller_(std::move(caller)),
       charge_(std::move(charge)),
-      cursor_(request_.cursor) {
+      cursor_(request_.cursor),
+      quiet_since_(hub.now()) {
     ++account()->watches;
     // Only a client that hasn't got all current values has this cursor.
     const bool starts_over = request_.prefix && cursor_ == before_everything;
@@ -186,11 +187,11 @@ void Subscription::skip() {
     hub_->statistics_.lag.observe(system_clock().steady_ns() - entry.queued->applied_ns);
     event_number_ = entry.number;
     cursor_ = seen_ = fsm::Cursor::after(entry.queued->event);
-    topic_->advance(*this, seen_);
+    is_drained_ = topic_->advance(*this, seen_);
 }
 
 SharedMessage Subscription::next() {
-    if (!prepare()) {
+    if (!prepare() || is_drained_) {
         return nullptr;
     }
     SharedMessage message = format_next();
@@ -204,7 +205,7 @@ SharedMessage Subscription::next() {
         message = format_mark(StreamMark::progress, *cursor_);
         hub_->statistics_.messages.add();
     }
-    is_active_ = is_active_ || message;
+    quiet_since_ = message ? hub_->now() : quiet_since_;
     owes_progress_ = false;
     return message;
 }
@@ -280,7 +281,8 @@ void Subscription::signal_progress() {
 }
 
 void Subscription::signal() {
-    is_active_ = true;
+    quiet_since_ = hub_->now();
+    is_drained_ = false;
     if (on_ready) {
         on_ready();
     }
@@ -298,8 +300,15 @@ std::chrono::milliseconds Subscription::beat_interval() const {
     return std::clamp(heartbeat() / 10, std::chrono::milliseconds(50), beat_interval_max);
 }
 
+std::chrono::steady_clock::time_point Subscription::next_beat_at() const {
+    const bool awaits_cluster = request_.parameters.cluster && cluster_ == 0;
+    return state_ != State::open || awaits_cluster ? hub_->now()
+                                                   : quiet_since_ + heartbeat() - beat_interval();
+}
+
 void Subscription::beat(const Beat& beat) {
     const bool is_local = request_.parameters.is_local;
+    quiet_since_ = beat.is_first ? beat.now : quiet_since_;
     check_access();
     // A visitor's rights are in `default`, whose changes a node can miss while it gets this
     // store's.
@@ -316,9 +325,6 @@ void Subscription::beat(const Beat& beat) {
     }
     if (request_.parameters.cluster && cluster_ == 0 && beat.founding_id != 0) {
         catch_up_again();  // the node has learned its id, which the next part compares
-    }
-    if (std::exchange(is_active_, false)) {
-        quiet_since_ = beat.before;
     }
     const bool is_due = beat.now + beat_interval() - quiet_since_ >= heartbeat();
     if (is_due && (beat.is_current || is_local) && !is_catching_up()) {

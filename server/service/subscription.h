@@ -66,6 +66,8 @@ class Subscription : public AutoUnlinkHook {
     // With a format: the next message to send; null if there is none now. After null, on_ready
     // announces more.
     SharedMessage next();
+    // Whether there is no message until on_ready announces one.
+    bool is_drained() const { return is_drained_; }
     // Where to resume: the place after the last message taken. None before the first message of a
     // stream that began without a cursor.
     const std::optional<fsm::Cursor>& cursor() const { return cursor_; }
@@ -127,7 +129,7 @@ class Subscription : public AutoUnlinkHook {
         boost::intrusive::link_mode<boost::intrusive::auto_unlink>>;
     struct Beat {
         std::chrono::steady_clock::time_point now;
-        std::chrono::steady_clock::time_point before;  // of the last one
+        bool is_first = false;  // the hub's first beat, from which quiet times count
         std::uint64_t founding_id = 0;
         bool is_current = false;
         bool is_cut_off = false;
@@ -165,6 +167,8 @@ class Subscription : public AutoUnlinkHook {
     void check_access();
     // Sends a progress message if the stream has been quiet for long enough.
     void beat(const Beat& beat);
+    // Until then, a beat has nothing to do, unless the tokens or the node's health change.
+    std::chrono::steady_clock::time_point next_beat_at() const;
     std::chrono::milliseconds heartbeat() const;
     // The time between beats that keeps the heartbeat.
     std::chrono::milliseconds beat_interval() const;
@@ -183,13 +187,14 @@ class Subscription : public AutoUnlinkHook {
     fsm::Index whole_index_ = 0;           // see Topic::whole_index()
     std::optional<fsm::Cursor> cursor_;
     std::uint64_t cluster_ = 0;  // the founding id that its messages name; 0: none
-    std::chrono::steady_clock::time_point quiet_since_{};
+    // When it last had a message or a signal, as the time of the hub's beat before that.
+    std::chrono::steady_clock::time_point quiet_since_;
     std::uint64_t checked_tokens_ = UINT64_MAX;  // the TokenView::version() at which it had access
     State state_ = State::opening;
     Failure failure_ = Failure::none;
     bool has_lost_right_ = false;
     bool was_opened_ = false;
-    bool is_active_ = true;  // since the last beat
+    bool is_drained_ = false;
     bool owes_progress_ = false;
 };
 

@@ -58,13 +58,14 @@ void Topic::join(Subscription& reader, const fsm::Cursor& seen) {
     advance(reader, seen);
 }
 
-void Topic::advance(Subscription& reader, const fsm::Cursor& seen) {
+bool Topic::advance(Subscription& reader, const fsm::Cursor& seen) {
     reader.unlink();
     auto* const next = const_cast<Entry*>(after(seen));
     (next != nullptr ? next->readers : waiting_).push_back(reader);
     if (trim() && queue_) {
         hub_.note_active(*queue_);
     }
+    return next == nullptr;
 }
 
 bool Topic::leave(Subscription& reader) {

@@ -58,8 +58,8 @@ class Topic {
     fsm::Index whole_index() const { return queue_ ? queue_->whole_index : 0; }
 
     void join(Subscription& reader, const fsm::Cursor& seen);
-    // The reader needs only what comes after `seen`.
-    void advance(Subscription& reader, const fsm::Cursor& seen);
+    // The reader needs only what comes after `seen`. Returns whether there is no such event yet.
+    bool advance(Subscription& reader, const fsm::Cursor& seen);
     // Returns whether it has other readers.
     bool leave(Subscription& reader);
 

@@ -2,17 +2,18 @@
 // sockets takes many turns, and the event loop does its other work between them. The stores take
 // turns, so that a response doesn't wait behind the broadcast of another store.
 //
+// A turn first prepares the output of many sockets, and then writes to them all. If the two
+// alternated, the kernel would displace the code and data of each preparation from the CPU's cache.
+//
 // Owned by the gateway, on its thread.
 #pragma once
 
 #include <cstddef>
-#include <cstdint>
 #include <functional>
 #include <utility>
 
 #include "fsm/stores/catalog.h"
 #include "server/base/auto_unlink_hook.h"
-#include "server/base/clock.h"
 #include "server/base/round_robin.h"
 
 namespace cairn::server {
@@ -21,16 +22,39 @@ namespace cairn::server {
 class Sender : public AutoUnlinkHook {
  public:
     virtual ~Sender() = default;
-    // Sends a bounded amount. It may line up again, or end.
+    // Sends a bounded amount, or passes it to SendTurns::add(). It may line up again, or end.
     virtual void take_turn() = 0;
-    // Its turn comes next. Thousands of connections don't fit into the CPU's cache, so it may load
-    // its state while the kernel sends for the one before it.
+    // Whether it uses SendTurns::add(). Prepared writes don't wait for the work of other senders.
+    virtual bool prepares_writes() const { return false; }
+    // Its turn comes next. Thousands of connections don't fit into the CPU's cache, so it may start
+    // to load its state.
     virtual void prefetch() const {}
+};
+
+// Output that is ready for its socket. It leaves the turn when it is destroyed.
+class PreparedWrite {
+ public:
+    virtual ~PreparedWrite() = default;
+    // Makes the system call, and as little else as possible. It must not
+    // destroy or add a PreparedWrite.
+    virtual void write() = 0;
+    // All writes of the turn are made.
+    virtual void after_write() = 0;
+
+    bool is_prepared() const { return in_turn_.is_linked(); }
+
+ private:
+    friend class SendTurns;
+    using Hook = boost::intrusive::list_member_hook<
+        boost::intrusive::link_mode<boost::intrusive::auto_unlink>>;
+    Hook in_turn_;
 };
 
 class SendTurns {
  public:
     static constexpr std::size_t sends_per_turn = 8;
+    // A turn can make this many prepared writes of a few small messages instead.
+    static constexpr std::size_t small_writes_per_turn = 64;
     static constexpr fsm::StoreId no_store = ~fsm::StoreId{0};
 
     // `schedule` makes the event loop call run() once, later.
@@ -43,26 +67,18 @@ class SendTurns {
             schedule();
         }
     }
+    // Call this at most once from Sender::take_turn(). The write must not be prepared yet.
+    void add(PreparedWrite& write, std::size_t bytes);
 
-    void run() {
-        is_scheduled_ = false;
-        const std::int64_t ends_ns = system_clock().steady_ns() + turn_ns_max;
-        for (std::size_t sent = 0; sent < sends_per_turn && !queues_.empty(); ++sent) {
-            AutoUnlinkList<Sender>& queue = queues_.next();
-            Sender& sender = queue.front();
-            sender.unlink();
-            if (!queue.empty()) {
-                queue.front().prefetch();
-            }
-            sender.take_turn();
-            if (system_clock().steady_ns() > ends_ns) {
-                break;
-            }
-        }
-        schedule();
-    }
+    void run();
 
  private:
+    using Writes = boost::intrusive::list<
+        PreparedWrite,
+        boost::intrusive::member_hook<PreparedWrite, PreparedWrite::Hook, &PreparedWrite::in_turn_>,
+        boost::intrusive::constant_time_size<false>>;
+
+    void write_prepared();
     void schedule() {
         if (!is_scheduled_ && !queues_.empty()) {
             is_scheduled_ = true;
@@ -72,6 +88,8 @@ class SendTurns {
 
     std::function<void()> schedule_;
     RoundRobin<fsm::StoreId, AutoUnlinkList<Sender>> queues_;
+    Writes prepared_;
+    std::size_t sender_cost_ = 0;  // of the sender whose turn it is, in small writes
     bool is_scheduled_ = false;
 };
 

@@ -11,7 +11,9 @@ namespace cairn::server {
 void StreamOutput::add(std::string_view bytes, const SharedMessage& message) {
     const bool is_part = message && !bytes.empty() && !std::less()(bytes.data(), message->data()) &&
                          std::less()(bytes.data(), message->data() + message->size());
-    if (!is_part) {
+    // For a short message, a copy is cheaper than a reference and a buffer of its own in the write.
+    constexpr std::size_t copied_message_bytes_max = 512;
+    if (!is_part || message->size() <= copied_message_bytes_max) {
         own_ += bytes;
         return;
     }
@@ -34,7 +36,9 @@ bool StreamOutput::is_full() const {
     // Asio writes at most 64 buffers at once, and a message may need two.
     constexpr std::size_t messages_max = 31;
     constexpr std::size_t bytes_max = 64 * 1024;
-    return shared_.size() >= messages_max || own_.size() + shared_bytes_ >= bytes_max;
+    constexpr std::size_t own_bytes_max = 8 * 1024;  // a slow client holds them for long
+    return shared_.size() >= messages_max || own_.size() >= own_bytes_max ||
+           own_.size() + shared_bytes_ >= bytes_max;
 }
 
 std::size_t StreamOutput::small_bytes() const {
@@ -69,7 +73,8 @@ void StreamOutput::consume(std::size_t bytes) {
     sent_bytes_ += bytes;
     if (unsent_bytes() == 0) {
         std::string().swap(own_);  // an assignment would keep its memory
-        *this = StreamOutput();
+        std::vector<Shared>().swap(shared_);
+        shared_bytes_ = sent_bytes_ = 0;
     }
 }
 

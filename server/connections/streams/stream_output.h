@@ -17,7 +17,7 @@ namespace cairn::server {
 
 class StreamOutput {
  public:
-    // Copies the bytes, unless they are a part of `message`, which may be null.
+    // Copies the bytes, unless they are a part of a long `message`, which may be null.
     void add(std::string_view bytes, const SharedMessage& message = nullptr);
     // Takes back the last bytes, which must be these, copied and unsent.
     void remove_suffix(std::string_view bytes);
@@ -28,6 +28,8 @@ class StreamOutput {
     std::size_t unsent_bytes() const { return own_.size() + shared_bytes_ - sent_bytes_; }
     // All but the large messages, which have charges of their own.
     std::size_t small_bytes() const;
+    // Makes small_bytes() its real size, before it waits for a slow client.
+    void shrink() { own_.shrink_to_fit(); }
     // Replaces `buffers` by the unsent bytes.
     void get(std::vector<boost::asio::const_buffer>& buffers) const;
     // Marks the next bytes as sent.

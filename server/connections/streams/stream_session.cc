@@ -1,6 +1,7 @@
 #include "server/connections/streams/stream_session.h"
 
 #include <algorithm>
+#include <exception>
 #include <utility>
 
 namespace cairn::server {
@@ -9,62 +10,87 @@ StreamSession::StreamSession(std::shared_ptr<GatewayState> gateway, ClientSocket
                              std::chrono::milliseconds write_timeout)
     : Connection(std::move(gateway), std::move(socket)),
       heard_at_(gateway_->now),
-      turn_(gateway_->executor),
       write_timeout_(write_timeout),
       output_charge_(Use::response, account()) {}
-
-void StreamSession::close() {
-    Connection::close();
-    turn_.notify();
-}
 
 void StreamSession::check_memory() {
     is_short_ = account()->is_over(Use::response);
 }
 
 void StreamSession::wake() {
-    if (!is_closed() && !is_blocked_ && !is_finished_) {
+    if (can_send()) {
         gateway_->turns.line_up(*this, account()->store);
     }
 }
 
-Task StreamSession::write_all(std::shared_ptr<StreamSession> self) {
-    StreamSession& session = *self;
-    session.wake();
-    while (!session.is_finished_) {
-        co_await session.turn_.wait();
-        if (session.is_closed()) {
-            co_return;
-        }
-        session.check_memory();
-        const bool has_more = !session.output_.empty() || session.gather();
-        session.write_some();
-        if (session.output_.empty()) {
-            session.output_charge_.set(0);
-            session.write_deadline_ = TimePoint::max();
-            session.all_sent();
-        } else {
-            session.write_deadline_ =
-                std::min(session.write_deadline_,
-                         session.gateway_->now + session.write_timeout_ +
-                             session.gateway_->options.time_for(session.output_.unsent_bytes()));
-            session.update_deadline();
-            session.output_charge_.set(session.output_.small_bytes());
-            session.is_blocked_ = true;
-            session.wait_for_client();
-            const auto [error] = co_await session.socket_.async_wait(Socket::wait_write, as_value);
-            if (error) {
-                session.close();
-            }
-            session.is_blocked_ = false;
-            session.stop_waiting_for_client();
-            session.heard_at_ = session.gateway_->now;
-        }
-        session.update_deadline();
-        if (has_more || !session.output_.empty()) {
-            session.wake();  // the others come first
-        }
+// As in a coroutine, an exception ends only this connection.
+template <class Step>
+void StreamSession::guarded(Step step) {
+    try {
+        step();
+    } catch (const std::exception&) {
+        log_exception(std::current_exception(), "stream");
+        close();
     }
+}
+
+void StreamSession::take_turn() {
+    has_more_ = true;
+    if (!can_send() || is_prepared()) {
+        return;
+    }
+    guarded([this] {
+        check_memory();
+        has_more_ = !output_.empty() || gather();
+        gateway_->turns.add(*this, output_.unsent_bytes());
+    });
+}
+
+void StreamSession::write() {
+    guarded([this] { write_some(); });
+}
+
+void StreamSession::after_write() {
+    guarded([this] { end_turn(); });
+}
+
+void StreamSession::end_turn() {
+    if (is_closed()) {
+        return;
+    }
+    if (!output_.empty()) {
+        wait_until_writable();
+        return;
+    }
+    output_charge_.set(0);
+    write_deadline_ = TimePoint::max();
+    all_sent();
+    update_deadline();
+    if (has_more_) {
+        wake();  // the others come first
+    }
+}
+
+void StreamSession::wait_until_writable() {
+    write_deadline_ =
+        std::min(write_deadline_, gateway_->now + write_timeout_ +
+                                      gateway_->options.time_for(output_.unsent_bytes()));
+    update_deadline();
+    output_.shrink();
+    output_charge_.set(output_.small_bytes());
+    is_blocked_ = true;
+    wait_for_client();
+    socket_.async_wait(Socket::wait_write,
+                       [this, self = shared_from_this()](const boost::system::error_code& error) {
+                           if (error) {
+                               close();
+                           }
+                           is_blocked_ = false;
+                           stop_waiting_for_client();
+                           heard_at_ = gateway_->now;
+                           update_deadline();
+                           wake();
+                       });
 }
 
 void StreamSession::write_some() {

@@ -1,8 +1,8 @@
-// A connection that has become a stream. One coroutine sends when it is this connection's turn;
-// another, of the derived class, reads all the time.
+// A connection that has become a stream. It sends when it is this connection's turn. A coroutine of
+// the derived class reads all the time.
 //
-// Used on the gateway thread and owned by these coroutines. Idle connections have no output
-// buffers, since there may be thousands.
+// Used on the gateway thread. Owned by that coroutine, by commands in progress, and by a wait until
+// the socket is writable. Idle connections have no output buffers, since there may be thousands.
 #pragma once
 
 #include <chrono>
@@ -13,17 +13,18 @@
 
 namespace cairn::server {
 
-class StreamSession : public Connection, public Sender {
+class StreamSession : public Connection,
+                      public Sender,
+                      private PreparedWrite,
+                      public std::enable_shared_from_this<StreamSession> {
  public:
-    void close() override;
-    void take_turn() override { turn_.resume(); }
+    void take_turn() override;
+    bool prepares_writes() const override { return true; }
 
  protected:
     // A client that takes nothing for `write_timeout` is disconnected.
     StreamSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
                   std::chrono::milliseconds write_timeout);
-
-    static Task write_all(std::shared_ptr<StreamSession> self);
 
     // Fills output_, which is empty. Returns whether there may be more.
     virtual bool gather() = 0;
@@ -46,13 +47,20 @@ class StreamSession : public Connection, public Sender {
     TimePoint write_deadline_ = TimePoint::max();  // for output_
 
  private:
+    void write() override;
+    void after_write() override;
+    template <class Step>
+    void guarded(Step step);
     // Sends what the socket takes at once.
     void write_some();
+    void end_turn();
+    void wait_until_writable();
+    bool can_send() const { return !is_closed() && !is_blocked_ && !is_finished_; }
 
-    Event turn_;
     const std::chrono::milliseconds write_timeout_;
     Charge output_charge_;
     bool is_blocked_ = false;  // until the socket takes more
+    bool has_more_ = false;    // after output_
     bool is_short_ = false;
     bool is_finished_ = false;
 };

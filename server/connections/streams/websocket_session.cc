@@ -54,9 +54,7 @@ std::uint32_t fragments_max(std::size_t message_bytes_max) {
     return static_cast<std::uint32_t>(std::max<std::size_t>(1024, message_bytes_max / 2048));
 }
 
-class WebSocketSession : public StreamSession,
-                         public WebSocketLayer::Session,
-                         public std::enable_shared_from_this<WebSocketSession> {
+class WebSocketSession : public StreamSession, public WebSocketLayer::Session {
  public:
     WebSocketSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
                      std::chrono::milliseconds idle_timeout, std::unique_ptr<StreamSource> source);
@@ -82,7 +80,7 @@ class WebSocketSession : public StreamSession,
     void on_reply(std::string frame) override;
 
     bool gather() override;
-    void write(Outgoing message);
+    void add_frame(Outgoing message);
     void all_sent() override;
 
     // Handles no more messages, and sends the close frame once the commands in progress are
@@ -151,8 +149,9 @@ void WebSocketSession::start(std::string_view key, HttpResponse& response, bool 
     check_memory();
     gather();  // the first message leaves together with the response
     update_deadline();
-    spawn(gateway_->executor, write_all(shared_from_this()), "WebSocket");
-    spawn(gateway_->executor, read_all(shared_from_this()), "WebSocket");
+    wake();
+    spawn(gateway_->executor,
+          read_all(std::static_pointer_cast<WebSocketSession>(shared_from_this())), "WebSocket");
 }
 
 // ---- from the client
@@ -262,7 +261,7 @@ bool WebSocketSession::gather() {
             return true;
         }
         if (std::optional<Outgoing> message = source_->take()) {
-            write(std::move(*message));
+            add_frame(std::move(*message));
         } else if (const auto reason =
                        close_frame_.empty() ? source_->end_reason() : std::nullopt) {
             end(close_frame(*reason), reason->code == close_code::policy);
@@ -276,12 +275,16 @@ bool WebSocketSession::gather() {
     return false;
 }
 
-void WebSocketSession::write(Outgoing message) {
+void WebSocketSession::add_frame(Outgoing message) {
     layer_.lend(std::move(message.shared));
     boost::system::error_code error;  // only if Beast has seen the end of the connection
-    stream_.write_some(
-        message.is_last,
-        std::array{net::buffer(std::as_const(message.prefix)), net::buffer(message.rest)}, error);
+    const net::const_buffer rest = net::buffer(message.rest);
+    if (message.prefix.empty()) {  // Beast needs much longer for a list of buffers
+        stream_.write_some(message.is_last, rest, error);
+    } else {
+        stream_.write_some(message.is_last,
+                           std::array{net::buffer(std::as_const(message.prefix)), rest}, error);
+    }
     layer_.lend(nullptr);
     if (error) {
         close();

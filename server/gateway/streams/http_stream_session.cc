@@ -28,7 +28,7 @@ void HttpStreamSession::start(std::shared_ptr<GatewayState> gateway, ClientSocke
     session->begin_body(std::move(response));
     session->is_draining_ = session->gateway_->draining;
     session->gather();
-    spawn(session->gateway_->executor, write_all(session), "HTTP stream");
+    session->wake();
     spawn(session->gateway_->executor, ignore_input(session), "HTTP stream");
 }
 

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "fsm/transaction.h"
+#include "server/base/prefetch.h"
 #include "server/gateway/formats/atomic_value.h"
 #include "server/gateway/formats/parameters.h"
 #include "server/gateway/formats/socket_message.h"
@@ -63,7 +64,6 @@ std::size_t StreamMultiplexer::message_bytes_max() const {
 void StreamMultiplexer::detach() {
     is_detached_ = true;
     channels_.clear();
-    ready_.clear();
     answers_.clear();
     answer_bytes_ = 0;
     answers_charge_.set(0);
@@ -155,9 +155,13 @@ Task StreamMultiplexer::subscribe(std::uint64_t id, const v1::Subscribe& subscri
         answer(error_message(id, subscription.error(), encoding_));
         co_return;
     }
-    (*subscription)->on_ready = [this, id] { mark_ready(id); };
-    channels_.emplace(id, Channel{std::move(*subscription), needs_hint});
-    mark_ready(id);
+    Channel& channel = channels_[id];
+    channel.id = id;
+    channel.id_prefix = id_prefix(id, encoding_);
+    channel.subscription = std::move(*subscription);
+    channel.needs_hint = needs_hint;
+    channel.subscription->on_ready = [this, &channel] { mark_ready(channel); };
+    mark_ready(channel);
 }
 
 void StreamMultiplexer::unsubscribe(std::uint64_t id) {
@@ -170,13 +174,13 @@ void StreamMultiplexer::unsubscribe(std::uint64_t id) {
         return;
     }
     const auto cursor = found->second.subscription->cursor();
-    channels_.erase(found);  // ready_ may still name it
+    channels_.erase(found);
     answer(unsubscribed_message(id, cursor, encoding_));
 }
 
-void StreamMultiplexer::mark_ready(std::uint64_t id) {
-    if (!std::exchange(channels_.at(id).is_ready, true)) {
-        ready_.push_back(id);
+void StreamMultiplexer::mark_ready(Channel& channel) {
+    if (!channel.is_linked()) {
+        ready_.push_back(channel);
     }
     on_ready();
 }
@@ -299,14 +303,13 @@ std::optional<Outgoing> StreamMultiplexer::take() {
         detach();
     }
     while (answers_.empty() && !ready_.empty()) {
-        const std::uint64_t id = ready_.front();
+        Channel& channel = ready_.front();
         ready_.pop_front();
-        const auto found = channels_.find(id);
-        // The id may be gone, or belong to a newer subscription, which has its own place.
-        if (found != channels_.end() && std::exchange(found->second.is_ready, false)) {
-            if (std::optional<Outgoing> next = take_from(id, found->second)) {
-                return next;
-            }
+        if (!ready_.empty()) {
+            prefetch_object(*ready_.front().subscription);
+        }
+        if (std::optional<Outgoing> next = take_from(channel)) {
+            return next;
         }
     }
     if (answers_.empty()) {
@@ -318,15 +321,15 @@ std::optional<Outgoing> StreamMultiplexer::take() {
     return next;
 }
 
-std::optional<Outgoing> StreamMultiplexer::take_from(std::uint64_t id, Channel& channel) {
+std::optional<Outgoing> StreamMultiplexer::take_from(Channel& channel) {
     Subscription& subscription = *channel.subscription;
     if (SharedMessage message = subscription.next()) {
-        if (!std::exchange(channel.is_ready, true)) {  // until it has none
-            ready_.push_back(id);
+        if (!channel.is_linked() && !subscription.is_drained()) {
+            ready_.push_back(channel);
         }
         const std::string_view rest =
             std::string_view(*message).substr(encoding_ == StreamEncoding::json ? 1 : 0);
-        std::string head = id_prefix(id, encoding_);
+        std::string head = channel.id_prefix;
         if (std::exchange(channel.needs_hint, false)) {
             head +=
                 R"("hint":"This follows one value. To follow the folder, set prefix to true.",)";
@@ -334,6 +337,7 @@ std::optional<Outgoing> StreamMultiplexer::take_from(std::uint64_t id, Channel& 
         return Outgoing{std::move(head), rest, std::move(message)};
     }
     if (subscription.state() == Subscription::State::failed) {
+        const std::uint64_t id = channel.id;
         std::string error =
             error_message(id, subscription.problem(), encoding_, subscription.cursor());
         channels_.erase(id);

@@ -49,10 +49,11 @@ class StreamMultiplexer : public StreamSource {
     void detach() override;
 
  private:
-    struct Channel {
+    struct Channel : AutoUnlinkHook {
+        std::uint64_t id = 0;
+        std::string id_prefix;
         std::unique_ptr<Subscription> subscription;
         bool needs_hint = false;  // its next message says how to follow a folder
-        bool is_ready = false;    // is in ready_
     };
 
     struct Command {
@@ -77,8 +78,8 @@ class StreamMultiplexer : public StreamSource {
     template <class Output>
     Task reply(std::uint64_t id, const Result<Output>& output, const Receipt& receipt);
 
-    void mark_ready(std::uint64_t id);
-    std::optional<Outgoing> take_from(std::uint64_t id, Channel& channel);
+    void mark_ready(Channel& channel);
+    std::optional<Outgoing> take_from(Channel& channel);
     void answer(std::string message);
     void count_answer(const std::string& message, int change);
 
@@ -90,7 +91,7 @@ class StreamMultiplexer : public StreamSource {
     std::unordered_map<std::uint64_t, Channel> channels_;
     std::unordered_set<std::uint64_t> commands_;  // unfinished
     std::map<std::uint64_t, Context*> waiting_;   // the commands with "wait"
-    std::deque<std::uint64_t> ready_;             // channels that may have a message, each once
+    AutoUnlinkList<Channel> ready_;               // those that may have a message
     std::deque<SharedMessage> answers_;
     std::size_t answer_bytes_ = 0;
     std::size_t formatting_bytes_ = 0;  // of the results that the worker formats

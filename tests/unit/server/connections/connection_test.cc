@@ -24,6 +24,7 @@ class MeasuredConnection final : public Connection {
     // Returns whether the sweep has measured the buffers.
     bool sweep() {
         is_measured_ = false;
+        ++gateway_->sweeps;
         review_memory(true);
         return is_measured_;
     }
@@ -65,6 +66,18 @@ TEST_CASE("connection: a sweep measures a socket that may have filled, and other
             measurements += connection.sweep() ? 1 : 0;
         }
         CHECK(measurements == 2);
+    }
+    SUBCASE("sweeps leave a quiet connection alone until it is active again") {
+        const ConnectionRow& row = gateway->connections.at(0);
+        for (int i = 0; i < 4; ++i) {
+            CHECK(row.is_busy);
+            connection.sweep();
+        }
+        CHECK(!row.is_busy);
+        REQUIRE(connection.send(100) == 100);
+        CHECK(row.is_busy);
+        connection.set_deadline(std::chrono::milliseconds(5));
+        CHECK(row.deadline == connection.deadline());
     }
     SUBCASE("messages that add up") {
         REQUIRE(connection.send(3000) == 3000);

@@ -54,6 +54,17 @@ TEST_CASE("stream output: comes in order, however much is sent at once") {
     }
 }
 
+TEST_CASE("stream output: shared and copied messages keep their order") {
+    const std::string first(1000, 'a');
+    const std::string last(1000, 'c');
+    StreamOutput output;
+    add(output, first);
+    add(output, "b");
+    add(output, last);
+    output.consume(999);
+    CHECK(unsent(output) == "ab" + last);
+}
+
 TEST_CASE("stream output: shares a message until it is sent") {
     StreamOutput output;
     const SharedMessage message = text(std::string(1000, 'x'));
@@ -71,17 +82,20 @@ TEST_CASE("stream output: shares a message until it is sent") {
 }
 
 TEST_CASE("stream output: is full when it is enough for one write") {
-    StreamOutput many;
-    int count = 0;
-    for (; !many.is_full(); ++count) {
+    for (const std::string& message : {std::string("{}"), std::string(1000, 'x')}) {
+        StreamOutput many;
+        int count = 0;
+        for (; !many.is_full(); ++count) {
+            many.add("x");
+            add(many, message);
+        }
         many.add("x");
-        add(many, "{}");
+        std::vector<boost::asio::const_buffer> buffers;
+        many.get(buffers);
+        CHECK(buffers.size() <= 64);
+        CHECK(count > 20);
+        CHECK(many.small_bytes() < 32 * 1024);
     }
-    many.add("x");
-    std::vector<boost::asio::const_buffer> buffers;
-    many.get(buffers);
-    CHECK(buffers.size() <= 64);
-    CHECK(count > 20);
     StreamOutput large;
     add(large, std::string(100'000, 'x'));
     CHECK(large.is_full());

@@ -1,6 +1,7 @@
 // How stores and TLS handshakes share a gateway thread.
 #include <algorithm>
 #include <deque>
+#include <string>
 #include <vector>
 
 #include <doctest/doctest.h>
@@ -115,6 +116,60 @@ TEST_CASE("turns: a sender doesn't wait behind the broadcast of another store") 
     turns.run();
     turns.run();
     CHECK(senders.back().turns == 1);
+}
+
+// Notes its steps as the letters p, w and a.
+struct PreparingSender final : Sender, PreparedWrite {
+    PreparingSender(SendTurns& of_gateway, std::string& all_steps, std::size_t write_bytes)
+        : turns(of_gateway), steps(all_steps), bytes(write_bytes) {
+        turns.line_up(*this, 1);
+    }
+    void take_turn() override {
+        steps += 'p';
+        turns.add(*this, bytes);
+    }
+    bool prepares_writes() const override { return true; }
+    void write() override { steps += 'w'; }
+    void after_write() override { steps += 'a'; }
+
+    SendTurns& turns;
+    std::string& steps;
+    std::size_t bytes;
+};
+
+TEST_CASE("turns: a turn prepares all its writes first, and has room for fewer large ones") {
+    for (const auto& [bytes, count_max] : {std::pair(200U, SendTurns::small_writes_per_turn),
+                                           std::pair(50'000U, SendTurns::sends_per_turn)}) {
+        SendTurns turns([] {});
+        std::string steps;
+        std::deque<PreparingSender> senders;
+        while (senders.size() < 1000) {
+            senders.emplace_back(turns, steps, bytes);
+        }
+        // A turn also ends when its time is over, so only one of them has to be full.
+        std::size_t count_most = 0;
+        for (turns.run(); !steps.empty(); turns.run()) {
+            const std::size_t count = steps.size() / 3;
+            CHECK(steps ==
+                  std::string(count, 'p') + std::string(count, 'w') + std::string(count, 'a'));
+            count_most = std::max(count_most, count);
+            steps.clear();
+        }
+        CHECK(count_most == count_max);
+    }
+}
+
+TEST_CASE("turns: a prepared write doesn't wait for the work of another sender") {
+    struct WorkingSender final : Sender {
+        void take_turn() override { steps += 'x'; }
+        std::string steps;
+    } other;
+    SendTurns turns([] {});
+    PreparingSender sender(turns, other.steps, 200);
+    turns.line_up(other, 1);
+    turns.run();
+    turns.run();
+    CHECK(other.steps == "pwax");
 }
 
 // Ends with its second step.

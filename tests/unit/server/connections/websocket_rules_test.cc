@@ -300,7 +300,7 @@ TEST_CASE("websocket rules: a message in drips ends with 1008, by count and by t
 TEST_CASE("websocket rules: a broadcast is cut into turns") {
     SocketFixture fixture;
     std::vector<SocketClient> clients;
-    constexpr std::size_t count = 3 * SendTurns::sends_per_turn;
+    constexpr std::size_t count = 3 * SendTurns::small_writes_per_turn;
     for (std::size_t i = 0; i < count; ++i) {
         clients.push_back(fixture.open("/v1/events/a"));
         fixture.wait_for_frames(clients.back(), 1);
@@ -313,7 +313,7 @@ TEST_CASE("websocket rules: a broadcast is cut into turns") {
         for (SocketClient& client : clients) {
             served += client.socket().available() > 0 || client.messages().size() > 1 ? 1U : 0U;
         }
-        CHECK(served <= before + SendTurns::sends_per_turn);
+        CHECK(served <= before + SendTurns::small_writes_per_turn);
         return served == count;
     });
 }
