@@ -1,4 +1,4 @@
-// Who made a change, and why: the name of a token, and a comment. Either can be empty.
+// An attribution has the token's name and the comment of a change. Either can be empty.
 //
 // It is one pointer to immutable bytes, which all versions and events of a change share, on any
 // threads. So a value without a comment pays nothing for the feature.

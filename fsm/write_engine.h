@@ -172,7 +172,7 @@ class StateMachine::WriteEngine {
     Write::Outcome outcome_;
     // For each lease that the write names, the number of values that it adds to that lease.
     std::map<std::string_view, std::size_t> new_ties_;
-    // Of the checked operations: those that write such a lease, and the names that they remove.
+    // These hold the checked operations that write such a lease, and the names that any remove.
     std::map<std::string_view, const Operation*> lease_writes_;
     NameSet removed_;
     // Values that are tied to the names that the checked operations delete, and those of them whose

@@ -43,7 +43,7 @@ class WriteLimits {
     const NodeClock& clock() const;
     bool may_write(std::string_view name, bool is_prefix = false) const;
 
-    // Of one transaction.
+    // Returns how many operations one transaction can have.
     std::size_t max_operations() const;
     // Throws Failure if there is a comment, and the cluster says that it can't store any.
     void check_comment(std::string_view comment) const;

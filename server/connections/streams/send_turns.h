@@ -89,7 +89,8 @@ class SendTurns {
     std::function<void()> schedule_;
     RoundRobin<fsm::StoreId, AutoUnlinkList<Sender>> queues_;
     Writes prepared_;
-    std::size_t sender_cost_ = 0;  // of the sender whose turn it is, in small writes
+    // The current sender counts as this many small writes.
+    std::size_t sender_cost_ = 0;
     bool is_scheduled_ = false;
 };
 

@@ -35,8 +35,8 @@ namespace cairn::server {
 
 class WaitQueue {
  public:
-    // Of one token. All tokens together can have nearly twice as many, so that one can't lock the
-    // others out.
+    // One token can have this many waiters. All tokens together can have nearly twice as many, so
+    // that one can't lock the others out.
     static constexpr std::size_t waiters_max = 65'536;
     // The next waiter tries if the write of a granted one hasn't been applied after this time.
     static constexpr std::int64_t grant_ns = 1000 * ns_per_ms;
