@@ -72,6 +72,9 @@ class Storage {
 
     // On a short disk, the log keeps few segments in reserve, from the next check_log() on.
     virtual void set_disk_short(bool /*is_short*/) {}
+    // Otherwise it keeps released segments of up to this size for reuse, if that is more than its
+    // options say. It also counts from the next check_log() on.
+    virtual void set_reusable_bytes(std::uint64_t /*bytes*/) {}
     // Little space is left: reject writes that store anything, so that deletes can still be logged.
     virtual bool is_full() const { return false; }
     // Moving average of the time for a write with its sync; 0: unknown.

@@ -222,6 +222,7 @@ void DiskThread::check() {
     is_checking_ = true;
     is_check_queued_ = false;
     wal_->set_disk_short(is_disk_short_);
+    wal_->set_reusable_bytes(reusable_bytes_);
     wal_->check(check_step_bytes);
     // The next check repeats a step that a full disk has prevented.
     if (const IoResult<void> purged = wal_->purge(purge_number_, check_step_bytes);

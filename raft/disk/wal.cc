@@ -52,6 +52,7 @@ class WalImpl final : public Wal {
     }
 
     void set_disk_short(bool is_short) override { is_disk_short_ = is_short; }
+    void set_reusable_bytes(std::uint64_t bytes) override { reusable_bytes_ = bytes; }
     bool failed() const override { return failed_; }
     const std::string& damage() const override { return damage_; }
 
@@ -119,7 +120,9 @@ class WalImpl final : public Wal {
     void check(std::uint64_t bytes_max) override {
         if (!failed_ && damage_.empty()) {
             forget_missing_reserves();
-            while (log_.reserves.size() > reserves_max() && give_up_reserve(0)) {
+            // Freeing many files at once delays appends. Only a short disk can't wait.
+            for (std::size_t left = is_disk_short_ ? SIZE_MAX : 2;
+                 left > 0 && log_.reserves.size() > reserves_max() && give_up_reserve(0); --left) {
             }
             if (WalScrubber::Finding damage = scrubber_.step(log_, bytes_max)) {
                 damage_ = std::move(*damage);
@@ -406,7 +409,9 @@ class WalImpl final : public Wal {
 
     // On a short disk, snapshots need the space more.
     std::size_t reserves_max() const {
-        return std::min(options_.reserves_max, is_disk_short_ ? 2 : SIZE_MAX);
+        return is_disk_short_
+                   ? std::min<std::size_t>(options_.reserves_max, 2)
+                   : std::max<std::size_t>(options_.reserves_max, reusable_bytes_ / segment_bytes_);
     }
 
     // An operator who needs room may delete or empty them. That is no damage.
@@ -535,6 +540,7 @@ class WalImpl final : public Wal {
     std::uint64_t segment_bytes_;  // of the next segments, and of the reserves
     bool failed_ = false;
     bool is_disk_short_ = false;
+    std::uint64_t reusable_bytes_ = 0;
 
     Random salts_;
     WalState log_;

@@ -129,6 +129,8 @@ class Wal {
 
     // See Storage::set_disk_short(). The next check() deletes the reserves beyond two.
     virtual void set_disk_short(bool is_short) = 0;
+    // See Storage::set_reusable_bytes(). Each check() deletes a few of the reserves beyond that.
+    virtual void set_reusable_bytes(std::uint64_t bytes) = 0;
 
     // Does a step of Storage::purge_log(), which writes about `bytes_max`. A new `number` begins a
     // purge; 0: none. old_entries() shows the progress. A purge ends when the log is closed.

@@ -53,6 +53,8 @@ std::vector<StoreOnDisk> stores_on_disk(const StoreSet& stores) {
 void DiskSpace::on_measured(std::uint64_t free_bytes) {
     const bool is_short = is_disk_short(free_bytes, node_.state.used.snapshot_bytes,
                                         node_.options.log_disk_bytes_max);
+    node_.storage.set_reusable_bytes(log_reuse_.update(
+        node_.state.used.data_bytes, node_.state.used.changed_bytes, node_.clock.steady_ns()));
     if (is_short != node_.state.disk_plan.is_short) {
         node_.state.disk_plan = {.is_short = is_short};
         node_.storage.set_disk_short(is_short);

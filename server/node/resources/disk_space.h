@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "server/node/resources/disk_plan.h"
+#include "server/node/resources/log_reuse.h"
 
 namespace cairn::server {
 
@@ -29,6 +30,7 @@ class DiskSpace {
     void make_plan(DiskUse disk);
 
     const NodeContext& node_;
+    LogReuse log_reuse_;
     bool is_measuring_ = false;
     std::uint64_t changed_bytes_ = UINT64_MAX;      // MemoryUse::changed_bytes at the last plan
     std::optional<std::int64_t> failing_since_ns_;  // steady; set while snapshots fail

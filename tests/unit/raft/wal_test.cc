@@ -262,6 +262,30 @@ TEST_CASE("wal: one group's needs keep segments, whatever others released") {
     log.reopen();
 }
 
+TEST_CASE("wal: it keeps more reserves for more data, and gives them back") {
+    MemoryFileSystem files;
+    Logged log(files);
+    Wal& wal = *log.opened.wal;
+    wal.set_reusable_bytes(7 * log.options.segment_bytes);
+    for (Index index = 1; index <= 40; ++index) {
+        log.append({{.group = 1, .entries = entries_of(index, 1, 1, 1000)}});
+    }
+    log.release(1, 41);
+    CHECK(count_log_files(files, "reserve-") == 7);
+    SUBCASE("when the data shrinks") {
+        wal.set_reusable_bytes(0);
+        wal.check(1);
+        CHECK(count_log_files(files, "reserve-") == 5);
+        wal.check(1);
+    }
+    SUBCASE("when the disk is short") {
+        wal.set_disk_short(true);
+    }
+    wal.check(1);
+    CHECK(count_log_files(files, "reserve-") == 2);
+    log.reopen();
+}
+
 TEST_CASE("wal: in the steady state an append is one write and one sync") {
     MemoryFileSystem files;
     Logged log(files);

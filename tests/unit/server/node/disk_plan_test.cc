@@ -4,6 +4,8 @@
 
 #include <doctest/doctest.h>
 
+#include "server/node/resources/log_reuse.h"
+
 namespace cairn::server {
 namespace {
 
@@ -77,6 +79,15 @@ TEST_CASE("disk plan: the failed snapshot of a tiny store costs the others no ve
     for (const std::uint64_t versions_mib : {0U, 3U}) {
         CHECK(past_mib_max(2, 1000, {store_of(0, versions_mib, true), store_of(30, 30)}, 0) >= 30);
     }
+}
+
+TEST_CASE("log reuse: it follows the data and the recent writes, up to a limit") {
+    LogReuse reuse;
+    CHECK(reuse.update(400 * mib, 0, 0) == 0);
+    CHECK(reuse.update(400 * mib, 100 * mib, 10 * ns_per_s) == 100 * mib);
+    CHECK(reuse.update(400 * mib, 900 * mib, 20 * ns_per_s) == 400 * mib);
+    CHECK(reuse.update(4000 * mib, 900 * mib, 60 * ns_per_s) == 512 * mib);
+    CHECK(reuse.update(4000 * mib, 900 * mib, 120 * ns_per_s) == 0);
 }
 
 }  // namespace
