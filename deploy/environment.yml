@@ -17,6 +17,7 @@ dependencies:
   - tomlplusplus=3
   - jemalloc=5
   - libnghttp2
+  - liburing
   - yaml
   - zlib
   - lld

@@ -10,6 +10,7 @@ DEBIAN_PACKAGES = {
     "JSON for Modern C++": "nlohmann-json3-dev",
     "LibYAML": "libyaml-dev",
     "nghttp2": "libnghttp2-dev",
+    "liburing": "liburing-dev",
     "Protocol Buffers": "libprotobuf-dev",
     "spdlog": "libspdlog-dev",
     "toml++": "libtomlplusplus-dev",

@@ -43,6 +43,7 @@ history_sources = files(
   'history/archive_reads.cc',
   'history/change_file.cc',
   'history/file_writer.cc',
+  'history/index_pages.cc',
   'history/orphan_files.cc',
   'history/part_downgrade.cc',
   'history/read_cache.cc',
@@ -252,6 +253,7 @@ connection_sources = files(
   'connections/http/request_gate.cc',
   'connections/http/request_trace.cc',
   'connections/streams/frame_guard.cc',
+  'connections/streams/send_ring.cc',
   'connections/streams/send_turns.cc',
   'connections/streams/stream_output.cc',
   'connections/streams/stream_session.cc',
@@ -378,7 +380,7 @@ library_options = {
   'implicit_include_directories': false,
   'cpp_pch': 'base/precompiled.h',
   'cpp_args': pch_arguments,
-  'dependencies': [boost_asio, openssl, nghttp2, libyaml, proto, nlohmann_json, cli11, spdlog],
+  'dependencies': [boost_asio, openssl, nghttp2, liburing, libyaml, proto, nlohmann_json, cli11, spdlog],
 }
 
 # What reads options, or waits for a cluster or a process, is optimized only in packages. That halves the time to compile it.

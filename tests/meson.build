@@ -164,6 +164,7 @@ test_files = {
     'unit/server/node/membership_test.cc',
     'unit/server/node/node_health_test.cc',
     'unit/server/node/position_exchange_test.cc',
+    'unit/server/node/postponed_ticks_test.cc',
     'unit/server/node/stalled_disk_test.cc',
     'unit/server/node/store_creator_test.cc',
     'unit/server/observe/access_log_test.cc',
@@ -176,6 +177,7 @@ test_files = {
     'unit/server/program/node_data_test.cc',
     'unit/server/program/option_values_test.cc',
     'unit/server/program/options_test.cc',
+    'unit/server/program/tick_schedule_test.cc',
     'unit/server/service/budget_test.cc',
     'unit/server/service/catch_up_test.cc',
     'unit/server/service/gateway_port_test.cc',
@@ -305,7 +307,7 @@ endforeach
 executable('small_calls', 'bench/small_calls.cc', build_by_default: false)
 
 # The subscribers of tests/bench/websockets.
-executable('websocket_load', 'bench/websocket_load.cc', build_by_default: false)
+executable('websocket_load', 'bench/websocket_load.cc', dependencies: openssl, build_by_default: false)
 
 # The upper bound in tests/bench/compare.
 executable('skeleton', 'bench/skeleton.cc', dependencies: threads, build_by_default: false)

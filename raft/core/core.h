@@ -206,6 +206,9 @@ class Core {
     // Whether ticks would do more than count silence, for this node's work with `peer`. The driver
     // may leave them out while this is false for the node itself and for all peers that it hears.
     bool needs_ticks_for(NodeId peer) const;
+    // How many of the next ticks will only count, unless input comes first. The driver may run them
+    // late, but before any input that arrives after their time.
+    int postponable_ticks() const;
     // Leaves out the next heartbeat to a silent peer, whose return the driver will notice.
     void skip_heartbeat(NodeId peer);
     // Before ticks begin again: the driver last heard `peer` so many ticks ago.

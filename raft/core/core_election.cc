@@ -207,6 +207,18 @@ bool Core::needs_ticks_for(NodeId peer) const {
            (configuration().is_learner(peer) && detail != nullptr && !detail->stays_learner);
 }
 
+int Core::postponable_ticks() const {
+    if (!forwarded_reads_.empty() || is_transferring()) {
+        return 0;
+    }
+    const Leader* const leading = leader();
+    const int until_action = leading == nullptr
+                                 ? randomized_timeout_ - election_elapsed_
+                                 : std::min(options_.heartbeat_ticks - leading->heartbeat_elapsed,
+                                            options_.election_timeout_ticks - election_elapsed_);
+    return std::max(until_action - 1, 0);
+}
+
 void Core::skip_heartbeat(NodeId peer) {
     if (Progress* const progress = member(peer)) {
         progress->skips_heartbeat = true;

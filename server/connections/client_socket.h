@@ -93,6 +93,8 @@ class ClientSocket {
         }
         return count_sent(tls_->write(parts, error));
     }
+    // Counts bytes for the slot's account, and returns them. Call it only after writing to plain().
+    std::size_t count_sent(std::size_t bytes);
     // Whether the client has closed the connection, after it became readable. would_block: it sent
     // something that isn't for the program.
     void peek(error_code& error);
@@ -130,10 +132,9 @@ class ClientSocket {
  private:
     static constexpr std::size_t unmeasured_bytes_max = 4096;
 
-    // These count for the slot's account, and return `bytes`. Received bytes count at the next read
-    // or write, because they may be the request that says whose connection this is.
+    // Returns `bytes`. They count for the slot's account at the next read or write, because they
+    // may be the request that says whose connection this is.
     std::size_t count_received(std::size_t bytes);
-    std::size_t count_sent(std::size_t bytes);
 
     struct Reading {
         static constexpr auto readiness = Socket::wait_read;

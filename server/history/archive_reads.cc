@@ -11,6 +11,8 @@ namespace {
 // A call begins no further section or file after this ChangeFile::read_cost().
 constexpr fsm::WorkLimit read_cost_per_call(std::size_t{1} << 20, 1);
 constexpr std::uint64_t file_opening_cost = std::uint64_t{32} << 10;
+// A file takes this much even if nothing is read from the disk.
+constexpr std::uint64_t file_visit_cost = std::uint64_t{2} << 10;
 
 bool has_section(SectionMask sections, int number) {
     return ((sections >> static_cast<unsigned>(number)) & 1U) != 0;
@@ -37,7 +39,7 @@ Progress read_files(Archive& archive, const fsm::Cursor& place, const auto& read
         }
         const IoResult<void> read = archive.read(*span, [&](ChangeFile& file, RecordIndex& index) {
             const IoResult<void> result = read_file(file, index);
-            cost += file_opening_cost + file.read_cost();
+            cost += (file.is_open() ? file_opening_cost : file_visit_cost) + file.read_cost();
             return result;
         });
         progress =

@@ -6,7 +6,7 @@
 
 #include "raft/base/crc32c.h"
 #include "raft/core/little_endian.h"
-#include "server/history/varint.h"
+#include "server/history/index_pages.h"
 
 namespace cairn::history {
 namespace {
@@ -23,24 +23,49 @@ std::uint64_t next_file_id() {
 
 class SealedFile final : public ChangeFile {
  public:
-    explicit SealedFile(std::unique_ptr<raft::File> file) { file_ = std::move(file); }
+    SealedFile(raft::FileSystem& files, std::string path, IndexPageCache* pages)
+        : files_(files), path_(std::move(path)), pages_(pages) {}
 
     IoResult<void> read_footer();
     IoResult<void> visit_names(std::string_view first, const NameVisitor& visit) override;
     IoResult<std::int64_t> created_in(const fsm::NameRange& names) override;
 
  private:
+    IoResult<void> open_file();
+    IoResult<void> reopen() override;
+    IoResult<std::shared_ptr<const IndexPage>> page_at(int number);
     // The page that would have this name.
     int page_of(std::string_view name) const;
     // Returns false if the visitor did.
-    IoResult<bool> visit_page(int number, const NameVisitor& visit);
+    IoResult<bool> visit_page(int number, std::string_view first, const NameVisitor& visit);
     // The sum of NameSummary::created of the names that come first.
     IoResult<std::int64_t> created_while(int page,
                                          const std::function<bool(std::string_view)>& comes_first);
+
+    raft::FileSystem& files_;
+    const std::string path_;
+    IndexPageCache* const pages_;
+    std::string trailer_;  // the last bytes, which reopen() compares
 };
+
+IoResult<void> SealedFile::open_file() {
+    IoResult<std::unique_ptr<raft::File>> file =
+        files_.open(path_, raft::FileSystem::OpenMode::read);
+    RAFT_RETURN_IF_FAILED(file);
+    file_ = std::move(*file);
+    return {};
+}
+
+IoResult<void> SealedFile::reopen() {
+    RAFT_RETURN_IF_FAILED(open_file());
+    std::string trailer;
+    RAFT_RETURN_IF_FAILED(read_into(trailer, file_bytes_ - trailer_.size(), trailer_.size()));
+    return trailer == trailer_ ? IoResult<void>() : damage_error();
+}
 
 IoResult<void> SealedFile::read_footer() {
     constexpr std::size_t trailer_bytes = 8 + file_magic.size();
+    RAFT_RETURN_IF_FAILED(open_file());
     const IoResult<std::uint64_t> size = file_->size();
     RAFT_RETURN_IF_FAILED(size);
     file_bytes_ = *size;
@@ -74,34 +99,38 @@ int SealedFile::page_of(std::string_view name) const {
     return std::max(static_cast<int>(next - pages.begin()) - 1, 0);
 }
 
-IoResult<bool> SealedFile::visit_page(int number, const NameVisitor& visit) {
-    const HistoryFooter::IndexPage& page = footer_.pages(number);
-    std::string bytes;  // its own, because the visitor may read records
-    RAFT_RETURN_IF_FAILED(read_into(bytes, page.offset(), page.bytes()));
+IoResult<std::shared_ptr<const IndexPage>> SealedFile::page_at(int number) {
+    if (auto cached = pages_ != nullptr ? pages_->find({id(), number}) : nullptr) {
+        return cached;
+    }
+    const HistoryFooter::IndexPage& extent = footer_.pages(number);
+    std::string bytes;
+    RAFT_RETURN_IF_FAILED(read_into(bytes, extent.offset(), extent.bytes()));
     raft::ByteReader checked(bytes);
     const auto crc = checked.number<std::uint32_t>();
-    if (crc != raft::crc32c(checked.rest(), page.offset())) {
-        return {boost::system::in_place_error, damage_error()};
+    if (crc != raft::crc32c(checked.rest(), extent.offset())) {
+        return damage_error();
     }
-    for (VarintReader reader(checked.rest()); !reader.rest().empty();) {
-        const std::string_view name = reader.text();
-        const NameSummary summary{.sections = reader.number(),
-                                  .ended_index = reader.number(),
-                                  .offset = static_cast<std::uint32_t>(reader.number()),
-                                  .created = static_cast<std::int32_t>(reader.number()) - 1};
-        if (!visit(name, summary)) {
-            return false;
-        }
+    auto page = std::make_shared<const IndexPage>(std::string(checked.rest()));
+    if (pages_ != nullptr) {
+        pages_->add({id(), number}, page);
     }
-    return true;
+    return page;
+}
+
+IoResult<bool> SealedFile::visit_page(int number, std::string_view first,
+                                      const NameVisitor& visit) {
+    const IoResult<std::shared_ptr<const IndexPage>> page = page_at(number);
+    if (!page) {
+        return {boost::system::in_place_error, page.error()};
+    }
+    read_cost_ += read_call_bytes;  // a cached page takes time too
+    return (*page)->visit(first, visit);
 }
 
 IoResult<void> SealedFile::visit_names(std::string_view first, const NameVisitor& visit) {
-    const NameVisitor from_first = [&](std::string_view name, const NameSummary& summary) {
-        return name < first || visit(name, summary);
-    };
     for (int number = page_of(first); number < footer_.pages_size(); ++number) {
-        const IoResult<bool> goes_on = visit_page(number, from_first);
+        const IoResult<bool> goes_on = visit_page(number, first, visit);
         RAFT_RETURN_IF_FAILED(goes_on);
         if (!*goes_on) {
             break;
@@ -113,10 +142,11 @@ IoResult<void> SealedFile::visit_names(std::string_view first, const NameVisitor
 IoResult<std::int64_t> SealedFile::created_while(
     int page, const std::function<bool(std::string_view)>& comes_first) {
     std::int64_t sum = footer_.pages(page).created_before();
-    RAFT_RETURN_IF_FAILED(visit_page(page, [&](std::string_view name, const NameSummary& summary) {
-        sum += comes_first(name) ? summary.created : 0;
-        return true;
-    }));
+    RAFT_RETURN_IF_FAILED(
+        visit_page(page, "", [&](std::string_view name, const NameSummary& summary) {
+            sum += comes_first(name) ? summary.created : 0;
+            return true;
+        }));
     return sum;
 }
 
@@ -142,10 +172,9 @@ boost::system::error_code damage_error() {
 }
 
 IoResult<std::unique_ptr<ChangeFile>> ChangeFile::open(raft::FileSystem& files,
-                                                       const std::string& path) {
-    IoResult<std::unique_ptr<raft::File>> file = files.open(path, raft::FileSystem::OpenMode::read);
-    RAFT_RETURN_IF_FAILED(file);
-    auto sealed = std::make_unique<SealedFile>(std::move(*file));
+                                                       const std::string& path,
+                                                       IndexPageCache* pages) {
+    auto sealed = std::make_unique<SealedFile>(files, path, pages);
     RAFT_RETURN_IF_FAILED(sealed->read_footer());
     return std::unique_ptr<ChangeFile>(std::move(sealed));
 }
@@ -156,15 +185,6 @@ void ChangeFile::close() {
     file_.reset();
     std::string().swap(read_bytes_);
     read_cost_ = 0;
-}
-
-IoResult<void> ChangeFile::reopen(raft::FileSystem& files, const std::string& path) {
-    IoResult<std::unique_ptr<raft::File>> file = files.open(path, raft::FileSystem::OpenMode::read);
-    RAFT_RETURN_IF_FAILED(file);
-    file_ = std::move(*file);
-    const IoResult<std::string_view> trailer = read(file_bytes_ - trailer_.size(), trailer_.size());
-    RAFT_RETURN_IF_FAILED(trailer);
-    return *trailer == trailer_ ? IoResult<void>() : damage_error();
 }
 
 std::size_t ChangeFile::footer_memory_bytes() const {
@@ -187,6 +207,9 @@ int ChangeFile::section_at(const fsm::Cursor& place) const {
 }
 
 IoResult<void> ChangeFile::read_into(std::string& out, std::uint64_t offset, std::uint64_t bytes) {
+    if (!file_) {
+        RAFT_RETURN_IF_FAILED(reopen());
+    }
     read_cost_ += read_call_bytes + bytes;
     RAFT_RETURN_IF_FAILED(file_->read_at(offset, bytes, out));
     return out.size() == bytes ? IoResult<void>() : damage_error();

@@ -49,23 +49,25 @@ struct Extent {
     std::uint32_t end() const { return offset + bytes; }
 };
 
+class IndexPageCache;
+
 class ChangeFile {
  public:
     // Returns false if no later name is of interest.
     using NameVisitor = std::function<bool(std::string_view, const NameSummary&)>;
 
-    // Opens a sealed one.
+    // Opens a sealed one. `files` and `pages` must outlive its reads.
     static IoResult<std::unique_ptr<ChangeFile>> open(raft::FileSystem& files,
-                                                      const std::string& path);
+                                                      const std::string& path,
+                                                      IndexPageCache* pages = nullptr);
     virtual ~ChangeFile() = default;
 
-    // Releases the descriptor and the buffer.
+    // Releases the descriptor and the buffer. A sealed file opens again when a read needs the disk.
+    // A different file at its path then counts as damage.
     virtual void close();
-    // Reopens a sealed file without parsing its footer. A different file at `path` counts
-    // as damage.
-    IoResult<void> reopen(raft::FileSystem& files, const std::string& path);
     // The id is unique within this process, and is never reused.
     std::uint64_t id() const { return id_; }
+    bool is_open() const { return file_ != nullptr; }
     // The bytes that were read since it was opened, plus a charge for each system call.
     std::uint64_t read_cost() const { return read_cost_; }
 
@@ -97,20 +99,21 @@ class ChangeFile {
 
  protected:
     ChangeFile();
+    // Makes file_ readable. A read calls it if there is none.
+    virtual IoResult<void> reopen() = 0;
     IoResult<void> read_into(std::string& out, std::uint64_t offset, std::uint64_t bytes);
     IoResult<std::string_view> read(std::uint64_t offset, std::uint64_t bytes);
 
     std::unique_ptr<raft::File> file_;
     std::uint64_t file_bytes_ = 0;
     server::v1::HistoryFooter footer_;
-    std::string trailer_;  // the last bytes of a sealed file, which reopen() compares
+    std::uint64_t read_cost_ = 0;
 
  private:
     IoResult<void> gather(std::span<const Extent> extents);
 
     const std::uint64_t id_;
     std::string read_bytes_;
-    std::uint64_t read_cost_ = 0;
 };
 
 }  // namespace cairn::history

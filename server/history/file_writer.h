@@ -59,6 +59,7 @@ class FileWriter final : public ChangeFile {
     IoResult<std::int64_t> created_in(const fsm::NameRange& names) override;
 
  private:
+    IoResult<void> reopen() override { return open_file(); }
     void note(const Record& record);
     bool is_section_full() const;
     IoResult<void> open_file();

@@ -101,6 +101,7 @@ void ReadCache::put(File file, std::size_t bytes_max) {
     while (bytes_ > bytes_max) {
         take(files_.front().id);
     }
+    pages_.set_limit(bytes_max - bytes_);
 }
 
 }  // namespace cairn::history

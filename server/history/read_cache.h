@@ -12,6 +12,7 @@
 
 #include "fsm/history/name_index.h"
 #include "server/history/change_file.h"
+#include "server/history/index_pages.h"
 
 namespace cairn::history {
 
@@ -62,13 +63,16 @@ class ReadCache {
 
     // Takes a file out for one read. It is empty if the cache doesn't have this ChangeFile::id().
     File take(std::uint64_t id);
+    // The pages get what the files leave of `bytes_max`, because a page is cheaper to read again.
     void put(File file, std::size_t bytes_max);
-    std::size_t memory_bytes() const { return bytes_; }
+    IndexPageCache& pages() { return pages_; }
+    std::size_t memory_bytes() const { return bytes_ + pages_.memory_bytes(); }
 
  private:
     std::list<File> files_;  // the most recently used one is last
     std::map<std::uint64_t, std::list<File>::iterator> by_id_;
-    std::size_t bytes_ = 0;
+    std::size_t bytes_ = 0;  // without the pages
+    IndexPageCache pages_;
 };
 
 }  // namespace cairn::history

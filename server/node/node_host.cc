@@ -75,6 +75,7 @@ NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions o
 // ---- requests
 
 void NodeHost::submit(AnyRequest request, ReplyChannel& channel) {
+    options_.before_input();
     if (Request* const access = data_access_of(request)) {
         access->neighbors_per_s = static_cast<float>(resources_.neighbors.record(access->store));
     }
@@ -259,6 +260,26 @@ void NodeHost::tick() {
     }
 }
 
+int NodeHost::postponable_ticks(int ticks_max, std::int64_t tick_ns) {
+    if (is_stopping_ || !receiving_.empty() || procedures_.next_turn_ns() != next_turn::never) {
+        return 0;
+    }
+    int ticks = std::min(
+        {ticks_max, peers_.heartbeat.postponable_ticks(), peers_.quiescence.postponable_ticks()});
+    std::int64_t until_ns = stores_.next_wake_ns();
+    for (const auto& [id, store] : stores_.awake()) {
+        Replica& replica = *store->replica();
+        ticks = std::min(ticks, replica.core().postponable_ticks());
+        until_ns = std::min(until_ns, replica.idle_until_ns());
+        if (ticks <= 0 || until_ns <= steady_ns_) {
+            return 0;
+        }
+    }
+    // The next tick comes within one interval. A tick at `until_ns` must be on time.
+    const std::int64_t fitting = (std::max(until_ns, steady_ns_) - steady_ns_ - 1) / tick_ns;
+    return static_cast<int>(std::clamp<std::int64_t>(fitting, 0, std::max(ticks, 0)));
+}
+
 void NodeHost::tend_stores() {
     node_health_.tick(steady_ns_);
     leads_any_ = stores_.leads_any();
@@ -329,6 +350,7 @@ void NodeHost::stop() {
 
 // Messages for a store that this node hasn't opened, or has deleted, are like lost ones.
 void NodeHost::on_message(raft::Message message) {
+    options_.before_input();
     HostedStore* const store = stores_.find(raft::header_of(message).group);
     if (store != nullptr && store->replica() != nullptr) {
         store->disowned_by =
@@ -342,6 +364,7 @@ void NodeHost::on_message(raft::Message message) {
 }
 
 void NodeHost::on_application(raft::NodeId from, std::string_view bytes) {
+    options_.before_input();
     if (!note_.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
         spdlog::warn("ignored an invalid message from node {}: can't decode its {} bytes", from,
                      bytes.size());
@@ -388,6 +411,7 @@ void NodeHost::on_ping(raft::NodeId from, const v1::Ping& ping) {
 }
 
 void NodeHost::on_peer_connected(raft::NodeId peer) {
+    options_.before_input();
     stores_.for_each([peer](Replica& replica) { replica.on_peer_connected(peer); });
     members_.limits.tell(peer);
     members_.disks.on_connected(peer);
@@ -397,6 +421,7 @@ void NodeHost::on_peer_connected(raft::NodeId peer) {
 }
 
 void NodeHost::on_peer_disconnected(raft::NodeId peer) {
+    options_.before_input();
     peers_.quiescence.on_interrupted(peer);
     stores_.for_each([peer](Replica& replica) { replica.on_peer_disconnected(peer); });
     members_.upgrade.on_connection_change(peer);

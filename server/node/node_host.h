@@ -37,6 +37,9 @@ class NodeHost final : public raft::TransportReceiver {
 
     void turn();
     void tick();
+    // How many of the next ticks may run late, together with the one after them. It is 0 unless all
+    // stores are idle. Ask again after each turn.
+    int postponable_ticks(int ticks_max, std::int64_t tick_ns);
     void on_persisted(raft::GroupId group, raft::Sequence sequence);
     bool may_stop() { return resources_.disk.may_stop(steady_ns_); }
     // Before it stops: hands over all stores that it leads, and takes no more.
@@ -64,6 +67,7 @@ class NodeHost final : public raft::TransportReceiver {
     void on_message(raft::Message message) override;
     void on_application(raft::NodeId from, std::string_view bytes) override;
     void on_receiving(raft::NodeId peer, bool entries) override {
+        options_.before_input();
         receiving_[peer] = receiving_[peer] || entries;
     }
     void on_peer_connected(raft::NodeId peer) override;

@@ -35,6 +35,9 @@ struct NodeOptions : ReplicaOptions {
     std::optional<std::int64_t> upgrade_delay_ns = 0;  // nullopt: never
     // Returns the problems that only the process knows: those of its certificates and audit log.
     std::function<NodeProblems()> process_problems = [] { return NodeProblems(); };
+    // The node calls this before it handles a request or news from a peer. The driver then runs the
+    // ticks that it has postponed.
+    std::function<void()> before_input = [] {};
     // Must answer the request, now or later.
     std::function<void(AskedPointer<GetMetrics>)> on_metrics = [](AskedPointer<GetMetrics> asked) {
         answer(asked);

@@ -85,6 +85,10 @@ class StoreSet {
     void wake(HostedStore& store);
     void wake_all();
     void wake_due(std::int64_t steady_ns);
+    // The steady time at which the first quiescent store is due.
+    std::int64_t next_wake_ns() const {
+        return deadlines_.empty() ? next_turn::never : deadlines_.begin()->first;
+    }
 
     // Wakes the store, and records that it needs a turn. The caller must request one.
     void note_due(HostedStore& store);

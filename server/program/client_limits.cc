@@ -81,7 +81,7 @@ std::optional<std::string> fit_to_files(const ServeOptions& options, std::uint64
     constexpr std::uint64_t member_files = 2 + 4;  // connections, and snapshots that it is sent
     // Members can join at any time. The usual limit of 1024 files provides for nine.
     const auto other_members = std::clamp<std::uint64_t>(files_max / 128, 2, 30);
-    constexpr std::uint64_t event_loop_files = 3;
+    constexpr std::uint64_t event_loop_files = 4;  // with the ring for sends
     const std::uint64_t own_files = basic_files + snapshot_files + other_members * member_files +
                                     limits.gateways() * event_loop_files;
     const std::uint64_t kept_files =

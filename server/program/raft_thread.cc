@@ -10,6 +10,7 @@
 #include <spdlog/spdlog.h>
 #include <sys/resource.h>
 
+#include "server/base/duration.h"
 #include "server/connections/http/request_trace.h"
 #include "server/observe/recent_metrics.h"
 #include "server/program/allocator.h"
@@ -89,6 +90,7 @@ RaftThread::RaftThread(const RaftThreadOptions& options, StoredData data,
     options_.replica.request_turn_in = [this](std::int64_t delay_ns) {
         request_turn_in(std::chrono::nanoseconds(delay_ns));
     };
+    options_.replica.before_input = [this] { run_postponed_ticks(); };
     options_.replica.on_metrics = [this](AskedPointer<GetMetrics> asked) {
         make_metrics(std::move(asked));
     };
@@ -144,6 +146,7 @@ Expected<> RaftThread::start(const std::string& http_address, const std::string&
     if (const std::string error = transport_->start(*node_); !error.empty()) {
         return Error::unavailable(error);
     }
+    ticks_.take_due(std::chrono::steady_clock::now());  // the first interval begins
     schedule_tick();
     request_turn();
     return {};
@@ -236,42 +239,81 @@ void RaftThread::request_turn() {
     boost::asio::post(context_, [this] {
         turn_requested_ = false;
         if (!stopped_) {
-            node_->turn();
+            turn();
         }
     });
 }
 
-void RaftThread::schedule_tick() {
-    // The interval counts from the last deadline, so that slow turns don't change the rate. After a
-    // long pause, missed ticks are skipped.
-    const auto interval = std::chrono::milliseconds(options_.tick_ms);
-    const auto now = std::chrono::steady_clock::now();
-    auto next = tick_timer_.expiry() + interval;
-    if (next < now) {
-        next = now + interval;
+void RaftThread::run_postponed_ticks() {
+    if (ticks_.postponed() > 0) {
+        run_due_ticks();
     }
-    tick_timer_.expires_at(next);
+}
+
+void RaftThread::turn() {
+    run_postponed_ticks();
+    is_in_node_ = true;
+    node_->turn();
+    is_in_node_ = false;
+    if (ticks_.postponed() == 0) {
+        return;
+    }
+    if (const int ticks = postponable_ticks(); ticks < ticks_.postponed()) {
+        ticks_.postpone(ticks);
+        schedule_tick();
+    }
+}
+
+// It replaces the wait in progress.
+void RaftThread::schedule_tick() {
+    tick_timer_.expires_at(ticks_.wake_at());
     tick_timer_.async_wait([this](const boost::system::error_code& error) {
         if (error || stopped_) {
             return;
         }
-        observe_delay();
-        node_->tick();
-        sample_metrics();
-        check_hand_over();
+        run_due_ticks();
+        ticks_.postpone(postponable_ticks());
         schedule_tick();
+        check_hand_over();
         check_repair();
     });
 }
 
+void RaftThread::run_due_ticks() {
+    if (is_in_node_ || stopped_) {
+        return;
+    }
+    const auto now = std::chrono::steady_clock::now();
+    const std::chrono::nanoseconds late = now - ticks_.wake_at();
+    const int due = ticks_.take_due(now);
+    if (due == 0) {
+        return;
+    }
+    observe_delay(late);
+    for (int postponed = 1; postponed < due; ++postponed) {
+        delays_.observe(0);
+    }
+    is_in_node_ = true;
+    for (int tick = 0; tick < due; ++tick) {
+        node_->tick();
+    }
+    is_in_node_ = false;
+    sample_metrics();
+}
+
+int RaftThread::postponable_ticks() {
+    // The node's periodic checks have no deadlines. This bounds how late they can be.
+    constexpr int postponed_ticks_max = 4;
+    return node_->postponable_ticks(postponed_ticks_max, options_.tick_ms * ns_per_ms);
+}
+
 // A late tick shows how long the thread didn't look at its sockets. Only time in which it computed
 // counts: if the whole machine is busy or paused, that isn't the program's fault.
-void RaftThread::observe_delay() {
+void RaftThread::observe_delay(std::chrono::nanoseconds late) {
     timespec used{};
     clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
     const std::int64_t cpu_ns = std::int64_t{used.tv_sec} * 1'000'000'000 + used.tv_nsec;
-    const std::chrono::nanoseconds late = std::chrono::steady_clock::now() - tick_timer_.expiry();
-    delays_.observe(std::min<std::int64_t>(late.count(), cpu_ns - cpu_ns_));
+    delays_.observe(std::clamp<std::int64_t>(late.count(), 0, cpu_ns - cpu_ns_));
     cpu_ns_ = cpu_ns;
 }
 
@@ -289,6 +331,7 @@ void RaftThread::check_repair() {
 void RaftThread::hand_over(std::function<void()> done) {
     handed_over_ = std::move(done);
     hand_over_ticks_ = 0;
+    request_turn();  // it ends the postponing of ticks
     node_->hand_over_leadership();
     check_hand_over();
 }

@@ -25,6 +25,7 @@
 #include "server/observe/access_log.h"
 #include "server/observe/metrics.h"
 #include "server/observe/metrics_history.h"
+#include "server/program/tick_schedule.h"
 #include "server/store/backend.h"
 
 namespace cairn::server {
@@ -74,14 +75,19 @@ class RaftThread {
     void sample_metrics();
     void request_turn();
     void request_turn_in(std::chrono::nanoseconds delay);
+    void turn();
     void schedule_tick();
-    void observe_delay();
+    void run_due_ticks();
+    void run_postponed_ticks();
+    int postponable_ticks();
+    void observe_delay(std::chrono::nanoseconds late);
     void check_repair();
     void check_hand_over();
 
     RaftThreadOptions options_;
     raft::DataDirectory& directory_;
     boost::asio::io_context context_{1};
+    TickSchedule ticks_{std::chrono::milliseconds(options_.tick_ms)};
     boost::asio::steady_timer tick_timer_{context_};
     boost::asio::steady_timer turn_timer_{context_};
     bool is_turn_timed_ = false;
@@ -103,6 +109,7 @@ class RaftThread {
     MetricsHistory metrics_history_;
     std::int64_t cpu_ns_ = 0;  // that the thread had used at the last tick
     bool turn_requested_ = false;
+    bool is_in_node_ = false;  // a tick or a turn is running
     bool stopped_ = false;
     std::function<void()> on_repaired_;
     std::function<void()> handed_over_;

@@ -30,8 +30,13 @@ void Topic::put(const std::shared_ptr<QueuedEvent>& queued) {
     for (Subscription& reader : added->second.readers) {
         reader.signal();
     }
-    if (!is_watch_) {
+    // Most events are sent before the next one comes, so they never need the index of names.
+    if (!is_watch_ || queue.entries.size() == 1) {
         return;
+    }
+    if (queue.newest.empty()) {
+        queue.newest.emplace(queue.entries.begin()->second.queued->event.name,
+                             queue.entries.begin());
     }
     if (const auto found = queue.newest.find(queued->event.name); found != queue.newest.end()) {
         const Entries::iterator older = found->second;
@@ -96,7 +101,7 @@ bool Topic::trim() {
 }
 
 void Topic::erase(Entries::iterator entry) {
-    if (is_watch_) {
+    if (!queue_->newest.empty()) {
         queue_->newest.erase(entry->second.queued->event.name);
     }
     queue_->entries.erase(entry);

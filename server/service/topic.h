@@ -73,7 +73,7 @@ class Topic {
         Charge bytes;
         Entries entries;  // the first one has a reader
         fsm::Index whole_index = 0;
-        // Of a watch. order-free: never iterated.
+        // Only a watch has this, and it may lack a single entry. order-free: never iterated.
         std::unordered_map<std::string_view, Entries::iterator, fsm::NameHash> newest;
     };
 

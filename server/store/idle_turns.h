@@ -26,6 +26,9 @@ class IdleTurns {
     // Whether a tick at this time needs no turn.
     bool is_idle(std::int64_t now_ns) const { return now_ns < idle_until_ns_; }
 
+    // Whether the store has had any activity of late, so that more is likely.
+    bool is_active(std::int64_t now_ns) const { return now_ns - active_ns_ < idle_interval_ns; }
+
     // Rare turns keep the log time and the time of day of a quiescent store from drifting. They are
     // spread, because all stores become idle together after a start.
     std::int64_t next_quiescent_turn_ns(std::int64_t now_ns) const {

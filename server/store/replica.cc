@@ -355,6 +355,10 @@ std::int64_t Replica::quiescent_until_ns() {
     return std::min(next_turn_ns(), idle_turns_.next_quiescent_turn_ns(steady_ns_));
 }
 
+std::int64_t Replica::idle_until_ns() {
+    return idle_turns_.is_active(steady_ns_) ? 0 : std::min(next_turn_ns(), reads_.next_probe_ns());
+}
+
 void Replica::wake() {
     steady_ns_ = clock_.steady_ns();
     procedures_.set_time(steady_ns_);

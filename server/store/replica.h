@@ -116,7 +116,10 @@ class Replica final : public raft::NodeHandler {
     void on_confirmed() { reads_.on_confirmed(host_.confirmed_ns, steady_ns_); }
     // The steady time up to which it needs no tick and no turn, if heartbeats keep confirming it.
     std::int64_t quiescent_until_ns();
-    // Between these two it gets neither. The owner calls wake() from within `request_turn`.
+    // The steady time up to which only its core needs punctual ticks; 0 after recent activity.
+    std::int64_t idle_until_ns();
+    // Between these two it gets no tick and no turn. The owner calls wake() from within
+    // `request_turn`.
     void quiesce() { view_.is_quiescent = true; }
     void wake();
     void on_persisted(raft::Sequence sequence);

@@ -3,6 +3,7 @@
 //
 //   websocket_load SUBSCRIBERS PATH [NAMES]
 //
+// A path that begins with "wss:" uses TLS, without checking the certificate.
 // A "*" in the path stands for the subscriber's number. With NAMES, each subscribes as on
 // /v1/stream to the names "watched0", "watched1" and so on, and a change has that many messages.
 //
@@ -25,6 +26,9 @@
 #include <deque>
 #include <iostream>
 #include <iterator>
+#include <memory>
+#include <optional>
+#include <span>
 #include <sstream>
 #include <string>
 #include <string_view>
@@ -32,6 +36,8 @@
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <openssl/ssl.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -45,6 +51,8 @@ constexpr std::size_t connecting_max = 256;
 // connect() slows down when the ports of one source address run short.
 constexpr std::uint32_t source_address_count = 8;
 constexpr std::chrono::seconds command_timeout{60};
+// The first subscribers get Cairn's heartbeats if connecting the others takes long.
+constexpr std::string_view heartbeat_beginning = R"({"type":"progress")";
 constexpr unsigned char text_frame = 0x81;
 constexpr unsigned char ping_frame = 0x89;
 constexpr unsigned char pong_frame = 0x8a;
@@ -60,11 +68,6 @@ void check_call(bool has_succeeded, const char* call) {
     if (!has_succeeded) {
         require(false, call, std::string(": ") + std::strerror(errno));
     }
-}
-
-void send_all(int socket, std::string_view bytes) {
-    check_call(::send(socket, bytes.data(), bytes.size(), MSG_NOSIGNAL) == std::ssize(bytes),
-               "send");
 }
 
 // The payload has at most 125 bytes. A mask of zeros leaves it as it is.
@@ -91,7 +94,32 @@ int connect_from(std::uint32_t source_address, std::uint16_t port) {
 }
 
 struct Subscriber {
+    // It blocks during the handshake.
+    void begin_tls(SSL_CTX* context) {
+        const int on = 1;  // the request follows the handshake's last message without a reply
+        ::setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+        tls.reset(SSL_new(context));
+        require(tls && SSL_set_fd(tls.get(), socket) == 1 && SSL_connect(tls.get()) == 1,
+                "the TLS handshake has failed");
+    }
+    void send_all(std::string_view bytes) const {
+        const ssize_t sent =
+            tls ? SSL_write(tls.get(), bytes.data(), static_cast<int>(bytes.size()))
+                : ::send(socket, bytes.data(), bytes.size(), MSG_NOSIGNAL);
+        check_call(sent == std::ssize(bytes), "send");
+    }
+    // Returns nullopt after a TLS record without data, and 0 or less if the connection has ended.
+    std::optional<ssize_t> receive(std::span<char> into) const {
+        if (!tls) {
+            return ::recv(socket, into.data(), into.size(), 0);
+        }
+        const int bytes = SSL_read(tls.get(), into.data(), static_cast<int>(into.size()));
+        const bool is_empty = bytes <= 0 && SSL_get_error(tls.get(), bytes) == SSL_ERROR_WANT_READ;
+        return is_empty ? std::nullopt : std::optional<ssize_t>(bytes);
+    }
+
     int socket = -1;
+    std::unique_ptr<SSL, decltype(&SSL_free)> tls{nullptr, SSL_free};
     bool is_connecting = false;  // until its first message
     bool is_upgraded = false;
     std::size_t messages = 0;  // of the current change
@@ -101,12 +129,18 @@ struct Subscriber {
 class Subscribers {
  public:
     Subscribers(std::size_t count, const std::string& path, std::size_t names)
-        : request_("GET " + path +
+        : request_("GET " + path.substr(path.find('/')) +
                    " HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\n"
                    "Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
                    "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"),
           subscribers_(count),
           messages_per_change_(std::max<std::size_t>(names, 1)) {
+        if (path.starts_with("wss:")) {
+            tls_context_.reset(SSL_CTX_new(TLS_client_method()));
+            require(tls_context_ != nullptr, "can't set up TLS");
+            // Otherwise a session ticket would make SSL_read() wait for the next record.
+            SSL_CTX_clear_mode(tls_context_.get(), SSL_MODE_AUTO_RETRY);
+        }
         for (std::size_t id = 0; id < names; ++id) {
             const std::string number = std::to_string(id);
             subscriptions_ +=
@@ -157,13 +191,16 @@ class Subscribers {
         subscriber.is_connecting = true;
         subscriber.socket = connect_from(INADDR_LOOPBACK + attempts_ % source_address_count,
                                          ports_[attempts_ % ports_.size()]);
+        if (tls_context_) {
+            subscriber.begin_tls(tls_context_.get());
+        }
         epoll_event event{EPOLLIN, {&subscriber}};
         check_call(::epoll_ctl(epoll_, EPOLL_CTL_ADD, subscriber.socket, &event) == 0, "epoll_ctl");
         std::string request = request_;
         if (const std::size_t star = request.find('*'); star != std::string::npos) {
             request.replace(star, 1, std::to_string(&subscriber - subscribers_.data()));
         }
-        send_all(subscriber.socket, request);
+        subscriber.send_all(request);
     }
 
     void reconnect(Subscriber& subscriber, std::string_view reason) {
@@ -175,12 +212,15 @@ class Subscribers {
     }
 
     void receive(Subscriber& subscriber) {
-        const ssize_t bytes = ::recv(subscriber.socket, input_.data(), input_.size(), 0);
-        if (bytes <= 0) {
+        const std::optional<ssize_t> bytes = subscriber.receive(input_);
+        if (!bytes) {
+            return;
+        }
+        if (*bytes <= 0) {
             reconnect(subscriber, "the server closed the connection");
             return;
         }
-        std::string_view rest(input_.data(), static_cast<std::size_t>(bytes));
+        std::string_view rest(input_.data(), static_cast<std::size_t>(*bytes));
         if (!subscriber.unparsed.empty()) {
             rest = subscriber.unparsed.append(rest);
         }
@@ -193,7 +233,7 @@ class Subscribers {
                 subscriber.is_upgraded = true;
                 rest.remove_prefix(end + 4);
                 if (!subscriptions_.empty()) {
-                    send_all(subscriber.socket, subscriptions_);
+                    subscriber.send_all(subscriptions_);
                 }
             }
         }
@@ -218,8 +258,8 @@ class Subscribers {
         }
         const std::string_view payload = rest.substr(header_bytes, payload_bytes);
         if (byte(0) == ping_frame) {
-            send_all(subscriber.socket, client_frame(pong_frame, payload));
-        } else {
+            subscriber.send_all(client_frame(pong_frame, payload));
+        } else if (!payload.starts_with(heartbeat_beginning)) {
             require(byte(0) == text_frame, "not a whole, uncompressed text message: ", payload);
             take_message(subscriber, payload);
             frame_bytes_ += header_bytes + payload_bytes;
@@ -242,6 +282,7 @@ class Subscribers {
 
     std::string request_;
     std::string subscriptions_;  // frames
+    std::unique_ptr<SSL_CTX, decltype(&SSL_CTX_free)> tls_context_{nullptr, SSL_CTX_free};
     std::vector<Subscriber> subscribers_;
     std::size_t messages_per_change_;
     std::deque<Subscriber*> disconnected_;

@@ -94,9 +94,10 @@ def publish_initial_changes(server) -> list[Instance]:
     return instances
 
 
-def delivery(server, load: Load) -> dict[str, float]:
+def deliver(server, load: Load, path: str = WATCH_PATH) -> tuple[float, float, float]:
+    """Returns the µs of CPU time for a delivery, the ms until all have a change, and the bytes of a message."""
     instance = publish_initial_changes(server)[0]
-    with Subscribers(load, load.subscribers) as subscribers:
+    with Subscribers(load, load.subscribers, path) as subscribers:
         subscribers.run("connect", [instance])
         for _ in range(WARM_UP_CHANGES):
             subscribers.receive_change(server, instance)
@@ -104,9 +105,22 @@ def delivery(server, load: Load) -> dict[str, float]:
             before_us = cpu_microseconds(instance.pid)
             times_ms = [subscribers.receive_change(server, instance) for _ in range(load.changes)]
             used_us = cpu_microseconds(instance.pid) - before_us
-        return {"CPU time for a delivery, µs": used_us / load.changes / load.subscribers,
-                "until the last subscriber has a change, ms": statistics.median(times_ms),
-                "a message on the wire, bytes": subscribers.frame_bytes / load.subscribers}
+        return (used_us / load.changes / load.subscribers, statistics.median(times_ms),
+                subscribers.frame_bytes / load.subscribers)
+
+
+def delivery(server, load: Load) -> dict[str, float]:
+    labels = "CPU time for a delivery, µs", "until the last subscriber has a change, ms", "a message on the wire, bytes"
+    return dict(zip(labels, deliver(server, load), strict=True))
+
+
+def wss(server, load: Load) -> dict[str, float]:
+    return {"CPU time for a delivery over TLS, µs": deliver(server, load, f"wss:{WATCH_PATH}")[0]}
+
+
+def latency(server, load: Load) -> dict[str, float]:
+    alone = dataclasses.replace(load, subscribers=1, changes=20 * load.changes)
+    return {"from a write until a single subscriber has it, ms": deliver(server, alone)[1]}
 
 
 def numbered_names(server, load: Load, names: int, subscribers: Subscribers) -> float:
@@ -191,6 +205,8 @@ def reconnection(role: str, server, load: Load) -> dict[str, float]:
         return {f"until all have reconnected after a kill (Cairn: {role}), ms": took_ms}
 
 
-CPU_ROWS = {"delivery": delivery, "own-names": own_names, "many-names": many_names, "quiet": quiet, "connection": connection}
+CPU_ROWS = {"delivery": delivery, "wss": wss, "own-names": own_names, "many-names": many_names, "quiet": quiet,
+            "connection": connection}
 NUMBERED_ROWS = ("own-names", "many-names")  # Nchan has no request that publishes to many channels
-ROWS = {**CPU_ROWS, **{f"kill-{role}": functools.partial(reconnection, role) for role in ("follower", "leader")}}
+ROWS = {**CPU_ROWS, "latency": latency,
+        **{f"kill-{role}": functools.partial(reconnection, role) for role in ("follower", "leader")}}

@@ -10,12 +10,15 @@ import io
 import json
 import os
 import socket
+import ssl
 import sys
 from typing import NamedTuple
 
 import common
+import cluster as harness
 import greedy
 import systems
+from certificates import Certificate
 from client import wait_until
 
 sys.path.insert(0, os.path.dirname(common.HERE))  # the system can have a package named watchdog too
@@ -30,6 +33,7 @@ VALUE_BYTES = 100
 class Instance(NamedTuple):
     pid: int
     port: int
+    tls: ssl.SSLContext | None = None  # for its clients
 
 
 def value_of(change: int) -> str:
@@ -45,8 +49,10 @@ def message_of(name: str, change: int) -> str:
     return text_of({"type": "value", "name": name, "value": value_of(change), "index": change, "cursor": str(change)})
 
 
-def send(port: int, method: str, path: str, body: str) -> None:
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=30)) as connection:
+def send(instance: Instance, method: str, path: str, body: str) -> None:
+    connection = (http.client.HTTPSConnection("127.0.0.1", instance.port, timeout=30, context=instance.tls) if instance.tls
+                  else http.client.HTTPConnection("127.0.0.1", instance.port, timeout=30))
+    with contextlib.closing(connection):
         connection.request(method, path, body, {"Content-Type": "application/json"})
         response = connection.getresponse()
         text = response.read()
@@ -67,13 +73,13 @@ class Cairn(systems.Cairn):
         return [Instance(node.process.pid, node.http_port) for node in (self.cluster.leader(), *self.cluster.followers())]
 
     def publish(self, instance: Instance, change: int) -> None:
-        send(instance.port, "PUT", VALUE_PATH, text_of({"value": value_of(change)}))
+        send(instance, "PUT", VALUE_PATH, text_of({"value": value_of(change)}))
 
     def publish_each(self, instance: Instance, change: int, names: int) -> None:
         puts = [{"put": {"name": f"{NAME}{number}", "value": value_of(change)}} for number in range(names)]
         # Earlier releases take only small transactions.
         for first in range(0, names, 100):
-            send(instance.port, "POST", "/v1/txn", text_of({"operations": puts[first:first + 100]}))
+            send(instance, "POST", "/v1/txn", text_of({"operations": puts[first:first + 100]}))
 
     def kill(self, instance: Instance) -> None:
         next(node for node in self.cluster.nodes if node.http_port == instance.port).kill()
@@ -82,29 +88,54 @@ class Cairn(systems.Cairn):
 class Pair(systems.Peer):
     """Two independent processes. A subclass provides their command()."""
 
+    def __init__(self, has_tls: bool):
+        super().__init__()
+        self.tls, self.tls_files = None, []  # the certificate's file, and that of its key
+        if has_tls:
+            authority = Certificate(self.directory, "ca")
+            Certificate(self.directory, "server", authority, "127.0.0.1")
+            self.tls_files = [f"{self.directory}/server.{kind}" for kind in ("crt", "key")]
+            self.tls = ssl.create_default_context(cadata=authority.text)
+            self.tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
+
     def start(self) -> None:
         for port in self.client_ports[:2]:
             self.spawn(*self.command(port))
             wait_until(lambda: socket.create_connection(("127.0.0.1", port)), 20, f"{type(self).__name__} listens").close()
 
     def instances(self) -> list[Instance]:
-        return list(map(Instance, self.pids(), self.client_ports))
+        return [Instance(pid, port, self.tls) for pid, port in zip(self.pids(), self.client_ports[:2], strict=True)]
 
     def publish(self, instance: Instance, change: int) -> None:
-        send(instance.port, "PUT", VALUE_PATH, message_of(NAME, change))
+        send(instance, "PUT", VALUE_PATH, message_of(NAME, change))
 
     def kill(self, instance: Instance) -> None:
         self.processes[self.pids().index(instance.pid)].kill()
 
 
+class TlsCairn(Pair):
+    """Each process is a cluster of one node."""
+    publish = Cairn.publish
+
+    def __init__(self, program: str, options: list[str]):
+        super().__init__(has_tls=True)
+        self.program, self.options = os.path.abspath(program), options
+
+    def command(self, port: int) -> list[str]:
+        return ["env", "CAIRN_GATEWAY_THREADS=0", self.program, "serve", "--data-dir", f"{self.directory}/{port}",
+                "--http", f"127.0.0.1:{port}", "--raft", f"127.0.0.1:{harness.free_port()}",
+                "--tls-cert", self.tls_files[0], "--tls-key", self.tls_files[1], *self.options]
+
+
 class Nchan(Pair):
-    def __init__(self, connections_max: int):
-        super().__init__()
+    def __init__(self, connections_max: int, has_tls: bool):
+        super().__init__(has_tls)
         self.connections_max = connections_max
 
     def command(self, port: int) -> list[str]:
         path = os.path.join(self.directory, str(port))
         os.makedirs(path)
+        tls = " ssl; ssl_protocols TLSv1.3; ssl_certificate {}; ssl_certificate_key {}".format(*self.tls_files) if self.tls else ""
         with open(f"{path}/nginx.conf", "w", encoding="utf-8") as file:
             # A master process would restart the worker after its kill.
             file.write(f"""load_module /usr/lib/nginx/modules/ngx_nchan_module.so;
@@ -112,7 +143,7 @@ class Nchan(Pair):
                 events {{ worker_connections {self.connections_max}; multi_accept on; }}
                 http {{ access_log off; client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path fcgi;
                   uwsgi_temp_path uwsgi; scgi_temp_path scgi;
-                  server {{ listen 127.0.0.1:{port}; nchan_message_buffer_length 1;
+                  server {{ listen 127.0.0.1:{port}{tls}; nchan_message_buffer_length 1;
                     location = {VALUE_PATH} {{ nchan_publisher http; nchan_channel_id {NAME}; }}
                     location = {WATCH_PATH} {{ nchan_subscriber websocket; nchan_channel_id {NAME};
                       nchan_subscriber_first_message oldest; }} }} }}""")
@@ -120,15 +151,15 @@ class Nchan(Pair):
 
 
 class UWebSockets(Pair):
-    def __init__(self, packages_directory: str):
+    def __init__(self, packages_directory: str, has_tls: bool):
         npm_packages.install(os.path.join(common.HERE, "uwebsockets"), packages_directory)
-        super().__init__()
+        super().__init__(has_tls)
         # npm runs no install script, so the program stays in its platform's package. The shortest name is for glibc.
         self.program = min(glob.glob(f"{packages_directory}/node_modules/@oven/bun-linux-*/bin/bun"), key=len)
         self.script = os.path.join(packages_directory, "server.mjs")
 
     def publish_each(self, instance: Instance, change: int, names: int) -> None:
-        send(instance.port, "POST", "/v1/txn", "\n".join(message_of(f"{NAME}{number}", change) for number in range(names)))
+        send(instance, "POST", "/v1/txn", "\n".join(message_of(f"{NAME}{number}", change) for number in range(names)))
 
     def command(self, port: int) -> list[str]:
-        return ["env", "DO_NOT_TRACK=1", self.program, self.script, str(port)]  # uploads no crash reports
+        return ["env", "DO_NOT_TRACK=1", self.program, self.script, str(port), *self.tls_files]  # uploads no crash reports

@@ -85,6 +85,34 @@ TEST_CASE("shared heartbeat: the time without ticks counts for the election time
     CHECK(follower.needs_ticks_for(2));
 }
 
+TEST_CASE("ticks: the first one that can't be postponed starts the election") {
+    SharingCluster cluster;
+    Core& follower = cluster.core(2);
+    for (int ticks = follower.postponable_ticks(); ticks > 0; --ticks) {
+        follower.tick();
+    }
+    CHECK(follower.role() == RoleName::follower);
+    follower.tick();
+    CHECK(follower.role() == RoleName::pre_candidate);
+}
+
+TEST_CASE("ticks: a leader postpones none that sends a heartbeat or ends its term") {
+    SharingCluster cluster;
+    Core& leader = cluster.core(1);
+    int punctual_ticks = 0;
+    for (Ready ready; leader.is_leader(); ++punctual_ticks) {
+        leader.take_ready(true, ready);
+        for (int ticks = leader.postponable_ticks(); ticks > 0; --ticks) {
+            leader.tick();
+            REQUIRE(leader.is_leader());
+            REQUIRE_FALSE(leader.has_output());
+        }
+        leader.tick();
+    }
+    CHECK(punctual_ticks >=
+          small_options().election_timeout_ticks / small_options().heartbeat_ticks);
+}
+
 TEST_CASE("shared heartbeat: it confirms no read") {
     SharingCluster cluster;
     cluster.isolate(1);

@@ -19,8 +19,16 @@ void SendTurns::add(PreparedWrite& write, std::size_t bytes) {
 }
 
 void SendTurns::write_prepared() {
+    // A single send is faster without the ring.
+    const bool uses_ring = !prepared_.empty() && &prepared_.front() != &prepared_.back();
     for (PreparedWrite& write : prepared_) {
-        write.write();
+        write.write(uses_ring ? &ring_ : nullptr);
+    }
+    if (uses_ring) {
+        ring_.submit();
+        for (PreparedWrite& write : prepared_) {
+            write.on_submitted();
+        }
     }
     while (!prepared_.empty()) {
         PreparedWrite& write = prepared_.front();

@@ -15,6 +15,7 @@
 #include "fsm/stores/catalog.h"
 #include "server/base/auto_unlink_hook.h"
 #include "server/base/round_robin.h"
+#include "server/connections/streams/send_ring.h"
 
 namespace cairn::server {
 
@@ -35,9 +36,11 @@ class Sender : public AutoUnlinkHook {
 class PreparedWrite {
  public:
     virtual ~PreparedWrite() = default;
-    // Makes the system call, and as little else as possible. It must not
-    // destroy or add a PreparedWrite.
-    virtual void write() = 0;
+    // Passes the output to `ring`, or makes the system call itself, and does as little else as
+    // possible. `ring` may be null. It must not destroy or add a PreparedWrite.
+    virtual void write(SendRing* ring) = 0;
+    // The ring has made its sends. It must not destroy or add a PreparedWrite either.
+    virtual void on_submitted() = 0;
     // All writes of the turn are made.
     virtual void after_write() = 0;
 
@@ -54,7 +57,7 @@ class SendTurns {
  public:
     static constexpr std::size_t sends_per_turn = 8;
     // A turn can make this many prepared writes of a few small messages instead.
-    static constexpr std::size_t small_writes_per_turn = 64;
+    static constexpr std::size_t small_writes_per_turn = SendRing::sends_max;
     static constexpr fsm::StoreId no_store = ~fsm::StoreId{0};
 
     // `schedule` makes the event loop call run() once, later.
@@ -89,6 +92,7 @@ class SendTurns {
     std::function<void()> schedule_;
     RoundRobin<fsm::StoreId, AutoUnlinkList<Sender>> queues_;
     Writes prepared_;
+    SendRing ring_;
     // The current sender counts as this many small writes.
     std::size_t sender_cost_ = 0;
     bool is_scheduled_ = false;

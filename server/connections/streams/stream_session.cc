@@ -46,8 +46,30 @@ void StreamSession::take_turn() {
     });
 }
 
-void StreamSession::write() {
-    guarded([this] { write_some(); });
+void StreamSession::write(SendRing* ring) {
+    guarded([this, ring] {
+        if (ring != nullptr && !output_.empty() && !is_closed() && !socket_.is_secure()) {
+            output_.get(gateway_->outgoing_buffers);
+            is_in_ring_ = ring->add(socket_.plain().native_handle(), gateway_->outgoing_buffers,
+                                    ring_sent_bytes_);
+        }
+        if (!is_in_ring_) {
+            write_some();
+        }
+    });
+}
+
+void StreamSession::on_submitted() {
+    if (!std::exchange(is_in_ring_, false)) {
+        return;
+    }
+    guarded([this] {
+        if (ring_sent_bytes_ == 0) {
+            write_some();  // it handles a full socket and errors
+        } else {
+            output_.consume(socket_.count_sent(ring_sent_bytes_));
+        }
+    });
 }
 
 void StreamSession::after_write() {

@@ -47,7 +47,8 @@ class StreamSession : public Connection,
     TimePoint write_deadline_ = TimePoint::max();  // for output_
 
  private:
-    void write() override;
+    void write(SendRing* ring) override;
+    void on_submitted() override;
     void after_write() override;
     template <class Step>
     void guarded(Step step);
@@ -59,6 +60,8 @@ class StreamSession : public Connection,
 
     const std::chrono::milliseconds write_timeout_;
     Charge output_charge_;
+    std::size_t ring_sent_bytes_ = 0;
+    bool is_in_ring_ = false;
     bool is_blocked_ = false;  // until the socket takes more
     bool has_more_ = false;    // after output_
     bool is_short_ = false;

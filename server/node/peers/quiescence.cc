@@ -49,6 +49,17 @@ void Quiescence::tick(std::int64_t now_ns) {
     }
 }
 
+int Quiescence::postponable_ticks() const {
+    const int timeout_ticks = node_.metadata.core().options().election_timeout_ticks;
+    int ticks = timeout_ticks;
+    for (const auto& [id, silent_ticks] : node_.state.silent_ticks) {
+        if (is_heard(id)) {
+            ticks = std::min(ticks, timeout_ticks - silent_ticks);
+        }
+    }
+    return ticks;
+}
+
 void Quiescence::set_contact(Member& member, Contact contact) {
     if (std::exchange(member.contact, contact) != contact) {
         node_.stores.wake_all();

@@ -27,6 +27,8 @@ class Quiescence {
 
     // Call this before the ticks of the stores.
     void tick(std::int64_t now_ns);
+    // The number of ticks before the one that may find a member silent, and wake the stores.
+    int postponable_ticks() const;
     // Call this at the end of a tick that has sent heartbeats and has swept the awake stores.
     void quiesce_idle(std::int64_t now_ns);
 

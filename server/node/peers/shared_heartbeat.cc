@@ -24,6 +24,11 @@ bool SharedHeartbeat::tick(bool wants_leaderships, bool is_catching_up, std::int
     return true;
 }
 
+int SharedHeartbeat::postponable_ticks() const {
+    const int elapsed_ticks = node_.stores.running().size() > 1 ? elapsed_ticks_ : 0;
+    return node_.metadata.core().options().heartbeat_ticks - elapsed_ticks - 1;
+}
+
 void SharedHeartbeat::turn(std::int64_t now_ns) {
     const fsm::SharedCatalog& catalog = node_.metadata.catalog();
     if (catalog != sent_catalog_ || node_.metadata.tokens().changed_index() != sent_tokens_index_) {

@@ -31,6 +31,8 @@ class SharedHeartbeat {
 
     // Returns whether a heartbeat was due, also in a cluster without stores, which sends none.
     bool tick(bool wants_leaderships, bool is_catching_up, std::int64_t now_ns);
+    // The number of ticks before the one that sends a heartbeat.
+    int postponable_ticks() const;
     // Sends one at once if the catalog or the cluster's tokens have changed, or a member has
     // connected.
     void turn(std::int64_t now_ns);

@@ -1,4 +1,4 @@
-// A peer for tests/bench/websockets: Bun's WebSocket server is uWebSockets. Usage: bun server.mjs PORT
+// A peer for tests/bench/websockets: Bun's WebSocket server is uWebSockets. Usage: bun server.mjs PORT [CERTIFICATE KEY]
 /* global Bun */
 const current = new Map();
 
@@ -23,6 +23,7 @@ Bun.serve({
   hostname: "127.0.0.1",
   port: Number(process.argv[2]),
   development: false,
+  tls: process.argv[3] && { cert: Bun.file(process.argv[3]), key: Bun.file(process.argv[4]) },
   // Not async, so that an upgrade doesn't pay for a promise.
   fetch(request, server) {
     if (request.method !== "GET") return publish(request, server);

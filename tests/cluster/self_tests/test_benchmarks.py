@@ -205,5 +205,6 @@ def test_websockets(directory):
     output = run("websockets", directory, "--subscribers 200 --rounds 1 --changes 5",
                  "--load-generator", built("websocket_load"))
     check_figures(output, "delivery, cairn", "connection, nchan", "delivery, uwebsockets", "kill-leader, cairn",
-                  "own-names, cairn", "many-names, uwebsockets", "quiet, cairn")
+                  "own-names, cairn", "many-names, uwebsockets", "quiet, cairn", "wss, cairn", "wss, nchan",
+                  "wss, uwebsockets", "latency, cairn")
     assert "cairn / better peer" in output, output

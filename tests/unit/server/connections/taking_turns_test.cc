@@ -129,7 +129,8 @@ struct PreparingSender final : Sender, PreparedWrite {
         turns.add(*this, bytes);
     }
     bool prepares_writes() const override { return true; }
-    void write() override { steps += 'w'; }
+    void write(SendRing* /*ring*/) override { steps += 'w'; }
+    void on_submitted() override {}
     void after_write() override { steps += 'a'; }
 
     SendTurns& turns;

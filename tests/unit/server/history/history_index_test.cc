@@ -234,4 +234,32 @@ TEST_CASE("history index: repeated searches don't pay for the changes of other n
     CHECK(past.check_values({"hot", ""}, 10) * 10 < memory_costs.front());
 }
 
+TEST_CASE("history index: a repeated search of a sealed file's names needs no disk") {
+    IndexedPast past(1, SIZE_MAX);
+    past.write(3'000, true);
+    const Archive::Span span = past.archive.span_after({0}).value_or(Archive::Span());
+    const auto names_from = [&](std::string_view first) {
+        std::vector<std::string> names;
+        REQUIRE(past.archive.read(span, [&](ChangeFile& file, RecordIndex& /*index*/) {
+            return file.visit_names(first, [&](std::string_view name, const NameSummary&) {
+                names.emplace_back(name);
+                return true;
+            });
+        }));
+        return names;
+    };
+    names_from("");  // the cache learns its limit
+    const std::vector<std::string> all = names_from("");
+    REQUIRE(all.size() > 128);
+    for (const std::string& path : past.files.paths()) {
+        REQUIRE(past.files.remove(path));
+    }
+    for (auto first = all.begin(); first != all.end(); ++first) {
+        REQUIRE(names_from(*first) == std::vector(first, all.end()));
+    }
+    CHECK_FALSE(past.archive.read(span, [](ChangeFile& file, RecordIndex& /*index*/) {
+        return file.read_section(0) ? IoResult<void>() : damage_error();
+    }));
+}
+
 }  // namespace cairn::history
