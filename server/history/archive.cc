@@ -28,17 +28,6 @@ Archive::Span span_of(const ChangeFile& file, std::uint64_t bytes) {
     return span;
 }
 
-// Another core has written the events, so waiting for their bytes takes longer than encoding them.
-constexpr std::size_t prefetch_distance = 4;
-
-void prefetch(const fsm::Event& event) {
-    __builtin_prefetch(event.name.data());
-    event.value.bytes.prefetch();
-    if (event.prev_value) {
-        event.prev_value->bytes.prefetch();
-    }
-}
-
 // Other errors, such as missing permissions or a failed read, say nothing about the content.
 bool proves_loss(const boost::system::error_code& error) {
     return error == damage_error() || raft::is_missing(error);
@@ -245,9 +234,7 @@ IoResult<void> Archive::write(const Applied& applied) {
         return {};
     };
     for (const auto& events : applied.events) {
-        for (std::size_t number = 0; number < events->size(); ++number) {
-            const fsm::Event& event = (*events)[number];
-            prefetch((*events)[std::min(number + prefetch_distance, events->size() - 1)]);
+        for (const fsm::Event& event : *events) {
             const Record record = record_of(event);
             RAFT_RETURN_IF_FAILED(add_side_effects(event.at_index));
             if (!reuse_until(record.end)) {
