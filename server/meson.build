@@ -271,6 +271,7 @@ gateway_sources = files(
   'gateway/formats/parameters.cc',
   'gateway/formats/plan_json.cc',
   'gateway/formats/socket_message.cc',
+  'gateway/formats/socket_shorthands.cc',
   'gateway/formats/stream_message.cc',
   'gateway/formats/transaction_json.cc',
   'gateway/formats/value_json.cc',

@@ -30,10 +30,11 @@ void add_standard_headers(const ApiRequest& request, HttpResponse& response) {
     if (request.is_read) {
         const Consistency consistency =
             receipt.served ? receipt.served->consistency : request.parameters.read.consistency;
-        // A cached response wouldn't have this consistency.
+        // A cached response wouldn't have this consistency. Checking its ETag isn't enough, because
+        // a recreated cluster gives the same index to other values.
         response.add_lines("Cairn-Consistency: ",
                            Parameters::consistency_names[static_cast<std::size_t>(consistency)],
-                           "\r\nCache-Control: no-cache");
+                           "\r\nCache-Control: no-cache, no-store");
     }
 }
 

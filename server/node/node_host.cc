@@ -192,7 +192,8 @@ void NodeHost::ping_members() {
     const raft::Core& core = metadata_.core();
     LinkProbe::Report report{.spare_disk_bytes = resources_.history_space.spare_bytes(),
                              .versions_bytes_max = state_.disk_plan.versions_bytes_max,
-                             .has_blocked_write = resources_.blocked_writes.has_any()};
+                             .has_blocked_write = resources_.blocked_writes.has_any(),
+                             .started_utc_ns = started_utc_ns_};
     node_health_.describe(report);
     peers_.links.tick(core.configuration().members(), core.log().stable_index(), steady_ns_, report,
                       quorum_versions_bytes_max());

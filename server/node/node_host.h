@@ -51,6 +51,7 @@ class NodeHost final : public raft::TransportReceiver {
     const ClusterMetadata& metadata() const { return metadata_; }
     const StoreHealth& health() const { return health_; }
     const NodeHealth& node_health() const { return node_health_; }
+    const LinkProbe& links() const { return peers_.links; }
     const CommitSaver& commits() const { return resources_.commits; }
     ClockSaver& clocks() { return resources_.clocks; }
     const StoreSet& stores() const { return stores_; }

@@ -75,11 +75,15 @@ void MetricsHistory::add(const Reading& reading) {
     // The sum of the histograms loses a store's whole past together with its replica.
     if (!count_requests(reading, sample, period)) {
         last_commit_ = reading.commit;
+        last_write_ = reading.write;
     }
+    sample.write_p50_s = quantile_s(last_write_, reading.write, 0.5);
+    sample.write_p99_s = quantile_s(last_write_, reading.write, 0.99);
     sample.commit_p50_s = quantile_s(last_commit_, reading.commit, 0.5);
     sample.commit_p99_s = quantile_s(last_commit_, reading.commit, 0.99);
     sample.disk_p99_s = quantile_s(last_disk_, reading.disk, 0.99);
     last_commit_ = reading.commit;
+    last_write_ = reading.write;
     last_disk_ = reading.disk;
     if (!std::exchange(last_ns_, reading.steady_ns)) {
         return;

@@ -36,7 +36,7 @@ class MetricsHistory {
         bool is_quiescent = false;
     };
 
-    // The committed entries that a member lacks in a store that this node leads.
+    // The committed entries that a member lacks in a store. A follower only knows its own.
     struct MemberLag {
         static constexpr std::uint32_t unknown = std::numeric_limits<std::uint32_t>::max();
 
@@ -51,6 +51,7 @@ class MetricsHistory {
         std::vector<StoreReading> stores;  // sorted by id
         std::vector<MemberLag> lags;       // sorted by store and member; none is 0
         raft::DurationFigures commit;      // the sum of `stores`
+        raft::DurationFigures write;       // likewise
         raft::DurationFigures disk;
         std::uint64_t streams = 0;
         std::uint64_t memory_bytes = 0;  // 0: unknown
@@ -67,6 +68,8 @@ class MetricsHistory {
         std::uint32_t failures = 0;
         float commit_p50_s = 0;
         float commit_p99_s = 0;
+        float write_p50_s = 0;
+        float write_p99_s = 0;
         float disk_p99_s = 0;
     };
 
@@ -126,6 +129,7 @@ class MetricsHistory {
 
     std::optional<std::int64_t> last_ns_;
     raft::DurationFigures last_commit_;
+    raft::DurationFigures last_write_;
     raft::DurationFigures last_disk_;
     std::vector<KnownStore> known_;  // sorted by id
     std::vector<NodeSample> samples_;

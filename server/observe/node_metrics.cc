@@ -162,6 +162,8 @@ void add_queue_metrics(const Replica& replica, const StoreGauges& gauges, Metric
 void add_request_metrics(const StoreCounts& counts, MetricsBuilder& out) {
     out.histogram("cairn_commit_duration_seconds",
                   "Time to commit a write, measured on the leader.", counts.commit);
+    out.histogram("cairn_write_duration_seconds",
+                  "Time that this node's clients waited for a write that succeeded.", counts.write);
     out.histogram("cairn_apply_duration_seconds",
                   "Time to apply one batch of committed log entries.", counts.apply);
     out.counter("cairn_writes_total", "Finished writes of this node's clients, by result.");

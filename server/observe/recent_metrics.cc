@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <fstream>
+#include <map>
 #include <numeric>
 #include <tuple>
 
@@ -48,6 +49,17 @@ void add_member_lags(const Replica& replica, std::vector<MemberLag>& lags) {
     }
 }
 
+// The leader knows better, but its figures are lost when it fails.
+void add_own_lag(const Replica& replica, std::vector<MemberLag>& lags) {
+    const std::uint64_t entries =
+        replica.core().leader_id() == 0
+            ? MemberLag::unknown
+            : std::min<std::uint64_t>(replica.reads().lag_entries(), MemberLag::unknown - 1);
+    if (entries != 0) {
+        lags.push_back({replica.id(), replica.core().id(), static_cast<std::uint32_t>(entries)});
+    }
+}
+
 // Six decimals keep the text short. NaN becomes null.
 double to_millionths(double value) {
     return std::round(value * 1e6) / 1e6;
@@ -60,6 +72,8 @@ nlohmann::ordered_json node_sample_json(const MetricsHistory::NodeSample& node) 
                                 {"failures_per_second", to_millionths(node.failures / duration_s)},
                                 {"commit_p50_seconds", to_millionths(node.commit_p50_s)},
                                 {"commit_p99_seconds", to_millionths(node.commit_p99_s)},
+                                {"write_p50_seconds", to_millionths(node.write_p50_s)},
+                                {"write_p99_seconds", to_millionths(node.write_p99_s)},
                                 {"disk_p99_seconds", to_millionths(node.disk_p99_s)},
                                 {"streams", node.streams},
                                 {"memory_bytes", nullptr}};
@@ -86,7 +100,36 @@ nlohmann::ordered_json store_sample_json(const MetricsHistory::StoreSample& stor
     return json;
 }
 
+nlohmann::ordered_json recent_events_json(const RecentEvents& events, bool has_restarts,
+                                          std::int64_t steady_ns) {
+    std::multimap<std::int64_t, nlohmann::ordered_json> by_time;
+    for (const auto& [at_ns, term, leader] : events.elections) {
+        by_time.emplace(
+            at_ns, nlohmann::ordered_json{{"type", "election"}, {"node", leader}, {"term", term}});
+    }
+    for (const auto& [at_ns, member] : events.restarts) {
+        if (has_restarts) {
+            by_time.emplace(at_ns, nlohmann::ordered_json{{"type", "restart"}, {"node", member}});
+        }
+    }
+    nlohmann::ordered_json list = nlohmann::ordered_json::array();
+    for (auto& [at_ns, event] : by_time) {
+        if (steady_ns - at_ns <= MetricsHistory::kept_ns) {
+            event["age_seconds"] = to_millionths(seconds(steady_ns - at_ns));
+            list.push_back(std::move(event));
+        }
+    }
+    return list;
+}
+
 }  // namespace
+
+RecentEvents recent_events_of(const NodeHost& node, fsm::StoreId store) {
+    const Replica* const replica = node.stores().replica_of(store);
+    return {replica != nullptr ? replica->leadership().elections()
+                               : std::vector<Leadership::Election>(),
+            node.links().restarts()};
+}
 
 MetricsHistory::Reading read_for_history(const NodeHost& node, const raft::DiskStatistics& disk,
                                          const GatewayStatisticsList& gateways,
@@ -101,8 +144,11 @@ MetricsHistory::Reading read_for_history(const NodeHost& node, const raft::DiskS
         reading.stores.push_back(
             {replica.id(), history_counters_of(replica), replica.leads(), !is_awake});
         reading.commit.add(replica.writes().statistics().commit.figures());
+        reading.write.add(replica.writes().statistics().served.figures());
         if (is_awake && replica.leads()) {
             add_member_lags(replica, reading.lags);
+        } else if (is_awake) {
+            add_own_lag(replica, reading.lags);
         }
     });
     std::ranges::sort(reading.lags, {},
@@ -118,7 +164,8 @@ MetricsHistory::Reading read_for_history(const NodeHost& node, const raft::DiskS
 }
 
 std::string recent_metrics_json(const std::vector<MetricsHistory::Sample>& samples,
-                                GetMetrics::Scope scope, std::int64_t steady_ns) {
+                                const RecentEvents& events, GetMetrics::Scope scope,
+                                std::int64_t steady_ns) {
     nlohmann::ordered_json list = nlohmann::ordered_json::array();
     for (const auto& [node, store] : samples) {
         nlohmann::ordered_json json{
@@ -132,7 +179,10 @@ std::string recent_metrics_json(const std::vector<MetricsHistory::Sample>& sampl
         }
         list.push_back(std::move(json));
     }
-    return nlohmann::ordered_json{{"samples", std::move(list)}}.dump();
+    return nlohmann::ordered_json{
+        {"samples", std::move(list)},
+        {"events", recent_events_json(events, scope != GetMetrics::Scope::store, steady_ns)}}
+        .dump();
 }
 
 }  // namespace cairn::server

@@ -14,6 +14,7 @@ StoreCounts counts_of_store(const Replica& replica) {
             .applied_entries = replica.statistics().applied_entries,
             .apply = replica.statistics().apply.figures(),
             .commit = writes.commit.figures(),
+            .write = writes.served.figures(),
             .writes = writes.finished,
             .forwarded_writes = writes.for_peers,
             .reads = replica.reads().statistics(),

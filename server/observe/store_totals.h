@@ -22,6 +22,7 @@ struct StoreCounts {
     std::uint64_t applied_entries = 0;
     raft::DurationFigures apply;
     raft::DurationFigures commit;
+    raft::DurationFigures write;
     std::array<std::uint64_t, failure_count> writes{};
     std::uint64_t forwarded_writes = 0;
     ReadService::Statistics reads;

@@ -189,9 +189,11 @@ void RaftThread::make_metrics(AskedPointer<GetMetrics> asked) {
 void RaftThread::make_recent_metrics(AskedPointer<GetMetrics> asked) {
     const GetMetrics::Scope scope = asked->query.scope;
     auto samples = metrics_history_.samples(asked->store);
-    render_metrics(std::move(asked), [scope, samples = std::move(samples)] {
-        return recent_metrics_json(samples, scope, system_clock().steady_ns());
-    });
+    RecentEvents events = recent_events_of(*node_, asked->store);
+    render_metrics(
+        std::move(asked), [scope, samples = std::move(samples), events = std::move(events)] {
+            return recent_metrics_json(samples, events, scope, system_clock().steady_ns());
+        });
 }
 
 // `render` runs on the metrics thread.

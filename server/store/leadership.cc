@@ -40,7 +40,18 @@ void Leadership::on_change(std::int64_t now_ns) {
     term_ = core.term();
     leaderless_since_ns_ = now_ns;
     since_utc_ns_ = leader_ == 0 ? 0 : clock_.utc_ns();
-    changes_ += leader_ == 0 ? 0 : 1;
+    if (leader_ == 0) {
+        return;
+    }
+    // The first leader that a node hears after its start may have been elected long before.
+    if (std::exchange(led_term_, term_) != term_ && (changes_ > 0 || core.is_leader())) {
+        constexpr std::size_t elections_max = 16;
+        if (elections_.size() == elections_max) {
+            elections_.erase(elections_.begin());
+        }
+        elections_.push_back({now_ns, term_, leader_});
+    }
+    ++changes_;
 }
 
 // A leader whose disk has a problem hands over to a voter whose disk has none; the new leader stays

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "cairn/server/v1/peer.pb.h"
 #include "raft/core/node.h"
@@ -50,6 +51,13 @@ class Leadership {
     }
     // The number of leaders that this node has seen.
     std::uint64_t changes() const { return changes_; }
+    struct Election {
+        std::int64_t steady_ns = 0;
+        raft::Term term = 0;
+        raft::NodeId leader = 0;
+    };
+    // The last few that this node has witnessed, oldest first.
+    const std::vector<Election>& elections() const { return elections_; }
     // Requests wait for a leader from now on, as after a start.
     void restart_wait(std::int64_t now_ns) { leaderless_since_ns_ = now_ns; }
     std::int64_t next_turn_ns() const { return next_turn::each_tick_if(leader_ == 0); }
@@ -73,6 +81,8 @@ class Leadership {
     std::int64_t since_utc_ns_ = 0;
     std::int64_t leaderless_since_ns_;
     std::uint64_t changes_ = 0;
+    raft::Term led_term_ = 0;  // the last term with a known leader
+    std::vector<Election> elections_;
     v1::LeaderChoice choice_;
     Procedures& procedures_;
 };

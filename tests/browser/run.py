@@ -25,6 +25,7 @@ DASHBOARD = os.path.join(TOP, "server", "dashboard")
 sys.path[:0] = [os.path.dirname(HERE), os.path.join(os.path.dirname(HERE), "cluster", "harness")]
 import cluster as clusters  # noqa: E402
 import npm_packages  # noqa: E402
+import path_proxy  # noqa: E402
 import tiers  # noqa: E402
 import tmpfs  # noqa: E402
 from relay import Relay  # noqa: E402
@@ -107,6 +108,8 @@ class Nodes:
             self.helpers.callback(neighbor.stop)
             neighbor.start().require_tokens()
             return {"base": f"http://127.0.0.1:{neighbor.nodes[0].http_port}", "token": neighbor.token}
+        if verb == "proxy":
+            return {"origin": path_proxy.NGINX and self.helpers.enter_context(path_proxy.serving(request["paths"]))}
         if verb == "check":
             found = self.cluster.problems() if self.cluster else []
             assert not found, "\n".join(found)

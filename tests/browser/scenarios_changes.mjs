@@ -176,6 +176,7 @@ scenario("changes: a value that is already back doesn't keep the others from bei
   const { cairn, page, close } = await prepare(browser, "#/values?prefix=a/");
   await putAll(cairn, [...numbered("a/", 3, { value: "new" }), ...numbered("b/", 3)]);
   await compare(page, "Copy to…", "b/");
+  await page.getByLabel("All new and changed values").check();
   await confirm(page, "", "Copy 3 values");
   await cairn.set("b/10001", "1");
   await button(toast(page), "Undo").click();

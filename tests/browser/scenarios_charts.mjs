@@ -1,5 +1,5 @@
 // The first screen: charts that begin with what the nodes have kept, and the way to the first value.
-import { ask, checkAccess, equal, good, open, panel, put, scenario, startCluster, until } from "./harness.mjs";
+import { ask, checkAccess, clusterOf, equal, good, open, panel, put, scenario, startCluster, until } from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 const samplesOf = async (base, query = "") => (await (await fetch(`${base}/metrics/recent${query}`)).json()).samples;
@@ -42,6 +42,36 @@ scenario("charts: they begin with the time before the page was opened, and a res
     return known.includes("110") && known.indexOf("111") > known.lastIndexOf("110");
   });
   good((await figuresOverTime(page, "Requests per second")).some(([writes]) => parseFloat(writes) > 0), "the earlier writes");
+  await close();
+});
+
+scenario("charts: the survivors of a leader tell its election, their lag and their clients' latency", async (browser) => {
+  const cluster = await startCluster();
+  const { leader } = await clusterOf(cluster.base);
+  const [survivor, other] = cluster.ids.filter((id) => id !== leader);
+  const base = cluster.bases[survivor];
+  await until("two samples with writes", async () => {
+    await put(base, "load", "x");
+    return (await samplesOf(base)).filter(({ node }) => node.writes_per_second > 0).length >= 2;
+  });
+  await ask({ do: "kill", node: other });
+  await ask({ do: "start", node: other });
+  await until("the restart is noticed", async () => (await (await fetch(`${base}/metrics/recent`)).json()).events.some(({ type }) => type === "restart"));
+  await ask({ do: "kill", node: leader });
+  const elected = await until("a new leader", async () => {
+    const now = await clusterOf(base);
+    return ![0, leader].includes(now.leader) && now;
+  });
+  const { page, close } = await open(browser, { ...cluster, base }, "#/values");
+  await withoutLiveFigures(page);
+  await page.goto(`${base}/#/cluster`);
+  await page.reload();
+  const changes = page.getByRole("list", { name: "Recent changes" });
+  for (const text of [`Election: term ${elected.term}`, `Node ${other} restarted`]) await changes.getByText(text).waitFor();
+  await changes.getByText(`Node ${elected.leader} became leader`).first().waitFor();
+  good((await figuresOverTime(page, "Write latency")).some(([median]) => /\d/.test(median)), "the latency before the kill");
+  good((await figuresOverTime(page, "Lag, log entries")).some((lags) => /\d/.test(lags[survivor - 1])), "the lag before the kill");
+  equal(await changes.getByText(`Election: term ${elected.term}`).count(), 1, "entries for one election");
   await close();
 });
 
@@ -96,7 +126,7 @@ scenario("unit: the nodes' samples become points of a chart", async () => {
   const points = pointsOf([leader, follower, [sample(13, { state: "follower" }), sample(8), sample(3, { state: "idle" })]]);
   equal(row(points, 2, "lag"), "30,0,NaN", "the leader's word, and none without a leader");
   equal(row(points, 3, "lag"), "NaN,0,0", "a member that the leader hasn't heard from, and an idle store");
-  equal(row(points, 1, "commit_p50_ms"), "2,2,NaN", "the latency of the leader");
+  equal(row(points, 1, "write_p50_ms"), "2,2,NaN", "the latency of the leader");
   equal(row(points, 2, "writes_per_s"), "7,7,7", "the node's rate for the default store");
   equal(row(pointsOf([leader, follower], false), 2, "writes_per_s"), "3,3,3", "the store's own rate for another");
   equal(row(pointsOf([leader, follower.slice(2)]), 2, "streams"), "none,none,0", "a restart");

@@ -17,6 +17,7 @@ async function contents(client, prefix = "") {
 const dialog = (page) => page.getByRole("dialog");
 const press = (page, name) => dialog(page).getByRole("button", { name, exact: true }).click();
 const says = (page, text) => dialog(page).getByText(text).waitFor();
+const tickAll = (page) => page.getByLabel(/^All (new and changed values|values of the source)$/).check();
 const numbered = (prefix, length) => Object.fromEntries(Array.from({ length }, (_, i) => [`${prefix}${1000 + i}`, `${i}`]));
 
 async function compareWith(page, target) {
@@ -59,6 +60,7 @@ quickScenario("copy: a folder is compared, what is ticked is applied, and one un
   await says(page, "Passwords are hidden.");
   good(!(await dialog(page).innerHTML()).includes("hunter"), "no password is shown");
   await checkAccess(page, "the comparison");
+  await tickAll(page);
   await page.getByLabel("Copy kept").uncheck();
   await page.getByLabel("Delete old", { exact: true }).check();
   const began_ms = Date.now();
@@ -88,6 +90,7 @@ scenario("copy: nothing is written if either side changed after the preview", as
   ];
   for (const [name, change] of changes) {
     await says(page, "This is one transaction");
+    await page.getByLabel("Move x").check();
     await change();
     const before = await contents(client);
     await press(page, "Rename 2 values");
@@ -167,6 +170,8 @@ scenario("copy: a TTL that comes halfway stops it, and one undo takes back what 
   await says(page, "a/1069 has changed since the preview. 64 of 70 values are done.");
   await fill(client, { "a/1000": "newer", "a/1001": "newer" });
   await press(page, "Compare again");
+  await says(page, "2 changed values will stay as they are.");
+  await tickAll(page);
   await press(page, "Copy 8 values");
   await dialog(page).waitFor({ state: "detached" });
   await undo(page);
@@ -225,7 +230,11 @@ scenario("copy: one undo takes back a second attempt that got no response", asyn
     return route.fulfill({ response });
   });
   await begin(page, "Copy to…", "b/");
-  for (const name of ["Copy 70 values", "Compare again", "Copy 7 values"]) await press(page, name);
+  await tickAll(page);
+  for (const name of ["Copy 70 values", "Compare again"]) await press(page, name);
+  await says(page, "1 changed value will stay as it is.");
+  await tickAll(page);
+  await press(page, "Copy 7 values");
   await says(page, /check whether .* applied/i);
   await unroute();
   await page.keyboard.press("Escape");
@@ -261,6 +270,7 @@ scenario("copy: an undo restores two values that each fill a request", async (br
   const { client, page, close } = await prepare(browser, {}, "#/values?prefix=a/");
   for (const [name, value] of Object.entries(values)) await client.set(name, value);
   await begin(page, "Rename…", "b/");
+  await tickAll(page);
   await press(page, "Rename 1 value");
   await undo(page);
   for (const [name, value] of Object.entries(values)) good((await client.get(name)).value === value, name);

@@ -88,6 +88,40 @@ scenario("rules: which parts of a value are passwords", async () => {
   for (const part of slow_patterns) maskPasswords(`=${part.repeat(1 << 18)}`);
 });
 
+scenario("rules: the dashboard and the command line hide the same parts of generated values", async () => {
+  const { isSecret, mask, maskPasswords } = await load("base/secrets.ts");
+  const { texts, secret_names, other_names } = await examplesOf("secrets.json");
+  let state = 1;
+  const pick = (list) => list[(state = (state * 48271) % 2147483647) % list.length];
+  const tokensOf = (text) => text.replace(/[«»]/g, "").match(/\w+|\s+|[^]/gu);
+  const tokens = [...texts, ...secret_names].flatMap(tokensOf);
+  const mutated = (text) => tokensOf(text).map((token) => pick([...Array(25).fill(token), "", pick(tokens), token + pick(tokens), token.toUpperCase()])).join("");
+  const words = [...secret_names, ...other_names].flatMap((name) => name.match(/[A-Za-z][a-z]*|\d+/g));
+  const values = Array.from({ length: 4000 }, (_, i) => {
+    const name = i % 4 === 0 ? `${i}/${pick(words)}${pick(["", "/", "_", "."])}${pick(words)}` : String(i);
+    // A letter at each end keeps the diff from adding notes about line ends.
+    const text = i % 4 === 0 ? "x" : `a ${mutated(pick(texts))}${pick(["\n", " ", ";", "\n  "])}${mutated(pick(texts))} z`;
+    return { name, value: text.replace(/\r/g, "") };
+  });
+  const { base } = await startCluster(1);
+  await connect(base).txn(values.map((put) => ({ put })));
+  const options = { encoding: "utf8", maxBuffer: 1 << 26 };
+  const { stdout, stderr } = spawnSync(process.env.CAIRN, ["changes", "--diff", "--limit", "4000", "--endpoint", base], options);
+  const added = new Map(stdout.split(/\n(?! {2}[+ ] )/).map((block) => [block.split("\n")[0].trim().split(/\s+/), block]).flatMap(([line, block]) => {
+    const shown = [...block.matchAll(/^ {2}\+ ?(.*)/gm)].map(([, text]) => text.replace(/ \(\d+ trailing spaces?\)$/, "")).join("\n");
+    return line.slice(-1).map((name) => [name, shown]);
+  }));
+  const inDashboard = ({ name, value }) => (isSecret(name, value) ? mask : (maskPasswords(value) ?? value));
+  // The diff cuts long lines.
+  const isSame = (whole, shown) => whole === shown || (shown?.endsWith("…") && whole.startsWith(shown.slice(0, -1)));
+  const different = values.filter((each) => {
+    const [ours, theirs] = [inDashboard(each), added.get(each.name) ?? ""].map((text) => text.split("\n"));
+    return ours.length !== theirs.length || !ours.every((line, i) => isSame(line, theirs[i]));
+  });
+  same(different.slice(0, 3).map((each) => [each, inDashboard(each), added.get(each.name)]), [], `${different.length} differences ${stderr}`);
+  good(values.filter((each) => inDashboard(each).includes(mask)).length > 2000, "most values have a secret");
+});
+
 scenario("rules: lists, events and previews hide passwords inside values", async (browser) => {
   const cluster = await startCluster(1);
   const client = connect(cluster.base);

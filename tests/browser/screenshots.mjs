@@ -108,7 +108,7 @@ export async function takeScreenshots(directory) {
     await page.getByRole("menuitem", { name: "Copy to…" }).click();
     await page.getByLabel("Target folder").fill("web/production/");
     await page.keyboard.press("Enter");
-    await page.getByLabel("Copy db/password").uncheck();
+    await page.getByLabel("Copy db/pool").check();
   });
 
   const { leader } = await send(cluster.base, tokens.ops, "GET", "/v1/cluster");

@@ -24,7 +24,7 @@ export async function load(...names) {
       outfile: file,
       logLevel: "warning",
     });
-    globalThis.location ??= { origin: "http://here", hash: "", protocol: "http:" };
+    globalThis.location ??= { origin: "http://here", pathname: "/", hash: "", protocol: "http:" };
     globalThis.window ??= { addEventListener() {} };
     globalThis.document ??= { addEventListener() {} };
     globalThis.sessionStorage ??= { getItem: () => null };

@@ -132,14 +132,30 @@ class PasswordFinder {
         return is_any("\"'", at) && is_any(":", colon) ? after(spaces, colon + 1) : none;
     }
 
+    // In Kubernetes' YAML, "name: KEY" is followed by "value: …". Returns the position of that
+    // colon, or else `key_end`.
+    std::size_t named_value_colon(std::size_t key_begin, std::size_t key_end) const {
+        std::size_t at = after(" \t", key_end + (is_any("\"'", key_end) ? 1 : 0));
+        if (is_any("#", at)) {  // the limit keeps a line full of these linear
+            at += std::min(from(at).substr(0, 200).find_first_of("\r\n"), std::size_t{200});
+        }
+        if (!is_any(",\r\n", at) || !from(at = after(spaces, at + 1)).starts_with("value:")) {
+            return key_end;
+        }
+        const std::string_view before = text_.substr(0, key_begin);
+        const std::string_view label = before.substr(0, before.find_last_not_of(" \t\"'") + 1);
+        return label.ends_with("name:") || label.ends_with("key:") ? at + 5 : key_end;
+    }
+
     // Returns where the search goes on.
-    std::size_t add_keyed_value(std::size_t key_begin, std::size_t key_end) {
-        const std::string_view key = text_.substr(key_begin, key_end - key_begin);
+    std::size_t add_keyed_value(std::size_t key_begin, std::size_t name_end) {
+        const std::string_view key = text_.substr(key_begin, name_end - key_begin);
+        const std::size_t key_end = named_value_colon(key_begin, name_end);
         std::size_t begin = value_begin(key_end);
         if (begin == none ||
             !(is_secret_name(key) || boost::iequals(key, "Authorization") ||
               boost::iequals(key, "sig") || boost::iequals(key, "SharedAccessSignature"))) {
-            return key_end;
+            return name_end;
         }
         std::size_t end = 0;
         if (const std::size_t quote = from(begin).starts_with("\\\"") ? 2

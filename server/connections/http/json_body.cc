@@ -298,16 +298,8 @@ void erase_nulls(nlohmann::json& object, std::initializer_list<const char*> name
     }
 }
 
-std::optional<std::string> parse_protobuf_json(std::string_view text,
-                                               google::protobuf::Message& message) {
-    constexpr std::size_t reason_bytes_max = 200;
-    const auto status =
-        google::protobuf::util::JsonStringToMessage({text.data(), text.size()}, &message);
-    if (status.ok()) {
-        return std::nullopt;
-    }
-    return std::string(status.message().data(),
-                       std::min<std::size_t>(status.message().size(), reason_bytes_max));
+bool parse_protobuf_json(std::string_view text, google::protobuf::Message& message) {
+    return google::protobuf::util::JsonStringToMessage({text.data(), text.size()}, &message).ok();
 }
 
 std::optional<std::string> take_bytes_member(nlohmann::json& object, const std::string& key) {

@@ -41,10 +41,9 @@ CheckedJson parse_json_body(std::string_view body, std::size_t values_max = json
 // program's unset variable must not drop one.
 void erase_nulls(nlohmann::json& object, std::initializer_list<const char*> names);
 
-// Parses text that has passed parse_json_body() in protobuf's JSON mapping. Returns why it can't,
-// or none.
-std::optional<std::string> parse_protobuf_json(std::string_view text,
-                                               google::protobuf::Message& message);
+// Parses text that has passed parse_json_body() in protobuf's JSON mapping. If it returns false,
+// protobuf_json_error() says why.
+bool parse_protobuf_json(std::string_view text, google::protobuf::Message& message);
 
 // Takes the member `key`, or `key`_base64, out of the object. None unless it has exactly one of the
 // two, and that is a valid string.

@@ -3,6 +3,7 @@
 // Pure functions for any thread; any bytes may come in. Only for requests that have already failed.
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -21,9 +22,11 @@ std::string base64_member_error(std::string_view name, const nlohmann::json& mem
 // The same for `key`_base64 of this object. None if that is missing or valid.
 std::optional<std::string> find_base64_error(const nlohmann::json& object, const std::string& key);
 
-// The same for the first bytes or duration in `text` that protobuf's JSON mapping rejects for a
-// message of this type. None if the text has another fault.
-std::optional<std::string> find_protobuf_json_error(std::string_view text,
-                                                    const google::protobuf::Descriptor& type);
+enum class UnknownMembers : std::uint8_t { refused, ignored };
+
+// Returns a sentence about the first thing in `text` that protobuf's JSON mapping rejects for a
+// message of this type. Protobuf's own errors name its internals, which mean nothing to a client.
+std::string protobuf_json_error(std::string_view text, const google::protobuf::Descriptor& type,
+                                UnknownMembers unknown = UnknownMembers::refused);
 
 }  // namespace cairn::server

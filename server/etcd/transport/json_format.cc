@@ -114,13 +114,9 @@ Status parse_json_request(const Method& method, std::string_view object, std::st
     if (result.ok()) {
         return {};
     }
-    if (const auto error = find_protobuf_json_error(object, *method.request.GetDescriptor())) {
-        return {GrpcCode::invalid_argument, "invalid JSON: " + *error};
-    }
-    const std::string_view reason(result.message().data(), result.message().size());
     return {GrpcCode::invalid_argument,
-            "invalid JSON: " +
-                std::string(reason.substr(0, std::min(reason.find('\n'), reason_bytes_max)))};
+            "invalid JSON: " + protobuf_json_error(object, *method.request.GetDescriptor(),
+                                                   UnknownMembers::ignored)};
 }
 
 }  // namespace

@@ -25,11 +25,9 @@ Result<AtomicValueInput> parse_input(std::string_view body, bool is_binary) {
     if (const std::string fault = parse_json_body(body).fault; !fault.empty()) {
         return invalid("The body " + fault + ".");
     }
-    if (const auto error = parse_protobuf_json(body, input)) {
-        return invalid(find_protobuf_json_error(body, *AtomicValueInput::descriptor())
-                           .value_or("Plain values are set with PUT. The body of this POST is not "
-                                     "a valid AtomicValueInput in protobuf's JSON mapping: " +
-                                     *error));
+    if (!parse_protobuf_json(body, input)) {
+        return invalid(protobuf_json_error(body, *AtomicValueInput::descriptor()) +
+                       " POST takes an AtomicValueInput; plain values are set with PUT.");
     }
     return input;
 }

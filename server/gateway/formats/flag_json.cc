@@ -77,7 +77,8 @@ bool is_in_rollout(std::string_view key, std::string_view targeting_key, unsigne
 std::optional<FlagContext> parse_flag_context(std::string_view body) {
     FlagContext context;
     body = flag_text(body);
-    if (body.empty() || body == "null") {
+    // PHP encodes an empty map as [].
+    if (body.empty() || body == "null" || body == "[]") {
         return context;
     }
     std::string_view token = take_json_token(body);
@@ -88,7 +89,9 @@ std::optional<FlagContext> parse_flag_context(std::string_view body) {
         const std::string_view next = take_json_token(body);
         if (token == ":" && depth == 1) {
             is_in_context = is_json_name(name, "context");
-            if (is_in_context && next != "{" && next != "null") {
+            std::string_view rest = body;
+            const bool is_empty_array = next == "[" && take_json_token(rest) == "]";
+            if (is_in_context && next != "{" && next != "null" && !is_empty_array) {
                 return std::nullopt;
             }
         } else if (token == ":" && depth == 2 && is_in_context &&

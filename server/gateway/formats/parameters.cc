@@ -266,21 +266,45 @@ constexpr KnownParameter known_parameters[] = {
      }},
 };
 
-// Returns advice for an unsupported parameter: how to send what the client probably means.
+// How to send what a client probably means by a parameter that the route doesn't support.
+struct ParameterAdvice {
+    std::string_view names;  // with spaces around each
+    std::uint64_t inputs;    // the route has all of these
+    const char* text;
+};
+
+constexpr std::uint64_t put_inputs = Input::idempotency_key | Input::if_none_match;
+
+// The first one that matches counts.
+constexpr ParameterAdvice parameter_advice[] = {
+    {" prev_index prevIndex cas ", Input::if_match, " Send the index in the header If-Match."},
+    {" comment ttl ", Input::only_json | Input::idempotency_key | Input::if_match,
+     " Send it in the body."},
+    {" comment ", Input::only_json | Input::idempotency_key, " Send it in the body."},
+    {" value ", put_inputs, " Send it in the body."},
+    {" lease keep_expiry ", put_inputs, " Send it in the JSON body of PUT /v1/values/NAME."},
+    {" create ", put_inputs, " Send the header If-None-Match: * instead."},
+    {" wait ", Input::idempotency_key, " Only a PUT that creates a value can wait for its name."},
+    {" prefix recursive recurse ", Input::if_match,
+     " Requests for a prefix go to /v1/values?prefix=PREFIX."},
+    {" watch stream follow ", Input::after_index | Input::wait,
+     " To follow the value, use GET /v1/watch/NAME. To wait for one change, add ?after=INDEX."},
+    {" watch stream follow ", Input::after_name,
+     " To follow the values, use GET /v1/watch?prefix=PREFIX. To wait for one change, add "
+     "after_index=INDEX."},
+    {" name key ", Input::cursor | Input::prefix_text,
+     " To follow one value, add its name to the path, as in /v1/watch/NAME."},
+    {" name key ", Input::prefix_text, " For one value, use /v1/values/NAME."},
+    {" recursive recurse ", Input::prefix_flag, " Use prefix=true."},
+    {" after since index ", Input::cursor, " To resume after an index, send it as cursor=INDEX."},
+};
+
 const char* advice_for(std::string_view name, std::uint64_t inputs) {
-    if (name == "prev_index" && (inputs & Input::if_match) != 0) {
-        return " Send the index in the header If-Match.";
-    }
-    if (name == "comment" && (inputs & Input::only_json) != 0 &&
-        (inputs & Input::idempotency_key) != 0) {
-        return " Send it in the body.";
-    }
-    if (name == "wait" && (inputs & Input::idempotency_key) != 0) {
-        return " Only a PUT that creates a value can wait for its name.";
-    }
-    return name == "prefix" && (inputs & Input::if_match) != 0
-               ? " Requests for a prefix go to /v1/values?prefix=PREFIX."
-               : "";
+    const std::string word = " " + std::string(name) + " ";
+    const auto* const advice = std::ranges::find_if(parameter_advice, [&](const auto& row) {
+        return (inputs & row.inputs) == row.inputs && row.names.find(word) != std::string::npos;
+    });
+    return advice == std::end(parameter_advice) ? "" : advice->text;
 }
 
 }  // namespace

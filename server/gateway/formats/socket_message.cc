@@ -10,6 +10,7 @@
 #include "server/connections/http/json_body.h"
 #include "server/connections/http/json_errors.h"
 #include "server/gateway/formats/atomic_value.h"
+#include "server/gateway/formats/socket_shorthands.h"
 #include "server/gateway/formats/transaction_json.h"
 #include "server/gateway/formats/value_json.h"
 #include "server/service/value_calls.h"
@@ -18,12 +19,33 @@ namespace cairn::server {
 namespace {
 
 std::optional<Problem> decode_protobuf_json(std::string_view text, v1::ClientMessage& message) {
-    if (const auto error = parse_protobuf_json(text, message)) {
-        return invalid(
-            "The message is invalid: " +
-            find_protobuf_json_error(text, *v1::ClientMessage::descriptor()).value_or(*error));
+    if (!parse_protobuf_json(text, message)) {
+        return invalid("The message is invalid: " +
+                       protobuf_json_error(text, *v1::ClientMessage::descriptor()));
     }
     return std::nullopt;
+}
+
+std::optional<Problem> decode_document(nlohmann::json& json, v1::ClientMessage& message) {
+    // An index is a cursor, and replies give indexes as numbers.
+    if (const auto subscribe = json.find("subscribe");
+        subscribe != json.end() && subscribe->contains("cursor") &&
+        (*subscribe)["cursor"].is_number_unsigned()) {
+        (*subscribe)["cursor"] = (*subscribe)["cursor"].dump();
+    }
+    return decode_protobuf_json(json.dump(), message);
+}
+
+// Decodes a message that isn't a command.
+std::optional<Problem> decode_other_message(nlohmann::json& json, v1::ClientMessage& message) {
+    std::optional<Problem> problem = decode_document(json, message);
+    if (problem && expand_shorthands(json)) {
+        problem = decode_document(json, message);
+    }
+    if (problem) {
+        problem->detail += example_for(json);
+    }
+    return problem;
 }
 
 // Decodes a message with "operations" as in POST /v1/txn. Its other members are those of any
@@ -73,18 +95,13 @@ void decode_client_message(std::string_view bytes, StreamEncoding encoding, Pars
         if (parsed.error) {
             parsed.error->outcome = Outcome::not_applied;
         }
-    } else if (json.contains("subscribe")) {
-        // An index is a cursor, and replies give indexes as numbers.
-        nlohmann::json& subscribe = json["subscribe"];
-        if (subscribe.contains("cursor") && subscribe["cursor"].is_number_unsigned()) {
-            subscribe["cursor"] = subscribe["cursor"].dump();
-        }
-        parsed.error = decode_protobuf_json(json.dump(), parsed.message);
+    } else if (!json.contains("input") && !json.contains("txn")) {
+        parsed.error = decode_other_message(json, parsed.message);
     } else {
         json = nullptr;  // protobuf makes its own copy of a large value
         parsed.error = decode_protobuf_json(bytes, parsed.message);
         if (parsed.error) {
-            parsed.error->detail += R"( To write text, send {"id":1,"operations":[{"put":{…}}]}.)";
+            parsed.error->detail += example_for(json);
         }
     }
 }

@@ -32,13 +32,14 @@ HttpResponse upgrade(const HttpRequest& http) {
 
 template <StreamKind kind>
 Awaitable<HttpResponse> open_stream(ApiRequest& request) {
-    StreamRequest stream{.kind = kind,
-                         .name = request.name,
-                         .prefix = request.parameters.is_prefix,
-                         .cursor = request.parameters.cursor,
-                         .format = &stream_format(StreamEncoding::json),
-                         .transport = transport_of(request.http),
-                         .parameters = request.parameters.stream};
+    StreamRequest stream{
+        .kind = kind,
+        .name = request.name,
+        .prefix = request.parameters.is_prefix || (request.route->inputs & Input::prefix_text) != 0,
+        .cursor = request.parameters.cursor,
+        .format = &stream_format(StreamEncoding::json),
+        .transport = transport_of(request.http),
+        .parameters = request.parameters.stream};
     HttpResponse response;
     if (stream.transport == StreamTransport::websocket) {
         response = upgrade(request.http);
@@ -75,11 +76,13 @@ Awaitable<HttpResponse> open_socket(ApiRequest& request) {
 }  // namespace
 
 std::span<const Route> stream_routes() {
-    constexpr std::uint64_t stream = Input::name | Input::prefix_flag | Input::cursor |
-                                     Input::stream_parameters | Input::websocket;
+    constexpr std::uint64_t any = Input::cursor | Input::stream_parameters | Input::websocket;
+    constexpr std::uint64_t stream = any | Input::name | Input::prefix_flag;
     static constexpr Route routes[] = {
         {"/v1/watch/{name}", "GET", stream, open_stream<StreamKind::watch>},
+        {"/v1/watch", "GET", any | Input::prefix_text, open_stream<StreamKind::watch>},
         {"/v1/events/{name}", "GET", stream, open_stream<StreamKind::events>},
+        {"/v1/events", "GET", any | Input::prefix_text, open_stream<StreamKind::events>},
         {"/v1/stream", "GET", Input::websocket, open_socket},
     };
     return routes;

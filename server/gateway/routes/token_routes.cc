@@ -250,12 +250,26 @@ HttpResponse certificate_change_response(const ApiRequest& /*request*/,
 
 // ---- sessions
 
+// Returns the path below which a proxy serves this node, such as "/cairn". It is empty if there is
+// none, or if it could add anything else to a cookie.
+std::string_view path_prefix_of(const HttpRequest& http) {
+    constexpr std::size_t prefix_bytes_max = 256;
+    std::string_view prefix = http.header("X-Forwarded-Prefix");
+    prefix.remove_suffix(prefix.ends_with('/') ? 1 : 0);
+    const bool is_plain = std::ranges::all_of(
+        prefix, [](char letter) { return letter > ' ' && letter < '\x7f' && letter != ';'; });
+    return is_plain && prefix.starts_with('/') && prefix.size() <= prefix_bytes_max
+               ? prefix
+               : std::string_view();
+}
+
 void set_cookie(const ApiRequest& request, const LoginCookie& cookie, std::int64_t age_s,
                 HttpResponse& response) {
     response.add_header(
         "Set-Cookie",
-        fmt::format("{}={}; Path=/v1/session; Max-Age={}; HttpOnly; SameSite=Strict{}", cookie.name,
-                    cookie.secret, age_s, request.is_secure ? "; Secure" : ""));
+        fmt::format("{}={}; Path={}/v1/session; Max-Age={}; HttpOnly; SameSite=Strict{}",
+                    cookie.name, cookie.secret, path_prefix_of(request.http), age_s,
+                    request.is_secure ? "; Secure" : ""));
 }
 
 // Only pages of this very node use its cookie.

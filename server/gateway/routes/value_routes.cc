@@ -175,6 +175,10 @@ Result<Put> parse_put(const ApiRequest& request) {
         put = *in_body;
     } else if (const auto in_headers = add_conditions(request, *put)) {
         put = *in_headers;
+    } else if (const std::optional<std::int64_t> ttl_ns = request.parameters.ttl_ns) {
+        if (std::exchange(put->ttl_ns, ttl_ns).value_or(*ttl_ns) != *ttl_ns) {
+            put = invalid("The query and the body have different TTLs; send only one of them.");
+        }
     }
     return put;
 }
@@ -419,7 +423,7 @@ std::span<const Route> value_routes() {
         write | Input::if_match | Input::if_none_match | Input::body | Input::wait;
     static constexpr Route routes[] = {
         {"/v1/values/{name}", "GET, HEAD", get, serve_call<parse_get, found_response>},
-        {"/v1/values/{name}", "PUT", put, serve_call<parse_put, written_response>},
+        {"/v1/values/{name}", "PUT", put | Input::ttl, serve_call<parse_put, written_response>},
         {"/v1/values/{name}", "DELETE", write | Input::if_match,
          serve_call<parse_delete, deleted_response>},
         {"/v1/values/{name}", "PATCH", write | Input::if_match | Input::json_body,

@@ -24,6 +24,7 @@ void encode_report(const LinkProbe::Report& report, std::uint64_t quorum_version
     ping.set_has_blocked_write(report.has_blocked_write);
     ping.set_is_unready(report.is_unready);
     ping.set_has_wait_queue(true);
+    ping.set_started_utc_ns(report.started_utc_ns);
 }
 
 LinkProbe::Report decode_report(const v1::Ping& ping) {
@@ -35,7 +36,8 @@ LinkProbe::Report decode_report(const v1::Ping& ping) {
                                                                 : UINT64_MAX,
         .has_blocked_write = ping.has_blocked_write(),
         .problem_bits = ping.has_problem_bits() ? std::optional(ping.problem_bits()) : std::nullopt,
-        .is_unready = ping.is_unready()};
+        .is_unready = ping.is_unready(),
+        .started_utc_ns = ping.started_utc_ns()};
 }
 
 }  // namespace
@@ -73,6 +75,13 @@ void LinkProbe::on_ping(raft::NodeId from, const v1::Ping& ping, std::int64_t no
         return;
     }
     Link& link = found->second;
+    if (link.told_ns != 0 && link.report.started_utc_ns != ping.started_utc_ns()) {
+        constexpr std::size_t restarts_max = 16;
+        if (restarts_.size() == restarts_max) {
+            restarts_.erase(restarts_.begin());
+        }
+        restarts_.push_back({now_ns, from});
+    }
     link.heard_ns = now_ns;
     link.told_ns = now_ns;
     link.hears_us = ping.hears_you();

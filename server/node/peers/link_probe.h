@@ -25,6 +25,12 @@ class LinkProbe {
         bool has_blocked_write = false;                      // see DiskUse
         std::optional<std::uint64_t> problem_bits = {};      // none: it is an earlier release
         bool is_unready = false;
+        std::int64_t started_utc_ns = 0;  // 0: it is an earlier release
+    };
+
+    struct Restart {
+        std::int64_t steady_ns = 0;  // when the first ping of the new process arrived
+        raft::NodeId member = 0;
     };
 
     struct Link {
@@ -58,6 +64,8 @@ class LinkProbe {
     void on_ping(raft::NodeId from, const v1::Ping& ping, std::int64_t now_ns);
     void on_pong(raft::NodeId from, const v1::Pong& pong, std::int64_t now_ns);
 
+    // The last few that this node has noticed, oldest first.
+    const std::vector<Restart>& restarts() const { return restarts_; }
     // Null if it isn't a member.
     const Link* link(raft::NodeId peer) const;
     // Returns null if the member hasn't sent a ping lately.
@@ -84,6 +92,7 @@ class LinkProbe {
     std::int64_t last_round_ns_;
     std::uint64_t next_number_ = 0;
     std::map<raft::NodeId, Link> links_;
+    std::vector<Restart> restarts_;
     v1::PeerNote note_;
 };
 

@@ -66,7 +66,7 @@ WriteQueue::WriteQueue(raft::Node& node, raft::Transport& transport, const Store
 void WriteQueue::submit(AskedPointer<Write> asked, std::int64_t now_ns) {
     Pending write;
     write.deadline_ns = asked->deadline_ns;
-    write.held_since_ns = now_ns;
+    write.arrived_ns = write.held_since_ns = now_ns;
     write.asked = std::move(asked);
     admit(std::move(write));
 }
@@ -485,6 +485,9 @@ void WriteQueue::finish(Pending& write, Failure failure, const fsm::Output* outp
         // A suspension is intended, so its refusals count neither as writes nor as failures.
         const bool is_suspended = output != nullptr && output->status == fsm::Status::suspended;
         statistics_.finished[static_cast<std::size_t>(failure)] += is_suspended ? 0 : 1;
+        if (failure == Failure::none && !is_suspended) {
+            statistics_.served.observe(now_ns_ - write.arrived_ns);
+        }
         Write::Answer& result = write.asked->answer;
         result.timing = {.started_ns = write.started_ns,
                          .commit_ns = write.commit_ns,

@@ -90,6 +90,7 @@ class WriteQueue {
         std::array<std::uint64_t, failure_count> finished{};  // of this node's clients, by Failure
         std::uint64_t for_peers = 0;     // finished, and forwarded to this node
         raft::DurationHistogram commit;  // from proposal to commit
+        raft::DurationHistogram served;  // from arrival to success, for this node's clients
     };
     // Of the latest write whose client has got its result here. A follower may not have it yet.
     raft::Index answered_index() const { return answered_index_; }
@@ -113,6 +114,7 @@ class WriteQueue {
         std::uint64_t origin_id = 0;
         std::unique_ptr<Write> of_peer;  // instead of the query in `asked`
         std::int64_t deadline_ns = 0;
+        std::int64_t arrived_ns = 0;  // only for this node's clients
         std::int64_t held_since_ns = 0;
         std::int64_t started_ns = 0;  // when it was proposed or forwarded; 0: not yet
         std::int64_t commit_ns = 0;

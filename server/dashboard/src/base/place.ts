@@ -1,6 +1,7 @@
 // Where in the page we are, kept in the address behind '#', so that it can be linked and survives a reload.
 import { useLayoutEffect } from "preact/hooks";
 import { percentDecode, percentEncode } from "cairn-client/names";
+import { ownKey } from "./home";
 import { Store, useStore } from "./store";
 import { reloadPage } from "./reload";
 
@@ -93,7 +94,7 @@ export function nameStore(home: string): void {
   show({ ...place.get() }, "replaceState", history.state);
 }
 
-export const last_change_key = "cairn-last-change";
+export const last_change_key = ownKey("cairn-last-change");
 
 /** Reloads the page for the next token, which may belong to another store. */
 export function reloadWithoutStore(): void {

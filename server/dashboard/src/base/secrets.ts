@@ -2,6 +2,7 @@
 // The command line has the same rules in terminal/secrets.h; tests/browser/secrets.json has the examples for both.
 import type { Bytes } from "cairn-client/values";
 import { flagOf } from "./flag_text";
+import { findPasswords } from "./passwords";
 
 // These patterns match the result of wordsOf().
 const secret_words = [
@@ -36,77 +37,14 @@ export const mask = "••••••••";
 
 const scanned_characters_max = 64 << 10;
 
-// The first group of each stays. A user can have @ in it, and a password also /, but digits before a slash are a port.
-const address_passwords = [
-  /(:(?:\\?\/){2}[^\s:/"[]*:)(?!\d+[/?#,;\\])(?:(?!:\\?\/\\?\/)[^\s"])+(?=@)/g,
-  // A token in place of the user.
-  /(:(?:\\?\/){2})[\w-]{20,}(?=@)/g,
-  // redis-cli takes a lone word for the password.
-  /(rediss?:\/\/)[^\s:/@"]+(?=@)/g,
-  // An address without a scheme, unless it is an image with its digest; and Oracle's JDBC driver.
-  /((?<![^\s"'=])(?!mailto:|jdbc:oracle:)[\w.-]+:)(?!\\?\/\\?\/)(?:(?!:\\?\/\\?\/)[^\s"]){1,256}(?=@(?!sha256:))/g,
-  /(jdbc:oracle:\w+:\w+\/)[^\s@]{1,256}(?=@)/g,
-];
-
-/** As in JSON, also inside a string of JSON; in a connection string or a query; in YAML. Also {"name": KEY, "value": …}. */
-const key_pattern = /(?<![\w.-])([\w.-]+)(?:(?:",\s*"[Vv]alue)?\\*["']\s*:\s*|[ \t]*=[ \t]*|:[ \t]+)/g;
-const quoted_value = /(\\"|"|')((?:\1\1(?![\s,;}\]]|$)|(?!\1)(?:\\[^]|[^\\]))*)/y;
-
-/** After the bracket that closes the one at `begin`. */
-function bracketsEnd(text: string, begin: number): number {
-  const tokens = /"[^"\\]*(?:\\.[^"\\]*)*"?|[{}[\]]/g;
-  tokens.lastIndex = begin;
-  let depth = 0;
-  for (let found = tokens.exec(text); found; found = tokens.exec(text)) {
-    if (found[0] === "{" || found[0] === "[") depth += 1;
-    else if ((found[0] === "}" || found[0] === "]") && --depth === 0) return tokens.lastIndex;
+function withoutPasswords(text: string): string {
+  let [shown, done] = ["", -1];
+  // Ranges that touch or overlap get one mask.
+  for (const [begin, end] of findPasswords(text, isSecretName).sort(([a], [b]) => a - b)) {
+    if (begin > done) shown += text.slice(Math.max(done, 0), begin) + mask;
+    done = Math.max(done, end);
   }
-  return text.length;
-}
-
-/** Where the value after this match of `key_pattern` begins and ends, without its quotes. */
-function valueRange(text: string, { 0: key, index }: RegExpExecArray): [number, number] {
-  const begin = index + key.length;
-  quoted_value.lastIndex = begin;
-  const [, quote = "", content = ""] = quoted_value.exec(text) ?? [];
-  if (quote) return [begin + quote.length, begin + quote.length + content.length];
-  const is_assignment = key.includes("=");
-  if (!is_assignment && /[{[]/.test(text.charAt(begin))) return [begin, bracketsEnd(text, begin)];
-  let pattern = /[|>][+-]?(?:\r?\n[ \t].*)+|.*/y;
-  if (/["']/.test(key)) pattern = /[^\s,}\]]*/y;
-  else if (is_assignment && /[?&]/.test(text.charAt(index - 1))) pattern = /[^&\s"]*/y;
-  // Only a connection string ends its values with a semicolon, and another key follows it there.
-  else if (is_assignment) pattern = /\{(?:[^}]|\}\})*\}(?=;|\s*$)|(?:(?!;\s*(?:[\w ]{1,40}=|$)|;?"\s*[,}\]]).)*/y;
-  pattern.lastIndex = begin;
-  return [begin, begin + (pattern.exec(text)?.[0].length ?? 0)];
-}
-
-// The groups are what stays, and the content. What stays has the names: of the element, and in its "key" or "name".
-const xml_settings = [
-  /(\b(?:key|name)=["'][^"'<>]{1,100}["']\s+value=["'])((?<=")[^"<]*|[^'<]*)/gi,
-  /(<(?:key|name)>[^<]{1,100}<\/(?:key|name)>\s*<(?:value|string)>)([^<]*)/gi,
-  /(<[\w.:-]{1,100}(?:\s[^<>]{0,500})?(?<!\/)>(?:\s*<value>)?)(\s*<!\[CDATA\[[^]*?(?:\]\]>|$)|[^<]+(?=<\/))/gi,
-];
-
-function maskXmlSetting(whole: string, start: string, content: string): string {
-  const names = [/^<([\w.:-]+)/.exec(start)?.[1], /\b(?:key|name)(?:=["']|>)([^"'<>]+)/i.exec(start)?.[1]];
-  return names.some((name) => name && isSecretName(name)) && !/^(|true|false)$/i.test(content.trim()) ? start + mask : whole;
-}
-
-function withoutPasswords(whole: string): string {
-  const without_xml = whole.includes("<") ? xml_settings.reduce((rest, pattern) => rest.replace(pattern, maskXmlSetting), whole) : whole;
-  const text = address_passwords.reduce((rest, pattern) => rest.replace(pattern, `$1${mask}`), without_xml);
-  let [shown, end] = ["", 0];
-  key_pattern.lastIndex = 0;
-  for (let key = key_pattern.exec(text); key; key = key_pattern.exec(text)) {
-    const name = key[1] ?? "";
-    if (!isSecretName(name) && !/^(Authorization|sig|SharedAccessSignature)$/i.test(name)) continue;
-    const [from, to] = valueRange(text, key);
-    if (to - from <= "false".length && /^(|null|true|false|\{\}|\[\])$/i.test(text.slice(from, to))) continue;
-    shown += text.slice(end, from) + mask;
-    end = key_pattern.lastIndex = to;
-  }
-  return shown + text.slice(end);
+  return shown + text.slice(Math.max(done, 0));
 }
 
 const hasUtf16Mark = ([first, second]: Uint8Array) => (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff);
@@ -116,9 +54,9 @@ export function hasUnscannedText(value: Bytes | null): boolean {
   return typeof value === "string" ? value.length > scanned_characters_max : value !== null && hasUtf16Mark(value);
 }
 
-/** The first 64 KiB of a text, with a mask for each password in a URL, a connection string, JSON or XML. Undefined: they have none. */
+/** The first 64 KiB of a text, with a mask for each password in a URL, a connection string, JSON, YAML or XML. Undefined: they have none. */
 export function maskPasswords(value: Bytes | null): string | undefined {
-  if (typeof value !== "string" || !/[:=<]/.test(value)) return undefined;
+  if (typeof value !== "string" || !/[:=<@]/.test(value)) return undefined;
   const text = value.slice(0, scanned_characters_max);
   const masked = withoutPasswords(text);
   return masked === text ? undefined : masked;

@@ -5,9 +5,9 @@ export interface ChartFigures {
   writes_per_s: number;
   reads_per_s: number;
   failures_per_s: number;
-  /** Only the leader's two are known. */
-  commit_p50_ms: number;
-  commit_p99_ms: number;
+  /** As the node's clients saw it. A leader without clients of its own has the time to commit instead. */
+  write_p50_ms: number;
+  write_p99_ms: number;
   lag: number;
   disk_p99_ms: number;
   streams: number;
@@ -30,6 +30,8 @@ export interface RecentSample {
     failures_per_second: number;
     commit_p50_seconds: number | null;
     commit_p99_seconds: number | null;
+    write_p50_seconds?: number | null;
+    write_p99_seconds?: number | null;
     disk_p99_seconds: number | null;
     streams: number;
     memory_bytes: number | null;
@@ -42,10 +44,15 @@ export interface RecentSample {
   };
 }
 
+/** For an election, `node` is the new leader. */
+export type RecentEvent = { age_seconds: number; node: number } & ({ type: "election"; term: number } | { type: "restart" });
+
 /** A node's samples, and the browser's time when they arrived. Ages need no agreement between clocks. */
 export interface Recent {
   received_s: number;
   samples: readonly RecentSample[];
+  /** Missing: the node has an older release, whose followers don't report their lag either. */
+  events?: readonly RecentEvent[];
 }
 
 export const interval_s = 5;
@@ -76,11 +83,13 @@ function sampleAt({ received_s, samples }: Recent, at_s: number): RecentSample |
   return found && age_s <= found.age_seconds + found.duration_seconds && found.duration_seconds <= pause_max_s ? found : undefined;
 }
 
-/** Only the leader knows the lag of a member, unless the store is idle. Two leaders mean a change, or a partition. */
-function recordedLag(id: number, samples: ReadonlyMap<number, RecentSample>): number {
-  if (samples.get(id)?.store?.state === "idle") return 0;
+/** The leader knows the lag of a member best. Two leaders mean a change, or a partition. Without any, the member's own figure counts. */
+function recordedLag(id: number, samples: ReadonlyMap<number, RecentSample>, reports_own_lag: boolean): number {
+  const own = samples.get(id);
+  if (own?.store?.state === "idle") return 0;
   const leaders = [...samples.values()].filter(({ store }) => store?.state === "leader");
-  const lags = leaders.map(({ store }) => store?.lag_entries?.[id]).map((lag) => (lag === undefined ? 0 : (lag ?? NaN)));
+  const witnesses = leaders.length === 0 && reports_own_lag && own?.store ? [own] : leaders;
+  const lags = witnesses.map(({ store }) => store?.lag_entries?.[id]).map((lag) => (lag === undefined ? 0 : (lag ?? NaN)));
   return lags.length === 0 ? NaN : Math.max(...lags);
 }
 
@@ -92,8 +101,8 @@ function recordedFigures({ node, store }: RecentSample, lag: number, is_default_
     writes_per_s: rates?.writes_per_second ?? NaN,
     reads_per_s: rates?.reads_per_second ?? NaN,
     failures_per_s: node?.failures_per_second ?? NaN,
-    commit_p50_ms: milliseconds(leader?.commit_p50_seconds),
-    commit_p99_ms: milliseconds(leader?.commit_p99_seconds),
+    write_p50_ms: milliseconds(node?.write_p50_seconds ?? leader?.commit_p50_seconds),
+    write_p99_ms: milliseconds(node?.write_p99_seconds ?? leader?.commit_p99_seconds),
     lag,
     disk_p99_ms: milliseconds(node?.disk_p99_seconds),
     streams: node?.streams ?? NaN,
@@ -112,7 +121,8 @@ export function recordedPoints(recents: ReadonlyMap<number, Recent>, is_default_
       const sample = sampleAt(recent, at_s);
       if (sample) samples.set(id, sample);
     }
-    const nodes = [...samples].map(([id, sample]) => [id, recordedFigures(sample, recordedLag(id, samples), is_default_store)] as const);
+    const lagOf = (id: number) => recordedLag(id, samples, recents.get(id)?.events !== undefined);
+    const nodes = [...samples].map(([id, sample]) => [id, recordedFigures(sample, lagOf(id), is_default_store)] as const);
     if (nodes.length > 0) points.unshift({ at_s, nodes: new Map(nodes) });
   }
   return points;

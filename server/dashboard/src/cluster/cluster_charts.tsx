@@ -55,11 +55,11 @@ function rowsOf(points: ChartPoint[], ids: number[], has_failures: boolean) {
   const time = points.map((point) => point.at_s);
   const each = (pick: Pick) => [time, ...ids.map((id) => nodeRow(points, id, pick))];
   const total = (pick: Pick) => combined(points, pick, (a, b) => a + b);
-  // Two nodes have a latency while the leadership passes from one to the other.
+  // The latency is that of the node whose clients wait longest.
   const highest = (pick: Pick) => combined(points, pick, Math.max);
   return {
     rates: [time, total((node) => node.writes_per_s), total((node) => node.reads_per_s), ...(has_failures ? [total((node) => node.failures_per_s)] : [])],
-    latency: [time, highest((node) => node.commit_p50_ms), highest((node) => node.commit_p99_ms)],
+    latency: [time, highest((node) => node.write_p50_ms), highest((node) => node.write_p99_ms)],
     lag: each((node) => node.lag),
     disk: each((node) => node.disk_p99_ms),
     streams: each((node) => node.streams),

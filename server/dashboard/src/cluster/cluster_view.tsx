@@ -33,7 +33,7 @@ function Changes() {
     <div class="panel">
       <h2>Recent changes</h2>
       <ol class="changes" aria-live="polite" aria-relevant="additions" tabIndex={0} aria-label="Recent changes">
-        {list.length === 0 && <li class="note">No changes since you opened this page.</li>}
+        {list.length === 0 && <li class="note">No recent changes.</li>}
         {list.map((change) => (
           <li key={change.at_ms + change.text} class={change.bad ? "bad" : ""}>
             <time>{clock(change.at_ms)}</time> {change.text}

@@ -4,6 +4,7 @@ import { memberBase, type Cluster } from "../connection/api";
 import { ageMs } from "../connection/clock";
 import { connection } from "../connection/connection";
 import { interval_s, pause_max_s, recordedPoints, withPoint, withRecorded, type ChartFigures, type ChartPoint, type Recent } from "./chart_points";
+import { noteRecorded } from "./history_log";
 import { lagOf } from "./lag";
 import { buckets, growth, parseMetrics, quantile, sum, type Samples } from "./metrics";
 import { fetchNode } from "../connection/session";
@@ -14,6 +15,9 @@ export interface NodeFigures {
   disk_p99_ms: number;
   commit_p50_ms: number;
   commit_p99_ms: number;
+  /** As the node's own clients saw it. NaN: they wrote nothing, or the node has an older release. */
+  write_p50_ms: number;
+  write_p99_ms: number;
   /** Log entries behind the leader; NaN: not known. */
   lag: number;
   /** Those that succeeded. */
@@ -51,6 +55,7 @@ interface Look {
 const names = {
   disk: "cairn_disk_append_duration_seconds",
   commit: "cairn_commit_duration_seconds",
+  write: "cairn_write_duration_seconds",
   writes: "cairn_writes_total",
   reads: "cairn_reads_total",
   failed_reads: "cairn_failed_reads_total",
@@ -64,6 +69,7 @@ const store_names: Record<string, string | null> = {
   [names.writes]: "cairn_store_writes_total",
   [names.reads]: "cairn_store_reads_total",
   [names.commit]: null,
+  [names.write]: null,
   [names.failed_reads]: null,
 };
 
@@ -91,6 +97,8 @@ export function compare(before: Look, after: Look): Omit<NodeFigures, "lag"> {
     disk_p99_ms: milliseconds(names.disk, 0.99),
     commit_p50_ms: milliseconds(names.commit, 0.5),
     commit_p99_ms: milliseconds(names.commit, 0.99),
+    write_p50_ms: milliseconds(names.write, 0.5),
+    write_p99_ms: milliseconds(names.write, 0.99),
     writes_per_s: writes.find(([result]) => result === "ok")?.[1] ?? 0,
     reads_per_s: rate(names.reads),
     failed_writes_per_s: Object.fromEntries(writes.filter(([result, per_s]) => result !== "ok" && per_s > 0)),
@@ -111,8 +119,8 @@ export function chartPointOf(point: Point): ChartPoint {
     writes_per_s: node.writes_per_s,
     reads_per_s: node.reads_per_s,
     failures_per_s: failuresPerSecond(node),
-    commit_p50_ms: id === point.leader ? node.commit_p50_ms : NaN,
-    commit_p99_ms: id === point.leader ? node.commit_p99_ms : NaN,
+    write_p50_ms: node.write_p50_ms || (id === point.leader ? node.commit_p50_ms : NaN),
+    write_p99_ms: node.write_p99_ms || (id === point.leader ? node.commit_p99_ms : NaN),
     lag: point.nodes.has(point.leader) ? node.lag : NaN,
     disk_p99_ms: node.disk_p99_ms,
     streams: node.streams,
@@ -161,13 +169,14 @@ async function addRecorded(cluster: Cluster): Promise<void> {
   const now_s = Date.now() / 1000;
   const recents = new Map<number, Recent>();
   const earlier = chart_points.get();
-  const read = async (response: Response): Promise<Recent> => ({ received_s: Date.now() / 1000, ...((await response.json()) as Pick<Recent, "samples">) });
+  const read = async (response: Response): Promise<Recent> => ({ received_s: Date.now() / 1000, ...((await response.json()) as Pick<Recent, "samples" | "events">) });
   await Promise.all(
     cluster.members.map(async ({ id }) => {
       const base = baseOf(cluster, id);
       const recent = base === null ? null : await readFromNode(base + inStore("/metrics/recent", cluster.store), recent_timeout_ms, read);
       if (!recent) return;
       recents.set(id, recent);
+      noteRecorded(recent);
       // Each response is drawn at once, so that a node that hangs doesn't delay the others' figures.
       const collected = chart_points.get().filter(({ at_s }) => at_s >= now_s);
       chart_points.set(withRecorded([...earlier, ...collected], recordedPoints(recents, !cluster.store, now_s)));

@@ -1,8 +1,10 @@
-// What changed in the cluster while this page was open: leaders, terms, members that came, went, or fell silent.
+// What changed in the cluster while this page was open: leaders, terms, members that came, went, or fell silent. The nodes
+// add the elections and restarts that they saw before.
 import type { Cluster } from "../connection/api";
 import { connection } from "../connection/connection";
 import { isSilent } from "../connection/members";
 import { Store } from "../base/store";
+import type { Recent } from "./chart_points";
 
 export interface Change {
   at_ms: number;
@@ -44,6 +46,24 @@ export function differences(before: Cluster, after: Cluster): { text: string; ba
 
 export function note(text: string, bad: boolean): void {
   changes.set([{ at_ms: Date.now(), text, bad }, ...changes.get()].slice(0, kept));
+}
+
+/** Nodes notice one restart at slightly different times, and this page up to a poll later. */
+const same_restart_ms = 15_000;
+
+/** Adds the events that aren't listed yet. Pure. */
+export function withRecordedEvents(listed: readonly Change[], { received_s, events = [] }: Recent): Change[] {
+  const added = events.flatMap((event) => {
+    const at_ms = (received_s - event.age_seconds) * 1000;
+    const texts = event.type === "election" ? [`Node ${event.node} became leader`, `Election: term ${event.term}`] : [`Node ${event.node} restarted`];
+    const is_listed = listed.some((change) => change.text === texts.at(-1) && (event.type === "election" || Math.abs(change.at_ms - at_ms) < same_restart_ms));
+    return is_listed ? [] : texts.map((text) => ({ at_ms, text, bad: false }));
+  });
+  return [...listed, ...added].sort((a, b) => b.at_ms - a.at_ms).slice(0, kept);
+}
+
+export function noteRecorded(recent: Recent): void {
+  changes.set(withRecordedEvents(changes.get(), recent));
 }
 
 /** Who started anew between two looks at what the members say of themselves. Pure. */

@@ -1,4 +1,5 @@
 // Shell commands for an operator of this cluster, as the documentation has them for each way to run Cairn. Pure.
+import { home_base } from "../base/home";
 import { memberBase, type Cluster, type Member } from "./api";
 import { shellWord, targetOptions } from "./curl";
 import { neverStarted } from "./members";
@@ -60,7 +61,7 @@ export function dataDirectory({ raft }: Member): string {
 
 /** The address of the node that answers. */
 export function endpointOf(cluster: Cluster): string {
-  return cluster.members.find(({ id }) => id === cluster.node)?.http ?? location.origin;
+  return cluster.members.find(({ id }) => id === cluster.node)?.http ?? home_base;
 }
 
 /** `cairn` with this command, for the node that answers. */

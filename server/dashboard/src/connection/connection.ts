@@ -16,6 +16,7 @@ import { isFullyUsable, isNodeReady } from "./problems";
 import { fetchThere, openSocket, watchPolicy } from "./reach";
 import { fetchNode, keepStore, renewOrStrand, session, sessionToken, signIn, updateRights, type Session } from "./session";
 import { Store } from "../base/store";
+import { home_base, ownKey } from "../base/home";
 import { chosen_store, nameStore } from "../base/place";
 import { setFallback } from "../base/reload";
 
@@ -45,10 +46,10 @@ const slow_poll_interval_ms = 2000;
 const poll_timeout_ms = 1500;
 const others_interval_ms = 10_000;
 const rights_interval_ms = 10_000;
-const known_members_key = "cairn-members";
+const known_members_key = ownKey("cairn-members");
 
 export const connection = new Store<ConnectionState>({
-  base: location.origin,
+  base: home_base,
   status: "connecting",
   refusal: "",
   cluster: null,
@@ -116,7 +117,7 @@ async function fetchCounted(url: string, init: RequestInit): Promise<Response> {
 const client_options = { token: sessionToken, store: chosen_store, fetch: fetchCounted, openSocket: openWatchedSocket };
 
 /** For all requests except those that must go to a certain node. */
-export const cairn = new BaseClient([location.origin], client_options);
+export const cairn = new BaseClient([home_base], client_options);
 
 watchPolicy((host) => connection.update({ barred: new Set([...connection.get().barred, host]) }));
 
@@ -134,11 +135,11 @@ function loadMembers(): string[] {
 }
 
 /** Addresses to try: the one in use, the page's own, then every member that was ever heard of. */
-let known: string[] = [location.origin, ...loadMembers()];
+let known: string[] = [home_base, ...loadMembers()];
 
 function learnMembers(cluster: Cluster): void {
   const addresses = cluster.members.flatMap((member) => (member.http ? [memberBase(member.http)] : []));
-  known = [...new Set([location.origin, ...addresses])].slice(0, 32);
+  known = [...new Set([home_base, ...addresses])].slice(0, 32);
   try {
     sessionStorage.setItem(known_members_key, JSON.stringify(addresses));
   } catch {
@@ -264,7 +265,7 @@ function chooseNodes(): void {
 
 /** For requests that the client has no method for. */
 export function currentNodes(): Nodes {
-  return new Nodes((chosen || location.origin).split(","), client_options);
+  return new Nodes((chosen || home_base).split(","), client_options);
 }
 
 /** Like the client's deletePrefix(), but also returns the index, which Undo needs. */

@@ -2,6 +2,8 @@
 // argument, which everybody on the machine could read.
 import { binaryOf, isText } from "cairn-client/names";
 import { inStore, type Request } from "cairn-client/requests";
+import { home_base, home_path } from "../base/home";
+import { connection } from "./connection";
 import { session, storeName } from "./session";
 
 function quoted(text: string): string {
@@ -29,7 +31,10 @@ export function targetOptions(base: string): string {
 
 /** For a line of `cairn` that concerns the whole cluster, or has its store as an argument. */
 export function endpointOption(base: string): string {
-  return ` --endpoint ${shellWord(base)}`;
+  // `cairn` takes no path, so behind such a proxy it gets the node's own address.
+  const { cluster } = connection.get();
+  const own = home_path && base === home_base ? cluster?.members.find(({ id }) => id === cluster.node)?.http : undefined;
+  return ` --endpoint ${shellWord(own ?? base)}`;
 }
 
 function urlWord(base: string, path: string, store: string | undefined): string {

@@ -1,6 +1,8 @@
 // What this page speaks through: it may reach those members only that its policy names (Content-Security-Policy,
 // connect-src), which are those of when it was loaded. For members that came later it loads itself once more in a hidden
 // frame (main.tsx draws nothing there): the frame's policy is new, and requests made with its functions are held to that.
+import { home_base } from "../base/home";
+
 type Realm = typeof globalThis;
 
 const frames_max = 4;
@@ -22,7 +24,7 @@ export function openSocket(url: string, protocols: string[]): WebSocket {
 async function loadFrame(): Promise<Realm | null> {
   const frame = document.createElement("iframe");
   frame.hidden = true;
-  frame.src = "/";
+  frame.src = `${home_base}/`;
   const loaded = new Promise<void>((done) => {
     frame.addEventListener("load", () => done());
     setTimeout(done, load_timeout_ms);

@@ -8,6 +8,7 @@ import { parseJson } from "cairn-client/names";
 import { inStore, jsonRequest } from "cairn-client/requests";
 import { ageMs } from "./clock";
 import type { Cluster, NewToken } from "./api";
+import { home_base, home_path, ownKey } from "../base/home";
 import { chosen_store, isBusy, landOn, reloadWithoutStore } from "../base/place";
 import { fetchThere } from "./reach";
 import { mayAdminister, readablePrefixes, type Grant, type Grants } from "./rights";
@@ -137,17 +138,18 @@ function begin(next: Session): void {
 }
 
 function askOwnNode(method: "POST" | "DELETE", token: string | undefined): Promise<Response> {
-  return fetchThere(`${location.origin}/v1/session?timeout=${answer_max_ms - 1000}ms`, requestOwn(method, token));
+  return fetchThere(`${home_base}/v1/session?timeout=${answer_max_ms - 1000}ms`, requestOwn(method, token));
 }
 
 function requestOwn(method: string, token: string | undefined): RequestInit {
-  const headers = token ? { Authorization: `Bearer ${token}` } : undefined;
+  // The node needs the path for its cookie.
+  const headers = { ...(token && { Authorization: `Bearer ${token}` }), ...(home_path && { "X-Forwarded-Prefix": home_path }) };
   return { method, headers, cache: "no-store", signal: AbortSignal.timeout(answer_max_ms) };
 }
 
 /** Null: the node doesn't know the token. */
 async function clusterFor(token: string): Promise<Cluster | null> {
-  const response = await fetchThere(`${location.origin}/v1/cluster`, requestOwn("GET", token));
+  const response = await fetchThere(`${home_base}/v1/cluster`, requestOwn("GET", token));
   return response.ok ? ((await response.json()) as Cluster) : null;
 }
 
@@ -176,7 +178,7 @@ export async function signIn(token?: string): Promise<void> {
 /** Exchanges a user's password for its token. Undefined: authentication is off. */
 export async function userToken(name: string, password: string, store: string | undefined): Promise<string | undefined> {
   const { path, headers, body } = jsonRequest("POST", `/v1/authenticate?timeout=${answer_max_ms - 1000}ms`, { name, password });
-  const response = await fetchThere(location.origin + inStore(path, store), { ...requestOwn("POST", undefined), headers, body });
+  const response = await fetchThere(home_base + inStore(path, store), { ...requestOwn("POST", undefined), headers, body });
   if (response.status === 409) return undefined;
   if (!response.ok) throw await errorOf(response);
   return ((await response.json()) as { token: string }).token;
@@ -279,7 +281,7 @@ async function renewInTime(): Promise<void> {
 
 /** Also for tabs that nobody looks at: their streams go on. */
 export function startSession(): () => void {
-  channel = new BroadcastChannel("cairn-session");
+  channel = new BroadcastChannel(ownKey("cairn-session"));
   channel.onmessage = ({ data }: MessageEvent<Session | null>) => {
     if (data) begin(data);
     // What is shown isn't for the next person. What is being typed must not be lost.

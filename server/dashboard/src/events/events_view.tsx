@@ -98,6 +98,7 @@ function EventList({ model, lines, hold, onToggle }: ListProps) {
     }
     return true;
   };
+  const nameText = (position: number) => visibleName(nameOfLine(lines[position] as Line));
   const onSight = (first: number, rows: number) => {
     const last = first + rows >= lines.length ? lines.at(-1) : undefined;
     model.look(last?.type === "hole" && last.hole.type === "unread" ? last.hole : null);
@@ -115,7 +116,8 @@ function EventList({ model, lines, hold, onToggle }: ListProps) {
       onKey={onKey}
       onSight={onSight}
       rowKey={(position) => lines[position]?.key ?? ""}
-      nameLength={(position) => visibleName(nameOfLine(lines[position] as Line)).length}
+      nameText={nameText}
+      nameLength={(position) => nameText(position).length}
       row={(position) => {
         const line = lines[position];
         return line && <EventRow line={line} onToggle={() => line.type === "group" && onToggle(line.write.index)} />;

@@ -44,6 +44,9 @@ export interface Comparison {
   at_ms: number;
 }
 
+/** Whether its tick overwrites or deletes a value of the target. */
+export const isDestructive = ({ kind }: Pair) => kind === "changed" || kind === "extra";
+
 export const folderOf = (name: string) => name.slice(0, name.lastIndexOf("/") + 1);
 
 /** The field shows the source as visibleName() does, so the parts that stay get their bytes back. */

@@ -9,9 +9,11 @@ import { mayRead, mayWrite, type Grants } from "../connection/rights";
 import { useGrants } from "../connection/session";
 import { CommentField, useComment } from "../parts/comment";
 import { Dialog } from "../parts/dialog";
+import { useHiddenRowsQuestion } from "../parts/out_of_sight";
 import { NeedsSteps } from "./batch_writer";
-import { compare, folderOf, targetOf, type Comparison, type Pair, type Route } from "./comparison";
-import { CopyPreview } from "./copy_preview";
+import { compare, folderOf, isDestructive, targetOf, type Comparison, type Pair, type Route } from "./comparison";
+import { CopyPreview, useListing } from "./copy_preview";
+import { isSameValue } from "./import_plan";
 import { batchesOf, footprintsOf, namesText, type Choice } from "./node_plan";
 import { TaskStatus, useObstacle, useTask, type FolderDialogProps } from "./task";
 import { follow, Transfer } from "./transfer";
@@ -77,11 +79,12 @@ function usePlan({ comparison, ticked, needs_steps = false }: Selection) {
     const choices = pairs.flatMap(({ choice }) => choice ?? []);
     const batches = batchesOf(choices, needs_steps);
     const deleted = pairs.filter(({ kind }) => kind === "extra").length;
-    if (!comparison) return { batches, deleted, copied: 0, refusal: "" };
+    const overwritten = pairs.filter(({ kind }) => kind === "changed").length;
+    if (!comparison) return { batches, deleted, overwritten, copied: 0, refusal: "" };
     const { route, capacities } = comparison;
     const footprints = capacities.length > 0 ? batches.map((batch) => batch.flatMap(footprintsOf)) : [];
     const refusal = rightsRefusal(choices, grants) || shortageOf(route.is_rename ? "This rename" : "This copy", footprints, capacities);
-    return { batches, deleted, copied: pairs.length - deleted, refusal };
+    return { batches, deleted, overwritten, copied: pairs.length - deleted, refusal };
   }, [comparison, ticked, needs_steps, grants]);
 }
 
@@ -109,12 +112,14 @@ function Outlook({ comparison, plan, obstacle }: { comparison: Comparison; plan:
   const { pairs, route } = comparison;
   const transactions = plan.batches.length;
   const staying = route.is_rename && transactions > 0 ? stayingCount(comparison, plan) : 0;
+  const kept = pairs.filter(({ kind }) => kind === "changed").length - plan.overwritten;
   const hindrance = transactions > 0 && (obstacle || plan.refusal);
   return (
     <>
       {pairs.some(({ kind }) => kind === "skipped") && (
         <p class="note">Locks, leases and values tied to a lease are left alone. A value that expires within 5 minutes counts as a lock.</p>
       )}
+      {kept > 0 && <p class="note">{counted(kept, "changed value")} will stay as {kept === 1 ? "it is" : "they are"}. Tick what to overwrite.</p>}
       {staying > 0 && <p class="note">{counted(staying, "value")} will stay in {visibleName(route.source)}.</p>}
       {hindrance && <p class="warn">{hindrance}</p>}
       {transactions === 0 && <p class="note">{!route.is_rename && pairs.every(({ kind }) => kind === "equal") ? "There is no difference." : "Nothing is ticked."}</p>}
@@ -145,9 +150,21 @@ function conclude(comparison: Comparison, plan: Plan, transfer: Transfer): void 
 interface Attempts {
   target: string;
   transfer: Transfer;
-  unticked: Set<string>;
+  /** The rows that the user has ticked or unticked, by their target. */
+  chosen: Map<string, { pair: Pair; is_ticked: boolean }>;
   /** The last attempt is complete when `size` choices are written. */
   ending?: { size: number; finish(): void };
+}
+
+/** An overwrite or a deletion needs the user's tick. An earlier tick counts only while the row shows the same values. */
+function startsTicked(pair: Pair, chosen: Attempts["chosen"]): boolean {
+  const earlier = chosen.get(pair.target_name);
+  if (!isDestructive(pair)) return earlier?.is_ticked ?? true;
+  const isSame = (side: "source" | "target") => {
+    const [was, now] = [earlier?.pair[side]?.value ?? null, pair[side]?.value ?? null];
+    return now === null ? was === null : isSameValue(was, now);
+  };
+  return earlier?.is_ticked === true && isSame("source") && isSame("target");
 }
 
 /** The steps from a typed target to its comparison, and to the writes. */
@@ -155,24 +172,24 @@ function useTransfer(subject: Subject, onClose: () => void) {
   const task = useTask();
   const [state, setState] = useState<Selection>({ ticked: new Set() });
   const plan = usePlan(state);
-  const kept = useRef<Attempts>({ target: "", transfer: new Transfer(), unticked: new Set<string>() });
+  const kept = useRef<Attempts>({ target: "", transfer: new Transfer(), chosen: new Map() });
   const read = (target: string) => task.start(async (stop) => {
     setState({ ticked: new Set() });
-    if (kept.current.target !== target) kept.current = { target, transfer: new Transfer(), unticked: new Set() };
-    const { transfer, unticked, ending } = kept.current;
+    if (kept.current.target !== target) kept.current = { target, transfer: new Transfer(), chosen: new Map() };
+    const { transfer, chosen, ending } = kept.current;
     const known = transfer.written.length;
     await transfer.settle(stop);
     if (transfer.written.length === ending?.size) return ending.finish();
     if (transfer.written.length > known) transfer.tell(doneText({ ...subject, target }, transfer));
     const comparison = await compare({ ...subject, target }, stop);
     stop.throwIfAborted();
-    setState({ comparison, ticked: new Set(comparison.pairs.filter((pair) => pair.choice && pair.kind !== "extra" && !unticked.has(pair.target_name))) });
+    setState({ comparison, ticked: new Set(comparison.pairs.filter((pair) => pair.choice && startsTicked(pair, chosen))) });
   });
   const tick = (pairs: readonly Pair[], is_ticked: boolean) => {
     const ticked = new Set(state.ticked);
     for (const pair of pairs) {
       ticked[is_ticked ? "add" : "delete"](pair);
-      kept.current.unticked[is_ticked ? "delete" : "add"](pair.target_name);
+      kept.current.chosen.set(pair.target_name, { pair, is_ticked });
     }
     setState({ ...state, ticked });
   };
@@ -214,6 +231,8 @@ function TransferDialog({ onClose, ...subject }: Subject & { onClose(): void }) 
   const is_writing = Boolean(is_used && task.is_busy);
   const has_failed = Boolean(comparison && is_used && !task.is_busy);
   const close = is_writing ? task.stop : onClose;
+  const listing = useListing(comparison);
+  const { start, question } = useHiddenRowsQuestion(() => listing.hiddenRows(ticked), actionText(subject, plan), () => comparison && void write(comparison, comment));
   const submit = (event: Event) => {
     event.preventDefault();
     if (target && !is_writing) void read(target);
@@ -231,7 +250,7 @@ function TransferDialog({ onClose, ...subject }: Subject & { onClose(): void }) 
         <p class={comparison ? "sr" : "note"} role="status">
           {summary ?? (task.is_busy ? "Comparing…" : "You see the differences first. Nothing is written until you apply them.")}
         </p>
-        {comparison && <CopyPreview comparison={comparison} ticked={ticked} disabled={Boolean(is_used)} onTick={tick} />}
+        {comparison && <CopyPreview comparison={comparison} listing={listing} ticked={ticked} disabled={Boolean(is_used)} onTick={tick} />}
         <div aria-live="polite">{comparison && !is_used && <Outlook comparison={comparison} plan={plan} obstacle={obstacle} />}</div>
         {comparison && plan.batches.length > 0 && <CommentField {...field} disabled={is_writing} />}
       </div>
@@ -243,7 +262,7 @@ function TransferDialog({ onClose, ...subject }: Subject & { onClose(): void }) 
           </button>
         )}
         {comparison && !has_failed && (
-          <button key="write" type="button" class={plan.deleted > 0 ? "danger" : "primary"} disabled={task.is_busy || plan.batches.length === 0 || Boolean(obstacle || plan.refusal) || !is_valid} onClick={() => void write(comparison, comment)}>
+          <button key="write" type="button" class={plan.deleted + plan.overwritten > 0 ? "danger" : "primary"} disabled={task.is_busy || plan.batches.length === 0 || Boolean(obstacle || plan.refusal) || !is_valid} onClick={start}>
             {is_writing ? "Working…" : actionText(subject, plan)}
           </button>
         )}
@@ -251,6 +270,7 @@ function TransferDialog({ onClose, ...subject }: Subject & { onClose(): void }) 
           {is_writing ? "Stop" : is_used ? "Close" : "Cancel"}
         </button>
       </footer>
+      {question}
     </Dialog>
   );
 }

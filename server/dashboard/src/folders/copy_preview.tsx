@@ -6,8 +6,9 @@ import { count, span } from "../base/format";
 import { maskedPreviewOf, previewOf } from "../base/preview";
 import { hasUnscannedText, isSecret, maskPasswords } from "../base/secrets";
 import { Difference } from "../editor/difference";
+import type { HiddenRow } from "../parts/out_of_sight";
 import { Mask } from "../parts/secret_text";
-import type { Comparison, Content as PairContent, Pair } from "./comparison";
+import { isDestructive, type Comparison, type Content as PairContent, type Pair } from "./comparison";
 
 const page_rows = 100;
 
@@ -102,12 +103,28 @@ function Row({ pair, comparison: { route, at_ms }, ticked, disabled, onTick }: P
   );
 }
 
-export function CopyPreview(props: Props) {
-  const { comparison: { pairs, route }, ticked, disabled, onTick } = props;
-  const [chosen, setChosen] = useState<Pair["kind"] | null>(null);
-  const [shown_max, setShownMax] = useState(page_rows);
-  const groups = useMemo(() => order.map((kind) => ({ kind, members: pairs.filter((pair) => pair.kind === kind) })).filter(({ members }) => members.length > 0), [pairs]);
-  const listed = groups.flatMap(({ kind, members }) => ((chosen ? kind === chosen : kind !== "equal" || route.is_rename) ? members : []));
+/** Which rows the list shows. Each comparison begins without a filter. */
+export function useListing(comparison: Comparison | undefined) {
+  const [sight, setSight] = useState({ comparison, chosen: null as Pair["kind"] | null, shown_max: page_rows });
+  const { chosen = null, shown_max = page_rows } = sight.comparison === comparison ? sight : {};
+  const groups = useMemo(
+    () => order.map((kind) => ({ kind, members: comparison?.pairs.filter((pair) => pair.kind === kind) ?? [] })).filter(({ members }) => members.length > 0),
+    [comparison],
+  );
+  const isListed = (kind: Pair["kind"]) => (chosen ? kind === chosen : kind !== "equal" || comparison?.route.is_rename);
+  const listed = groups.flatMap(({ kind, members }) => (isListed(kind) ? members : []));
+  /** The ticked rows that the filter hides, and those behind "Show more" that overwrite or delete. */
+  const hiddenRows = (ticked: ReadonlySet<Pair>): HiddenRow[] =>
+    [...groups.flatMap(({ kind, members }) => (isListed(kind) ? [] : members)), ...listed.slice(shown_max).filter(isDestructive)]
+      .filter((pair) => ticked.has(pair))
+      .map(({ kind, target_name }) => ({ name: target_name, effect: kind === "changed" ? "overwrite" : kind === "extra" ? "delete" : kind === "new" ? "create" : "move" }));
+  const setChosen = (kind: Pair["kind"] | null) => setSight({ comparison, chosen: kind, shown_max });
+  return { groups, listed, chosen, shown_max, hiddenRows, setChosen, setShownMax: (rows: number) => setSight({ comparison, chosen, shown_max: rows }) };
+}
+
+export function CopyPreview({ listing, ...props }: Props & { listing: ReturnType<typeof useListing> }) {
+  const { comparison: { route }, ticked, disabled, onTick } = props;
+  const { groups, listed, chosen, shown_max, setChosen, setShownMax } = listing;
   // Deletions are ticked together only in their own list.
   const together = listed.filter((pair) => pair.choice && (pair.kind !== "extra" || chosen === "extra"));
   const ticked_count = together.filter((pair) => ticked.has(pair)).length;

@@ -3,6 +3,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import type { Usage } from "cairn-client/client";
 import { sizeText, visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
+import { place } from "../base/place";
 import { problemText } from "../connection/api";
 import { cairn } from "../connection/connection";
 import { EndsWith } from "../parts/ends_with";
@@ -29,6 +30,7 @@ function Consequences({ prefix, usage: { values, bytes } }: { prefix: string; us
         This deletes <b>{counted(values, "value")}</b> ({sizeText(bytes)}): every name that starts with{" "}
         <code>{visibleName(prefix)}</code>.
       </p>
+      {place.get().search && <p class="warn">Your search doesn't limit this. To delete only its matches, select them in the list.</p>}
       <p>
         {values > deleted_together_max
           ? `More than ${count(deleted_together_max)} values take several steps. Other clients can see a part of the folder meanwhile, and what they write there is deleted, too.`

@@ -9,11 +9,12 @@ import { cairn } from "../connection/connection";
 import { session } from "../connection/session";
 import { CommentField, useComment } from "../parts/comment";
 import { Dialog } from "../parts/dialog";
+import { useHiddenRowsQuestion } from "../parts/out_of_sight";
 import { BatchWriter, NeedsSteps } from "./batch_writer";
 import { Faults, FileField, OtherFormat, readChosen, type ChosenFile } from "./import_file";
 import { becomesPermanent, footprintOfItem, nameFaults, placeEntries, planImport, sourcesOf, storedBytes } from "./import_plan";
 import type { CurrentValue, Item, PlacedEntry, Source } from "./import_plan";
-import { ImportPreview } from "./import_preview";
+import { hiddenItems, ImportPreview, type Filter } from "./import_preview";
 import { batchesOf, checkSizes, putItems, readCurrents } from "./import_run";
 import type { Fault } from "./import_text";
 import { readCapacities, shortageOf, type Capacity } from "./write_checks";
@@ -170,18 +171,25 @@ export function ImportDialog({ prefix, onClose }: FolderDialogProps) {
   const [replaces, setReplaces] = useState(false);
   const { items, batches, differs, lasting, total, shortage } = usePlan(comparison, replaces, needs_steps);
   const { comment, is_valid, field } = useComment();
+  const [chosen, setChosen] = useState<Filter>(null);
   // Not drawn again for each step of the progress.
-  const preview = useMemo(() => comparison && <ImportPreview items={items} now_ms={comparison.at_ms} />, [items]);
+  const preview = useMemo(() => comparison && <ImportPreview {...{ items, chosen, setChosen }} now_ms={comparison.at_ms} />, [items, chosen]);
   const hindrance = obstacle || shortage;
   const is_writing = Boolean(is_used && task.is_busy);
   const has_failed = task.result?.is_bad === true && file !== undefined && (is_used || !needs_steps);
   const close = is_writing && batches.length > 1 ? task.stop : onClose;
-  useDrop((dropped) => !is_writing && choose(dropped));
-  const start = () => run((stop, show) => write(batches, comment, stop, show).then(onClose));
+  // The consent to replace values was for the earlier file.
+  const chooseFile = (next: File) => {
+    setReplaces(false);
+    choose(next);
+  };
+  useDrop((dropped) => !is_writing && chooseFile(dropped));
+  const action = total === 0 ? "Import" : `Import ${counted(total, "value")}`;
+  const { start, question } = useHiddenRowsQuestion(() => hiddenItems(items, chosen), action, () => run((stop, show) => write(batches, comment, stop, show).then(onClose)));
   return (
     <Dialog title={prefix ? `Import into ${visibleName(prefix)}` : "Import"} wide={items.length > 0} onClose={close}>
       <div class="dialog-body import">
-        <FileField name={file?.name} disabled={is_writing} onFile={choose} />
+        <FileField name={file?.name} disabled={is_writing} onFile={chooseFile} />
         {file && <OtherFormat file={file} prefix={prefix} />}
         {sources.length > 1 && <SourceField {...{ prefix, sources, source }} disabled={is_writing} onChoose={compare} />}
         {faults.length > 0 && <Faults faults={faults} />}
@@ -205,13 +213,14 @@ export function ImportDialog({ prefix, onClose }: FolderDialogProps) {
         )}
         {!has_failed && (task.is_busy || comparison) && (
           <button type="button" class="primary" disabled={task.is_busy || total === 0 || hindrance !== "" || !is_valid} onClick={start}>
-            {task.is_busy ? "Working…" : total === 0 ? "Import" : `Import ${counted(total, "value")}`}
+            {task.is_busy ? "Working…" : action}
           </button>
         )}
         <button type="button" onClick={close}>
           {close !== onClose ? "Stop" : is_used ? "Close" : "Cancel"}
         </button>
       </footer>
+      {question}
     </Dialog>
   );
 }

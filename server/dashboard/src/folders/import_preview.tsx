@@ -6,6 +6,7 @@ import { maskedPreviewOf, previewOf } from "../base/preview";
 import { Difference } from "../editor/difference";
 import { hasSameEnding, isSameValue, type Item } from "./import_plan";
 import { isSecret, mayHavePassword } from "../base/secrets";
+import type { HiddenRow } from "../parts/out_of_sight";
 import { Mask } from "../parts/secret_text";
 
 const page_rows = 100;
@@ -58,8 +59,17 @@ function Row({ item, is_first, now_ms }: { item: Item; is_first: boolean; now_ms
   );
 }
 
-export function ImportPreview({ items, now_ms }: { items: readonly Item[]; now_ms: number }) {
-  const [chosen, setChosen] = useState<Item["action"] | null>(null);
+/** The only action that the list shows; null: all. */
+export type Filter = Item["action"] | null;
+
+/** The rows that are written although the filter hides them. */
+export function hiddenItems(items: readonly Item[], chosen: Filter): HiddenRow[] {
+  if (!items.some(({ action }) => action === chosen)) return [];
+  const hidden = items.filter(({ action }) => action !== chosen && (action === "change" || action === "create"));
+  return hidden.map(({ entry, action }) => ({ name: entry.name, effect: action === "change" ? "overwrite" : action }));
+}
+
+export function ImportPreview({ items, now_ms, chosen, setChosen }: { items: readonly Item[]; now_ms: number; chosen: Filter; setChosen(action: Filter): void }) {
   const [shown_max, setShownMax] = useState(page_rows);
   const groups = useMemo(
     () => order.map((action) => ({ action, members: items.filter((item) => item.action === action) })).filter(({ members }) => members.length > 0),

@@ -12,6 +12,7 @@ import { FeedNote, PlaceBar, ReadablePrefixes, SearchScope } from "../parts/feed
 import { HoldNote, useHold, type Hold } from "../parts/hold";
 import { Menu } from "../parts/menu";
 import { NameCell } from "../parts/name_cell";
+import { useCurrentRow } from "../parts/tree";
 import { VirtualList, type Column } from "../parts/virtual_list";
 import { filterBy, openValue, type Place } from "../base/place";
 import { MarkBar, useMarks, type Marks } from "../parts/marks";
@@ -123,19 +124,18 @@ interface ListProps {
 }
 
 function LockList({ place, model, hold, marks, marking }: ListProps) {
-  const [selected, setSelected] = useState(place.name);
+  const [selected, setSelected] = useCurrentRow(place.name, null);
   const nameAt = (position: number) => model.at(position)?.name ?? "";
-  useEffect(() => void (place.name && setSelected(place.name)), [place.name]);
   return (
     <VirtualList
       label="Locks and leases"
       kind="locks"
       columns={columns}
       count={model.state.get().rows.length}
-      selected={selected === null ? 0 : model.find(selected)}
+      selected={selected === null ? 0 : model.find(selected.name)}
       marks={{ ...marks, byClick: () => marking }}
       onSelect={(position) => {
-        setSelected(nameAt(position));
+        setSelected({ name: nameAt(position), index: 1 });
         if (place.name) openValue(nameAt(position));
       }}
       onOpen={(position) => openValue(nameAt(position))}
@@ -143,6 +143,8 @@ function LockList({ place, model, hold, marks, marking }: ListProps) {
       onSight={(first, room) => model.see(first, room)}
       onEnd={() => model.readOn()}
       rowKey={nameAt}
+      nameText={(position) => visibleName(nameAt(position))}
+      opened={place.name}
       row={(position) => {
         const row = model.at(position);
         const mark = () => marks.toggle(position, false);

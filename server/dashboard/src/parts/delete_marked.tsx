@@ -11,9 +11,8 @@ import { CommentField, useComment } from "./comment";
 import { copyAndTell } from "./copy";
 import { Confirm } from "./dialog";
 import { EndsWith } from "./ends_with";
+import { NameLines } from "./out_of_sight";
 import { partsOf } from "./parts_of";
-
-const shown_max = 8;
 
 /** A value as the list showed it. */
 export interface Seen {
@@ -45,19 +44,6 @@ async function deleteUnchanged(values: readonly Seen[], comment: string | undefi
     }
   }
   return 0;
-}
-
-function Names({ names }: { names: readonly string[] }) {
-  return (
-    <ul class="names">
-      {names.slice(0, shown_max).map((name) => (
-        <li key={name} class="mono cut">
-          {visibleName(name)}
-        </li>
-      ))}
-      {names.length > shown_max && <li>and {names.length - shown_max} more</li>}
-    </ul>
-  );
 }
 
 export function DeleteAll({ values, onClose }: { values: readonly Seen[]; onClose(is_done: boolean): void }) {
@@ -98,7 +84,8 @@ export function DeleteAll({ values, onClose }: { values: readonly Seen[]; onClos
       onClose={() => onClose(stage === "done")}
       run={run}
     >
-      <Names names={names} />
+      {/* The selection outlasts searches and folders, so the list may show none of these. */}
+      <NameLines label="Selected names" lines={names.map(visibleName)} />
       <p>
         {parts.length === 1
           ? "They are deleted in one transaction: all of them or none."

@@ -1,9 +1,18 @@
-// A value's name in a list. Where it is too long its middle is cut: names under one prefix differ at their end.
-import type { ComponentChildren } from "preact";
+// A name in a list. If it is too long, it loses what it shares with the names around it.
+import { createContext, type ComponentChildren } from "preact";
+import { useContext, useMemo } from "preact/hooks";
 import { visibleName } from "../base/bytes";
+import { nameParts } from "../base/name_parts";
 import { Sign, type SignName } from "./sign";
 
-const tail = /[^]{0,12}$/u;
+/** The texts of all names that a list draws. */
+export const DrawnNames = createContext<readonly string[]>([]);
+
+function NameText({ text }: { text: string }) {
+  const others = useContext(DrawnNames);
+  const parts = useMemo(() => nameParts(text, others), [text, others]);
+  return <>{parts.map(({ kind, text: part }, position) => <span key={position} class={kind}>{part}</span>)}</>;
+}
 
 interface Props {
   name: string;
@@ -16,16 +25,12 @@ interface Props {
 }
 
 export function NameCell({ name, folder_length = 0, sign, children }: Props) {
-  const text = visibleName(name.slice(folder_length));
-  // Not between the two halves of a character.
-  const cut = text.search(tail);
   return (
     <span class="cell-name" role="gridcell" title={visibleName(name)}>
       {children}
       {sign && <Sign name={sign} />}
       {folder_length > 0 && <span class="sr">{visibleName(name.slice(0, folder_length))}</span>}
-      <span class="head">{text.slice(0, cut)}</span>
-      <span class="tail">{text.slice(cut)}</span>
+      <NameText text={visibleName(name.slice(folder_length))} />
     </span>
   );
 }

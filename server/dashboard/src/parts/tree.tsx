@@ -1,8 +1,9 @@
 // What the trees of current and of earlier values share: which folders are open, their keys, and the cell with the name.
+import { useState } from "preact/hooks";
 import { visibleName } from "../base/bytes";
 import { Store } from "../base/store";
 import type { Row, RowList } from "../base/value_rows";
-import { nestingOf, type Choices } from "../base/value_tree";
+import { nestingOf, type Choices, type RowName } from "../base/value_tree";
 import { NameCell } from "./name_cell";
 import type { Parents } from "./tree_parents";
 
@@ -29,21 +30,27 @@ function parentsOf(rows: RowList, prefix: string, row: Row | undefined): Parents
 /** The properties of a VirtualList that describe its rows. `prefix` null: the rows are matches of a search, and no tree. */
 export function treeShape(rows: RowList, prefix: string | null) {
   const nesting = (row: Row | undefined) => (row && prefix !== null ? nestingOf(prefix, row) : { parent: "", depth: 0 });
+  const nameText = (position: number) => visibleName(rows.at(position)?.name.slice(nesting(rows.at(position)).parent.length) ?? "");
   return {
     count: rows.count,
     ancestry: prefix === null ? undefined : { root: prefix, of: (position: number) => parentsOf(rows, prefix, rows.at(position)) },
     rowKey: (position: number) => `${rows.at(position)?.index === 0 ? "folder" : "value"} ${rows.at(position)?.name}`,
-    nameLength(position: number) {
-      const row = rows.at(position);
-      const { parent, depth } = nesting(row);
-      return visibleName(row?.name.slice(parent.length) ?? "").length + Math.min(depth, indented_depth_max) * indent_characters;
-    },
+    nameText,
+    nameLength: (position: number) => nameText(position).length + Math.min(nesting(rows.at(position)).depth, indented_depth_max) * indent_characters,
     branch(position: number) {
       const row = rows.at(position);
       const { depth } = nesting(row);
       return { level: depth + 1, indent: Math.min(depth, indented_depth_max), is_open: row?.index === 0 ? row.open !== undefined : undefined };
     },
   };
+}
+
+/** The current row of a list. A value that is opened in any way becomes the current row, and stays it when it is closed. */
+export function useCurrentRow(opened: string | null, first: RowName | null) {
+  const [state, setState] = useState({ opened, row: opened ? { name: opened, index: 1 } : first });
+  // This can't wait for an effect, because a key may come first.
+  if (opened !== state.opened) Object.assign(state, { opened, row: opened ? { name: opened, index: 1 } : state.row });
+  return [state.row, (row: RowName | null) => setState((before) => ({ ...before, row }))] as const;
 }
 
 /** Returns the position to select after this key; undefined: the tree has no use for the key in this row. */

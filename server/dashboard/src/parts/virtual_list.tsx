@@ -1,8 +1,9 @@
 // A table of any length of which only the rows in sight are drawn, below its headings. Keyboard: arrows, page keys, Home,
 // End, Enter; where rows can be marked, Space.
 import type { ComponentChildren } from "preact";
-import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { Hold } from "./hold";
+import { DrawnNames } from "./name_cell";
 import { parents_px, TreeParents, type Parents } from "./tree_parents";
 
 export interface Column {
@@ -43,6 +44,10 @@ interface Props {
   /** Its cells, with role="gridcell". */
   row(position: number): ComponentChildren;
   rowKey(position: number): string;
+  /** The text of its NameCell. */
+  nameText(position: number): string;
+  /** The value that is open beside the list. When that changes, the selected row comes into sight. */
+  opened?: string | null;
   /** In characters. The column of names grows with the longest one that was drawn. */
   nameLength?(position: number): number;
 }
@@ -163,12 +168,25 @@ function usePointer({ count, marks, rowKey, onSelect, onOpen }: Props) {
   };
 }
 
-function selectInSight(props: Props, element: Element | null, row_px: number, position: number): void {
-  props.onSelect(position);
+function scrollTo(props: Props, element: Element | null, row_px: number, position: number): void {
   if (!element) return;
   const above = position * row_px - (props.ancestry ? parents_px : 0);
   const below = (position + 1) * row_px - element.clientHeight + head_px;
   element.scrollTop = Math.min(above, Math.max(below, element.scrollTop));
+}
+
+/** Scrolls to the row of a value that something else has opened, as soon as the list has that row. */
+function useRevealing(props: Props, box: { current: Element | null }, { row_px }: Sight): void {
+  const { opened, selected } = props;
+  const revealed = useRef<Props["opened"]>(null);
+  useEffect(() => {
+    if (opened === revealed.current || (opened && selected < 0)) return;
+    revealed.current = opened;
+    const element = box.current;
+    const top_px = selected * row_px - (element?.scrollTop ?? 0);
+    // A row that was clicked stays under the pointer.
+    if (opened && element && (top_px <= -row_px || top_px >= element.clientHeight - head_px)) scrollTo(props, element, row_px, selected);
+  });
 }
 
 /** The first row that the line of parents leaves readable. 0: there is no such line, because no row at the top has parents. */
@@ -222,6 +240,15 @@ function Headings({ columns }: Pick<Props, "columns">) {
   );
 }
 
+/** The positions that are drawn, their names, and the length of the longest name so far. */
+function useDrawn({ nameText, nameLength }: Props, first: number, last: number) {
+  const drawn = Array.from({ length: Math.max(0, last - first) }, (_, i) => first + i);
+  const longest = useRef(0);
+  longest.current = Math.max(longest.current, ...drawn.map((position) => nameLength?.(position) ?? 0));
+  const texts = drawn.map(nameText);
+  return { drawn, names: useMemo(() => texts, [texts.join("\n")]), longest: longest.current };
+}
+
 export function VirtualList(props: Props) {
   const { count, selected, marks, hold, ancestry } = props;
   const box = useRef<HTMLDivElement>(null);
@@ -239,12 +266,14 @@ export function VirtualList(props: Props) {
   }, [last, count]);
   useLayoutEffect(() => props.onSight?.(Math.floor(top / row_px), Math.ceil(height / row_px)));
 
-  const drawn = Array.from({ length: Math.max(0, last - first) }, (_, i) => first + i);
-  const longest = useRef(0);
-  longest.current = Math.max(longest.current, ...drawn.map((position) => props.nameLength?.(position) ?? 0));
+  const { drawn, names, longest } = useDrawn(props, first, last);
 
   const pointer = usePointer(props);
-  const select = (position: number) => selectInSight(props, box.current, row_px, position);
+  const select = (position: number) => {
+    props.onSelect(position);
+    scrollTo(props, box.current, row_px, position);
+  };
+  useRevealing(props, box, sight);
   const onKeyDown = useKeys(props, select, sight, last_selected.current);
   const uncovered = firstUncovered(props, sight);
   const is_in_sight = selected >= first && selected < last;
@@ -252,7 +281,7 @@ export function VirtualList(props: Props) {
   return (
     <div
       class={`virtual ${props.kind}`}
-      style={{ "--name-length": longest.current }}
+      style={{ "--name-length": longest }}
       ref={box}
       role={props.branch ? "treegrid" : "grid"}
       tabIndex={0}
@@ -281,7 +310,7 @@ export function VirtualList(props: Props) {
             onPointerDown={(event) => pointer.onDown(event, position)}
             onClick={(event) => pointer.onClick(event, position)}
           >
-            {props.row(position)}
+            <DrawnNames.Provider value={names}>{props.row(position)}</DrawnNames.Provider>
           </div>
         ))}
       </div>

@@ -11,12 +11,12 @@ import { ChangedCell } from "../parts/changed_cell";
 import { copyAndTell } from "../parts/copy";
 import { Crumbs, ReadablePrefixes } from "../parts/feed_view";
 import { Menu } from "../parts/menu";
-import { pressInTree, TreeName, treeShape } from "../parts/tree";
+import { pressInTree, TreeName, treeShape, useCurrentRow } from "../parts/tree";
 import { Sign } from "../parts/sign";
 import { VirtualList, type Column } from "../parts/virtual_list";
 import { formatPlace, goTo, openValue, type Place } from "../base/place";
 import type { Row } from "../base/value_rows";
-import { findInTree, treeCountText, type RowName } from "../base/value_tree";
+import { findInTree, treeCountText } from "../base/value_tree";
 import { MomentField } from "./filter_field";
 import { fixedMoment, isDuration, isIndex, momentLabel, timeText } from "./moments";
 import { PastPanel } from "./past_panel";
@@ -52,8 +52,8 @@ type Trail = { current: { name: string | null; focus: "list" | "step" | null } }
 function PastList({ place, tree, trail }: { place: Place; tree: ReturnType<typeof usePastTree>; trail: Trail }) {
   const { prefix } = place;
   const { rows } = tree;
-  const [selected, setSelected] = useState<RowName>(place.name ? { name: place.name, index: 1 } : { name: trail.current.name ?? "", index: 0 });
-  const selected_at = selected.name.startsWith(prefix) ? Math.max(0, findInTree(rows, prefix, selected)) : 0;
+  const [selected, setSelected] = useCurrentRow(place.name, { name: trail.current.name ?? "", index: 0 });
+  const selected_at = selected?.name.startsWith(prefix) ? Math.max(0, findInTree(rows, prefix, selected)) : 0;
   useEffect(() => {
     if (trail.current.focus !== "list") return;
     document.querySelector<HTMLElement>(".virtual")?.focus();
@@ -78,6 +78,7 @@ function PastList({ place, tree, trail }: { place: Place; tree: ReturnType<typeo
       kind="past"
       columns={columns}
       selected={selected_at}
+      opened={place.name}
       onSelect={(position) => setSelected(rowAt(position))}
       onOpen={(position) => (rowAt(position).index === 0 ? enter(rowAt(position).name, null) : openValue(rowAt(position).name))}
       onKey={onKey}

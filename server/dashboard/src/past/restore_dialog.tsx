@@ -15,6 +15,7 @@ import { CommentField, useComment } from "../parts/comment";
 import { CopyButton } from "../parts/copy";
 import { Dialog } from "../parts/dialog";
 import type { Done } from "../parts/last_change";
+import { useHiddenRowsQuestion, type HiddenRow } from "../parts/out_of_sight";
 import { tell } from "../parts/toast";
 import { DifferenceList, type NamedDifference } from "./difference_list";
 import { ReadFailure } from "./read_failure";
@@ -50,8 +51,16 @@ function rowsOf(plan: Plan): (NamedDifference & { action: Action })[] {
   ];
 }
 
-function Rows({ plan }: { plan: Plan }) {
-  const [chosen, setChosen] = useState<Action | null>(null);
+/** The only action that the list shows; null: all. */
+type Filter = [chosen: Action | null, setChosen: (action: Action | null) => void];
+
+/** The rows that are written although the filter hides them. */
+function hiddenChanges(plan: Plan | undefined, chosen: Action | null): HiddenRow[] {
+  const rows = plan && chosen ? plan.changes.map(({ name, type }) => ({ name, effect: change_actions[type] })) : [];
+  return rows.filter(({ effect }) => effect !== chosen);
+}
+
+function Rows({ plan, filter: [chosen, setChosen] }: { plan: Plan; filter: Filter }) {
   const groups = useMemo(() => {
     const rows = rowsOf(plan);
     return (Object.keys(actions) as Action[]).map((action) => ({ action, items: rows.filter((row) => row.action === action) })).filter(({ items }) => items.length > 0);
@@ -86,14 +95,21 @@ function emptyText(preview: Preview): string {
   return leftOut(preview).length > 0 ? "There is nothing to write." : "There is no difference.";
 }
 
-function Outlook({ restore: { preview, refusal, needs_command }, transactions, command }: { restore: Restore; transactions: number; command: string }) {
+interface OutlookProps {
+  restore: Restore;
+  transactions: number;
+  command: string;
+  filter: Filter;
+}
+
+function Outlook({ restore: { preview, refusal, needs_command }, transactions, command, filter }: OutlookProps) {
   return (
     <>
       {refusal && <p class="warn" role="status">{refusal}</p>}
       {needs_command && <pre class="restore-command">{command}</pre>}
       {preview && preview.conflicts.length > 0 && <p class="warn" role="status">{conflictText(preview)}</p>}
       {preview && preview.conflicts.length + transactions === 0 && <p role="status">{emptyText(preview)}</p>}
-      {preview && <Rows plan={preview} />}
+      {preview && <Rows plan={preview} filter={filter} />}
       {preview && leftOut(preview).length > 0 && <p class="note">Locks, leases and other temporary values are left out: they aren't revived, changed or deleted.</p>}
       {preview && !refusal && transactions === 1 && (
         <p class="note">This is one transaction{canBeUndone(preview) && ", which you can undo"}. If one of these values changes first, nothing is written.</p>
@@ -177,6 +193,10 @@ function RestoreDialog(props: Props) {
     const is_complete = restore?.preview && !has_conflicts && leftOut(restore.preview).length === 0;
     if (restore?.is_confirmed && is_possible && is_complete && is_first && !obstacle && batches.length === 1) start();
   }, [restore]);
+  const filter: Filter = useState<Action | null>(null);
+  useEffect(() => filter[1](null), [restore]);
+  const action = is_possible ? `${verb} ${counted(total, has_conflicts ? "other change" : "change")}` : verb;
+  const guarded = useHiddenRowsQuestion(() => hiddenChanges(restore?.preview ?? undefined, filter[0]), action, start);
   const close = task.is_busy ? task.stop : onClose;
   return (
     <Dialog title={title} wide onClose={close}>
@@ -184,7 +204,7 @@ function RestoreDialog(props: Props) {
         <p>{children}</p>
         {read.error !== undefined && <ReadFailure {...read} />}
         {read.error === undefined && !restore && <p class="note" role="status">Comparing…</p>}
-        {restore && <Outlook restore={restore} transactions={batches.length} command={command} />}
+        {restore && <Outlook restore={restore} transactions={batches.length} command={command} filter={filter} />}
         {obstacle && <p class="warn">{obstacle} Nothing can be written now.</p>}
         {is_possible && <CommentField {...field} disabled={task.is_busy} />}
       </div>
@@ -196,8 +216,8 @@ function RestoreDialog(props: Props) {
           </button>
         )}
         {!has_failed && (
-          <button key="write" type="button" class="primary" disabled={!is_possible || is_used || obstacle !== "" || !is_valid} onClick={start}>
-            {is_possible ? `${verb} ${counted(total, has_conflicts ? "other change" : "change")}` : verb}
+          <button key="write" type="button" class="primary" disabled={!is_possible || is_used || obstacle !== "" || !is_valid} onClick={guarded.start}>
+            {action}
           </button>
         )}
         <CopyButton label="Copy as command" text={() => command} />
@@ -205,6 +225,7 @@ function RestoreDialog(props: Props) {
           {task.is_busy ? "Stop" : "Cancel"}
         </button>
       </footer>
+      {guarded.question}
     </Dialog>
   );
 }

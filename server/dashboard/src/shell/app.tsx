@@ -187,7 +187,7 @@ export function App() {
     <>
       <SkipLink />
       <header class="top">
-        <img src="/dashboard/icon.svg" alt="" width="22" height="22" />
+        <img src="dashboard/icon.svg" alt="" width="22" height="22" />
         <h1>Cairn</h1>
         {cluster_name && <strong class="cluster-name cut" title={`Cluster ${cluster_name}`}><Sign name="node" />{cluster_name}</strong>}
         {!must_sign_in && <StoreName may_choose={views.includes("stores")} />}

@@ -156,7 +156,7 @@ function Option({ item, position, chosen, onChoose, onRun }: OptionProps) {
   return (
     <div id={`palette-${position}`} role="option" aria-selected={chosen} onPointerMove={onChoose} onClick={onRun}>
       <Sign name={item.sign} />
-      <span class={item.kind === "value" ? "cut mono" : "cut"}>{visibleName(item.label)}</span>
+      <span class={item.kind === "value" ? "mono palette-name" : "cut"}>{visibleName(item.label)}</span>
       <small>{item.detail || item.kind}</small>
     </div>
   );

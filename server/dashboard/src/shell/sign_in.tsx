@@ -1,4 +1,5 @@
 // Signing in with an access token or a password, who is signed in, and signing out.
+import { home_base } from "../base/home";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { CairnError, hasReason, hasStatus } from "cairn-client/error";
 import { memberBase, problemText } from "../connection/api";
@@ -135,7 +136,7 @@ function SignInForm() {
 export function SignInPage() {
   return (
     <section class="sign-in-page panel" aria-label="Sign in">
-      <img src="/dashboard/icon.svg" alt="" width="40" height="40" />
+      <img src="dashboard/icon.svg" alt="" width="40" height="40" />
       <h2>Sign in to this cluster</h2>
       <p class="mono">{location.host}</p>
       <p class="note">An administrator can create an access token for you. If you have a user name, you can use its password instead.</p>
@@ -213,7 +214,7 @@ export function RenewalNotice() {
   if (hasReason(failure, "store_suspended")) return null;
   const others = (cluster?.members ?? [])
     .flatMap(({ http }) => (http ? [memberBase(http)] : []))
-    .filter((base) => base !== location.origin);
+    .filter((base) => base !== home_base);
   const outcome =
     status === "active" && last
       ? `Your session ends at ${clock(last.since_ms + session_ms)}`

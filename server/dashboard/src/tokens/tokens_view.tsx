@@ -125,6 +125,7 @@ function TokenList({ tokens, onOpen }: { tokens: Token[]; onOpen(token: Token): 
         const token = tokens[position];
         if (token) onOpen(token);
       }}
+      nameText={(position) => tokens[position]?.name ?? ""}
       rowKey={(position) => tokens[position]?.id ?? ""}
       row={(position) => {
         const token = tokens[position];

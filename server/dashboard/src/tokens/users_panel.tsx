@@ -86,6 +86,7 @@ export function UsersPanel({ kind, users, onRefresh }: { kind: "Users" | "Roles"
           selected={Math.min(selected, shown.length - 1)}
           onSelect={setSelected}
           onOpen={(position) => setOpened(shown[position])}
+          nameText={(position) => visibleName(shown[position]?.name ?? "")}
           rowKey={(position) => shown[position]?.name ?? ""}
           row={(position) => shown[position] && <Row entry={shown[position]} />}
         />

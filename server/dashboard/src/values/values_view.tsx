@@ -14,7 +14,7 @@ import { count, counted } from "../base/format";
 import { HoldNote, useHold, type Hold } from "../parts/hold";
 import { MarkBar, useMarks, type Marks } from "../parts/marks";
 import { Menu } from "../parts/menu";
-import { pressInTree, TreeName, treeShape } from "../parts/tree";
+import { pressInTree, TreeName, treeShape, useCurrentRow } from "../parts/tree";
 import { goTo, openValue, place as current_place, type Place } from "../base/place";
 import { mayWrite, mayWriteBelow } from "../connection/rights";
 import { useGrants } from "../connection/session";
@@ -22,7 +22,7 @@ import { Sign } from "../parts/sign";
 import { useStore } from "../base/store";
 import { ValuePanel } from "../editor/value_panel";
 import { RowList, type Row } from "../base/value_rows";
-import { findInTree, treeCountText, type RowName } from "../base/value_tree";
+import { findInTree, treeCountText } from "../base/value_tree";
 import { valuesOf, type ValuesModel } from "./values_model";
 import { VirtualList, type Column } from "../parts/virtual_list";
 import { isSecret } from "../base/secrets";
@@ -146,7 +146,7 @@ const follow_after_ms = 120;
 
 /** Folders are entered, values opened. While one is open, the keys that select another open that, unless it is a secret. */
 function useOpening(place: Place, rows: RowList) {
-  const [selected, setSelected] = useState<RowName | null>(place.name ? { name: place.name, index: 1 } : null);
+  const [selected, setSelected] = useCurrentRow(place.name, null);
   const [takes_focus, setTakesFocus] = useState(false);
   const timer = useRef<ReturnType<typeof setTimeout>>();
   /** The next list goes on with the keys. */
@@ -179,7 +179,8 @@ function useOpening(place: Place, rows: RowList) {
   const { prefix, search } = place;
   // The first, until one was chosen in this folder. A link to a folder further up selects the way back.
   const is_below = selected !== null && selected.name.startsWith(prefix) && (selected.index !== 0 || selected.name !== prefix);
-  const selected_at = !is_below ? 0 : search ? rows.find(selected.name) : findInTree(rows, prefix, selected);
+  // While a value from elsewhere is open, no row is the current one.
+  const selected_at = !is_below ? (place.name ? -1 : 0) : search ? rows.find(selected.name) : findInTree(rows, prefix, selected);
   const onKey = (key: string, moveTo: (position: number) => void) => {
     const position = search ? undefined : pressInTree(key, rows, prefix, selected_at);
     if (position !== undefined) moveTo(position);
@@ -219,6 +220,7 @@ function ValueList({ place, rows, hold, onSight, marks, marking, opening, onPerc
       kind="values"
       columns={columns}
       selected={opening.selected_at}
+      opened={place.name}
       marks={{ ...marks, byClick: (position) => marking && rows.at(position)?.index !== 0 }}
       onSelect={opening.select}
       onOpen={opening.open}

@@ -1,0 +1,223 @@
+// Finds passwords inside of texts. Pure. It takes the same steps as the command line's terminal/passwords.cc, which says why.
+// A test compares the two on generated texts.
+
+/** Where a password begins and ends. */
+export type Range = [number, number];
+
+const spaces = " \t\r\n";
+const address_ends = ' \t\r\n"';
+
+const nameLength = (text: string) => text.search(/[^\w.-]|$/);
+
+class Scanner {
+  readonly ranges: Range[] = [];
+
+  constructor(
+    readonly text: string,
+    readonly isSecretName: (name: string) => boolean,
+  ) {}
+
+  isAny(letters: string, at: number): boolean {
+    return at >= 0 && at < this.text.length && letters.includes(this.text.charAt(at));
+  }
+
+  until(letters: string, from: number): number {
+    let at = Math.min(from, this.text.length);
+    while (at < this.text.length && !this.isAny(letters, at)) at += 1;
+    return at;
+  }
+
+  after(letters: string, from: number): number {
+    let at = Math.min(from, this.text.length);
+    while (this.isAny(letters, at)) at += 1;
+    return at;
+  }
+
+  /** Ignores the case of the text. `word` is in lower case. */
+  hasWord(word: string, at: number): boolean {
+    return this.text.slice(at, at + word.length).toLowerCase() === word;
+  }
+
+  add(begin: number, end: number): void {
+    if (begin < end) this.ranges.push([begin, end]);
+  }
+}
+
+// ---- addresses. These two return a range in their last argument.
+
+function urlPassword(scheme: string, rest: string): Range {
+  const login = rest.slice(0, rest.lastIndexOf("@"));
+  const colon = login.search(/[:/[]/);
+  if (login[colon] === ":" && !/^\d+[/?#,;\\]/.test(login.slice(colon + 1))) return [colon + 1, login.length];
+  const user = rest.slice(0, rest.indexOf("@"));
+  return [0, (/rediss?$/.test(scheme) ? !/[:/]/.test(user) : /^[\w-]{20,}$/.test(user)) ? user.length : 0];
+}
+
+function passwordWithoutScheme(word: string): Range {
+  const login = word.slice(0, word.lastIndexOf("@"));
+  const oracle = login.indexOf("jdbc:oracle:");
+  if (oracle >= 0) return [login.indexOf("/", oracle) + 1 || login.length, login.length];
+  const user = word.startsWith("@sha256:", login.length) ? null : /(?:^|['=])(?!mailto:)[\w.-]+:/.exec(login);
+  return [user ? user.index + user[0].length : login.length, login.length];
+}
+
+function addAddresses(scanner: Scanner): void {
+  const { text } = scanner;
+  for (let at = text.indexOf("@"); at >= 0; at = text.indexOf("@", at)) {
+    let begin = at;
+    while (begin > 0 && !scanner.isAny(address_ends, begin - 1)) begin -= 1;
+    at = scanner.until(address_ends, at);
+    // The odd parts are the separators.
+    text.slice(begin, at).split(/(:\/\/|:\\\/\\\/)/).forEach((part, number, parts) => {
+      const [from, to] = !part.includes("@") ? [0, 0] : number === 0 ? passwordWithoutScheme(part) : urlPassword(parts[number - 2] ?? "", part);
+      scanner.add(begin + from, begin + to);
+      begin += part.length;
+    });
+  }
+}
+
+// ---- keys and their values
+
+/** -1: no value follows. */
+function valueBegin(scanner: Scanner, key_end: number): number {
+  const sign = scanner.after(" \t", key_end);
+  if (scanner.isAny("=", sign)) return scanner.after(" \t", sign + 1);
+  if (scanner.isAny(":", key_end) && scanner.isAny(" \t", key_end + 1)) return scanner.after(" \t", key_end + 1);
+  const member = scanner.text.startsWith('",', key_end) ? scanner.after(spaces, key_end + 2) : -1;
+  const quote = scanner.after("\\", member >= 0 && scanner.hasWord('"value', member) ? member + 6 : key_end);
+  if (!scanner.isAny("\"'", quote)) return -1;
+  const colon = scanner.after(spaces, quote + 1);
+  return scanner.isAny(":", colon) ? scanner.after(spaces, colon + 1) : -1;
+}
+
+function namedValueColon(scanner: Scanner, key_begin: number, key_end: number): number {
+  const { text } = scanner;
+  let at = scanner.after(" \t", key_end + Number(scanner.isAny("\"'", key_end)));
+  if (scanner.isAny("#", at)) at += text.slice(at, at + 200).search(/[\r\n]|$/);
+  if (!scanner.isAny(",\r\n", at)) return key_end;
+  at = scanner.after(spaces, at + 1);
+  if (!text.startsWith("value:", at)) return key_end;
+  let label_end = key_begin;
+  while (scanner.isAny(" \t\"'", label_end - 1)) label_end -= 1;
+  return text.endsWith("name:", label_end) || text.endsWith("key:", label_end) ? at + 5 : key_end;
+}
+
+function quotedEnd(scanner: Scanner, quote: string, from: number): number {
+  const { text } = scanner;
+  for (let at = from; at < text.length; ) {
+    const next = at + 2 * quote.length;
+    if (!text.startsWith(quote, at)) at += text[at] === "\\" ? 2 : 1;
+    else if (next < text.length && text.startsWith(quote, at + quote.length) && !scanner.isAny(" \t\r\n,;}]", next)) at = next;
+    else return at;
+  }
+  return text.length;
+}
+
+function assignedEnd(scanner: Scanner, from: number): number {
+  const { text } = scanner;
+  let at = from;
+  if (scanner.isAny("{", at)) for (at = scanner.until("}\n", at); text.startsWith("}}", at); ) at = scanner.until("}\n", at + 2);
+  for (; scanner.isAny(';"', (at = scanner.until(';"\r\n', at))); at += 1) {
+    const quote = text[at] === ";" ? at + 1 : at;
+    const next = scanner.after(spaces, at + 1);
+    if (text[at] === ";" && /^(?:[\w ]+=|$)/.test(text.slice(next, next + 41))) break;
+    if (scanner.isAny('"', quote) && scanner.isAny(",}]", scanner.after(spaces, quote + 1))) break;
+  }
+  return at;
+}
+
+function bracketsEnd(scanner: Scanner, from: number): number {
+  for (let [at, depth] = [from, 0]; (at = scanner.until('"{}[]', at)) < scanner.text.length; at += 1) {
+    if (scanner.isAny('"', at)) at = quotedEnd(scanner, '"', at + 1);
+    else if (scanner.isAny("{[", at)) depth += 1;
+    else if (--depth === 0) return at + 1;
+  }
+  return scanner.text.length;
+}
+
+function yamlEnd(scanner: Scanner, begin: number): number {
+  let end = scanner.until("\r\n", begin);
+  for (let first_indent = 0; scanner.isAny("|>", begin); ) {
+    const next = scanner.after(spaces, end);
+    let indent = 0;
+    while (scanner.isAny(" \t", next - indent - 1)) indent += 1;
+    first_indent ||= indent;
+    if (next === scanner.text.length || indent === 0 || indent < first_indent) break;
+    end = scanner.until("\r\n", next);
+  }
+  return end;
+}
+
+/** Returns where the search goes on. */
+function addKeyedValue(scanner: Scanner, key_begin: number, key: string): number {
+  const { text } = scanner;
+  const key_end = namedValueColon(scanner, key_begin, key_begin + key.length);
+  let begin = valueBegin(scanner, key_end);
+  if (begin < 0 || !(scanner.isSecretName(key) || /^(Authorization|sig|SharedAccessSignature)$/i.test(key))) return key_begin + key.length;
+  const quote = /^(?:\\"|"|')/.exec(text.slice(begin, begin + 2))?.[0];
+  let end: number;
+  if (quote) end = quotedEnd(scanner, quote, (begin += quote.length));
+  else if (scanner.isAny("=", scanner.after(" \t", key_end))) end = scanner.isAny("?&", key_begin - 1) ? scanner.until('& \t\r\n"', begin) : assignedEnd(scanner, begin);
+  else if (scanner.isAny("{[", begin)) end = bracketsEnd(scanner, begin);
+  else end = scanner.isAny(":", key_end) ? yamlEnd(scanner, begin) : scanner.until(" \t\r\n,}]", begin);
+  if (!/^(null|true|false|\{\}|\[\])$/i.test(text.slice(begin, end))) scanner.add(begin, end);
+  return end;
+}
+
+// ---- XML
+
+/** The range of an attribute's value in `tag`; empty if there is none. */
+function attributeOf(tag: string, name: string): Range {
+  const found = new RegExp(`[ \\t\\r\\n]${name}=(["'])`, "i").exec(tag);
+  if (!found) return [0, 0];
+  const begin = found.index + found[0].length;
+  const end = tag.indexOf(found[1] ?? "", begin);
+  return [begin, end < 0 ? tag.length : end];
+}
+
+function afterTag(scanner: Scanner, tag: string, at: number): number {
+  const begin = scanner.after(spaces, at);
+  return scanner.hasWord(tag, begin) ? begin + tag.length : at;
+}
+
+function addUnlessSwitch(scanner: Scanner, begin: number, end: number): void {
+  if (!/^(|true|false)$/i.test(scanner.text.slice(begin, end).trim())) scanner.add(begin, end);
+}
+
+function addXmlContent(scanner: Scanner, begin: number): number {
+  const { text } = scanner;
+  const is_cdata = afterTag(scanner, "<![cdata[", begin) > begin;
+  const cdata_end = is_cdata ? text.indexOf("]]>", begin) : -1;
+  const end = !is_cdata ? scanner.until("<", begin) : cdata_end < 0 ? text.length : cdata_end + 3;
+  if (is_cdata || text.startsWith("</", end)) addUnlessSwitch(scanner, begin, end);
+  return end;
+}
+
+/** `begin` is after a "<". Returns where the search goes on. */
+function addXmlSetting(scanner: Scanner, begin: number): number {
+  const { text, isSecretName } = scanner;
+  const end = scanner.until("<>", begin);
+  const tag = text.slice(begin, end);
+  if (!scanner.isAny(">", end) || nameLength(tag) === 0) return end;
+  if (/^(key|name)$/i.test(tag)) {
+    const name_end = scanner.until("<", end);
+    const closed = afterTag(scanner, `</${tag.toLowerCase()}>`, name_end);
+    const value = Math.max(afterTag(scanner, "<value>", closed), afterTag(scanner, "<string>", closed));
+    if (value > closed && isSecretName(text.slice(end + 1, name_end))) return addXmlContent(scanner, value);
+  }
+  const has_secret_key = ["key", "name"].some((name) => isSecretName(tag.slice(...attributeOf(tag, name))));
+  const [from, to] = attributeOf(tag, "value");
+  if (has_secret_key) addUnlessSwitch(scanner, begin + from, begin + to);
+  const is_secret_element = has_secret_key || isSecretName(tag.slice(0, tag.search(/[ \t\r\n]|$/)));
+  return is_secret_element && !tag.endsWith("/") ? addXmlContent(scanner, afterTag(scanner, "<value>", end + 1)) : end;
+}
+
+/** The ranges are in no order, and can overlap. */
+export function findPasswords(text: string, isSecretName: (name: string) => boolean): Range[] {
+  const scanner = new Scanner(text, isSecretName);
+  addAddresses(scanner);
+  const keys = /[\w.-]+/g;
+  for (let key = keys.exec(text); key; key = keys.exec(text)) keys.lastIndex = addKeyedValue(scanner, key.index, key[0]);
+  for (let at = text.indexOf("<"); at >= 0; ) at = text.indexOf("<", addXmlSetting(scanner, at + 1));
+  return scanner.ranges;
+}
