@@ -83,6 +83,29 @@ scenario("sight: an import and an undo name the rows that a filter hides", async
   await close();
 });
 
+scenario("sight: an import and an undo name the overwrites behind Show more, and another file needs a new consent", async (browser) => {
+  const names = Array.from({ length: 102 }, (_, i) => `app/${1000 + i}`);
+  const { client, page, close } = await prepare(browser, Object.fromEntries(names.map((name) => [name, "old"])), "#/values");
+  await choose(page, "Actions for this list", "Import…");
+  for (const value of ["new", "newer"]) {
+    const buffer = Buffer.from(names.map((name) => `${JSON.stringify({ name, value })}\n`).join(""));
+    await page.locator("input[type=file]").setInputFiles({ name: `${value}.ndjson`, mimeType: "text/plain", buffer });
+    await page.getByRole("button", { name: "102 different, but kept" }).waitFor();
+    await page.getByLabel("Replace values that differ").check();
+    await page.getByRole("button", { name: "102 to change" }).waitFor();
+  }
+  await press(page, "Import 102 values");
+  same(await hiddenLines(page), ["overwrite app/1100", "overwrite app/1101"], "the import's question");
+  await press(question(page), "Import 102 values");
+  await toast(page).getByText("Imported 102 values.").waitFor();
+  const { index } = await client.get(names[0]);
+  await page.evaluate((hash) => (location.hash = hash), `#/events?name=${names[0]}&version=${index}`);
+  await press(page, "Undo…");
+  await press(page, "Undo 102 changes");
+  same(await hiddenLines(page), ["change app/1100", "change app/1101"], "the undo's question");
+  await close();
+});
+
 scenario("sight: a deletion names every selected value, and says that a search doesn't limit a folder", async (browser) => {
   const names = Array.from({ length: 12 }, (_, i) => `app/${10 + i}`);
   const { page, close } = await prepare(browser, Object.fromEntries(names.map((name) => [name, "x"])), "#/values?prefix=app/");
@@ -129,8 +152,25 @@ for (const [width, beside] of [[390, ""], [320, ""], [1100, `&name=${flagOf("che
       await page.locator(`.virtual.${view.split("?")[0]}`).getByTitle(names.at(-1)).waitFor();
       const shown = (await namesInSight(page)).slice(-names.length);
       equal(new Set(shown).size, names.length, `different rows among ${shown}`);
-      for (const environment of environments) equal(shown.filter((text) => text.includes(environment)).length, 2, `${environment} in ${shown}`);
+      for (const environment of environments) equal(shown.filter((text) => text.includes(environment.slice(0, 3))).length, 2, `${environment} in ${shown}`);
     }
+    await close();
+  });
+}
+
+for (const width of [390, 320]) {
+  scenario(`sight: names that differ in several places keep them and their end, ${width} pixels wide`, async (browser) => {
+    const levels = [["zone"], ["inventory-service", "notification-service"], ["production", "staging"], ["eu-west-1", "eu-west-2", "us-east-1"], ["features/kill-switch", "features/maintenance-mode"]];
+    const many = levels.reduce((folders, level) => folders.flatMap((folder) => level.map((part) => `${folder}/${part}`)));
+    const two = ["config/checkout-service/dev/features/dark-mode-v1", "config/checkout-service/prod/features/dark-mode-v2"];
+    const { page, close } = await prepare(browser, Object.fromEntries([...many, ...two].map((name) => [name, "false"])), "#/values?search=zone", { viewport: { width, height: 1600 } });
+    await page.getByTitle(many.at(-1)).waitFor();
+    const shown = await namesInSight(page);
+    equal(new Set(shown).size, many.length, `different rows among ${shown}`);
+    good(shown.every((text) => /(switch|mode)$/.test(text)), `the ends of ${shown}`);
+    await page.getByLabel("Search").fill("dark");
+    await page.getByTitle(two[1]).waitFor();
+    same((await namesInSight(page)).map((text) => /dev|prod/.exec(text)?.[0]), ["dev", "prod"], "the environments");
     await close();
   });
 }
@@ -139,12 +179,12 @@ scenario("unit: the parts that stay of two names differ", async () => {
   const { nameParts } = await load("base/name_parts.ts");
   const words = ["a", "prod", "prod2", "eu-west-1", "eu-west-2", "😀", "😁", "0123456789abcdef0", "0123456789abcdef1"];
   const names = words.flatMap((first) => words.map((second) => `config/${first}/x/${second}/features/enabled`));
-  const parts = names.map((name) => nameParts(name, names));
+  const parts = names.map((name) => nameParts(name, names, 30));
   same(parts.map((each) => each.map(({ text }) => text).join("")), names, "nothing is lost");
   good(parts.flat().every(({ text }) => encodeURIComponent(text)), "no character is split");
-  const kept = parts.map((each) => each.map(({ kind, text }) => (kind === "distinct" ? text : kind === "tail" ? text.slice(-8) : "…")).join(""));
+  const kept = parts.map((each) => each.map(({ kind, text }) => (kind === "distinct" ? text : kind === "tail" ? text.slice(-6) : "…")).join(""));
   equal(new Set(kept).size, names.length, "different texts");
-  same(nameParts("some/long/name/alone", names).map(({ kind }) => kind), ["head", "tail"], "a name without similar ones");
+  same(nameParts("some/long/name/alone", ["some/long/name/other"], 30).map(({ kind }) => kind), ["head", "tail"], "a name without similar ones");
 });
 
 scenario("sight: the value that the palette opens is the current row", async (browser) => {
@@ -163,5 +203,16 @@ scenario("sight: the value that the palette opens is the current row", async (br
   const switched = [];
   for await (const { name, value } of client.list("flags/")) if (value === "true") switched.push(name);
   same(switched, ["flags/new-ui"], "the flags that are on");
+  await close();
+});
+
+scenario("sight: after a value from another folder, no row is the current one", async (browser) => {
+  const { page, close } = await prepare(browser, { "flags/a": "false", "far/other": "false" }, "#/values?prefix=flags/&name=far/other");
+  await panel(page, "far/other").locator(".cm-content").waitFor();
+  await page.keyboard.press("Escape");
+  await panel(page).waitFor({ state: "detached" });
+  equal(await page.locator(".virtual-row.at").count(), 0, "current rows");
+  await page.keyboard.press("ArrowDown");
+  await page.locator(".virtual-row.at").waitFor();
   await close();
 });

@@ -120,8 +120,8 @@ class PasswordFinder {
         if (const std::size_t sign = after(" \t", at); is_any("=", sign)) {
             return after(" \t", sign + 1);
         }
-        if (is_any(":", at) && is_any(" \t", at + 1)) {
-            return after(" \t", at + 1);
+        if (is_any(":", at) && is_any(spaces, at + 1)) {
+            return yaml_begin(at);
         }
         if (from(at).starts_with("\",") &&
             boost::istarts_with(from(after(spaces, at + 2)), "\"value")) {
@@ -136,10 +136,16 @@ class PasswordFinder {
     // colon, or else `key_end`.
     std::size_t named_value_colon(std::size_t key_begin, std::size_t key_end) const {
         std::size_t at = after(" \t", key_end + (is_any("\"'", key_end) ? 1 : 0));
-        if (is_any("#", at)) {  // the limit keeps a line full of these linear
-            at += std::min(from(at).substr(0, 200).find_first_of("\r\n"), std::size_t{200});
+        if (!is_any("#,\r\n", at)) {
+            return key_end;
         }
-        if (!is_any(",\r\n", at) || !from(at = after(spaces, at + 1)).starts_with("value:")) {
+        at = after(" \t\r\n,", at);
+        // The limits keep a text full of comments linear.
+        for (int comments = 0; comments < 5 && is_any("#", at); ++comments) {
+            const std::size_t length = from(at).substr(0, 200).find_first_of("\r\n");
+            at = after(spaces, at + std::min(length, std::size_t{200}));
+        }
+        if (!from(at).starts_with("value:")) {
             return key_end;
         }
         const std::string_view before = text_.substr(0, key_begin);
@@ -147,13 +153,26 @@ class PasswordFinder {
         return label.ends_with("name:") || label.ends_with("key:") ? at + 5 : key_end;
     }
 
+    // The name can also follow its value.
+    bool is_before_secret_name(std::size_t value_end) const {
+        const std::size_t label = after(" \t\r\n,\"'", value_end);
+        const std::string_view word = from(label).substr(0, name_bytes(from(label)));
+        const std::size_t colon = after("\"", label + word.size());
+        if ((word != "name" && word != "key") || !is_any(":", colon)) {
+            return false;
+        }
+        const std::string_view name = from(after(" \t\"'", colon + 1));
+        return is_secret_name(name.substr(0, name_bytes(name)));
+    }
+
     // Returns where the search goes on.
     std::size_t add_keyed_value(std::size_t key_begin, std::size_t name_end) {
         const std::string_view key = text_.substr(key_begin, name_end - key_begin);
         const std::size_t key_end = named_value_colon(key_begin, name_end);
         std::size_t begin = value_begin(key_end);
+        const bool may_be_named_later = key == "value" && key_begin >= unnamed_value_end_;
         if (begin == none ||
-            !(is_secret_name(key) || boost::iequals(key, "Authorization") ||
+            !(may_be_named_later || is_secret_name(key) || boost::iequals(key, "Authorization") ||
               boost::iequals(key, "sig") || boost::iequals(key, "SharedAccessSignature"))) {
             return name_end;
         }
@@ -170,7 +189,11 @@ class PasswordFinder {
         } else if (is_any("{[", begin)) {
             end = brackets_end(begin);
         } else {
-            end = is_any(":", key_end) ? yaml_end(begin) : until(" \t\r\n,}]", begin);
+            end = is_any(":", key_end) ? yaml_end(key_end, begin) : until(" \t\r\n,}]", begin);
+        }
+        if (may_be_named_later && !is_before_secret_name(end)) {
+            unnamed_value_end_ = end;
+            return name_end;
         }
         const std::string_view value = text_.substr(begin, end - begin);
         const auto empty_values = {"null", "true", "false", "{}", "[]"};
@@ -233,17 +256,35 @@ class PasswordFinder {
         return text_.size();
     }
 
-    // A block of text goes on while its lines are indented as far as its first.
-    std::size_t yaml_end(std::size_t begin) const {
+    // Returns the indentation of the line that has `at`, which isn't a line end. The dash of a
+    // list's item belongs to it.
+    std::size_t indent_of(std::size_t at) const {
+        const std::size_t line = text_.find_last_of("\r\n", at) + 1;
+        return after(" \t-", line) - line;
+    }
+
+    // A value can be on the next line. A mapping there has keys of its own to be judged by.
+    std::size_t yaml_begin(std::size_t colon) const {
+        const std::size_t begin = after(" \t", colon + 1);
+        const std::size_t next = after(spaces, begin);
+        if (next == begin || next == text_.size() || indent_of(next) <= indent_of(colon)) {
+            return begin;
+        }
+        const std::string_view line = text_.substr(next, until("\r\n", next) - next);
+        return line.starts_with('#') || line.ends_with(':') || line.find(": ") != none ? begin
+                                                                                       : next;
+    }
+
+    // A block of text, which may have a tag or an anchor, goes on while its lines are indented
+    // further than its key.
+    std::size_t yaml_end(std::size_t colon, std::size_t begin) const {
         std::size_t end = until("\r\n", begin);
-        for (std::size_t first_indent = 0; is_any("|>", begin);) {
-            const std::size_t next = after(spaces, end);
-            const std::size_t indent = next - text_.find_last_of("\r\n", next) - 1;
-            first_indent = first_indent == 0 ? indent : first_indent;
-            if (next == text_.size() || indent == 0 || indent < first_indent) {
-                break;
+        if (is_any("|>!&", begin) || begin > after(" \t", colon + 1)) {
+            const std::size_t key_indent = indent_of(colon);
+            for (std::size_t next = 0; (next = after(spaces, end)) < text_.size() &&
+                                       next - text_.find_last_of("\r\n", next) - 1 > key_indent;) {
+                end = until("\r\n", next);
             }
-            end = until("\r\n", next);
         }
         return end;
     }
@@ -252,9 +293,13 @@ class PasswordFinder {
     static std::string_view attribute_of(std::string_view tag, std::string_view name) {
         for (std::size_t at = 0; (at = tag.find_first_of(spaces, at)) != none;) {
             const std::string_view rest = tag.substr(++at);
-            const std::size_t quote = name.size() + 1;
-            if (rest.size() > quote && boost::istarts_with(rest, name) && rest[quote - 1] == '=' &&
-                (rest[quote] == '"' || rest[quote] == '\'')) {
+            if (!boost::istarts_with(rest, name)) {
+                continue;
+            }
+            const std::size_t sign = rest.find_first_not_of(spaces, name.size());
+            const std::size_t quote =
+                sign == none ? none : rest.find_first_not_of(spaces, sign + 1);
+            if (quote != none && rest[sign] == '=' && (rest[quote] == '"' || rest[quote] == '\'')) {
                 return rest.substr(quote + 1, rest.find(rest[quote], quote + 1) - quote - 1);
             }
         }
@@ -267,10 +312,22 @@ class PasswordFinder {
         return boost::istarts_with(from(begin), tag) ? begin + tag.size() : at;
     }
 
+    // The value of an attribute can contain ">", but not "<".
+    std::size_t tag_end(std::size_t at) const {
+        while (is_any("=", at = until("<>=", at))) {
+            at = after(spaces, at + 1);
+            if (is_any("\"'", at)) {
+                const std::size_t closing = until(text_[at] == '"' ? "\"<" : "'<", at + 1);
+                at = is_any("\"'", closing) ? closing : at;
+            }
+        }
+        return at;
+    }
+
     // The name of a setting is that of its element, of an attribute, or the text of the element
     // before it. `begin` is after a "<". Returns where the search goes on.
     std::size_t add_xml_setting(std::size_t begin) {
-        const std::size_t end = until("<>", begin);
+        const std::size_t end = tag_end(begin);
         const std::string_view tag = text_.substr(begin, end - begin);
         if (!is_any(">", end) || name_bytes(tag) == 0) {
             return end;
@@ -321,6 +378,8 @@ class PasswordFinder {
 
     std::string_view text_;
     std::vector<SecretRange> ranges_;
+    // Values inside a value that had no secret name aren't measured again, to stay linear.
+    std::size_t unnamed_value_end_ = 0;
 };
 
 }  // namespace

@@ -77,8 +77,7 @@ bool is_in_rollout(std::string_view key, std::string_view targeting_key, unsigne
 std::optional<FlagContext> parse_flag_context(std::string_view body) {
     FlagContext context;
     body = flag_text(body);
-    // PHP encodes an empty map as [].
-    if (body.empty() || body == "null" || body == "[]") {
+    if (body.empty() || body == "null") {
         return context;
     }
     std::string_view token = take_json_token(body);
@@ -89,6 +88,7 @@ std::optional<FlagContext> parse_flag_context(std::string_view body) {
         const std::string_view next = take_json_token(body);
         if (token == ":" && depth == 1) {
             is_in_context = is_json_name(name, "context");
+            // PHP encodes an empty map as [].
             std::string_view rest = body;
             const bool is_empty_array = next == "[" && take_json_token(rest) == "]";
             if (is_in_context && next != "{" && next != "null" && !is_empty_array) {

@@ -95,7 +95,7 @@ void decode_client_message(std::string_view bytes, StreamEncoding encoding, Pars
         if (parsed.error) {
             parsed.error->outcome = Outcome::not_applied;
         }
-    } else if (!json.contains("input") && !json.contains("txn")) {
+    } else if (json.contains("subscribe") || (!json.contains("input") && !json.contains("txn"))) {
         parsed.error = decode_other_message(json, parsed.message);
     } else {
         json = nullptr;  // protobuf makes its own copy of a large value

@@ -72,6 +72,10 @@ bool expand_unsubscribe(json& message) {
 }  // namespace
 
 bool expand_shorthands(json& message) {
+    // A subscription ignores a name beside it, and would follow something else than was meant.
+    if (message.contains("name") || message.contains("name_base64")) {
+        return false;
+    }
     const bool had_kind = expand_kind(message);
     return expand_options(message) || had_kind || expand_unsubscribe(message);
 }

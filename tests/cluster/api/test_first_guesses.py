@@ -29,13 +29,15 @@ def test_short_subscriptions(etcd_cluster, name):
         for ending in ({"id": 1, "unsubscribe": True}, {"unsubscribe": 1}, {"id": 1, "unsubscribe": []}):
             first, last = replies_to(etcd_cluster, {"id": 1, **message}, ending)
             assert (first.get("name"), first.get("value"), last.get("type")) == (f"{name}/a", "1", "unsubscribed"), (first, last)
-    (reply,) = replies_to(etcd_cluster, {"id": 1, "events": name, "cursor": 1})
-    assert reply["type"] in ("subscribed", "gap"), reply
+    for message in ({"events": name, "cursor": 1}, {"subscribe": {"kind": "events", "name": name, "cursor": 1}, "input": None}):
+        (reply,) = replies_to(etcd_cluster, {"id": 1, **message})
+        assert reply.get("type") in ("subscribed", "gap"), reply
 
 
 def test_ambiguous_messages_get_an_example(etcd_cluster):
     follow, end = '"subscribe":{"kind":"watch"', '"unsubscribe":{}'
     for message, example in (({"subscribe": "a"}, follow), ({"prefix": "app/"}, follow), ({"watch": "app/"}, follow),
+                             ({"name": "app/", "watch": {}, "prefix": True}, follow), ({"name": "a", "watch": "b"}, follow),
                              ({"subscribe": {"kind": "watch", "name": "a", "prefix": "app/"}}, '"prefix" must be true or false'),
                              ({"subscribe": {"name": "a"}}, '"watch" or "events"'), ({"unsubscribe": 2}, end),
                              ({"unsubscribe": False}, end), ({"get": "a"}, '"operations":[{"get"'),
@@ -100,6 +102,6 @@ def test_parameters(etcd_cluster, name):
         response = send(method, target, body)
         assert response.status == 400 and advice in response.json["detail"], (target, response)
     client.put(f"flags/{name}", "true")
-    for body in ('{"context":[]}', '{"context":[ ]}', "[]", '{"context":[1]}'):
+    for body in ('{"context":[]}', '{"context":[ ]}', '{"context":[1]}'):
         response = client.request("POST", f"/ofrep/v1/evaluate/flags/{name}", body, {"Content-Type": "application/json"})
         assert response.status == (400 if "1" in body else 200), (body, response)

@@ -50,7 +50,7 @@ def test_any_context_is_accepted_and_only_its_key_counts(cluster, name):
     for body in (b"", {"context": None}, {"targetingKey": "a"},
                  {"context": {"targetingKey": None, "org": {"targetingKey": "a"}}}):
         assert evaluate(client, "a", body, name).json["errorCode"] == "TARGETING_KEY_MISSING", body
-    for body in (b"{", b"[]", {"context": "a"}, {"context": []}, b"{}{}"):
+    for body in (b"{", b"[]", {"context": "a"}, {"context": [1]}, b"{}{}"):
         for key in ("a", None):
             assert expect(evaluate(client, key, body, name), 400).json["errorCode"] == "INVALID_CONTEXT", body
     assert evaluate(client, "a", {"context": {"targetingKey": "x" * 1025}}, name).json["errorCode"] == "INVALID_CONTEXT"

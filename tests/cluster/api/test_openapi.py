@@ -195,9 +195,10 @@ def idempotency_key(cluster, operation, path, right, name):
 def last_event_id(cluster, operation, path, _right, name):
     index = cluster.leader().client().put(name, "x").json["index"]
     headers = {"Accept": "text/event-stream", "Last-Event-ID": "nonsense"}
-    refused = ask(cluster.leader(), "GET", path + name, None, headers)
+    target = path + (name if path.endswith("/") else f"?prefix={name}")
+    refused = ask(cluster.leader(), "GET", target, None, headers)
     assert refused.status == 400 and "Last-Event-ID" in refused.json["detail"], (operation["operationId"], refused)
-    stream = cluster.leader().stream(path + name, transport="sse", cursor=str(index))
+    stream = cluster.leader().stream(target, transport="sse", cursor=str(index))
     cluster.leader().client().put(name, "y")
     messages = [stream.next()]
     while messages[-1]["type"] == "subscribed":

@@ -101,7 +101,7 @@ def test_requests_that_should_have_been_refused():
         assert problem is not None and word in problem, (body, problem)
     assert "is not described" in put(content_type="text/plain")
     assert put(b"\xff", "/v1/raw/a?ttl=1s", "text/plain") is None
-    for target, word in (("/v1/values/a?ttl=1s", "ttl"), ("/v1/values/a?timeout=2s&timeout=2s", "timeout"),
+    for target, word in (("/v1/values/a?lease=b", "lease"), ("/v1/values/a?timeout=2s&timeout=2s", "timeout"),
                          ("/v1/values/a?timeout=soon", "timeout"), ("/v1/values/" + "n" * 513, "name")):
         problem = put(target=target)
         assert problem is not None and word in problem, (target, problem)

@@ -8,8 +8,9 @@ export interface NamePart {
 
 const tail = /[^]{0,12}$/u;
 /** A tail beside a distinct part can shrink to this many characters (lists.css). */
-const tail_characters_min = 8;
-const distinct_characters_max = 10;
+const tail_characters_min = 6;
+/** The distinct parts get shorter in these steps, until there is room for what can't be cut. */
+const distinct_lengths = [10, 6, 4, 3, 2, 1];
 
 function commonLength(a: string, b: string): number {
   let length = 0;
@@ -18,19 +19,15 @@ function commonLength(a: string, b: string): number {
 }
 
 /** The word around a position, or the nearest characters of a long one. A shorter name can differ at a separator. */
-function wordAround(text: string, position: number): [number, number] {
-  const before = /[^/._\- ]*$/.exec(text.slice(Math.max(0, position - distinct_characters_max / 2), position))?.[0].length ?? 0;
-  const after = /^[^][^/._\- ]*/.exec(text.slice(position, position - before + distinct_characters_max))?.[0].length ?? 0;
+function wordAround(text: string, position: number, length_max: number): [number, number] {
+  const before = /[^/._\- ]*$/.exec(text.slice(Math.max(0, position - Math.floor(length_max / 2)), position))?.[0].length ?? 0;
+  const after = /^[^][^/._\- ]*/.exec(text.slice(position, position - before + length_max))?.[0].length ?? 0;
   // No part ends between the two halves of a character.
   const whole = (at: number, step: number) => (/[\udc00-\udfff]/.test(text.charAt(at)) ? at + step : at);
   return [whole(position - before, -1), whole(position + after, 1)];
 }
 
-/** `others` are the names that are drawn with it. Those with another end differ in their tail. */
-export function nameParts(text: string, others: readonly string[]): NamePart[] {
-  const tail_begin = text.search(tail);
-  const end = text.slice(-tail_characters_min);
-  const positions = others.filter((other) => other !== text && other.endsWith(end)).map((other) => commonLength(text, other));
+function splitAt(text: string, positions: readonly number[], distinct_length: number): NamePart[] {
   const parts: NamePart[] = [];
   let done = 0;
   const add = (kind: NamePart["kind"], until: number) => {
@@ -39,13 +36,34 @@ export function nameParts(text: string, others: readonly string[]): NamePart[] {
   };
   // An ellipsis saves nothing in a head of two characters.
   const addHead = (until: number) => add(until - done > 2 || positions.length === 0 ? "head" : "distinct", until);
-  for (const position of [...new Set(positions)].sort((a, b) => a - b)) {
+  for (const position of positions) {
     if (position < done) continue;
-    const [begin, until] = wordAround(text, position);
+    const [begin, until] = wordAround(text, position, distinct_length);
     addHead(begin);
     add("distinct", until);
   }
-  addHead(tail_begin);
-  add(positions.length > 0 && text.length - done <= tail_characters_min ? "distinct" : "tail", text.length);
+  addHead(text.search(tail));
+  add("tail", text.length);
   return parts;
+}
+
+const uncutLength = ({ kind, text }: NamePart) => Math.min(text.length, kind === "head" ? 2 : kind === "tail" ? tail_characters_min : Infinity);
+
+/** `others` are the names that are drawn with it. In one folder, those with another end differ in their tail. */
+export function nameParts(text: string, others: readonly string[], room_characters: number): NamePart[] {
+  const end = text.slice(-tail_characters_min);
+  const folder_length = text.lastIndexOf("/") + 1;
+  const positions = new Set<number>();
+  for (const other of others) {
+    const position = commonLength(text, other);
+    if (other !== text && (position < folder_length || other.endsWith(end))) positions.add(position);
+  }
+  const sorted = [...positions].sort((a, b) => a - b);
+  let parts: NamePart[] = [];
+  for (const length of distinct_lengths) {
+    parts = splitAt(text, sorted, length);
+    if (parts.reduce((sum, part) => sum + uncutLength(part), 0) <= room_characters) break;
+  }
+  // A short tail needs less than the least width of one.
+  return parts.map((part) => (part.kind === "tail" && sorted.length > 0 && part.text.length <= tail_characters_min ? { ...part, kind: "distinct" } : part));
 }

@@ -11,6 +11,7 @@ const nameLength = (text: string) => text.search(/[^\w.-]|$/);
 
 class Scanner {
   readonly ranges: Range[] = [];
+  unnamed_value_end = 0;
 
   constructor(
     readonly text: string,
@@ -82,7 +83,7 @@ function addAddresses(scanner: Scanner): void {
 function valueBegin(scanner: Scanner, key_end: number): number {
   const sign = scanner.after(" \t", key_end);
   if (scanner.isAny("=", sign)) return scanner.after(" \t", sign + 1);
-  if (scanner.isAny(":", key_end) && scanner.isAny(" \t", key_end + 1)) return scanner.after(" \t", key_end + 1);
+  if (scanner.isAny(":", key_end) && scanner.isAny(spaces, key_end + 1)) return yamlBegin(scanner, key_end);
   const member = scanner.text.startsWith('",', key_end) ? scanner.after(spaces, key_end + 2) : -1;
   const quote = scanner.after("\\", member >= 0 && scanner.hasWord('"value', member) ? member + 6 : key_end);
   if (!scanner.isAny("\"'", quote)) return -1;
@@ -93,9 +94,9 @@ function valueBegin(scanner: Scanner, key_end: number): number {
 function namedValueColon(scanner: Scanner, key_begin: number, key_end: number): number {
   const { text } = scanner;
   let at = scanner.after(" \t", key_end + Number(scanner.isAny("\"'", key_end)));
-  if (scanner.isAny("#", at)) at += text.slice(at, at + 200).search(/[\r\n]|$/);
-  if (!scanner.isAny(",\r\n", at)) return key_end;
-  at = scanner.after(spaces, at + 1);
+  if (!scanner.isAny("#,\r\n", at)) return key_end;
+  at = scanner.after(" \t\r\n,", at);
+  for (let comments = 0; comments < 5 && scanner.isAny("#", at); comments += 1) at = scanner.after(spaces, at + text.slice(at, at + 200).search(/[\r\n]|$/));
   if (!text.startsWith("value:", at)) return key_end;
   let label_end = key_begin;
   while (scanner.isAny(" \t\"'", label_end - 1)) label_end -= 1;
@@ -135,17 +136,37 @@ function bracketsEnd(scanner: Scanner, from: number): number {
   return scanner.text.length;
 }
 
-function yamlEnd(scanner: Scanner, begin: number): number {
+function lineBegin(scanner: Scanner, at: number): number {
+  let begin = at;
+  while (begin > 0 && !scanner.isAny("\r\n", begin - 1)) begin -= 1;
+  return begin;
+}
+
+function indentOf(scanner: Scanner, at: number): number {
+  const line = lineBegin(scanner, at);
+  return scanner.after(" \t-", line) - line;
+}
+
+function yamlBegin(scanner: Scanner, colon: number): number {
+  const begin = scanner.after(" \t", colon + 1);
+  const next = scanner.after(spaces, begin);
+  if (next === begin || next === scanner.text.length || indentOf(scanner, next) <= indentOf(scanner, colon)) return begin;
+  return /^#|:$|: /.test(scanner.text.slice(next, scanner.until("\r\n", next))) ? begin : next;
+}
+
+function yamlEnd(scanner: Scanner, colon: number, begin: number): number {
   let end = scanner.until("\r\n", begin);
-  for (let first_indent = 0; scanner.isAny("|>", begin); ) {
-    const next = scanner.after(spaces, end);
-    let indent = 0;
-    while (scanner.isAny(" \t", next - indent - 1)) indent += 1;
-    first_indent ||= indent;
-    if (next === scanner.text.length || indent === 0 || indent < first_indent) break;
-    end = scanner.until("\r\n", next);
+  if (scanner.isAny("|>!&", begin) || begin > scanner.after(" \t", colon + 1)) {
+    const key_indent = indentOf(scanner, colon);
+    for (let next: number; (next = scanner.after(spaces, end)) < scanner.text.length && next - lineBegin(scanner, next) > key_indent; ) end = scanner.until("\r\n", next);
   }
   return end;
+}
+
+function isBeforeSecretName(scanner: Scanner, value_end: number): boolean {
+  const named = /[ \t\r\n,"']*(?:name|key)"*:[ \t"']*([\w.-]*)/y;
+  named.lastIndex = value_end;
+  return scanner.isSecretName(named.exec(scanner.text)?.[1] ?? "");
 }
 
 /** Returns where the search goes on. */
@@ -153,13 +174,18 @@ function addKeyedValue(scanner: Scanner, key_begin: number, key: string): number
   const { text } = scanner;
   const key_end = namedValueColon(scanner, key_begin, key_begin + key.length);
   let begin = valueBegin(scanner, key_end);
-  if (begin < 0 || !(scanner.isSecretName(key) || /^(Authorization|sig|SharedAccessSignature)$/i.test(key))) return key_begin + key.length;
+  const may_be_named_later = key === "value" && key_begin >= scanner.unnamed_value_end;
+  if (begin < 0 || !(may_be_named_later || scanner.isSecretName(key) || /^(Authorization|sig|SharedAccessSignature)$/i.test(key))) return key_begin + key.length;
   const quote = /^(?:\\"|"|')/.exec(text.slice(begin, begin + 2))?.[0];
   let end: number;
   if (quote) end = quotedEnd(scanner, quote, (begin += quote.length));
   else if (scanner.isAny("=", scanner.after(" \t", key_end))) end = scanner.isAny("?&", key_begin - 1) ? scanner.until('& \t\r\n"', begin) : assignedEnd(scanner, begin);
   else if (scanner.isAny("{[", begin)) end = bracketsEnd(scanner, begin);
-  else end = scanner.isAny(":", key_end) ? yamlEnd(scanner, begin) : scanner.until(" \t\r\n,}]", begin);
+  else end = scanner.isAny(":", key_end) ? yamlEnd(scanner, key_end, begin) : scanner.until(" \t\r\n,}]", begin);
+  if (may_be_named_later && !isBeforeSecretName(scanner, end)) {
+    scanner.unnamed_value_end = end;
+    return key_begin + key.length;
+  }
   if (!/^(null|true|false|\{\}|\[\])$/i.test(text.slice(begin, end))) scanner.add(begin, end);
   return end;
 }
@@ -168,7 +194,7 @@ function addKeyedValue(scanner: Scanner, key_begin: number, key: string): number
 
 /** The range of an attribute's value in `tag`; empty if there is none. */
 function attributeOf(tag: string, name: string): Range {
-  const found = new RegExp(`[ \\t\\r\\n]${name}=(["'])`, "i").exec(tag);
+  const found = new RegExp(`[ \\t\\r\\n]${name}[ \\t\\r\\n]*=[ \\t\\r\\n]*(["'])`, "i").exec(tag);
   if (!found) return [0, 0];
   const begin = found.index + found[0].length;
   const end = tag.indexOf(found[1] ?? "", begin);
@@ -193,10 +219,20 @@ function addXmlContent(scanner: Scanner, begin: number): number {
   return end;
 }
 
+function tagEnd(scanner: Scanner, from: number): number {
+  let at = from;
+  while (scanner.isAny("=", (at = scanner.until("<>=", at)))) {
+    at = scanner.after(spaces, at + 1);
+    const closing = scanner.isAny("\"'", at) ? scanner.until(`${scanner.text.charAt(at)}<`, at + 1) : -1;
+    if (scanner.isAny("\"'", closing)) at = closing;
+  }
+  return at;
+}
+
 /** `begin` is after a "<". Returns where the search goes on. */
 function addXmlSetting(scanner: Scanner, begin: number): number {
   const { text, isSecretName } = scanner;
-  const end = scanner.until("<>", begin);
+  const end = tagEnd(scanner, begin);
   const tag = text.slice(begin, end);
   if (!scanner.isAny(">", end) || nameLength(tag) === 0) return end;
   if (/^(key|name)$/i.test(tag)) {

@@ -6,11 +6,9 @@ import { count, span } from "../base/format";
 import { maskedPreviewOf, previewOf } from "../base/preview";
 import { hasUnscannedText, isSecret, maskPasswords } from "../base/secrets";
 import { Difference } from "../editor/difference";
-import type { HiddenRow } from "../parts/out_of_sight";
+import { usePaging, type HiddenRow } from "../parts/out_of_sight";
 import { Mask } from "../parts/secret_text";
 import { isDestructive, type Comparison, type Content as PairContent, type Pair } from "./comparison";
-
-const page_rows = 100;
 
 /** In the order of the list. */
 const kinds: Record<Pair["kind"], { label: string; badge: string }> = {
@@ -105,8 +103,9 @@ function Row({ pair, comparison: { route, at_ms }, ticked, disabled, onTick }: P
 
 /** Which rows the list shows. Each comparison begins without a filter. */
 export function useListing(comparison: Comparison | undefined) {
-  const [sight, setSight] = useState({ comparison, chosen: null as Pair["kind"] | null, shown_max: page_rows });
-  const { chosen = null, shown_max = page_rows } = sight.comparison === comparison ? sight : {};
+  const [filter, setFilter] = useState({ comparison, chosen: null as Pair["kind"] | null });
+  const chosen = filter.comparison === comparison ? filter.chosen : null;
+  const { shown_max, showMore } = usePaging();
   const groups = useMemo(
     () => order.map((kind) => ({ kind, members: comparison?.pairs.filter((pair) => pair.kind === kind) ?? [] })).filter(({ members }) => members.length > 0),
     [comparison],
@@ -118,13 +117,13 @@ export function useListing(comparison: Comparison | undefined) {
     [...groups.flatMap(({ kind, members }) => (isListed(kind) ? [] : members)), ...listed.slice(shown_max).filter(isDestructive)]
       .filter((pair) => ticked.has(pair))
       .map(({ kind, target_name }) => ({ name: target_name, effect: kind === "changed" ? "overwrite" : kind === "extra" ? "delete" : kind === "new" ? "create" : "move" }));
-  const setChosen = (kind: Pair["kind"] | null) => setSight({ comparison, chosen: kind, shown_max });
-  return { groups, listed, chosen, shown_max, hiddenRows, setChosen, setShownMax: (rows: number) => setSight({ comparison, chosen, shown_max: rows }) };
+  const setChosen = (kind: Pair["kind"] | null) => setFilter({ comparison, chosen: kind });
+  return { groups, listed, chosen, shown_max, hiddenRows, setChosen, showMore };
 }
 
 export function CopyPreview({ listing, ...props }: Props & { listing: ReturnType<typeof useListing> }) {
   const { comparison: { route }, ticked, disabled, onTick } = props;
-  const { groups, listed, chosen, shown_max, setChosen, setShownMax } = listing;
+  const { groups, listed, chosen, shown_max, setChosen, showMore } = listing;
   // Deletions are ticked together only in their own list.
   const together = listed.filter((pair) => pair.choice && (pair.kind !== "extra" || chosen === "extra"));
   const ticked_count = together.filter((pair) => ticked.has(pair)).length;
@@ -152,7 +151,7 @@ export function CopyPreview({ listing, ...props }: Props & { listing: ReturnType
             <Row key={pair.target_name} pair={pair} {...props} />
           ))}
           {listed.length > shown_max && (
-            <button type="button" class="quiet" onClick={() => setShownMax(shown_max + page_rows)}>
+            <button type="button" class="quiet" onClick={showMore}>
               Show more ({count(listed.length - shown_max)} left)
             </button>
           )}

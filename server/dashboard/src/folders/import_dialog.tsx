@@ -9,7 +9,7 @@ import { cairn } from "../connection/connection";
 import { session } from "../connection/session";
 import { CommentField, useComment } from "../parts/comment";
 import { Dialog } from "../parts/dialog";
-import { useHiddenRowsQuestion } from "../parts/out_of_sight";
+import { useHiddenRowsQuestion, usePaging } from "../parts/out_of_sight";
 import { BatchWriter, NeedsSteps } from "./batch_writer";
 import { Faults, FileField, OtherFormat, readChosen, type ChosenFile } from "./import_file";
 import { becomesPermanent, footprintOfItem, nameFaults, placeEntries, planImport, sourcesOf, storedBytes } from "./import_plan";
@@ -172,8 +172,9 @@ export function ImportDialog({ prefix, onClose }: FolderDialogProps) {
   const { items, batches, differs, lasting, total, shortage } = usePlan(comparison, replaces, needs_steps);
   const { comment, is_valid, field } = useComment();
   const [chosen, setChosen] = useState<Filter>(null);
+  const paging = usePaging();
   // Not drawn again for each step of the progress.
-  const preview = useMemo(() => comparison && <ImportPreview {...{ items, chosen, setChosen }} now_ms={comparison.at_ms} />, [items, chosen]);
+  const preview = useMemo(() => comparison && <ImportPreview {...{ items, chosen, setChosen, paging }} now_ms={comparison.at_ms} />, [items, chosen, paging.shown_max]);
   const hindrance = obstacle || shortage;
   const is_writing = Boolean(is_used && task.is_busy);
   const has_failed = task.result?.is_bad === true && file !== undefined && (is_used || !needs_steps);
@@ -185,7 +186,7 @@ export function ImportDialog({ prefix, onClose }: FolderDialogProps) {
   };
   useDrop((dropped) => !is_writing && chooseFile(dropped));
   const action = total === 0 ? "Import" : `Import ${counted(total, "value")}`;
-  const { start, question } = useHiddenRowsQuestion(() => hiddenItems(items, chosen), action, () => run((stop, show) => write(batches, comment, stop, show).then(onClose)));
+  const { start, question } = useHiddenRowsQuestion(() => hiddenItems(items, chosen, paging), action, () => run((stop, show) => write(batches, comment, stop, show).then(onClose)));
   return (
     <Dialog title={prefix ? `Import into ${visibleName(prefix)}` : "Import"} wide={items.length > 0} onClose={close}>
       <div class="dialog-body import">

@@ -6,10 +6,9 @@ import { maskedPreviewOf, previewOf } from "../base/preview";
 import { Difference } from "../editor/difference";
 import { hasSameEnding, isSameValue, type Item } from "./import_plan";
 import { isSecret, mayHavePassword } from "../base/secrets";
-import type { HiddenRow } from "../parts/out_of_sight";
+import type { HiddenRow, Paging } from "../parts/out_of_sight";
 import { Mask } from "../parts/secret_text";
 
-const page_rows = 100;
 const opened_rows = 3;
 
 /** In the order of the list: what can do harm comes first. */
@@ -62,15 +61,22 @@ function Row({ item, is_first, now_ms }: { item: Item; is_first: boolean; now_ms
 /** The only action that the list shows; null: all. */
 export type Filter = Item["action"] | null;
 
-/** The rows that are written although the filter hides them. */
-export function hiddenItems(items: readonly Item[], chosen: Filter): HiddenRow[] {
-  if (!items.some(({ action }) => action === chosen)) return [];
-  const hidden = items.filter(({ action }) => action !== chosen && (action === "change" || action === "create"));
-  return hidden.map(({ entry, action }) => ({ name: entry.name, effect: action === "change" ? "overwrite" : action }));
+/** The written rows that the filter hides, and the overwrites behind "Show more". Overwrites are listed first. */
+export function hiddenItems(items: readonly Item[], chosen: Filter, { shown_max }: Paging): HiddenRow[] {
+  const isListed = (action: Item["action"]) => action === chosen || !items.some((item) => item.action === chosen);
+  const rowsOf = (wanted: Item["action"], effect: string) => items.filter(({ action }) => action === wanted).map(({ entry }) => ({ name: entry.name, effect }));
+  return [...rowsOf("change", "overwrite").slice(isListed("change") ? shown_max : 0), ...(isListed("create") ? [] : rowsOf("create", "create"))];
 }
 
-export function ImportPreview({ items, now_ms, chosen, setChosen }: { items: readonly Item[]; now_ms: number; chosen: Filter; setChosen(action: Filter): void }) {
-  const [shown_max, setShownMax] = useState(page_rows);
+interface Props {
+  items: readonly Item[];
+  now_ms: number;
+  chosen: Filter;
+  setChosen(action: Filter): void;
+  paging: Paging;
+}
+
+export function ImportPreview({ items, now_ms, chosen, setChosen, paging: { shown_max, showMore } }: Props) {
   const groups = useMemo(
     () => order.map((action) => ({ action, members: items.filter((item) => item.action === action) })).filter(({ members }) => members.length > 0),
     [items],
@@ -91,7 +97,7 @@ export function ImportPreview({ items, now_ms, chosen, setChosen }: { items: rea
           <Row key={`${item.entry.line} ${i} ${item.entry.name}`} item={item} is_first={i < opened_rows} now_ms={now_ms} />
         ))}
         {listed.length > shown_max && (
-          <button type="button" class="quiet" onClick={() => setShownMax(shown_max + page_rows)}>
+          <button type="button" class="quiet" onClick={showMore}>
             Show more ({count(listed.length - shown_max)} left)
           </button>
         )}

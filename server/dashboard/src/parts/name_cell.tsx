@@ -8,9 +8,15 @@ import { Sign, type SignName } from "./sign";
 /** The texts of all names that a list draws. */
 export const DrawnNames = createContext<readonly string[]>([]);
 
+// The room for a name on a phone follows from these. A list beside an open value has about as much as a large phone.
+const other_cells_px = 170;
+const character_px = 7.3;
+const room_characters_max = 30;
+
 function NameText({ text }: { text: string }) {
   const others = useContext(DrawnNames);
-  const parts = useMemo(() => nameParts(text, others), [text, others]);
+  const room_characters = Math.min(room_characters_max, Math.floor((window.innerWidth - other_cells_px) / character_px));
+  const parts = useMemo(() => nameParts(text, others, room_characters), [text, others, room_characters]);
   return <>{parts.map(({ kind, text: part }, position) => <span key={position} class={kind}>{part}</span>)}</>;
 }
 

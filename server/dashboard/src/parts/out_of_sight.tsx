@@ -1,4 +1,4 @@
-// An action covers what the screen shows, or what the user chose. Before it writes rows that a filter hides, it names them.
+// An action covers what the screen shows, or what the user chose. Before it writes rows that are out of sight, it names them.
 import { useState } from "preact/hooks";
 import { visibleName } from "../base/bytes";
 import { counted } from "../base/format";
@@ -9,6 +9,16 @@ export interface HiddenRow {
   /** What happens to it, such as "overwrite". */
   effect: string;
 }
+
+const page_rows = 100;
+
+/** How many rows a preview shows before "Show more". */
+export function usePaging() {
+  const [shown_max, setShownMax] = useState(page_rows);
+  return { shown_max, showMore: () => setShownMax(shown_max + page_rows) };
+}
+
+export type Paging = ReturnType<typeof usePaging>;
 
 /** One block of text, so that many thousands of names stay fast. */
 export function NameLines({ label, lines }: { label: string; lines: readonly string[] }) {

@@ -8,6 +8,7 @@ import { maskedPreviewOf, previewOf } from "../base/preview";
 import { Difference } from "../editor/difference";
 import { isSecret, mayHavePassword } from "../base/secrets";
 import { Comment } from "../parts/comment";
+import { usePaging, type Paging } from "../parts/out_of_sight";
 import { Mask } from "../parts/secret_text";
 
 export interface NamedDifference {
@@ -23,7 +24,6 @@ export interface NamedDifference {
   now: Bytes | null;
 }
 
-const page_rows = 100;
 const opened_rows = 3;
 
 interface RowProps {
@@ -52,17 +52,20 @@ function Row({ item: { name, label, badge, remark, comment, old, now }, starts_o
 interface Props extends Pick<RowProps, "below"> {
   label: string;
   items: readonly NamedDifference[];
+  /** For an owner that has to know which rows are behind "Show more". */
+  paging?: Paging;
 }
 
-export function DifferenceList({ label, items, below }: Props) {
-  const [shown_max, setShownMax] = useState(page_rows);
+export function DifferenceList({ label, items, below, paging }: Props) {
+  const own_paging = usePaging();
+  const { shown_max, showMore } = paging ?? own_paging;
   return (
     <div class="preview-rows differences" role="group" aria-label={label}>
       {items.slice(0, shown_max).map((item, i) => (
         <Row key={`${i} ${item.name}`} item={item} starts_open={i < opened_rows && item.badge !== ""} below={below} />
       ))}
       {items.length > shown_max && (
-        <button type="button" class="quiet" onClick={() => setShownMax(shown_max + page_rows)}>
+        <button type="button" class="quiet" onClick={showMore}>
           Show more ({count(items.length - shown_max)} left)
         </button>
       )}

@@ -15,7 +15,7 @@ import { CommentField, useComment } from "../parts/comment";
 import { CopyButton } from "../parts/copy";
 import { Dialog } from "../parts/dialog";
 import type { Done } from "../parts/last_change";
-import { useHiddenRowsQuestion, type HiddenRow } from "../parts/out_of_sight";
+import { useHiddenRowsQuestion, usePaging, type HiddenRow } from "../parts/out_of_sight";
 import { tell } from "../parts/toast";
 import { DifferenceList, type NamedDifference } from "./difference_list";
 import { ReadFailure } from "./read_failure";
@@ -51,22 +51,28 @@ function rowsOf(plan: Plan): (NamedDifference & { action: Action })[] {
   ];
 }
 
-/** The only action that the list shows; null: all. */
-type Filter = [chosen: Action | null, setChosen: (action: Action | null) => void];
-
-/** The rows that are written although the filter hides them. */
-function hiddenChanges(plan: Plan | undefined, chosen: Action | null): HiddenRow[] {
-  const rows = plan && chosen ? plan.changes.map(({ name, type }) => ({ name, effect: change_actions[type] })) : [];
-  return rows.filter(({ effect }) => effect !== chosen);
-}
-
-function Rows({ plan, filter: [chosen, setChosen] }: { plan: Plan; filter: Filter }) {
+/** Which rows the list shows. Each plan begins without a filter. */
+function useListing(plan: Plan | undefined) {
+  const [chosen, setChosen] = useState<Action | null>(null);
+  useEffect(() => setChosen(null), [plan]);
+  const paging = usePaging();
   const groups = useMemo(() => {
-    const rows = rowsOf(plan);
+    const rows = plan ? rowsOf(plan) : [];
     return (Object.keys(actions) as Action[]).map((action) => ({ action, items: rows.filter((row) => row.action === action) })).filter(({ items }) => items.length > 0);
   }, [plan]);
-  if (groups.length === 0) return null;
   const listed = groups.flatMap(({ action, items }) => (chosen === null || chosen === action ? items : []));
+  /** The written rows that the filter hides, and those behind "Show more" that change or delete a value. */
+  const hiddenRows = (): HiddenRow[] =>
+    [...groups.flatMap(({ action, items }) => (chosen === null || chosen === action ? [] : items)), ...listed.slice(paging.shown_max).filter(({ action }) => action !== "restore")]
+      .filter(({ action }) => action !== "newer" && action !== "skip")
+      .map(({ name, action }) => ({ name, effect: action }));
+  return { groups, listed, chosen, setChosen, paging, hiddenRows };
+}
+
+type Listing = ReturnType<typeof useListing>;
+
+function Rows({ groups, listed, chosen, setChosen, paging }: Listing) {
+  if (groups.length === 0) return null;
   return (
     <>
       <div class="bar preview-counts" role="group" aria-label="Show only">
@@ -76,7 +82,7 @@ function Rows({ plan, filter: [chosen, setChosen] }: { plan: Plan; filter: Filte
           </button>
         ))}
       </div>
-      <DifferenceList key={chosen} label="Preview" items={listed} />
+      <DifferenceList key={chosen} label="Preview" items={listed} paging={paging} />
     </>
   );
 }
@@ -99,17 +105,17 @@ interface OutlookProps {
   restore: Restore;
   transactions: number;
   command: string;
-  filter: Filter;
+  listing: Listing;
 }
 
-function Outlook({ restore: { preview, refusal, needs_command }, transactions, command, filter }: OutlookProps) {
+function Outlook({ restore: { preview, refusal, needs_command }, transactions, command, listing }: OutlookProps) {
   return (
     <>
       {refusal && <p class="warn" role="status">{refusal}</p>}
       {needs_command && <pre class="restore-command">{command}</pre>}
       {preview && preview.conflicts.length > 0 && <p class="warn" role="status">{conflictText(preview)}</p>}
       {preview && preview.conflicts.length + transactions === 0 && <p role="status">{emptyText(preview)}</p>}
-      {preview && <Rows plan={preview} filter={filter} />}
+      {preview && <Rows {...listing} />}
       {preview && leftOut(preview).length > 0 && <p class="note">Locks, leases and other temporary values are left out: they aren't revived, changed or deleted.</p>}
       {preview && !refusal && transactions === 1 && (
         <p class="note">This is one transaction{canBeUndone(preview) && ", which you can undo"}. If one of these values changes first, nothing is written.</p>
@@ -193,10 +199,9 @@ function RestoreDialog(props: Props) {
     const is_complete = restore?.preview && !has_conflicts && leftOut(restore.preview).length === 0;
     if (restore?.is_confirmed && is_possible && is_complete && is_first && !obstacle && batches.length === 1) start();
   }, [restore]);
-  const filter: Filter = useState<Action | null>(null);
-  useEffect(() => filter[1](null), [restore]);
+  const listing = useListing(restore?.preview ?? undefined);
   const action = is_possible ? `${verb} ${counted(total, has_conflicts ? "other change" : "change")}` : verb;
-  const guarded = useHiddenRowsQuestion(() => hiddenChanges(restore?.preview ?? undefined, filter[0]), action, start);
+  const guarded = useHiddenRowsQuestion(listing.hiddenRows, action, start);
   const close = task.is_busy ? task.stop : onClose;
   return (
     <Dialog title={title} wide onClose={close}>
@@ -204,7 +209,7 @@ function RestoreDialog(props: Props) {
         <p>{children}</p>
         {read.error !== undefined && <ReadFailure {...read} />}
         {read.error === undefined && !restore && <p class="note" role="status">Comparing…</p>}
-        {restore && <Outlook restore={restore} transactions={batches.length} command={command} filter={filter} />}
+        {restore && <Outlook restore={restore} transactions={batches.length} command={command} listing={listing} />}
         {obstacle && <p class="warn">{obstacle} Nothing can be written now.</p>}
         {is_possible && <CommentField {...field} disabled={task.is_busy} />}
       </div>

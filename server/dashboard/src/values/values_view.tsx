@@ -179,8 +179,10 @@ function useOpening(place: Place, rows: RowList) {
   const { prefix, search } = place;
   // The first, until one was chosen in this folder. A link to a folder further up selects the way back.
   const is_below = selected !== null && selected.name.startsWith(prefix) && (selected.index !== 0 || selected.name !== prefix);
-  // While a value from elsewhere is open, no row is the current one.
-  const selected_at = !is_below ? (place.name ? -1 : 0) : search ? rows.find(selected.name) : findInTree(rows, prefix, selected);
+  // After a value from elsewhere was opened, no row of this folder is the current one, also when it is closed again.
+  const opened_in = useRef<string | null>(null);
+  opened_in.current = place.name || opened_in.current === prefix ? prefix : null;
+  const selected_at = !is_below ? (opened_in.current === null ? 0 : -1) : search ? rows.find(selected.name) : findInTree(rows, prefix, selected);
   const onKey = (key: string, moveTo: (position: number) => void) => {
     const position = search ? undefined : pressInTree(key, rows, prefix, selected_at);
     if (position !== undefined) moveTo(position);
