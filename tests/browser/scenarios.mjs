@@ -26,6 +26,7 @@ import {
 import { takeScreenshots } from "./screenshots.mjs";
 import "./scenarios_arguments.mjs";
 import "./scenarios_bulk_writes.mjs";
+import "./scenarios_callbacks.mjs";
 import "./scenarios_calls.mjs";
 import "./scenarios_changes.mjs";
 import "./scenarios_charts.mjs";

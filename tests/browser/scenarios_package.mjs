@@ -48,4 +48,7 @@ scenario("client package: the manual's programs pass strict TypeScript", async (
   mkdirSync("manual", { recursive: true });
   for (const [file, code] of programs) writeFileSync(file, code);
   node(...strict_tsc, "--module", "nodenext", "--noEmit", ...programs.keys());
+  // `tsc --init` sets this option. The types of OpenFeature's own packages don't pass it.
+  const ours = [...programs].filter(([, code]) => !code.includes("@openfeature/")).map(([file]) => file);
+  node(...strict_tsc, "--exactOptionalPropertyTypes", "--module", "nodenext", "--noEmit", ...ours);
 });

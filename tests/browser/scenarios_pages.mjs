@@ -170,5 +170,6 @@ scenario("client in a page: errors name --allowed-origin only where it can be th
   await allStreams("watches name the option", ({ states }) => states.some(hasAdvice));
   await ask({ do: "kill", node: 1 });
   const others = (await Promise.all([messagesOf(proxy.base), messagesOf(base, true)])).flat();
-  good(others.every((message) => message === "No node responded."), others.join());
+  const causes = ["No node responded.", "The token function failed: Failed to fetch"];
+  good(others.every((message, i) => message === causes[Math.floor(i / 2)]), others.join());
 });

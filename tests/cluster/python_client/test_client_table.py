@@ -1,4 +1,4 @@
-"""One table of scenarios about settings, retries and freshness. Each row becomes test_ROW_in_CLIENT for all three clients.
+"""One table of scenarios about settings, retries and freshness. Each row becomes test_ROW_in_CLIENT for every client.
 
 The JavaScript client is the one that the node serves. To try another bundle, set TABLE_MODULE to its path.
 """
@@ -17,7 +17,7 @@ import time
 
 import cluster as harness
 import stores
-from python_programs import SOURCE, eventually, urls
+from python_programs import SOURCE, eventually, needs_module, urls
 
 DRIVER = os.path.join(harness.ROOT, "tests", "cluster", "harness", "table_driver")
 LOCK_SCRIPTS = {
@@ -60,6 +60,7 @@ CLIENTS = {
     "command_line": command_line,
     "javascript": lambda *arguments: ["node", DRIVER + ".mjs", *arguments],
     "python": lambda *arguments: [sys.executable, "-Bu", DRIVER + ".py", *arguments],
+    "asyncio": lambda *arguments: [sys.executable, "-Bu", DRIVER + "_async.py", *arguments],
 }
 
 
@@ -149,6 +150,8 @@ def row(but=(), tier=lambda test: test):
     """`but` lists the clients that lack the feature."""
     def add(scenario, client):
         def test(make_cluster):
+            if client == "asyncio":
+                needs_module("aiohttp")
             with Scene(client, make_cluster(1)) as scene:
                 scenario(scene)
         globals()[f"test_{scenario.__name__}_in_{client}"] = tier(test)

@@ -1,181 +1,302 @@
-"""The Python client's locks and streams in coroutines."""
+"""connect_async(). The rules that it shares with the other clients are in test_client_table.py."""
 import asyncio
-import concurrent.futures
 import contextlib
-import socket
+import functools
+import gc
+import inspect
+import itertools
+import os
+import resource
 import threading
-import time
-import urllib.request
 
 import cluster as harness
-from python_programs import cairn_client, connect, eventually, needs_module, program, raises, urls
+import metrics
+import stores
+from python_programs import cairn_client, eventually, needs_module, output_of, program, raises, urls
 
 
-def has_threads():
-    return any(thread.name in ("cairn-async", "cairn-lock") for thread in threading.enumerate())
+def in_loop(test):
+    @functools.wraps(test)
+    def run(**fixtures):
+        needs_module("aiohttp")
+        asyncio.run(test(**fixtures))
+    return run
 
 
-def test_tasks_take_turns_and_cancelled_ones_leave_nothing(cluster, name):
-    holders = []
-
-    async def work(lock):
-        async with lock:
-            holders.append(lock.index)
-            await asyncio.sleep(0.002)
-            assert holders[-1] == lock.index
-
-    async def main():
-        shared = cairn.lock(name, wait=None)
-        await asyncio.gather(*(work(lock) for _ in range(10) for lock in (shared, cairn.elect(name, "me"))))
-        assert holders == sorted(set(holders)) and len(holders) == 20
-        for step in range(30):  # at any point of taking, holding and releasing
-            with contextlib.suppress(asyncio.TimeoutError):
-                await asyncio.wait_for(work(shared), step / 3000)
-        async with shared:
-            other = cairn.lock(name, wait=None)
-            for waiting in (work(shared), work(other), asyncio.to_thread(other.acquire)):
-                with raises(asyncio.TimeoutError):
-                    await asyncio.wait_for(waiting, 0.1)
-            with raises(cairn_client.ConflictError):
-                await work(cairn.lock(name))
-        with raises(cairn_client.LockLostError):
-            async with other:
-                connect(cluster.nodes).delete(name)
-
-    with connect(cluster.nodes) as cairn:
-        asyncio.run(main())
-        eventually(lambda: not has_threads())
-        assert cairn.get(name) is None
+def connect(nodes, **options):
+    defaults = {"token": "", "store": harness.store or "", "timeout": 10 * harness.slowness}
+    return cairn_client.connect_async(nodes if isinstance(nodes, str) else urls(nodes), **defaults | options)
 
 
-def test_only_its_holder_takes_a_lost_lock_again(cluster, name):
-    async def lead_twice():
-        for _ in range(2):
-            await asyncio.to_thread(lock.acquire)
-            other.delete(name)
-            await asyncio.to_thread(lock.wait_lost)
+async def until(condition):
+    async with asyncio.timeout(20 * harness.slowness):
+        while not (await result if inspect.isawaitable(result := condition()) else result):
+            await asyncio.sleep(0.005)
 
-    with connect(cluster.nodes) as cairn, connect(cluster.nodes) as other:
-        lock = cairn.lock(name, ttl=3)
-        asyncio.run(lead_twice())
-        for other_caller in (lock.acquire, lambda: asyncio.run(asyncio.to_thread(lock.acquire))):
-            with raises(cairn_client.ConflictError):
-                other_caller()
-        with raises(cairn_client.LockLostError):
-            lock.release()
-        lock.acquire()
-        other.delete(name)
-        harness.in_background(lock.wait_lost)()  # a worker that has been given the lock, and will release it
+
+def socket_count():
+    count = 0
+    for number in os.listdir("/proc/self/fd"):
+        with contextlib.suppress(FileNotFoundError):
+            count += os.readlink(f"/proc/self/fd/{number}").startswith("socket:")
+    return count
+
+
+def test_both_clients_have_the_same_methods():
+    def parameters(kind):
+        return {name: [(each.name, each.kind, each.default) for each in inspect.signature(method).parameters.values()]
+                for name, method in inspect.getmembers(kind, callable) if name[0] != "_" and name != "aclose"}
+
+    assert parameters(cairn_client.AsyncClient) == parameters(cairn_client.Client)
+    ours, theirs = ([*inspect.signature(each).parameters] for each in (cairn_client.connect_async, cairn_client.connect))
+    assert ours == theirs
+
+
+def test_without_the_extra(cluster):
+    with program(cluster.nodes, """
+            print("asyncio" in sys.modules)
+            sys.modules["aiohttp"] = None
+            try:
+                cairn_client.connect_async()
+            except ImportError as error:
+                print(error)""") as process:
+        has_asyncio, advice = output_of(process)
+    assert has_asyncio == "False" and "[async]" in advice and "pip install aiohttp" in advice, advice
+
+
+@in_loop
+async def test_calls_and_pages_need_no_thread(cluster, name):
+    threads, large = set(threading.enumerate()), "x" * 500_000
+    async with connect(cluster.nodes, token=lambda: asyncio.sleep(0, "")) as cairn:
+        await cairn.txn([{"put": {"name": f"{name}/{number:04}", "value": "1"}} for number in range(2100)])
+        assert len([value async for value in cairn.list(f"{name}/")]) == 2100
+        assert await anext(cairn.names(f"{name}/")) == f"{name}/0000"
+        async with cairn.events(f"{name}/a?%") as events, cairn.lock(name), cairn.follow(f"{name}/a") as folder:
+            written = await cairn.set(f"{name}/a?%", large, comment="why")
+            assert (await anext(events)).value == large
+            await folder.wait_for(written.index)
+            assert folder.values == {"?%": large} and folder.is_current()
+            assert set(threading.enumerate()) <= threads
+        assert [change.comment async for change in cairn.history(f"{name}/a?%")] == ["why"]
+        assert (await anext(cairn.changes(f"{name}/"))).index == written.index
+        assert [entry.type for entry in (await cairn.undo(written.index)).changes] == ["deleted"]
         with raises(cairn_client.ConflictError):
-            lock.acquire()
+            await cairn.set(f"{name}/0000", "2", create=True)
+    assert asyncio.all_tasks() == {asyncio.current_task()}
+    with raises(cairn_client.CairnError) as caught:
+        await cairn.get(name)
+    assert caught.exception.code == "CLOSED"
 
 
-def test_a_task_that_is_cancelled_with_its_result_leaves_no_lock(cluster, name):
-    async def main():
-        task = asyncio.create_task(asyncio.to_thread(lock.acquire))
-        await asyncio.sleep(0)
-        eventually(lock.is_valid)
-        time.sleep(0.05)  # the result then waits in the loop, just before the cancellation
-        asyncio.get_running_loop().call_soon(task.cancel)
-        with raises(asyncio.CancelledError):
-            await task
+class CancelledAt:
+    """Awaits a coroutine, and cancels its task at the await with this number. With `again`, also at all later ones."""
 
-    with connect(cluster.nodes) as cairn:
-        lock = cairn.lock(name, ttl="1h")
-        asyncio.run(main())
-        eventually(lambda: cairn.get(name) is None)
+    def __init__(self, coroutine, number, again):
+        self.coroutine, self.number, self.again = coroutine, number, again
 
-
-def test_a_task_that_starts_to_wait_late_leaves_no_lock(cluster, name):
-    class SlowExecutor(concurrent.futures.ThreadPoolExecutor):
-        def submit(self, *arguments):
-            job = super().submit(*arguments)
-            eventually(has_sent.is_set)  # as if the loop's thread got no CPU time
-            return job
-
-    async def main():
-        asyncio.get_running_loop().set_default_executor(SlowExecutor())
-        with raises(asyncio.TimeoutError):
-            await asyncio.wait_for(asyncio.to_thread(waiter.lock(name, ttl="1h", wait=None).acquire), 0.01)
-        cairn.delete(name)
-
-    has_sent = threading.Event()
-    with connect(cluster.nodes) as cairn, connect(cluster.nodes, token=lambda: has_sent.set() or "") as waiter:
-        cairn.set(name, "other")
-        asyncio.run(main())
-        eventually(lambda: cairn.get(name) is None)
+    def __await__(self):
+        step = functools.partial(self.coroutine.send, None)
+        for count in itertools.count():
+            try:
+                awaited = step()
+            except StopIteration:
+                return
+            if count == self.number or (self.again and count > self.number):
+                asyncio.get_running_loop().call_soon(asyncio.current_task().cancel)
+            try:
+                step = functools.partial(self.coroutine.send, (yield awaited))
+            except asyncio.CancelledError as error:
+                step = functools.partial(self.coroutine.throw, error)
 
 
-def test_a_holder_that_is_cancelled_during_a_short_outage_leaves_no_lock(make_cluster):
-    async def hold():
-        async with cairn.lock("job", ttl="1h"):
-            node.pause()
-            asyncio.current_task().cancel()
-            await asyncio.sleep(1000)
+@in_loop
+async def test_a_cancellation_at_any_await_leaves_nothing(cluster, name):
+    async def work(cairn):
+        async with cairn.lock(name, ttl="1h", wait="1m"), cairn.follow(f"{name}/", lambda _: asyncio.sleep(0)):
+            async with cairn.events(f"{name}/") as events:
+                await cairn.set(f"{name}/a", "1")
+                await anext(events)
 
-    node = make_cluster(1).nodes[0]
-    with connect([node]) as cairn:
-        with raises(asyncio.CancelledError):
-            asyncio.run(hold())
-        node.resume()
-        eventually(lambda: cairn.get("job") is None)
+    async def is_clean(cairn):
+        status = await cairn.request("GET", "/metrics?names=cairn_streams")
+        streams = sum(float(line.split()[-1]) for line in status.decode().splitlines() if line.startswith("cairn_streams"))
+        return streams == 0 and await cairn.get(name) is None
 
+    async def cancelled(cairn, number, again):
+        await CancelledAt(work(cairn), number, again)
 
-def test_a_cancelled_read_loses_no_event(cluster, name):
-    async def main():
-        async with cairn.events(f"{name}/") as events:
-            for number in range(3):
-                with raises(asyncio.TimeoutError):
-                    await asyncio.wait_for(anext(events), 0.02)
-                if number:
-                    eventually(lambda: not has_threads())
-                cairn.set(f"{name}/a", str(number))
-                assert (await anext(events)).value == str(number)
-            cairn.delete(f"{name}/a")
-            assert ((event := await anext(events)).type, event.value) == ("deleted", "2")
-        assert [event async for event in events] == [] and (await anext(cairn.watch(f"{name}/a"))).value is None
-
-    with connect(cluster.nodes) as cairn:
-        asyncio.run(main())
+    gc.collect()
+    sockets = socket_count()
+    for again in (False, True):
+        for number in itertools.count():
+            async with connect(cluster.nodes[:1]) as cairn:
+                await asyncio.wait([task := asyncio.create_task(cancelled(cairn, number, again))])
+                await until(lambda c=cairn: is_clean(c))
+                await until(lambda: asyncio.all_tasks() == {asyncio.current_task()})
+            await until(lambda: socket_count() <= sockets)
+            if not task.cancelled():
+                assert task.result() is None and number > 6
+                break
 
 
-def test_a_silent_node_does_not_stop_the_loop(cluster, name):
-    async def main():
-        asyncio.get_running_loop().call_soon(silent.close)
-        async with cairn.events(name) as events:
-            assert silent.fileno() == -1, "the loop went on"
-            cluster.nodes[0].client().put(name, "1")
-            assert (await anext(events)).value == "1"
-        async for update in cairn.watch(name):
-            assert update.value == "1"
+@in_loop
+async def test_streams_end_and_resume(cluster, name):
+    async with connect(cluster.nodes[:1]) as cairn:
+        await cairn.set(name, "0")
+        sockets = socket_count()
+        async for _ in cairn.watch(name):
             break
+        await until(lambda: socket_count() <= sockets)
+        events = await cairn.events(name)
+        for value in "123":
+            with raises(TimeoutError):
+                await asyncio.wait_for(anext(events), 0.02)
+            await cairn.set(name, value)
+            assert (await anext(events)).value == value
+        readers = [asyncio.ensure_future(anext(each, "ended")) for each in (events, await cairn.events(name))]
+        await events.close()
+        assert await readers[0] == "ended"
+    assert await readers[1] == "ended"
 
-    with socket.create_server(("127.0.0.1", 0)) as silent:
-        with connect(f"127.0.0.1:{silent.getsockname()[1]},{urls(cluster.nodes)}") as cairn:
-            asyncio.run(main())
+
+@in_loop
+async def test_a_silent_node_stops_neither_the_loop_nor_a_stream(make_cluster, name):
+    cluster = make_cluster()
+    silent, leader = cluster.followers()[0], cluster.leader()
+    async with connect([silent, leader]) as cairn, cairn.events(name) as events:
+        silent.pause()
+        leader.client().put(name, "1")
+        calls = asyncio.gather(anext(events), anext(cairn.list(name)))
+        await asyncio.sleep(0.05)
+        assert not calls.done()
+        assert [each.value for each in await calls] == ["1", "1"]
+    silent.resume()
+
+
+@in_loop
+async def test_tasks_share_a_lock_which_outlives_its_client(cluster, name):
+    async with connect(cluster.nodes) as cairn:
+        lock, indexes = cairn.lock(name, wait="1m"), []
+
+        @lock
+        async def work():
+            indexes.append(lock.index)
+            await asyncio.sleep(0.005)
+            assert lock.is_valid() and indexes[-1] == lock.index
+
+        await asyncio.gather(*(work() for _ in range(10)))
+        assert len(set(indexes)) == 10
+        async with cairn.lock(name):
+            await cairn.delete(name)  # that is a release
+        with raises(cairn_client.LockLostError):
+            async with cairn.lock(name, ttl="1h"):
+                await cairn.close()
+    assert cluster.leader().client().get(name).status == 404
+
+
+@in_loop
+async def test_wait_for_returns_after_the_callback(cluster, name):
+    seen = []
+
+    async def on_change(values):
+        if values.get("a") == "inner":
+            await folder.wait_for((await cairn.set(f"{name}/a", "after")).index)
+        await asyncio.sleep(0.005)
+        seen.append(values.get("a"))
+
+    async with connect(cluster.nodes) as cairn, cairn.follow(f"{name}/", on_change) as folder:
+        for value in map(str, range(20)):
+            await folder.wait_for((await cairn.set(f"{name}/a", value)).index)
+            assert seen[-1] == value
+        await cairn.set(f"{name}/a", "inner")
+        await until(lambda: seen[-1] == "after")
+        assert folder.error is None
+
+
+@in_loop
+async def test_a_token_function_that_hangs(cluster, name):
+    async with connect(cluster.nodes, token=asyncio.Event().wait, timeout=0.2) as cairn:
+        with raises(cairn_client.UnavailableError) as caught:
+            await cairn.set(name, "1")
+    assert "token function" in str(caught.exception) and caught.exception.outcome == "not_applied"
+
+
+@in_loop
+async def test_a_write_without_a_key_is_sent_once():
+    """aiohttp would repeat it by itself when a reused connection breaks."""
+    methods = []
+
+    async def serve(reader, writer):
+        with contextlib.closing(writer):
+            while True:
+                methods.append((await reader.readuntil(b"\r\n\r\n")).split()[0])
+                if methods[-1] != b"GET":
+                    return
+                writer.write(b"HTTP/1.1 204 No Content\r\n\r\n")
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+        async with connect(f"127.0.0.1:{server.sockets[0].getsockname()[1]}") as cairn:
+            await cairn.request("GET", "/v1/cluster")
+            with raises(cairn_client.UnavailableError) as caught:
+                await cairn.request("DELETE", "/v1/stores/a")
+    assert (methods, caught.exception.outcome) == ([b"GET", b"DELETE"], "unknown")
+
+
+@in_loop
+async def test_tls_and_tokens(make_cluster, directory):
+    secure = stores.Certified(make_cluster, directory, 1, [])
+    endpoints = urls(secure.cluster.nodes, "https")
+    async with connect(endpoints, ca=secure.ca, token=secure.token) as cairn:
+        assert (await cairn.set("a", "1")).index == (await anext(cairn.watch("a"))).index
+    for options, status, reason in (({"ca": secure.ca}, 401, None), ({"token": secure.token}, 0, "tls_failed")):
+        async with connect(endpoints, **options) as cairn:
+            with raises(cairn_client.CairnError) as caught:
+                await cairn.set("a", "2")
+        assert (caught.exception.status, caught.exception.outcome) == (status, "not_applied")
+        assert reason in (None, caught.exception.reason)
 
 
 @harness.long
-def test_200_requests_wait_under_uvicorn(make_cluster):
+def test_1000_streams_and_200_waiters_under_uvicorn(make_cluster):
     needs_module("uvicorn")
+    needs_module("aiohttp")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     node = make_cluster(1).nodes[0]
+
+    async def request(port, path):
+        reader, writer = await asyncio.open_connection("127.0.0.1", port)
+        with contextlib.closing(writer):
+            writer.write(f"GET {path} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n".encode())
+            return (await reader.read()).partition(b"\r\n\r\n")[2].decode()
+
+    async def request_all(port):
+        return await asyncio.gather(*(request(port, path) for path in ["/stream"] * 1000 + ["/lock"] * 200))
+
     with program([node], """
-            import socket, uvicorn
+            import socket, threading, uvicorn
+            cairn = cairn_client.connect_async(timeout=60)
             async def application(scope, receive, send):
-                async with cairn.lock(scope["path"][1:], wait=None) as lock:
-                    body = str(lock.index).encode()
-                await send({"type": "http.response.start", "status": 200})
-                await send({"type": "http.response.body", "body": body})
-            listener = socket.create_server(("127.0.0.1", 0), backlog=500)
+                if scope["path"] == "/lock":
+                    async with cairn.lock("job", wait=None) as lock:
+                        body = str(lock.index)
+                else:
+                    async for event in cairn.events("news"):
+                        body = f"{event.value} {threading.active_count()}"
+                        break
+                headers = [(b"content-length", b"%d" % len(body))]
+                await send({"type": "http.response.start", "status": 200, "headers": headers})
+                await send({"type": "http.response.body", "body": body.encode()})
+            listener = socket.create_server(("127.0.0.1", 0), backlog=2000)
             print(listener.getsockname()[1])
             uvicorn.Server(uvicorn.Config(application, lifespan="off", log_level="warning")).run([listener])
-            """) as server, concurrent.futures.ThreadPoolExecutor(200) as pool:
-        base = f"http://127.0.0.1:{server.stdout.readline().strip()}/"
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        first = node.client().put("job", "test").json["index"]
-        responses = pool.map(lambda _: opener.open(base + "job", timeout=100).read(), range(200))
-        eventually(lambda: node.client().request("GET", "/v1/waiters").json["waiters"] == [{"name": "job", "count": 200}])
-        assert opener.open(base + "other").status == 200
-        node.client().delete("job")
-        assert len(set(responses)) == 200 and node.client().get("job").status == 404
-        print(f"    {node.applied() - first} log entries")
+            """) as server:
+        port, client, bodies = int(server.stdout.readline()), node.client(), []
+        client.put("job", "test")
+        wait_for_bodies = harness.in_background(lambda: bodies.extend(asyncio.run(request_all(port))))
+        eventually(lambda: client.request("GET", "/v1/waiters").json["waiters"] == [{"name": "job", "count": 200}])
+        eventually(lambda: metrics.of(node)["cairn_streams"].total() == 1000)
+        client.put("news", "hello")
+        client.delete("job")
+        wait_for_bodies()
+        assert set(bodies[:1000]) == {"hello 1"} and len(set(bodies[1000:])) == 200
+        eventually(lambda: metrics.of(node)["cairn_streams"].total() == 0 and client.get("job").status == 404)

@@ -6,6 +6,7 @@ import shutil
 import socket
 import subprocess
 import sys
+import time
 
 import cluster as harness
 import manual
@@ -17,8 +18,8 @@ def test_the_fixtures_of_the_guide(cluster, directory):
     needs_module("pytest")
     install_client(directory, cluster.nodes[0].client().request("GET", "/cairn.js").body.decode())
     path = os.path.dirname(os.path.abspath(harness.binary)) + os.pathsep + os.environ["PATH"]
-    runs = (("test_settings.py", [sys.executable, "-Bm", "pytest", f"--basetemp={directory}/tmp"], "1 passed"),
-            ("settings.test.mjs", ["node", "--test"], "pass 1"))
+    runs = (("test_settings.py", [sys.executable, "-Bm", "pytest", f"--basetemp={directory}/tmp"], "2 passed"),
+            ("settings.test.mjs", ["node", "--test"], "pass 2"))
     for block, (file, command, summary) in zip(manual.blocks("guides/testing.md"), runs, strict=True):
         pathlib.Path(directory, file).write_text(block.text)
         result = subprocess.run(command, cwd=directory, capture_output=True, text=True,
@@ -47,6 +48,24 @@ def test_only_a_single_node_picks_its_ports(make_cluster, directory):
     member.terminate()
     refused = subprocess.run([*command, member.data_dir], capture_output=True, env=harness.clean_environment(), timeout=30)
     assert refused.returncode == 2 and b"single node" in refused.stderr, refused
+
+
+def test_wait_for_returns_after_the_callback(cluster, name):
+    seen = []
+
+    def on_change(values):
+        if values.get("a") == "inner":
+            folder.wait_for(cairn.set(f"{name}/a", "after").index)
+        time.sleep(0.005)
+        seen.append(values.get("a"))
+
+    with connect(cluster.nodes) as cairn, cairn.follow(f"{name}/", on_change) as folder:
+        for value in map(str, range(20)):
+            folder.wait_for(cairn.set(f"{name}/a", value).index)
+            assert seen[-1] == value
+        cairn.set(f"{name}/a", "inner")
+        eventually(lambda: seen[-1] == "after")
+        assert folder.error is None
 
 
 def test_a_folder_waits_for_a_write(cluster, name):

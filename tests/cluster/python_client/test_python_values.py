@@ -147,6 +147,20 @@ def test_response_for_another_name():
         assert connect(f"127.0.0.1:{node.port}").get("mine").name == "mine"
 
 
+def test_a_post_that_only_reads_moves_on_and_has_no_outcome(cluster, name):
+    index = connect(cluster.nodes).set(f"flags/{name}", "true").index
+    operations = [{"get": {"name": name}}]
+    reads = (lambda cairn: cairn.txn(operations), lambda cairn: cairn.request("POST", "/v1/txn", {"operations": operations}),
+             lambda cairn: cairn.request("POST", f"/ofrep/v1/evaluate/flags/{name}", {}),
+             lambda cairn: cairn.request("POST", "/v1/undo", {"indexes": [index], "dry_run": True}))
+    with StandIn(lambda request: request.answer(504, {"outcome": "unknown"})) as broken:
+        alone, both = f"127.0.0.1:{broken.port}", f"127.0.0.1:{broken.port},127.0.0.1:{cluster.leader().http_port}"
+        for read in reads:
+            read(connect(both))
+            assert failure(read, connect(alone, timeout=0.1)).outcome is None
+        assert failure(connect(both).request, "POST", "/v1/undo", {"indexes": [index]}).outcome == "unknown"
+
+
 def check_installation(cluster, directory, source):
     target = os.path.join(directory, "installed")
     subprocess.run([sys.executable, "-m", "pip", "install", "--quiet", "--no-index", "--no-deps", "--no-build-isolation",
@@ -169,3 +183,21 @@ def test_install_from_git(cluster, directory):
     subprocess.run(["sh", "-ec", "git init -q; git add .; git -c user.name=test -c user.email=t@localhost commit -qm all"],
                    cwd=directory, env=harness.clean_environment(GIT_CONFIG_GLOBAL="/dev/null"), check=True)
     check_installation(cluster, directory, f"git+file://{directory}#subdirectory=server/client/python")
+
+
+@harness.long
+def test_pip_upgrades_to_a_newer_commit(directory):
+    source, prefix = pathlib.Path(directory, "server/client/python"), pathlib.Path(directory, "prefix")
+    shutil.copytree(SOURCE, source, symlinks=True)
+    shutil.copy(os.path.join(harness.ROOT, "LICENSE"), directory)
+    environment = harness.clean_environment(GIT_CONFIG_GLOBAL="/dev/null", PYTHONUSERBASE=str(prefix),
+                                            PIP_BREAK_SYSTEM_PACKAGES="1")
+    for mark in ("first", "second"):
+        (source / "cairn_client/mark.py").write_text(mark)
+        commit = "git init -q; git add server LICENSE; git -c user.name=test -c user.email=t@localhost commit -qm all"
+        subprocess.run(["sh", "-ec", commit], cwd=directory, env=environment, check=True)
+        subprocess.run([sys.executable, "-m", "pip", "install", "--quiet", "--no-index", "--no-deps", "--no-build-isolation",
+                        "--no-cache-dir", "--user", "--upgrade",
+                        f"git+file://{directory}#subdirectory=server/client/python"],
+                       env=environment, check=True)
+        assert [path.read_text() for path in prefix.rglob("mark.py")] == [mark]

@@ -8,6 +8,7 @@ from pathlib import Path
 import cgroup
 import cluster as harness
 from program import MissingTool, needs
+from python_programs import needs_module
 
 BENCH = Path(harness.ROOT, "tests", "bench")
 RUN_ELSEWHERE = {"counts"}  # by tests/run --regular and --long
@@ -180,6 +181,12 @@ def test_polls(directory):
 @benchmark
 def test_python_client(directory):
     check_figures(run("python_client", directory, "--rounds 2 --reads 5"), "cairn_client", "ratio")
+
+
+@benchmark
+def test_python_streams(directory):
+    needs_module("aiohttp")
+    check_figures(run("python_streams", directory, "--rounds 1 --tasks 5 --changes 3"), "cairn_client", "ratio")
 
 
 @benchmark

@@ -7,13 +7,13 @@ export type Moment = number | Date | string;
 
 export interface ChangeFilter {
   /** Only names that start with it. */
-  prefix?: string;
+  prefix?: string | undefined;
   /** Only changes after this moment. */
-  since?: Moment;
+  since?: Moment | undefined;
   /** Only changes up to and including this moment. */
-  until?: Moment;
+  until?: Moment | undefined;
   /** Only changes that were made with the token of this name. */
-  by?: string;
+  by?: string | undefined;
 }
 
 export interface PastChange extends Expiry {

@@ -44,6 +44,7 @@ import {
   type DeleteOptions,
   type WriteOptions,
 } from "./options.js";
+import { isReadOperation, onlyReads } from "./reads.js";
 import {
   deletePrefixRequest,
   deleteRequest,
@@ -67,12 +68,12 @@ import { Subscription } from "./subscription.js";
 import { decodeValue, expiryOf, type Bytes, type Expiry, type JsonBytes, type Value } from "./values.js";
 
 export interface ReadOptions extends CallOptions {
-  consistency?: Consistency;
+  consistency?: Consistency | undefined;
 }
 
 export interface GetOptions extends ReadOptions {
   /** Reads the state of an earlier moment. Fails with status 410 if the history doesn't reach back to it. */
-  at?: Moment;
+  at?: Moment | undefined;
 }
 
 export interface WatchOptions extends StreamOptions {
@@ -249,7 +250,7 @@ export class BaseClient {
    * All values whose names start with the prefix, in name order, as they were at one moment. `search`: only those whose
    * name or value contains each of these words. They are then as they were when their page was read.
    */
-  async *list(prefix = "", given: { search?: string } & GetOptions = {}): AsyncGenerator<Value> {
+  async *list(prefix = "", given: { search?: string | undefined } & GetOptions = {}): AsyncGenerator<Value> {
     check("list()", "the prefix", prefix, a_name);
     const { search, ...options } = checkedOptions("list()", given, list_rules);
     if (search !== undefined && options.at !== undefined) throw new ArgumentError("list(): use only one of search and at");
@@ -298,7 +299,8 @@ export class BaseClient {
   async txn(operations: readonly Operation[], given: TransactionOptions & CallOptions = {}): Promise<TransactionResult> {
     const checked = checkedOperations(operations);
     const options = checkedOptions("txn()", given, txn_rules);
-    const answer = await this.nodes.ask(transactionRequest(checked, options), "keyed", options, objectWith("results"));
+    const repeat = checked.every(isReadOperation) ? "harmless" : "keyed";
+    const answer = await this.nodes.ask(transactionRequest(checked, options), repeat, options, objectWith("results"));
     const { index, results } = answer as { index: number; results: (OperationResult & JsonBytes & WirePrevious)[] };
     return {
       index,
@@ -368,7 +370,7 @@ export class BaseClient {
   }
 
   /** Every change after this call, or after `cursor`. Later calls of this client wait until a node has subscribed it. */
-  events(name: string, given: WatchOptions & { cursor?: string; cluster?: string } = {}): AsyncGenerator<Change> {
+  events(name: string, given: WatchOptions & { cursor?: string | undefined; cluster?: string | undefined } = {}): AsyncGenerator<Change> {
     try {
       check("events()", "the name", name, a_name);
       const { cursor, cluster, onSynced, ...options } = checkedOptions("events()", given, events_rules);
@@ -415,7 +417,7 @@ export class BaseClient {
   }
 
   /** Without `force`, fails with status 409 if the store has values. */
-  async deleteStore(name: string, given: { force?: boolean } & CallOptions = {}): Promise<void> {
+  async deleteStore(name: string, given: { force?: boolean | undefined } & CallOptions = {}): Promise<void> {
     check("deleteStore()", "the name", name, a_store_name);
     const { force, ...options } = checkedOptions("deleteStore()", given, { force: a_boolean, ...call_rules });
     await this.nodes.ask(deleteStoreRequest(name, force), "unsafe", options);
@@ -425,7 +427,7 @@ export class BaseClient {
   async request(request: Request, given: CallOptions = {}): Promise<unknown> {
     const checked = checkedRequest(request);
     const options = checkedOptions("request()", given, call_rules);
-    const repeat = checked.method === "GET" ? "harmless" : hasIdempotencyKey(checked) ? "keyed" : "unsafe";
+    const repeat = onlyReads(checked) ? "harmless" : hasIdempotencyKey(checked) ? "keyed" : "unsafe";
     return this.nodes.ask(checked, repeat, options, readJsonOrBytes);
   }
 }

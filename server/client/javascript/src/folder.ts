@@ -21,7 +21,7 @@ export interface Folder {
   readonly error: Error | null;
   /** Whether a node has confirmed the values within the last three heartbeats. */
   isCurrent(): boolean;
-  /** Resolves once `values` includes the write with this index, also if that didn't touch the folder. */
+  /** Resolves once `values` includes the write with this index, also if that didn't touch the folder, and the callback has finished with it. */
   waitFor(index: number, options?: CallOptions): Promise<void>;
   /** Stops following, and keeps the last values. It doesn't wait for a running callback. */
   close(): void;
@@ -31,6 +31,8 @@ const current_ms_max = 3 * heartbeat_ms;
 const refusal_pause_ms = 2000;
 // After callbacks have taken this long, the stream gets time to catch up.
 const callbacks_ms_max = 10;
+// After its first `await`, a callback looks like any other caller of waitFor(). So it waits at most this long for itself.
+const running_callback_ms_max = 1000;
 
 export class FollowedFolder implements Folder {
   private readonly content: FolderValues;
@@ -40,6 +42,10 @@ export class FollowedFolder implements Folder {
   private must_reload = false;
   private connection_error: CairnError | null = null;
   private callback_error: Error | null = null;
+  /** The values of the latest callback after the first. Null: there is no callback. */
+  private reported: Folder["values"] | null = null;
+  private calls = { begun: 0, finished: 0 };
+  private is_calling = false;
   private isFresh = () => false;
   private wakeReporter = () => {};
 
@@ -63,7 +69,8 @@ export class FollowedFolder implements Folder {
       if (!this.is_loaded) throw this.connection_error ?? this.unavailable("wasn't loaded in time");
       const { values } = this;
       await onChange?.(values);
-      if (onChange) void this.report(onChange, values);
+      this.reported = onChange ? values : null;
+      if (onChange) void this.report(onChange);
       return this;
     } catch (error) {
       this.close();
@@ -87,6 +94,7 @@ export class FollowedFolder implements Folder {
     check("waitFor()", "the index", index, either(an_index, oneOf(0)));
     const { signal, timeout } = checkedOptions("waitFor()", given, call_rules);
     const waited = stopwatch();
+    const [is_in_callback, running] = [this.is_calling, this.calls.begun];
     let is_included = false;
     const isIncluded = () => {
       is_included ||= this.content.includes(index);
@@ -97,6 +105,19 @@ export class FollowedFolder implements Folder {
     await this.until(isIncluded, this.nodes.callTime(timeout), signal);
     signal?.throwIfAborted();
     if (!is_included) throw this.unavailable(this.has_ended ? "is no longer followed" : `didn't reach index ${index} in time`);
+    if (!is_in_callback) await this.waitForCallback(running, this.nodes.callTime(timeout) - waited(), signal);
+  }
+
+  /** Waits for the call that has the present values. The call with the number `running` may be the one that waits. */
+  private async waitForCallback(running: number, timeout_ms: number, signal?: AbortSignal): Promise<void> {
+    if (!this.reported) return;
+    const { calls } = this;
+    const [needed, waited] = [calls.begun + Number(this.reported !== this.values), stopwatch()];
+    await this.until(() => calls.finished >= running, Math.min(timeout_ms, running_callback_ms_max), signal);
+    const may_be_caller = calls.finished < running;
+    if (!may_be_caller) await this.until(() => calls.finished >= needed, timeout_ms - waited(), signal);
+    signal?.throwIfAborted();
+    if (!may_be_caller && calls.finished < needed && !this.has_ended) throw this.unavailable("has a callback that didn't finish in time");
   }
 
   close(): void {
@@ -196,22 +217,34 @@ export class FollowedFolder implements Folder {
     this.connection_error = moreTelling(this.connection_error ?? undefined, error);
   }
 
-  private async report(onChange: OnChange, reported: Folder["values"]): Promise<void> {
+  private call(onChange: OnChange, values: Folder["values"]): unknown {
+    this.calls.begun += 1;
+    this.is_calling = true;
+    try {
+      return onChange(values);
+    } finally {
+      this.is_calling = false;
+    }
+  }
+
+  private async report(onChange: OnChange): Promise<void> {
     let busy_ms = 0;
     while (!this.has_ended) {
       const elapsed = stopwatch();
-      if (reported === this.values) {
+      if (this.reported === this.values) {
         await new Promise<void>((done) => (this.wakeReporter = done));
         continue;
       }
-      reported = this.values;
+      this.reported = this.values;
       try {
-        await onChange(reported);
+        await this.call(onChange, this.reported);
         this.callback_error = null;
       } catch (error) {
         console.error(`cairn-client: The callback for ${JSON.stringify(this.prefix)} failed:`, error);
         this.callback_error = error instanceof Error ? error : new Error("The callback failed.", { cause: error });
       }
+      this.calls.finished += 1;
+      for (const waiter of this.waiters) waiter();
       busy_ms += elapsed();
       if (busy_ms < callbacks_ms_max) continue;
       busy_ms = 0;

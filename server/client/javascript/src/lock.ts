@@ -50,14 +50,14 @@ export type Work<T> = (held: Held) => Promise<T> | T;
 /** `timeout` is for each request that takes or releases the lock. */
 export interface ElectOptions extends CallOptions {
   /** After which a lock is free if its holder doesn't renew it; at least 1s. Default: 15s. */
-  ttl?: string;
+  ttl?: string | undefined;
 }
 
 export interface LockOptions extends ElectOptions {
   /** How long to wait for another holder. Default: 0s. */
-  wait?: string;
+  wait?: string | undefined;
   /** The value of the lock, for people who ask who has it. */
-  holder?: string;
+  holder?: string | undefined;
 }
 
 const full_pause_ms = 1000;

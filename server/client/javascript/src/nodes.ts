@@ -6,6 +6,7 @@ import { CairnError, errorOf, isMissingValue, isTemporary } from "./error.js";
 import { fetchKeepingMethod } from "./redirects.js";
 import { inStore, withQuery, type Request } from "./requests.js";
 import { readJson, type Reader } from "./responses.js";
+import { limitedSource } from "./token_function.js";
 import { isTlsFault, moreTelling, unreachable, wasNotSent, withOriginHint } from "./unreachable.js";
 import { parseDuration } from "./values.js";
 
@@ -18,11 +19,11 @@ const node_ms_max = 60_000;
 
 export interface ConnectOptions {
   /** An access token, or a function that returns the current one. */
-  token?: string | TokenSource;
+  token?: string | TokenSource | undefined;
   /** Name of the store. Default: that of the token, or "default". */
-  store?: string;
+  store?: string | undefined;
   /** For a whole call with all its retries. Default: 10s. */
-  timeout?: string;
+  timeout?: string | undefined;
   /** Replaces the global function. */
   fetch?(url: string, init: RequestInit): Promise<Response>;
   /** Opens WebSockets for streams. Default: the global class in browsers; Node.js uses plain requests. */
@@ -30,9 +31,9 @@ export interface ConnectOptions {
 }
 
 export interface CallOptions {
-  signal?: AbortSignal;
+  signal?: AbortSignal | undefined;
   /** Replaces that of connect(). */
-  timeout?: string;
+  timeout?: string | undefined;
 }
 
 interface AskOptions extends CallOptions {
@@ -282,6 +283,8 @@ export class Nodes {
     const { method, path, headers, body } = request;
     const timeout = /^\/(v1|ofrep)\//.test(path) && !/[?&]timeout=/.test(path) ? `${node_ms}ms` : undefined;
     const url = base + withQuery(inStore(path, this.options.store), { timeout });
+    const give_up_at = performance.now() + Math.max(exchange.left_ms, response_ms);
+    const left_ms = () => Math.max(1, give_up_at - performance.now());
     let has_begun = false;
     const attempt = this.begin(signal);
     // The machine can also sleep while fetch() connects, and no callback comes between that and sending.
@@ -291,11 +294,13 @@ export class Nodes {
       has_begun = true;
       const response = await (exchange.fetch?.(token, attempt.signal) ?? this.fetch(url, { method, headers, body, signal: attempt.signal }, token));
       const { status } = response;
+      has_begun = status !== 401;
       if (!response.ok) return { status, error: await errorOf(response) };
       return { status, json: await read(response) };
     };
     try {
-      return await withToken(this.token, (token) => attempt.within(response_ms, send(token)));
+      const tokens = limitedSource(this.token, attempt.signal, left_ms);
+      return await withToken(tokens, (token) => attempt.within(Math.min(response_ms, Math.ceil(left_ms())), send(token)));
     } catch (cause) {
       if (cause instanceof ArgumentError) throw cause;
       return { status: 0, error: unreachable(base, cause), was_not_sent: !has_begun || wasNotSent(cause) };

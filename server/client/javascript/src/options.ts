@@ -28,7 +28,7 @@ export interface WriteOptions extends CallOptions, Commented {}
 
 export interface DeleteOptions extends WriteOptions {
   /** Fails with status 412 unless the value still has this index. */
-  index?: number;
+  index?: number | undefined;
 }
 
 export const connect_rules = {

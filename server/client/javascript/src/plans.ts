@@ -9,33 +9,33 @@ import { decodeValue, expiryOf, type Bytes, type Expiry, type JsonBytes } from "
 
 export interface PlanOptions extends CallOptions, Commented {
   /** Writes nothing, and returns each entry with its content. */
-  dryRun?: boolean;
+  dryRun?: boolean | undefined;
   /** Changes only these names. For a copy or a rename, give the source or the target. */
-  names?: readonly string[];
+  names?: readonly string[] | undefined;
   /** The `index` of a dry run. Fails with status 412 if one of that plan's values has changed since. */
-  plannedAt?: number;
+  plannedAt?: number | undefined;
   /** Skips the names that have a conflict. Without it, a conflict fails with status 409. */
-  skipConflicts?: boolean;
+  skipConflicts?: boolean | undefined;
 }
 
 export interface UndoOptions extends PlanOptions {
   /** Also takes back values with a TTL, unless they look like locks. */
-  restoreTtls?: boolean;
+  restoreTtls?: boolean | undefined;
 }
 
 export interface RevertOptions extends PlanOptions {
   to: Moment;
-  prefix?: string;
-  name?: string;
+  prefix?: string | undefined;
+  name?: string | undefined;
   /** Reverts every value of the store. */
-  all?: boolean;
+  all?: boolean | undefined;
 }
 
 export interface CopyOptions extends PlanOptions {
   /** Replaces targets that differ. */
-  overwrite?: boolean;
+  overwrite?: boolean | undefined;
   /** Deletes the values of the target folder that have no source. */
-  prune?: boolean;
+  prune?: boolean | undefined;
 }
 
 /** An index, or a range such as "14-17". */

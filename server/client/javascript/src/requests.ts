@@ -6,39 +6,39 @@ export interface Request {
   method: "GET" | "PUT" | "POST" | "PATCH" | "DELETE";
   /** With its query. */
   path: string;
-  headers?: Record<string, string>;
-  body?: string;
+  headers?: Record<string, string> | undefined;
+  body?: string | undefined;
 }
 
 export interface Commented {
   /** Says why, in up to 500 bytes. The history keeps it beside the author. */
-  comment?: string;
+  comment?: string | undefined;
 }
 
 export interface TransactionOptions extends Commented {
   /** False: a put with `index` doesn't return the value that it replaces. */
-  prevValues?: boolean;
+  prevValues?: boolean | undefined;
 }
 
 export interface SetOptions {
   /** Such as "30s" or "1h30m". Without it and `keepExpiry`, the value has no TTL. */
-  ttl?: string;
+  ttl?: string | undefined;
   /** Name of another value; this one is deleted together with it. */
-  lease?: string;
+  lease?: string | undefined;
   /** Changes only the content: the value keeps its expiry and its lease. It must exist. */
-  keepExpiry?: boolean;
+  keepExpiry?: boolean | undefined;
   /** Fails with status 412 unless the value still has this index. "*": unless it exists. */
-  index?: number | "*";
+  index?: number | "*" | undefined;
   /** Fails with status 412 if the value exists. */
-  create?: boolean;
+  create?: boolean | undefined;
 }
 
 /** linearizable (default): the latest value. local: what the node knows, which may be old. */
 export type Consistency = "linearizable" | "lease" | "local";
 
 export type Operation =
-  | { put: { name: string; value: Bytes; index?: number } & Omit<SetOptions, "index"> }
-  | { delete: { name: string; index?: number } }
+  | { put: { name: string; value: Bytes; index?: number | undefined } & Omit<SetOptions, "index"> }
+  | { delete: { name: string; index?: number | undefined } }
   /** Index 0: the value doesn't exist. */
   | { check: { name: string; index: number } }
   | { get: { name: string } };

@@ -68,7 +68,7 @@ export async function* follow(
     if (reloads) cursor = undefined;
     const open_ms = attemptTime(timeout_ms, nodes.count);
     const silence_ms = () => silenceLimit(fruitless);
-    const request = { stream: () => ({ kind, name, prefix, cursor }), cluster: () => cluster, open_ms, silence_ms };
+    const request = { stream: () => ({ kind, name, prefix, cursor }), cluster: () => cluster, open_ms, token_ms: timeout_ms, silence_ms };
     const stream = await openStream(nodes, request, options, lost);
     let failure: unknown = endedByNode();
     try {

@@ -6,6 +6,7 @@ import { inStore, streamPath, withQuery, type StreamKind } from "./requests.js";
 import { isResumable, waiting_max, type WithTimeout } from "./socket.js";
 import { socketsTo, type SocketPool } from "./socket_pool.js";
 import { Turns, turnsAt } from "./turns.js";
+import { limitedSource } from "./token_function.js";
 
 /** The stream to request from a node, and its timeouts. */
 export interface StreamRequest {
@@ -15,6 +16,8 @@ export interface StreamRequest {
   cluster(): string;
   /** Timeout for the first message. */
   open_ms: number;
+  /** For a call of the token function. */
+  token_ms: number;
   /** Timeout for each later message, from a node that sends heartbeats. */
   silence_ms(): number;
 }
@@ -155,7 +158,7 @@ class NodeStream {
 
   /** Keeps the replacement of a refused token: some functions return it only after a 401, which a WebSocket doesn't show. */
   private async token(refused?: { token: string | undefined }): Promise<string | undefined> {
-    const token = await this.nodes.token(refused);
+    const token = await limitedSource(this.nodes.token, this.attempt.signal, () => this.request.token_ms)(refused);
     if (refused || !this.refused || token !== this.refused.token) this.last_token = token;
     this.refused ??= refused;
     return this.last_token;

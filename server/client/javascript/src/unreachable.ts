@@ -1,5 +1,6 @@
 // Says why a node didn't respond. Node.js gives the cause; browsers keep it to themselves.
 import { CairnError } from "./error.js";
+import { TokenFailure } from "./token_function.js";
 
 const unknown_ca = /^(UNABLE_TO_(GET_ISSUER_CERT|VERIFY_LEAF_SIGNATURE)|.*SELF_SIGNED_CERT|CERT_SIGNATURE_FAILURE)/;
 const other_tls_fault = /^(CERT_|ERR_TLS_CERT_|ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG))/;
@@ -51,6 +52,7 @@ export function withOriginHint(url: string, failure: unknown): unknown {
 
 /** For a request to `base` that threw `cause`. */
 export function unreachable(base: string, cause: unknown): CairnError {
+  if (cause instanceof TokenFailure) return new CairnError(cause.message, { code: "UNAVAILABLE", cause: cause.cause ?? cause });
   const { code = "", message = "" } = systemErrorIn(cause) ?? {};
   let text = message ? `No node responded. ${base}: ${message}.` : "No node responded.";
   if (cause instanceof CrossOriginFailure) {

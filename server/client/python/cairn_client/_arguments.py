@@ -32,7 +32,7 @@ def check_type(what: str, given: object, *types: type) -> None:
 
 def check_callback(what: str, given: object) -> None:
     if inspect.iscoroutinefunction(given):
-        raise TypeError(f"{what} must not be async; pass a function that calls loop.call_soon_threadsafe()")
+        raise TypeError(f"{what} must not be async; use connect_async() for that")
 
 
 def seconds_of(what: str, given: Duration, least: float = 0.001) -> float:

@@ -2,7 +2,6 @@
 import contextlib
 import http.client
 import io
-import json
 import os
 import queue
 import socket
@@ -15,43 +14,18 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, wait
 from contextvars import ContextVar
-from dataclasses import dataclass
 from typing import Any, ClassVar
 from urllib.parse import SplitResult
 
 import urllib3
 
-from ._errors import UnavailableError
+from ._clock import monotonic, stopwatch
+from ._io import INVALID_RESPONSE, Cancelled, Exchange, NetworkFailure
 
-Cancelled = Callable[[], bool]
 Tls = Callable[[], ssl.SSLContext] | None
 _POLL_SECONDS = 0.1
 _IDLE_CONNECTIONS_MAX = 32  # for each node
 _urllib3: Any = urllib3  # only version 2 has complete types
-
-
-def monotonic() -> float:
-    """freezegun stops time.monotonic(), and only in some threads. It leaves this clock alone."""
-    return time.clock_gettime(time.CLOCK_MONOTONIC) if hasattr(time, "CLOCK_MONOTONIC") else time.monotonic()
-
-
-def _wall_clock() -> float:
-    return time.clock_gettime(time.CLOCK_REALTIME) if hasattr(time, "CLOCK_REALTIME") else time.time()
-
-
-def stopwatch(counts_jumps: bool = True) -> Callable[[], float]:
-    """Counts the seconds that may have passed on the nodes.
-
-    The monotonic clock stops while the machine sleeps, and only the wall clock may show that a virtual machine was paused.
-    Without `counts_jumps`, the wall clock counts only on systems where no other clock shows sleep.
-    """
-    def steady() -> float:
-        return time.clock_gettime(time.CLOCK_BOOTTIME) if hasattr(time, "CLOCK_BOOTTIME") else monotonic()
-
-    steady_start, wall_start = steady(), _wall_clock()
-    if not counts_jumps and hasattr(time, "CLOCK_BOOTTIME"):
-        return lambda: steady() - steady_start
-    return lambda: max(steady() - steady_start, _wall_clock() - wall_start)
 
 
 def pause(seconds: float, cancelled: Cancelled) -> None:
@@ -70,44 +44,26 @@ def start_thread(name: str, function: Callable[..., object], *arguments: object)
     return thread
 
 
-class NetworkFailure(http.client.HTTPException):
-    """Has a message or the socket's error. A bare OSError comes from the program's signal handler instead."""
-
-
 class _Interrupted(urllib3.exceptions.HTTPError):
     """Carries a signal handler's exception through libraries that would catch it."""
 
 
-@dataclass
-class _Exchange:
-    connect_deadline: float
-    deadline: float
-    cancelled: Cancelled
-    silence_seconds: float
-    has_sent: bool = False
-
-
-_exchange: ContextVar[_Exchange] = ContextVar("cairn_exchange")
+_exchange: ContextVar[Exchange] = ContextVar("cairn_exchange")
 
 
 @contextlib.contextmanager
-def exchange(url: SplitResult, deadline: float, cancelled: Cancelled, silence_seconds: float = 0) -> Iterator[_Exchange]:
-    """Limits the block's I/O, and raises its failures as UnavailableError. `silence_seconds` replaces the deadline."""
-    state, outer = _Exchange(deadline, deadline, cancelled, silence_seconds), sys.exc_info()[1]
-    previous = _exchange.set(state)
+def limited_by(exchange: Exchange) -> Iterator[None]:
+    """Limits the block's I/O, and raises its failures as NetworkFailure."""
+    previous, outer = _exchange.set(exchange), sys.exc_info()[1]
     try:
-        yield state
-    except (http.client.HTTPException, urllib3.exceptions.HTTPError, json.JSONDecodeError, UnicodeDecodeError) as failure:
+        yield
+    except (http.client.HTTPException, urllib3.exceptions.HTTPError) as failure:
         cause: BaseException = failure
         while isinstance(cause, urllib3.exceptions.HTTPError) and (inner := cause.__context__) and inner is not outer:
             if isinstance(cause, _Interrupted) or (isinstance(inner, OSError) and type(inner).__module__ != "http.client"):
                 raise inner from None
             cause = inner
-        # Other messages quote the response, in which a wrong server may have repeated the token.
-        text = str(cause) if isinstance(cause, (NetworkFailure, OSError)) else "invalid or partial response"
-        is_tls = "[SSL" in text and any(word in text for word in ("CERTIFICATE", "_CA", "WRONG_VERSION"))
-        raise UnavailableError(f"{url.geturl()}: {text}", reason="tls_failed" if is_tls else None,
-                               outcome="unknown" if state.has_sent else "not_applied") from None
+        raise NetworkFailure(str(cause) if isinstance(cause, (NetworkFailure, OSError)) else INVALID_RESPONSE) from None
     finally:
         _exchange.reset(previous)
 
@@ -142,7 +98,7 @@ class TimedSocket(io.RawIOBase):
 
     def _transfer(self, operation: Callable[[Any], int], buffer: Any, wait_until_ready: Callable[..., bool]) -> int:
         limits = _exchange.get()
-        deadline = monotonic() + limits.silence_seconds if limits.silence_seconds else limits.deadline
+        deadline = min(limits.deadline, monotonic() + limits.silence_seconds)
         while (left := deadline - monotonic()) > 0 and not limits.cancelled():
             if _identity(self._socket) != self._identity:
                 raise NetworkFailure("the connection is closed")
@@ -256,13 +212,13 @@ def _options(url: SplitResult, tls: Tls) -> dict[str, Any]:
 
 
 def new_pool(url: SplitResult, tls: Tls) -> Any:
-    """Returns a pool for one process, to use inside exchange()."""
+    """Returns a pool for one process, to use inside limited_by()."""
     return _Pool(maxsize=_IDLE_CONNECTIONS_MAX, retries=_urllib3.Retry(False), **_options(url, tls))
 
 
 def open_stream(url: SplitResult, tls: Tls, path: str,
                 headers: dict[str, str]) -> tuple[TimedSocket, http.client.HTTPResponse]:
-    """Use it inside exchange(). Unlike urllib3's response, this one can read lines as they arrive."""
+    """Use it inside limited_by(). Unlike urllib3's response, this one can read lines as they arrive."""
     connection = _StreamConnection(**_options(url, tls))
     connection.request("GET", path, headers=headers)
     return connection.sock, connection.getresponse()

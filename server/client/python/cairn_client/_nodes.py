@@ -9,12 +9,13 @@ from typing import Any, Literal
 from urllib.parse import SplitResult
 
 from ._arguments import Duration, Name, bytes_of, duration_text, seconds_of, with_query
-from ._connection import Cancelled, NetworkFailure, exchange, monotonic, new_pool, pause, stopwatch
+from ._clock import monotonic, stopwatch
 from ._errors import CairnError, UnavailableError, error_of, is_missing
+from ._io import BAD_EXCHANGE, Cancelled, Exchange, Io, NetworkFailure, Reply, Work
 from ._settings import Settings, authorization
 from ._values import Json, decode_name, parse_json
 
-Attempt = Callable[[SplitResult, float, Cancelled], Any]
+Attempt = Callable[[SplitResult, float, Cancelled], Work[Any]]
 _RETRY_SECONDS_MAX = 540  # nodes remember an idempotency key for 10 minutes
 
 
@@ -25,44 +26,36 @@ def new_key() -> dict[str, str]:
 class Nodes:
     """Thread-safe, because it changes shared state only with atomic operations."""
 
-    def __init__(self, settings: Settings, timeout_seconds: float) -> None:
-        self.urls, self.current, self.tls, self.store = settings.urls, settings.urls[0], settings.tls, settings.store
+    def __init__(self, settings: Settings, timeout_seconds: float, io: Io) -> None:
+        self.urls, self.current, self.store, self.io = settings.urls, settings.urls[0], settings.store, io
         self.is_closed, self.rotates_token = False, callable(settings.token)
-        self.after_fork: set[Callable[[], object]] = set()  # run at the first call in a child
         self._settings, self._token, self._timeout_seconds = settings, settings.token, timeout_seconds
-        self._pid, self._is_signed_in = os.getpid(), False
-        self._pools: dict[SplitResult, Any] = {}
+        self._is_signed_in = False
 
-    def close(self) -> None:
-        self.is_closed, self._pools, pools = True, {}, self._pools
-        for pool in list(pools.values()):
-            pool.close()
+    def __str__(self) -> str:
+        return f"{','.join(url.geturl() for url in self.urls)} store={self.store!r}"
 
-    def _send(self, url: SplitResult, method: str, target: str, body: bytes | None, headers: dict[str, str]) -> Any:
-        if self._pid != os.getpid():  # uWSGI forks without Python's hooks
-            self._pools, self._pid = {}, os.getpid()
-            for resume in list(self.after_fork):
-                resume()
-        pools = {} if self.is_closed else self._pools
-        pool = pools.get(url) or pools.setdefault(url, new_pool(url, self.tls))
-        return pool.urlopen(method, target, body, headers, pool.retries, redirect=False, assert_same_host=False,
-                            decode_content=False)
+    async def _sign_in(self, url: SplitResult, exchange: Exchange) -> None:
+        try:
+            reply = await self.io.send(url, "POST", with_query("/v1/authenticate", store=self.store),
+                                       json.dumps(self._settings.sign_in).encode(), {"Content-Type": "application/json"},
+                                       exchange)
+            if reply.status != 200:
+                raise error_of(reply.status, reply.data)
+            self._token = parse_json(reply.data)["token"]
+        except BAD_EXCHANGE as failure:
+            raise exchange.error_of(url, failure) from None
 
-    def _signed_in(self, attempt: Attempt, url: SplitResult, deadline: float, must_stop: Cancelled) -> Any:
+    async def _signed_in(self, attempt: Attempt, url: SplitResult, deadline: float, must_stop: Cancelled) -> Any:
         """A user signs in before the first attempt, and again when a node rejects the token."""
         if self._is_signed_in or not self._settings.sign_in:
             try:
-                return attempt(url, deadline, must_stop)
+                return await attempt(url, deadline, must_stop)
             except CairnError as error:
                 if error.status != 401 or not self._settings.sign_in:
                     raise
         try:
-            with exchange(url, deadline, must_stop):
-                response = self._send(url, "POST", with_query("/v1/authenticate", store=self.store),
-                                      json.dumps(self._settings.sign_in).encode(), {"Content-Type": "application/json"})
-                if response.status != 200:
-                    raise error_of(response.status, response.data)
-                self._token = parse_json(response.data)["token"]
+            await self._sign_in(url, Exchange(deadline, deadline, must_stop))
         except CairnError as error:
             error.outcome = "not_applied"
             if error.status == 429:  # retries would prolong the wait after wrong passwords
@@ -71,16 +64,23 @@ class Nodes:
                 raise
             self._token = ""  # the cluster has no passwords yet
         self._is_signed_in = True
-        return attempt(url, deadline, must_stop)
+        return await attempt(url, deadline, must_stop)
 
-    def authorization(self) -> dict[str, str]:
-        return authorization(self._token() if callable(self._token) else self._token)
+    async def authorization(self, deadline: float) -> dict[str, str]:
+        if not callable(self._token):
+            return authorization(self._token)
+        result = self._token()
+        try:
+            token: str = await self.io.resolve(result, deadline)
+        except TimeoutError:
+            raise UnavailableError("The token function didn't return in time.", outcome="not_applied") from None
+        return authorization(token)
 
     def call_seconds(self, timeout: Duration | None) -> float:
         return self._timeout_seconds if timeout is None else seconds_of("timeout", timeout)
 
-    def retry(self, attempt: Attempt, seconds: float, cancelled: Cancelled,
-              repeat: Literal["harmless", "keyed", "unsafe"] = "harmless") -> Any:
+    async def retry(self, attempt: Attempt, seconds: float, cancelled: Cancelled,
+                    repeat: Literal["harmless", "keyed", "unsafe"] = "harmless") -> Any:
         """Calls attempt(url, deadline, must_stop) until it raises no UnavailableError. An unsafe write has no key."""
         deadline, count = monotonic() + seconds, len(self.urls)
         attempt_seconds = min(5, max(seconds / min(count, 3), min(0.5, seconds / 2)))
@@ -96,7 +96,7 @@ class Nodes:
         for tried in itertools.takewhile(lambda _: not must_stop(), itertools.count(1)):
             url, began, age = self.current, monotonic(), age if is_unknown else stopwatch()
             try:
-                return self._signed_in(attempt, url, min(deadline, began + attempt_seconds), must_stop)
+                return await self._signed_in(attempt, url, min(deadline, began + attempt_seconds), must_stop)
             except UnavailableError as failure:
                 if failure.reason == "tls_failed":
                     untrusted.add(url)
@@ -116,7 +116,7 @@ class Nodes:
                 break
             if tried % count == 0:
                 backoff_seconds = 0.025 * 2 ** min(tried // count, 5) * random.SystemRandom().uniform(0.5, 1)
-                pause(min(backoff_seconds, deadline - monotonic()), cancelled)
+                await self.io.pause(min(backoff_seconds, deadline - monotonic()), cancelled)
             if monotonic() - began >= attempt_seconds >= 5:
                 attempt_seconds = min(60, attempt_seconds * 1.5)  # a large value on a slow network needs longer
             if monotonic() + reserve_seconds >= deadline:
@@ -131,9 +131,9 @@ class Nodes:
         if self.current == url:
             self.current = self.urls[(self.urls.index(url) + 1) % len(self.urls)]
 
-    def call(self, method: str, path: str, timeout: Duration | None, body: Json | bytes | None = None,
-             headers: Mapping[str, str] | None = None, *, cancelled: Cancelled | None = None, raw: bool = False,
-             name: Name | None = None, wait_end: float | None = None, is_read: bool = False) -> Any:
+    async def call(self, method: str, path: str, timeout: Duration | None, body: Json | bytes | None = None,
+                   headers: Mapping[str, str] | None = None, *, cancelled: Cancelled | None = None, raw: bool = False,
+                   name: Name | None = None, wait_end: float | None = None, is_read: bool = False) -> Any:
         """Returns the response's JSON, which must be about `name`. With `raw`, other responses are bytes or None.
 
         A create waits for its name until `wait_end`, on the clock of monotonic().
@@ -156,8 +156,9 @@ class Nodes:
             fields["Cairn-Store"] = self.store
         has_own_timeout = raw and re.search("[?&](wait|timeout)=", path)
 
-        def attempt(url: SplitResult, deadline: float, must_stop: Cancelled) -> Any:
-            all_fields, response_deadline = self.authorization() | fields, end if is_unsafe or has_own_timeout else deadline
+        async def attempt(url: SplitResult, deadline: float, must_stop: Cancelled) -> Any:
+            all_fields = await self.authorization(end) | fields
+            response_deadline = end if is_unsafe or has_own_timeout else deadline
             wait_text = None
             if wait_end is not None:
                 # A node that is a second late is frozen. After the wait, it may be merely slow, and gets more time.
@@ -167,19 +168,24 @@ class Nodes:
             left = min(response_deadline - monotonic(), 60)
             node_timeout = duration_text(max(left - 0.25, left / 2, 0.001))  # leaves time for the response
             target = with_query(path, wait=wait_text, timeout=node_timeout) if is_api and not has_own_timeout else path
-            with exchange(url, response_deadline, must_stop) as limits:
-                limits.connect_deadline = min(deadline, response_deadline)
-                response = self._send(url, method, target, content, all_fields)
-                data = response.data or b""
-                if response.status >= 300 and response.status != 304:
-                    raise error_of(response.status, data)
-                if raw and not (data and response.headers.get("Content-Type", "").startswith("application/json")):
-                    return data or None
-                result = parse_json(data)
-                found = decode_name(result)
-                if name and found not in ("", name) and bytes_of("name", found) != bytes_of("name", name):
-                    self._pools.pop(url, None)
-                    raise NetworkFailure("the response is for another name")
-                return result
+            exchange = Exchange(min(deadline, response_deadline), response_deadline, must_stop)
+            try:
+                response = await self.io.send(url, method, target, content, all_fields, exchange)
+                return self._result_of(response, url, raw, name)
+            except BAD_EXCHANGE as failure:
+                raise exchange.error_of(url, failure) from None
 
-        return self.retry(attempt, seconds, is_cancelled, "harmless" if is_read else "unsafe" if is_unsafe else "keyed")
+        return await self.retry(attempt, seconds, is_cancelled,
+                                "harmless" if is_read else "unsafe" if is_unsafe else "keyed")
+
+    def _result_of(self, reply: Reply, url: SplitResult, raw: bool, name: Name | None) -> Any:
+        if reply.status >= 300 and reply.status != 304:
+            raise error_of(reply.status, reply.data)
+        if raw and not (reply.data and reply.content_type.startswith("application/json")):
+            return reply.data or None
+        result = parse_json(reply.data)
+        found = decode_name(result)
+        if name and found not in ("", name) and bytes_of("name", found) != bytes_of("name", name):
+            self.io.distrust(url)
+            raise NetworkFailure("the response is for another name")
+        return result

@@ -42,14 +42,14 @@ def plan_options(dry_run: bool, names: Iterable[Name] | None, planned_at: int | 
     return body
 
 
-def request_plan(nodes: Nodes, route: str, body: Json, timeout: Duration | None) -> Plan:
+async def request_plan(nodes: Nodes, route: str, body: Json, timeout: Duration | None) -> Plan:
     """A dry run loads all pages, each within the timeout."""
     path = f"/v1/{route}"
     if not body.get("dry_run"):
-        return plan_of([nodes.call("POST", path, timeout, body, new_key())])
-    pages = [nodes.call("POST", path, timeout, body, is_read=True)]
+        return plan_of([await nodes.call("POST", path, timeout, body, new_key())])
+    pages = [await nodes.call("POST", path, timeout, body, is_read=True)]
     # A duration would mean a later moment for each page.
     body = body | {"planned_at": pages[0]["index"]} | ({"to": pages[0]["to"]} if route == "revert" else {})
     while after := {f"after{end}": pages[-1][f"next{end}"] for end in ("", "_base64") if f"next{end}" in pages[-1]}:
-        pages.append(nodes.call("POST", path, timeout, body | after, is_read=True))
+        pages.append(await nodes.call("POST", path, timeout, body | after, is_read=True))
     return plan_of(pages)

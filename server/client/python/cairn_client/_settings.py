@@ -5,7 +5,7 @@ import json
 import os
 import re
 import ssl
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import SplitResult, urlsplit
@@ -14,6 +14,7 @@ from ._arguments import bytes_of, check_type
 from ._connection import Tls
 from ._values import Json, decode_name
 
+Token = str | Callable[[], str | Awaitable[str]]
 File = str | os.PathLike[str]
 _LOCAL_NODE = "http://127.0.0.1:8080"
 
@@ -23,7 +24,7 @@ class Settings:
     urls: list[SplitResult]
     tls: Tls
     store: str | None
-    token: str | Callable[[], str]
+    token: Token
     sign_in: Json | None  # the body of the request
     ignored_variable: str  # has other credentials than the parent's context, which forbids writes
 
@@ -55,7 +56,7 @@ def _read_parent_token(path: str) -> str:
         raise ValueError(f"can't read the parent command's token file {path!r}: {error.strerror}; pass token") from None
 
 
-def resolve(endpoints: str | Iterable[str] | None, token: str | Callable[[], str] | None, user: str | None,
+def resolve(endpoints: str | Iterable[str] | None, token: Token | None, user: str | None,
             password: str | None, ca: File | None, cert: File | None, key: File | None, store: str | None) -> Settings:
     for what, given in (("store", store), ("user", user), ("password", password)):
         check_type(what, given, str, type(None))

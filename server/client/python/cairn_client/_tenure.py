@@ -6,10 +6,11 @@ import socket
 from collections.abc import Callable
 
 from ._arguments import Duration, Name, bytes_of, if_match, name_path, put_body, seconds_of, with_query
-from ._connection import Cancelled, monotonic, pause, start_thread, stopwatch
+from ._clock import monotonic, stopwatch
 from ._errors import CairnError, ConflictError, LockLostError, UnavailableError, log
+from ._io import Cancelled, Work
 from ._nodes import Nodes, new_key
-from ._stream import Subscription, stream_path
+from ._stream_reader import stream_path, subscribe
 from ._values import decode, value_of
 
 _CLEANUP_SECONDS = 0.5  # keeps Ctrl-C prompt
@@ -22,7 +23,7 @@ def _is_lost(error: CairnError) -> bool:
 
 
 class Tenure:
-    """One acquisition of a lock, which a background thread renews."""
+    """One acquisition of a lock, which is renewed in the background."""
 
     def __init__(self, nodes: Nodes, held: set["Tenure"], name: Name, holder: str | None, ttl: Duration,
                  timeout: Duration | None) -> None:
@@ -40,138 +41,146 @@ class Tenure:
         self._failure: Exception | None = None
         self._held, self._is_deleted_by_client = held, False
         self._is_abandoned: Cancelled = lambda: False
+        self._stop_renewing: Callable[[], object] = lambda: None
 
     def is_valid(self) -> bool:
         if self._age() >= self._ttl_seconds * 2 / 3 or self._pid != os.getpid() or self._nodes.is_closed:
             self._has_ended = True
         return not self._has_ended
 
-    def begin(self, deadline: float, is_abandoned: Cancelled, on_abandoned: Callable[[], object]) -> None:
-        """If the caller gives up, this raises an error. If that shows only later, a thread calls `on_abandoned`."""
+    async def begin(self, deadline: float, is_abandoned: Cancelled, on_abandoned: Callable[[], Work[None]]) -> None:
+        """If the caller gives up, this raises an error. If that shows later, the renewing thread calls `on_abandoned`."""
         self._is_abandoned = is_abandoned
         try:
-            self._acquire(deadline)
+            await self._acquire(deadline)
             self._held.add(self)
-            start_thread("cairn-lock", self._keep, stopwatch(), on_abandoned)
-        except BaseException:
-            self._release(_CLEANUP_SECONDS, retries_later=is_abandoned())
+            waited = stopwatch()
+            self._stop_renewing = self._nodes.io.spawn("cairn-lock", lambda: self._keep(waited, on_abandoned))
+        except BaseException as error:
+            # Ctrl-C and an exit end the program. A cancelled task doesn't.
+            is_cancelled = not isinstance(error, (Exception, KeyboardInterrupt, SystemExit))
+            await self._nodes.io.finish(self._release(_CLEANUP_SECONDS, retries_later=is_abandoned() or is_cancelled))
             raise
 
-    def wait_lost(self, seconds: float) -> bool:
-        pause(seconds, lambda: not self.is_valid())
+    async def wait_lost(self, seconds: float) -> bool:
+        await self._nodes.io.pause(seconds, lambda: not self.is_valid())
         return not self.is_valid()
 
-    def end(self, is_exiting: bool) -> None:
+    async def end(self, is_exiting: bool) -> None:
         was_valid = self.is_valid()
+        self._stop_renewing()
+        self._held.discard(self)
         seconds = min(self._seconds, self._ttl_seconds) if was_valid and not is_exiting else _CLEANUP_SECONDS
         if self._pid != os.getpid() or self._is_deleted_by_client:
             return
-        if not (self._release(seconds, retries_later=was_valid and is_exiting) and was_valid) and not is_exiting:
+        if not (await self._release(seconds, retries_later=was_valid and is_exiting) and was_valid) and not is_exiting:
             raise LockLostError(f"The lock {self.name!r} was lost. {self._failure or ''}".strip(), code="LOCK_LOST")
 
-    def on_deletion(self, deleted_index: int | None, index: int = 0) -> None:
+    async def on_deletion(self, deleted_index: int | None, index: int = 0) -> None:
         """This client has deleted the name, at `index`. That is a release, unless the lock was already gone."""
         self._has_ended = True
         # A write can expire the lock at its own index, which the moment before it doesn't show.
         if deleted_index is None and self._age() < self._ttl_seconds:
             with contextlib.suppress(CairnError):
-                deleted_index = self._check_holder(self._seconds, at=str(index - 1))
+                deleted_index = await self._check_holder(self._seconds, at=str(index - 1))
         self._is_deleted_by_client |= deleted_index == self.index
 
     def _must_stop(self) -> bool:
         return self._nodes.is_closed or self._is_abandoned()
 
-    def _acquire(self, deadline: float) -> None:
+    async def _acquire(self, deadline: float) -> None:
         has_waited = False
         while not self.index:
             if not self._key:
                 self._key, self._age = new_key(), stopwatch(counts_jumps=False)
                 self._uses_queue = monotonic() < deadline
             try:
-                self._take(deadline)
+                await self._take(deadline)
             except ConflictError as error:
                 has_waited = True
                 if monotonic() >= deadline:
                     error.args = (f"{self.name!r} is locked. To wait longer, set `wait`.",)
                     raise
                 if not self._uses_queue:
-                    self._watch_until_free(deadline)
+                    await self._watch_until_free(deadline)
             except CairnError as error:
                 # If all candidates gave up, nobody would lead once the store has space again.
                 may_pass = isinstance(error, UnavailableError) or (error.code == "QUOTA_EXCEEDED" and deadline == math.inf)
                 if not may_pass or (error.reason == "tls_failed" and not has_waited) or monotonic() >= deadline:
                     raise
                 log.warning("Still trying to acquire %r: %s", self.name, error)
-                pause(min(1, deadline - monotonic()), self._must_stop)
+                await self._nodes.io.pause(min(1, deadline - monotonic()), self._must_stop)
 
-    def _take(self, deadline: float) -> None:
+    async def _take(self, deadline: float) -> None:
         """Leaves `index` at 0 if the lock expired before the response arrived."""
         seconds, wait_end = self._seconds, min(deadline, monotonic() + _ROUND_SECONDS)
         if self._uses_queue:  # retries may outlast the wait only a little
             seconds = max(wait_end - monotonic(), 0) + min(seconds, max(seconds / 3, _ROUND_SECONDS))
-        self._create(seconds, wait_end, self._must_stop)
+        await self._create(seconds, wait_end, self._must_stop)
         try:
             if self._age() >= self._ttl_seconds / 4:  # the write may have happened at any time since the first request
-                self._age = self._renew(min(self._seconds, self._ttl_seconds / 4))
+                self._age = await self._renew(min(self._seconds, self._ttl_seconds / 4))
         except CairnError as error:
             self.index = 0  # the same key reveals it again
             if not _is_lost(error):
                 raise
             self._key, self._is_undecided = {}, False
 
-    def _create(self, seconds: float, wait_end: float, cancelled: Cancelled) -> None:
+    async def _create(self, seconds: float, wait_end: float, cancelled: Cancelled) -> None:
         was_undecided, self._is_undecided = self._is_undecided, True
         try:
-            self.index = self._nodes.call("PUT", self._path, seconds, self._body, self._key, cancelled=cancelled,
-                                          name=self.name, wait_end=wait_end if self._uses_queue else None)["index"]
+            written = await self._nodes.call("PUT", self._path, seconds, self._body, self._key, cancelled=cancelled,
+                                             name=self.name, wait_end=wait_end if self._uses_queue else None)
+            self.index = written["index"]
         except CairnError as error:
             is_refused = error.status == 412 or error.code == "QUOTA_EXCEEDED"
             self._is_undecided = not is_refused and (was_undecided or error.outcome != "not_applied")
             if self._uses_queue and error.status == 400:  # an older node has no queue
                 self._uses_queue = False
-                return self._create(seconds, wait_end, cancelled)
+                return await self._create(seconds, wait_end, cancelled)
             if not self._uses_queue and error.status == 412:  # nodes replay it, unlike that of a wait
                 self._key = {}
             raise
 
-    def _watch_until_free(self, deadline: float) -> None:
+    async def _watch_until_free(self, deadline: float) -> None:
         def is_over() -> bool:
             return self._must_stop() or monotonic() >= deadline
 
-        path = stream_path("watch", self.name, False)
+        path, seconds = stream_path("watch", self.name, False), min(self._seconds, max(deadline - monotonic(), 0.001))
         try:
-            with contextlib.closing(Subscription(self._nodes, path, self._seconds, is_over)) as subscription:
-                while (message := subscription.read())["type"] != "value" or decode(message) is not None:
+            with contextlib.closing(await subscribe(self._nodes, path, seconds, is_over)) as subscription:
+                subscription.exchange.deadline = deadline
+                while (message := await subscription.read())["type"] != "value" or decode(message) is not None:
                     continue
         except CairnError as error:
             if not is_over() and not isinstance(error, UnavailableError):
                 raise
-            pause(0.1, is_over)  # the next attempt to acquire the lock reports an outage
+            await self._nodes.io.pause(0.1, is_over)  # the next attempt to acquire the lock reports an outage
 
-    def _check_holder(self, seconds: float, at: str | None = None) -> int:
+    async def _check_holder(self, seconds: float, at: str | None = None) -> int:
         """Returns the value's index. A recreated cluster may have given the same index to another holder."""
         path = with_query(self._path, at=at)
-        found = value_of(self._nodes.call("GET", path, seconds, cancelled=lambda: False, name=self.name))
+        found = value_of(await self._nodes.call("GET", path, seconds, cancelled=lambda: False, name=self.name))
         if found.data != self._holder:
             raise ConflictError("It has another holder.", 412, "CONFLICT")
         return found.index
 
-    def _renew(self, seconds: float) -> Callable[[], float]:
+    async def _renew(self, seconds: float) -> Callable[[], float]:
         age = stopwatch(counts_jumps=False)
-        self._nodes.call("PATCH", self._path, seconds, {"ttl": self._body["ttl"]}, if_match(self.index))
-        self._check_holder(seconds)
+        await self._nodes.call("PATCH", self._path, seconds, {"ttl": self._body["ttl"]}, if_match(self.index))
+        await self._check_holder(seconds)
         return age
 
-    def _keep(self, waited: Callable[[], float], on_abandoned: Callable[[], object]) -> None:
+    async def _keep(self, waited: Callable[[], float], on_abandoned: Callable[[], Work[None]]) -> None:
         interval_seconds = self._ttl_seconds / 4
-        while not self.wait_lost(min(interval_seconds / 6, 1)):  # short waits, because they don't count sleep
+        while not await self.wait_lost(min(interval_seconds / 6, 1)):  # short waits, because they don't count sleep
             if self._is_abandoned():
                 break
             # After a jump of the wall clock, a renewal shows whether the clock was corrected or the machine was paused.
             if max(self._age(), waited()) < interval_seconds:
                 continue
             try:
-                waited, self._age, self._failure = stopwatch(), self._renew(interval_seconds), None
+                waited, self._age, self._failure = stopwatch(), await self._renew(interval_seconds), None
             except Exception as error:  # also from the function that returns the token
                 if not self._has_ended:
                     log.warning("Can't renew the lock %r: %s", self.name, error)
@@ -180,26 +189,27 @@ class Tenure:
                     self._has_ended = True
         self._held.discard(self)
         if self._is_abandoned():
-            on_abandoned()
+            await on_abandoned()
 
-    def _release(self, seconds: float, retries_later: bool = False) -> bool:
+    async def _release(self, seconds: float, retries_later: bool = False) -> bool:
         """Returns False if the lock was gone. It also works after the client was closed."""
         self._has_ended = True
         self._held.discard(self)
         try:
             if self._is_undecided and not self.index:
-                self._create(seconds, 0, lambda: False)  # repeating the request reveals its result
+                await self._create(seconds, 0, lambda: False)  # repeating the request reveals its result
             if self.index:
-                self._check_holder(seconds)
-                self._nodes.call("DELETE", self._path, seconds, None, new_key() | if_match(self.index),
-                                 cancelled=lambda: False)
+                await self._check_holder(seconds)
+                await self._nodes.call("DELETE", self._path, seconds, None, new_key() | if_match(self.index),
+                                       cancelled=lambda: False)
         except CairnError as error:
             if _is_lost(error):
                 return False
             if retries_later and isinstance(error, UnavailableError):
                 # The program outlives a cancelled task, so its release can outlast a change of the leader.
                 with contextlib.suppress(RuntimeError):  # Python may refuse new threads at exit
-                    start_thread("cairn-lock", self._release, min(self._seconds, self._ttl_seconds))
+                    self._nodes.io.spawn("cairn-lock", lambda: self._release(min(self._seconds, self._ttl_seconds)),
+                                         must_finish=True)
                     log.warning("Still trying to release the lock %r: %s", self.name, error)
                     return True
             log.warning("Can't release the lock %r, so it will expire: %s", self.name, error)
