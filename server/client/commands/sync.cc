@@ -62,7 +62,7 @@ class SyncCommand final : public ClusterCommand {
 
     int run(Session& session) override {
         auto settings = options_.file.empty()
-                            ? FolderFiles()
+                            ? importing::NamedSettings()
                             : importing::read_settings_by_name(
                                   options_.file, format_,
                                   {.names = profiles_, .refuses_unknown = options_.prune});

@@ -84,12 +84,6 @@ bool is_yaml_number(std::string_view text) {
            (digits == text || has_only(text.substr(digits.size() + 1), "+-0123456789"));
 }
 
-bool is_yaml_date(std::string_view text) {
-    const std::string_view day = text.substr(0, text.find_first_of("Tt "));
-    return day.size() >= 8 && day.size() <= 10 && day.find('-') == 4 &&
-           std::ranges::count(day, '-') == 2 && has_only(text, "0123456789-+:. TtZ");
-}
-
 }  // namespace
 
 std::string_view setting_text(std::string_view bytes) {
@@ -171,8 +165,23 @@ bool is_stable_number(const std::string& text) {
            std::abs(number) <= exact_max && fmt::format("{}", number) == text;
 }
 
+std::optional<std::string> read_toml_number(std::string_view text) {
+    Document probe;
+    if (!has_only(text, "+-._0123456789abcdefABCDEFxoin") ||
+        parse_document(Syntax::toml, "a=" + std::string(text), &probe) || is_yaml_date(text)) {
+        return std::nullopt;
+    }
+    return probe.root()->members.front().node->text;
+}
+
 bool is_yaml_boolean(std::string_view text) {
     return is_any_word(text, {"true", "false", "yes", "no", "on", "off"});
+}
+
+bool is_yaml_date(std::string_view text) {
+    const std::string_view day = text.substr(0, text.find_first_of("Tt "));
+    return day.size() >= 8 && day.size() <= 10 && day.find('-') == 4 &&
+           std::ranges::count(day, '-') == 2 && has_only(text, "0123456789-+:. TtZ");
 }
 
 bool has_implicit_type(std::string_view text) {

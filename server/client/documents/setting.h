@@ -4,6 +4,7 @@
 // Pure functions, for any thread.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -33,8 +34,13 @@ bool is_same_setting(std::string_view stored, std::string_view written);
 // Whether a program that has only doubles would print the number back unchanged.
 bool is_stable_number(const std::string& text);
 
+// Returns what Cairn stores for a number of TOML, such as 160 for 0xA0, or nullopt for other text.
+std::optional<std::string> read_toml_number(std::string_view text);
+
 // Whether YAML 1.1 reads the text without quotes as true or false.
 bool is_yaml_boolean(std::string_view text);
+// Whether it reads the text as a date, with or without a time.
+bool is_yaml_date(std::string_view text);
 // Whether a common parser of YAML 1.1 or 1.2 reads the unquoted text as anything but a string.
 bool has_implicit_type(std::string_view text);
 // Whether the node is such a text, like False or 010, or else a date of TOML. Cairn stores these

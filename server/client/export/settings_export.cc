@@ -5,10 +5,10 @@
 #include <memory>
 #include <utility>
 
-#include "server/client/documents/setting.h"
 #include "server/client/export/defaults.h"
 #include "server/client/export/file_diff.h"
 #include "server/client/export/settings_text.h"
+#include "server/client/export/warnings.h"
 #include "server/client/files/exclude_checks.h"
 #include "server/client/files/export_folder.h"
 #include "server/client/files/git_ignored.h"
@@ -32,6 +32,8 @@ class SettingsExport {
     int run(Session& session) {
         read_template();
         Values values = take_excluded();
+        std::ranges::for_each(values,
+                              [this](const auto& each) { text_.excluded.insert(each.first); });
         // The likely cause is a misspelled prefix, or a cluster without its data.
         if (!options_.output.empty() && !folder_.allow_empty &&
             std::ranges::all_of(folders_, &Values::empty)) {
@@ -43,9 +45,12 @@ class SettingsExport {
         Values stored =
             text_.format == Format::env ? variables() : with_defaults(std::move(folders_), true);
         values.merge(stored);
-        if (file_ && !is_edited_ && !text_.as_strings) {
-            warn_of_lost_strings(values);
+        if (file_ && !is_edited_) {  // a short file of the user's can look like an export by chance
+            warn_of_lost_types(*file_, values, text_);
         }
+        warn_of_compose_variables(
+            options_.output.empty() ? options_.template_path : options_.output, file_.get(), values,
+            text_);
         std::string bytes = is_edited_ ? edited_text(*file_, selected_, std::move(values), text_)
                                        : sorted_text(std::move(values), text_);
         return options_.output.empty() ? printed(bytes) : write(std::move(bytes), session);
@@ -153,26 +158,6 @@ class SettingsExport {
             make_file_variables(options_.variables, folders_, std::move(present), faults);
         faults.throw_if_any("nothing was written");
         return variables;
-    }
-
-    // A short file of the user's can look like an export by chance.
-    void warn_of_lost_strings(const Values& values) const {
-        std::set<std::string> names;
-        Document owner;
-        for (const Entry& entry : file_->entries()) {
-            const auto value = values.find(entry.name);
-            if (entry.node != nullptr && entry.node->kind == Kind::string &&
-                value != values.end() && value->second != entry.value &&
-                read_setting(value->second, owner).kind != Kind::string) {
-                names.insert(text_.prefix + entry.name);
-            }
-        }
-        if (!names.empty()) {
-            complain(
-                "warning: the file looks like an earlier export, so it is no template, and no "
-                "longer has a string for " +
-                listed_paths(names) + "; to keep its types, name it with --template");
-        }
     }
 
     void find_secret_names() {

@@ -8,8 +8,10 @@
 #include "server/client/documents/document_writer.h"
 #include "server/client/documents/setting.h"
 #include "server/client/export/line_editor.h"
+#include "server/client/export/same_meaning.h"
 #include "server/client/export/tree_builder.h"
 #include "server/client/export/tree_editor.h"
+#include "server/client/export/warnings.h"
 #include "server/client/files/git_ignored.h"
 #include "server/client/values/listing.h"
 
@@ -19,21 +21,6 @@ namespace {
 using Roots = std::vector<const DocumentNode*>;
 
 constexpr const char* result_name = "the export";
-
-void warn_of_doubts(const TreeBuilder& builder, bool has_template) {
-    if (!builder.doubtful_types().empty()) {
-        complain("warning: the type of " + listed_paths(builder.doubtful_types()) +
-                 " is in doubt, so the export has a string; " +
-                 (has_template ? "for another type, edit the template"
-                               : "to keep the types of a file, use --template FILE"));
-    }
-    if (!builder.doubtful_keys().empty()) {
-        complain("warning: in " + listed_paths(builder.doubtful_keys()) +
-                 ", a slash may be part of a key; " +
-                 (has_template ? "check the new keys"
-                               : "to keep the keys of a file, use --template FILE"));
-    }
-}
 
 // `sync` stores a table without members as {} or as an empty value. That gives way when the table
 // gets members, unless the template has both, as keys with slashes.
@@ -74,6 +61,14 @@ void remove_missing(const ParsedFile& file, const Selection& selected, const Val
     }
 }
 
+// With --strings, a setting needs quotes even if its text is unchanged.
+bool lacks_quotes(const Entry& entry, const TextOptions& options) {
+    const std::optional<Syntax> syntax = syntax_of(options.format);
+    return options.as_strings && syntax && entry.node->is_scalar() &&
+           type_of(*syntax, *entry.node) != ValueType::string &&
+           !options.excluded.contains(entry.name);
+}
+
 Changes find_changes(const ParsedFile& file, const Selection& selected, const Values& values,
                      const TextOptions& options) {
     Changes changes{.documents = selected.documents};
@@ -85,7 +80,7 @@ Changes find_changes(const ParsedFile& file, const Selection& selected, const Va
         if (setting == selected.settings.end()) {
             changes.added.emplace_hint(changes.added.end(), name, bytes);
         } else if (const Entry& entry = *setting->second.back();
-                   !is_same_setting(bytes, entry.value)) {
+                   !is_same_setting(bytes, entry.value) || lacks_quotes(entry, options)) {
             changes.updated[entry.ordinal] = bytes;
         }
     }
@@ -107,7 +102,9 @@ void check_values(const ParsedFile& result, const Values& values, const TextOpti
             setting == found.settings.end() ? nullptr : setting->second.back();
         // NestedEdit compares lists, because TOML reorders and respells their parts.
         if (entry == nullptr || !((entry->node != nullptr && entry->node->kind == Kind::list) ||
-                                  is_same_setting(bytes, entry->value))) {
+                                  is_same_setting(bytes, entry->value) ||
+                                  (importing::is_toml_number(result.format(), *entry) &&
+                                   read_toml_number(setting_text(bytes)) == entry->value))) {
             wrong.insert(options.prefix + name);
         }
     }
@@ -145,6 +142,7 @@ class NestedEdit {
         // The lines after a block of text can become part of it. The second attempt quotes it.
         for (int attempt = 0; attempt < 2; ++attempt) {
             if (auto result = read(text(false))) {
+                warn_of_copied_merges();
                 return *std::move(result);
             }
         }
@@ -159,7 +157,15 @@ class NestedEdit {
     }
 
  private:
-    std::string text(bool rewrites) const {
+    void warn_of_copied_merges() const {
+        if (!copied_merges_.empty()) {
+            complain("warning: the merge " + listed_paths(copied_merges_) +
+                     " now has a copy instead of an alias, because it would otherwise get other "
+                     "settings than Cairn has; it no longer follows its anchor");
+        }
+    }
+
+    std::string text(bool rewrites) {
         const Roots& roots = file_.document().roots();
         TextEdits edits(file_.text());
         if (roots.empty()) {
@@ -177,7 +183,7 @@ class NestedEdit {
                 edits.replace(begin, is_yaml ? edits.next_line(old.span.end) : file_.text().size(),
                               "");
             } else if (syntax_ == Syntax::yaml) {
-                edit_yaml(old, *wanted_[i], requoted_, edits);
+                copied_merges_.merge(edit_yaml(old, *wanted_[i], requoted_, edits));
             } else {
                 (syntax_ == Syntax::json ? edit_json : edit_toml)(old, *wanted_[i], edits);
             }
@@ -213,47 +219,8 @@ class NestedEdit {
     Syntax syntax_;
     Roots wanted_;
     std::set<const DocumentNode*> requoted_;
+    std::set<std::string> copied_merges_;
 };
-
-// The libraries named dotenv differ from Docker Compose and shells, and no spelling suits them all.
-void check_for_dotenv(const ParsedFile& before, const ParsedFile& result) {
-    std::set<std::string_view> old_texts;
-    for (const Entry& entry : before.entries()) {
-        old_texts.insert(entry.value_span.in(before.text()));
-    }
-    std::set<std::string> doubtful;
-    const Entry* unclosed = nullptr;
-    for (const Entry& entry : result.entries()) {
-        const std::string_view text = entry.value_span.in(result.text());
-        if (old_texts.contains(text)) {
-            unclosed = text.ends_with("\\\"") ? &entry : unclosed;
-            continue;
-        }
-        if (unclosed != nullptr && text.find('\n', text.find('"')) != std::string_view::npos) {
-            complain("warning: python-dotenv would read the lines of " +
-                     server::in_quotes(entry.name) + " as variables, because " +
-                     server::in_quotes(unclosed->name) + " ends with a backslash");
-        }
-        unclosed = text.ends_with("\\\"") ? &entry : unclosed;
-        if (text.find("${") != std::string_view::npos ||
-            text.find(text.starts_with('"') ? "\\" : "\\\\") != std::string_view::npos) {
-            doubtful.insert(entry.name);
-        }
-    }
-    if (!doubtful.empty()) {
-        complain("warning: .env parsers disagree about " + listed_paths(doubtful) +
-                 "; the spelling is that of Docker Compose");
-    }
-}
-
-void warn_of_slashes(const Values& added, const TextOptions& options) {
-    const auto nested = std::ranges::find_if(
-        added, [](const auto& value) { return value.first.find('/') != std::string::npos; });
-    if (options.format == Format::properties && nested != added.end()) {
-        complain("warning: a key such as " + server::in_quotes(nested->first) +
-                 " keeps its slash in properties; for nested settings, use --format yaml");
-    }
-}
 
 }  // namespace
 
@@ -316,10 +283,11 @@ std::string edited_text(const ParsedFile& file, const Selection& selected, Value
                                               file.format());
         warn_of_slashes(changes.added, options);
         if (file.format() == Format::env) {
-            check_for_dotenv(file, *result);
+            warn_of_dotenv_parsers(file, *result);
         }
     }
     check_values(*result, values, options);
+    warn_of_other_profiles(file, *result, options);
     return result->bytes();
 }
 

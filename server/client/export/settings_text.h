@@ -3,6 +3,7 @@
 // For the main thread. Prints warnings, and throws Failure.
 #pragma once
 
+#include <set>
 #include <string>
 
 #include "server/client/export/parsed_file.h"
@@ -14,6 +15,7 @@ struct TextOptions {
     std::string prefix;  // only messages show it
     importing::Profiles profiles;
     bool as_strings = false;
+    std::set<std::string> excluded;  // the template's settings that stay as they are
 };
 
 // Returns a file with sorted keys. For .env, `values` has the names of the variables.

@@ -1,7 +1,7 @@
 #include "server/client/export/tree_builder.h"
 
 #include <algorithm>
-#include <cstdlib>
+#include <utility>
 
 #include "fsm/text.h"
 #include "server/client/documents/setting.h"
@@ -66,18 +66,6 @@ class SlashedKeys {
     MembersByKey inner_;
 };
 
-bool have_same_toml_members(const DocumentNode& wanted, const DocumentNode& found) {
-    const MembersByKey others = members_by_key(found);
-    const Member* last = found.members.data();
-    return std::ranges::all_of(wanted.members, [&](const Member& member) {
-        const auto other = others.find(member.key);
-        const bool has_position = member.node->is_scalar() && member.node->style != Style::any;
-        return other != others.end() &&
-               have_same_meaning(Syntax::toml, *member.node, *other->second->node) &&
-               (!has_position || std::exchange(last, other->second) <= other->second);
-    });
-}
-
 }  // namespace
 
 void TreeBuilder::refuse(const std::string& name, const std::string& cause) const {
@@ -95,11 +83,8 @@ const DocumentNode& TreeBuilder::leaf(const std::string& name, const std::string
     if (syntax_ == Syntax::toml && has_null(node)) {
         refuse(name, "is a list with null, which TOML doesn't have");
     }
-    const bool was_string =
-        old != nullptr && old->kind == Kind::string && old->style != Style::plain;
-    if (node.kind == Kind::string && node.style == Style::any && !was_string && !as_strings_ &&
-        has_implicit_type(node.text)) {
-        doubtful_types_.insert(prefix_ + name);
+    if (const std::optional<TypeNote> note = note_on_type(syntax_, old, node, as_strings_)) {
+        type_notes_[*note].insert(prefix_ + name);
     }
     return node;
 }
@@ -235,39 +220,6 @@ std::vector<const DocumentNode*> TreeBuilder::revise(const ParsedFile& file,
         roots[root_] = revise_table(*roots[root_], "", changes, 1);
     }
     return roots;
-}
-
-bool have_same_meaning(Syntax syntax, const DocumentNode& wanted, const DocumentNode& found,
-                       std::set<const DocumentNode*>* other_texts) {
-    const auto tag_of = [](const DocumentNode& node) {
-        return std::string_view(node.tag == nullptr ? "" : node.tag);
-    };
-    if (wanted.kind != found.kind || wanted.members.size() != found.members.size() ||
-        tag_of(wanted) != tag_of(found) ||
-        is_implicitly_typed(wanted) != is_implicitly_typed(found)) {
-        return false;
-    }
-    if (wanted.kind == Kind::string && wanted.text != found.text && other_texts != nullptr) {
-        other_texts->insert(&wanted);
-        return true;
-    }
-    if (wanted.is_scalar()) {
-        // The reader of TOML respells a number such as 1.50 or 1e3.
-        return wanted.kind == Kind::null || wanted.text == found.text ||
-               (syntax == Syntax::toml && wanted.kind == Kind::literal &&
-                !is_yaml_boolean(wanted.text) &&
-                std::strtod(wanted.text.c_str(), nullptr) ==
-                    std::strtod(found.text.c_str(), nullptr));
-    }
-    if (syntax == Syntax::toml && wanted.kind == Kind::table) {
-        return have_same_toml_members(wanted, found);
-    }
-    return std::ranges::equal(
-        in_reading_order(wanted), in_reading_order(found), [&](const Member* a, const Member* b) {
-            return a->key == b->key &&
-                   (a->is_key_plain == b->is_key_plain || !has_implicit_type(a->key)) &&
-                   have_same_meaning(syntax, *a->node, *b->node, other_texts);
-        });
 }
 
 }  // namespace cairn::client::exporting

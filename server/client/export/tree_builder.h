@@ -10,8 +10,11 @@
 #include <vector>
 
 #include "server/client/export/parsed_file.h"
+#include "server/client/export/value_types.h"
 
 namespace cairn::client::exporting {
+
+using NamesByNote = std::map<TypeNote, std::set<std::string>>;
 
 class TreeBuilder {
  public:
@@ -25,8 +28,8 @@ class TreeBuilder {
     // list or table is a copy with its style; a new one has Style::any.
     std::vector<const DocumentNode*> revise(const ParsedFile& file, const Changes& changes);
 
-    // The values that became strings, although they look like something else.
-    const std::set<std::string>& doubtful_types() const { return doubtful_types_; }
+    // The full names of the values about whose type the user should hear.
+    const NamesByNote& type_notes() const { return type_notes_; }
     // The values in whose name a slash may or may not separate two keys.
     const std::set<std::string>& doubtful_keys() const { return doubtful_keys_; }
 
@@ -50,13 +53,8 @@ class TreeBuilder {
     std::map<std::pair<std::size_t, std::string>, Additions> additions_;
     std::size_t root_ = 0;     // the position of the root that is being revised
     std::size_t ordinal_ = 0;  // of the next setting
-    std::set<std::string> doubtful_types_;
+    NamesByNote type_notes_;
     std::set<std::string> doubtful_keys_;
 };
-
-// Whether programs read the same values, types and order from both. In TOML, the syntax decides
-// where tables go. With `other_texts`, strings may differ, and it gets those of `wanted` that do.
-bool have_same_meaning(Syntax syntax, const DocumentNode& wanted, const DocumentNode& found,
-                       std::set<const DocumentNode*>* other_texts = nullptr);
 
 }  // namespace cairn::client::exporting

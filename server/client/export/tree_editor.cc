@@ -75,11 +75,15 @@ FlowEditor::Item FlowEditor::locate(const DocumentNode& parent, const Member& me
     return item;
 }
 
+std::string FlowEditor::line_of(const DocumentNode& node) const {
+    return inline_text(syntax_, node);
+}
+
 std::string FlowEditor::value_text(const DocumentNode& node,
                                    std::optional<std::string_view> indent) const {
     return syntax_ == Syntax::json && indent && node.is_folder()
                ? with_hanging_indent(indented_json(node, step_.empty() ? "  " : step_), *indent)
-               : inline_text(syntax_, node);
+               : line_of(node);
 }
 
 std::string FlowEditor::member_text(const DocumentNode& parent, const Member& member,

@@ -13,8 +13,9 @@ namespace cairn::client::exporting {
 void edit_json(const DocumentNode& old, const DocumentNode& wanted, TextEdits& edits);
 void edit_toml(const DocumentNode& old, const DocumentNode& wanted, TextEdits& edits);
 // It writes the strings `requoted` of the wanted tree in double quotes, even if they are unchanged.
-void edit_yaml(const DocumentNode& old, const DocumentNode& wanted,
-               const std::set<const DocumentNode*>& requoted, TextEdits& edits);
+// Returns the names of the merge keys in which a copy has replaced an alias.
+std::set<std::string> edit_yaml(const DocumentNode& old, const DocumentNode& wanted,
+                                const std::set<const DocumentNode*>& requoted, TextEdits& edits);
 
 // A member before and after the edit. `old` is null for a new one, and `wanted` for a removed one.
 struct MemberPair {
@@ -56,6 +57,7 @@ class FlowEditor {
         std::optional<std::string_view> indent;
     };
 
+    virtual std::string line_of(const DocumentNode& node) const;
     Item locate(const DocumentNode& parent, const Member& member) const;
     std::string value_text(const DocumentNode& node, std::optional<std::string_view> indent) const;
     std::string member_text(const DocumentNode& parent, const Member& member,

@@ -4,58 +4,11 @@
 #include <cctype>
 #include <utility>
 
-#include "server/base/flag_text.h"
 #include "server/client/documents/setting.h"
+#include "server/client/export/value_types.h"
 
 namespace cairn::client::exporting {
 namespace {
-
-// Returns "9.9" for 1.10, and "09" for 0644, whose zero makes it octal.
-std::string number_shape(std::string_view text) {
-    text.remove_prefix(text.starts_with('-') ? 1 : 0);
-    const bool is_hex = text.starts_with("0x");
-    std::string shape =
-        text.starts_with('0') && text.find_first_of(".:") == std::string_view::npos && text != "0"
-            ? "0"
-            : "";
-    for (const char letter : text) {
-        const auto byte = static_cast<unsigned char>(letter);
-        if (letter != '_' && (is_hex ? std::isxdigit(byte) : std::isdigit(byte)) == 0) {
-            shape += letter;
-        } else if (!shape.ends_with('9')) {
-            shape += '9';
-        }
-    }
-    return shape;
-}
-
-// Whether `text` without quotes would have the type of `old`, which isn't a string.
-bool has_same_type(const std::string& old, const std::string& text) {
-    if (is_yaml_boolean(old)) {
-        // YAML 1.2 reads yes and no as strings, so they replace only each other.
-        return server::flag_switch(text).has_value() ||
-               (is_yaml_boolean(text) && !server::flag_switch(old).has_value());
-    }
-    const std::string shape = number_shape(text);
-    // A long integer loses digits in some programs, unless the template shows that they take one.
-    return has_implicit_type(text) && shape == number_shape(old) &&
-           (shape != "9" || !is_stable_number(old));
-}
-
-// Returns the scalar that `text` is without quotes, if `sync` would store the same text for it.
-std::optional<DocumentNode> unquoted(Syntax syntax, const std::string& text) {
-    Document probe;
-    // libyaml doesn't check dates, but other parsers refuse a file with an impossible one.
-    const bool is_bad_date =
-        text.find('-') == 4 && parse_document(Syntax::toml, "a=" + text, nullptr);
-    if (is_bad_date ||
-        parse_document(syntax, syntax == Syntax::toml ? "a=" + text : "{\"a\": " + text + "}",
-                       &probe)) {
-        return std::nullopt;
-    }
-    const DocumentNode& node = *probe.root()->members.front().node;
-    return node.text == text && node.kind != Kind::null ? std::optional(node) : std::nullopt;
-}
 
 // The items of a list as JSON, and how often each is still to come.
 class ItemCursor {
@@ -85,27 +38,23 @@ class ValueRevision {
  public:
     ValueRevision(Syntax syntax, Document& owner) : syntax_(syntax), owner_(owner) {}
 
-    const DocumentNode& revise(const DocumentNode& old, std::string_view bytes, bool as_string) {
-        if (is_string(old)) {
+    const DocumentNode& node_for(const DocumentNode& old, std::string_view bytes, bool as_string) {
+        if (is_quoted_string(syntax_, old)) {
             const std::string_view text = setting_text(bytes);
             return string_like(
                 old, std::string(text.empty() || old.text.ends_with('\n') ? bytes : text));
         }
         const DocumentNode& fresh = read_setting(bytes, owner_, as_string);
         if (fresh.is_scalar()) {
-            return as_string ? fresh : typed_like(old, fresh);
+            return as_string && type_of(syntax_, old) != ValueType::string
+                       ? fresh
+                       : scalar_like(old, fresh);
         }
         remember_parts("", old);
         return revise_part("", &old, fresh);
     }
 
  private:
-    bool is_string(const DocumentNode& node) const {
-        const std::string_view tag = node.tag == nullptr ? "str" : node.tag;
-        return node.kind == Kind::string && (tag == "str" || tag == "binary") &&
-               (syntax_ == Syntax::toml ? node.style != Style::plain : !is_implicitly_typed(node));
-    }
-
     const DocumentNode& string_like(const DocumentNode& old, std::string text) {
         const bool keeps_tag =
             old.tag != nullptr && std::ranges::all_of(text, [](unsigned char letter) {
@@ -121,14 +70,19 @@ class ValueRevision {
                            .tag = keeps_tag ? old.tag : nullptr});
     }
 
-    // The dashboard turns True into False, which must not become a string.
-    const DocumentNode& typed_like(const DocumentNode& old, const DocumentNode& fresh) {
-        std::optional<DocumentNode> node;
-        if (fresh.kind == Kind::string && old.is_scalar() && old.kind != Kind::null &&
-            has_same_type(old.text, fresh.text)) {
-            node = unquoted(syntax_, fresh.text);
+    // `fresh` has the type that it would get without a template.
+    const DocumentNode& scalar_like(const DocumentNode& old, const DocumentNode& fresh) {
+        if (fresh.kind != Kind::string) {
+            return fresh;
         }
-        return node ? owner_.own(*std::move(node)) : fresh;
+        if (std::optional<DocumentNode> typed = with_type_of(syntax_, old, fresh.text)) {
+            return owner_.own(*std::move(typed));
+        }
+        // Quotes that YAML doesn't need would keep a mistyped number a string for good.
+        const bool keeps_style =
+            type_of(syntax_, old) == ValueType::string ||
+            (syntax_ == Syntax::yaml && old.style == Style::plain && old.tag == nullptr);
+        return keeps_style ? string_like(old, fresh.text) : fresh;
     }
 
     void remember_parts(const std::string& key, const DocumentNode& node) {
@@ -154,9 +108,7 @@ class ValueRevision {
             old = &owner_.own({.kind = fresh.kind});
         }
         if (fresh.is_scalar()) {
-            return fresh.kind != Kind::string ? fresh
-                   : is_string(*old)          ? string_like(*old, fresh.text)
-                                              : typed_like(*old, fresh);
+            return scalar_like(*old, fresh);
         }
         DocumentNode& revised = owner_.own(*old);
         revised.members =
@@ -223,7 +175,7 @@ class ValueRevision {
 
 const DocumentNode& revise_value(Syntax syntax, const DocumentNode& old, std::string_view bytes,
                                  bool as_string, Document& owner) {
-    return ValueRevision(syntax, owner).revise(old, bytes, as_string);
+    return ValueRevision(syntax, owner).node_for(old, bytes, as_string);
 }
 
 }  // namespace cairn::client::exporting

@@ -1,4 +1,5 @@
-// Gives the new value of a setting the types and styles of the template. For one thread.
+// Spells the new value of a setting as a person would type it in its place in the template.
+// For one thread.
 #pragma once
 
 #include <string_view>

@@ -3,8 +3,9 @@
 #include <utility>
 
 #include "server/client/documents/document_writer.h"
-#include "server/client/export/tree_builder.h"
+#include "server/client/export/same_meaning.h"
 #include "server/client/export/yaml_merges.h"
+#include "server/client/export/yaml_spelling.h"
 
 namespace cairn::client::exporting {
 namespace {
@@ -17,12 +18,22 @@ struct BlockEntry {
     bool is_item;
 };
 
+struct BlockValue {
+    std::string head;   // what follows the key in its line
+    std::string lines;  // those below it, without their indentation
+};
+
 // It visits unchanged parts too, in the order of the text, because an alias in them may name an
 // anchor that has changed.
 class YamlEditor final : public FlowEditor {
  public:
     YamlEditor(TextEdits& edits, const std::set<const DocumentNode*>& requoted)
-        : FlowEditor(Syntax::yaml, edits), text_(edits.text()), requoted_(requoted) {}
+        : FlowEditor(Syntax::yaml, edits),
+          text_(edits.text()),
+          requoted_(requoted),
+          spelling_(text_, requoted) {}
+
+    std::set<std::string> take_copied_merges() { return std::move(copied_merges_); }
 
     // This is for the root, and for values in brackets.
     void edit_value(const Member& old, const DocumentNode& wanted) override {
@@ -31,24 +42,54 @@ class YamlEditor final : public FlowEditor {
             const bool lacks_colon =
                 span.begin == span.end &&
                 text_.substr(0, span.begin).find(':', old.key_span.end) == std::string_view::npos;
-            edits_.replace(span.begin, span.end,
-                           (lacks_colon ? ": " : "") + keep_anchor(old, wanted) +
-                               inline_text(Syntax::yaml, styled(wanted)));
+            edits_.replace(
+                span.begin, span.end,
+                (lacks_colon ? ": " : "") + keep_anchor(old, wanted) + spelling_.line(wanted));
         }
     }
 
  private:
+    std::string line_of(const DocumentNode& node) const override { return spelling_.line(node); }
+
+    bool can_alias_stay(const DocumentNode& old, const DocumentNode& wanted) const {
+        const auto anchor = anchors_.find(&old);
+        // The anchor of a key has no entry.
+        const DocumentNode* const content = anchor != anchors_.end() ? anchor->second
+                                            : old.has_anchor         ? nullptr
+                                                                     : &old;
+        return content == &wanted ||
+               (content != nullptr && have_same_meaning(Syntax::yaml, wanted, *content));
+    }
+
+    void note_copied_merge() {
+        std::string name;
+        for (const Member* const member : path_) {
+            name += member->is_merge_key || member->key.empty() ? "" : member->key + "/";
+        }
+        copied_merges_.insert(name + "<<");
+    }
+
+    // Whether a list such as [*a, *b] gets a copy that could keep its bytes only outside of it.
+    bool needs_lines(const Member& merge_key, const DocumentNode& wanted) const {
+        const std::vector<Member>& sources = merge_key.node->members;
+        return merge_key.is_merge_key && !merge_key.is_alias() && wanted.kind == Kind::list &&
+               wanted.style == Style::flow &&
+               std::ranges::any_of(wanted.members, [&](const Member& source) {
+                   return source.is_alias() && !spelling_.fits_in_brackets(*source.node) &&
+                          !can_alias_stay(*sources.at(source.origin - 1).node, *source.node);
+               });
+    }
+
     // Returns false, without an edit, if the value must be replaced.
     bool edit_in_place(const Member& member, const DocumentNode& wanted) {
         const DocumentNode& old = *member.node;
         if (member.is_alias()) {
-            const auto anchor = anchors_.find(&old);
-            // The anchor of a key has no entry.
-            const DocumentNode* const content = anchor != anchors_.end() ? anchor->second
-                                                : old.has_anchor         ? nullptr
-                                                                         : &old;
-            return content == &wanted ||
-                   (content != nullptr && have_same_meaning(Syntax::yaml, wanted, *content));
+            const bool stays = can_alias_stay(old, wanted);
+            if (!stays && (member.is_merge_key ||
+                           (member.key.empty() && !path_.empty() && path_.back()->is_merge_key))) {
+                note_copied_merge();
+            }
+            return stays;
         }
         const bool is_block =
             old.style == Style::block && is_revision(old, wanted) && !wanted.members.empty();
@@ -57,11 +98,13 @@ class YamlEditor final : public FlowEditor {
             is_in_list_ = is_in_list_ || (old.kind == Kind::list && !member.is_merge_key);
             const MemberPairs pairs =
                 pair_written_members(old, wanted, anchors_, is_in_list_, owner_);
+            path_.push_back(&member);
             if (is_block) {
                 edit_block(old, pairs);
             } else {
                 edit_flow(old, pairs);
             }
+            path_.pop_back();
             is_in_list_ = was_in_list;
         } else if (&old != &wanted || requoted_.contains(&wanted)) {
             return false;
@@ -72,40 +115,15 @@ class YamlEditor final : public FlowEditor {
         return true;
     }
 
-    // Returns the anchor and the tag that a node begins with, if any.
-    std::vector<TextSpan> properties_of(const DocumentNode& node) const {
-        std::vector<TextSpan> properties((node.has_anchor ? 1U : 0U) +
-                                         (node.tag != nullptr ? 1U : 0U));
-        std::size_t at = node.span.begin;
-        for (TextSpan& property : properties) {
-            property = TextSpan::of(
-                at, std::min<std::size_t>(text_.find_first_of(" \t\n", at), node.span.end));
-            at = skip_blanks(Syntax::yaml, text_, property.end);
-        }
-        return properties;
-    }
-
-    std::size_t content_begin(const DocumentNode& node) const {
-        const std::vector<TextSpan> properties = properties_of(node);
-        return properties.empty() ? node.span.begin
-                                  : skip_blanks(Syntax::yaml, text_, properties.back().end);
-    }
-
     // Returns the anchor that the replacement inherits, with a space after it.
     std::string keep_anchor(const Member& old, const DocumentNode& wanted) {
-        for (const TextSpan property : properties_of(*old.node)) {
+        for (const TextSpan property : spelling_.properties_of(*old.node)) {
             if (!old.is_alias() && property.in(text_).starts_with('&')) {
                 anchors_[old.node] = &wanted;
                 return std::string(property.in(text_)) + " ";
             }
         }
         return "";
-    }
-
-    DocumentNode styled(const DocumentNode& node) const {
-        DocumentNode copy = node;
-        copy.style = requoted_.contains(&node) ? Style::double_quoted : node.style;
-        return copy;
     }
 
     // `begin` is where the parent's content begins.
@@ -121,7 +139,7 @@ class YamlEditor final : public FlowEditor {
     }
 
     void edit_block(const DocumentNode& old, const MemberPairs& pairs) {
-        const std::size_t begin = content_begin(old);
+        const std::size_t begin = spelling_.content_begin(old);
         const std::string indent(begin - edits_.line_start(begin), ' ');
         // After a dash, the first member has no line of its own, so its successor moves up.
         bool is_after_dash = !edits_.indent_before(begin);
@@ -130,7 +148,8 @@ class YamlEditor final : public FlowEditor {
         for (const auto [before, after] : pairs) {
             if (before == nullptr) {
                 const std::string lines = with_hanging_indent(
-                    block_yaml({.kind = old.kind, .members = {*after}}, step_columns_), indent);
+                    spelling_.lines({.kind = old.kind, .members = {*after}}, step_columns_),
+                    indent);
                 if (is_after_dash) {
                     leading += lines + indent;
                 } else {
@@ -147,9 +166,7 @@ class YamlEditor final : public FlowEditor {
                     edits_.replace(begin, end, leading);
                 }
                 learn_step(*before, entry);
-                if (!edit_in_place(*before, *after->node)) {
-                    replace_value(*before, *after->node, entry);
-                }
+                edit_entry(*before, *after->node, entry);
                 insert_at = edits_.next_line(before->value_span().end);
             } else if (!is_after_dash) {
                 edits_.remove_lines(entry.begin, before->value_span().end);
@@ -160,31 +177,39 @@ class YamlEditor final : public FlowEditor {
         }
     }
 
+    void edit_entry(const Member& old, const DocumentNode& wanted, const BlockEntry& entry) {
+        if (needs_lines(old, wanted)) {
+            note_copied_merge();
+            replace_value(old, wanted, entry, {"", spelling_.lines(wanted, step_columns_)});
+        } else if (!edit_in_place(old, wanted)) {
+            replace_value(old, wanted, entry, spell(old, wanted));
+        }
+    }
+
     void learn_step(const Member& member, const BlockEntry& entry) {
         if (!entry.is_item && !member.is_alias() && member.node->is_folder() &&
             member.node->style == Style::block) {
-            const std::size_t inner = content_begin(*member.node);
+            const std::size_t inner = spelling_.content_begin(*member.node);
             step_columns_ =
                 std::clamp<std::size_t>(inner - edits_.line_start(inner) - entry.column, 2, 8);
         }
     }
 
     // The comment in the line of the key stays.
-    void replace_value(const Member& old, const DocumentNode& wanted, const BlockEntry& entry) {
+    void replace_value(const Member& old, const DocumentNode& wanted, const BlockEntry& entry,
+                       const BlockValue& value) {
         const TextSpan span = old.value_span();
         std::size_t end = span.end;
         std::size_t column = entry.column + step_columns_;
-        char indicator = '|';
-        if (const std::size_t content = content_begin(*old.node);
+        if (const std::size_t content = spelling_.content_begin(*old.node);
             !old.is_alias() && old.node->style == Style::block) {
             if (old.node->is_scalar()) {
                 end = std::min(text_.find_first_of(" \t\n", content), end);
                 const std::size_t first = text_.find_first_not_of(" \n", edits_.line_end(content));
                 column = first < span.end ? first - edits_.line_start(first) : column;
-                indicator = text_[content];
             } else if (edits_.indent_before(content)) {
                 end = content == span.begin ? entry.after_marker
-                                            : properties_of(*old.node).back().end;
+                                            : spelling_.properties_of(*old.node).back().end;
             }
             if (edits_.line_end(end) < span.end) {
                 edits_.remove_lines(old.node->is_scalar() ? edits_.next_line(end) : content,
@@ -192,7 +217,7 @@ class YamlEditor final : public FlowEditor {
             }
         }
         const std::string anchor = keep_anchor(old, wanted);
-        const auto [head, lines] = spell(styled(wanted), old.is_alias(), indicator);
+        const auto& [head, lines] = value;
         if (entry.is_item && head.empty() && anchor.empty() && wanted.tag == nullptr) {
             edits_.replace(entry.after_marker, end,
                            " " + with_hanging_indent(lines.substr(0, lines.size() - 1),
@@ -208,23 +233,34 @@ class YamlEditor final : public FlowEditor {
         edits_.insert_lines(edits_.next_line(end), indent + with_hanging_indent(lines, indent));
     }
 
-    // Returns what follows the key in its line, and the lines below it.
-    std::pair<std::string, std::string> spell(const DocumentNode& node, bool was_alias,
-                                              char indicator) const {
-        if (!node.is_scalar()) {
-            if (node.members.empty() || node.style == Style::flow ||
-                (node.kind == Kind::list && !was_alias)) {
-                return {inline_text(Syntax::yaml, node), ""};
+    BlockValue spell(const Member& old, const DocumentNode& wanted) const {
+        if (!wanted.is_scalar()) {
+            const bool prefers_brackets =
+                wanted.style == Style::flow || (wanted.kind == Kind::list && !old.is_alias());
+            if (wanted.members.empty() ||
+                (prefers_brackets && spelling_.fits_in_brackets(wanted))) {
+                return {spelling_.line(wanted), ""};
             }
-            return {"", block_yaml(node, step_columns_)};
+            return {"", spelling_.lines(wanted, step_columns_)};
         }
+        if (const std::string bytes = spelling_.bytes_of(wanted).value_or(""); !bytes.empty()) {
+            const std::size_t end = bytes.find('\n');
+            return {bytes.substr(0, end),
+                    end == std::string::npos ? "" : bytes.substr(end + 1) + "\n"};
+        }
+        DocumentNode node = wanted;
+        node.style = requoted_.contains(&wanted) ? Style::double_quoted : node.style;
         const std::string& text = node.text;
         if (node.style == Style::block && node.tag == nullptr &&
             text.find_first_not_of(" \t\n") == 0 && !text.ends_with("\n\n") &&
             has_only_printable(text, "\n\t")) {
-            const std::string head(1, text.find('\n') < text.size() - 1 ? '|' : indicator);
-            return text.ends_with('\n') ? std::pair(head, text)
-                                        : std::pair(head + "-", text + "\n");
+            const bool can_stay_folded = !old.is_alias() && old.node->is_scalar() &&
+                                         old.node->style == Style::block &&
+                                         text.find('\n') >= text.size() - 1;
+            const std::string head(
+                1, can_stay_folded ? text_[spelling_.content_begin(*old.node)] : '|');
+            return text.ends_with('\n') ? BlockValue{head, text}
+                                        : BlockValue{head + "-", text + "\n"};
         }
         const std::string line = block_yaml(node);
         return {line.substr(0, line.find('\n')), ""};
@@ -232,6 +268,9 @@ class YamlEditor final : public FlowEditor {
 
     std::string_view text_;
     const std::set<const DocumentNode*>& requoted_;
+    const YamlSpelling spelling_;
+    std::vector<const Member*> path_;  // the lists and tables that are being edited
+    std::set<std::string> copied_merges_;
     Document owner_;
     Anchors anchors_;
     bool is_in_list_ = false;
@@ -240,9 +279,11 @@ class YamlEditor final : public FlowEditor {
 
 }  // namespace
 
-void edit_yaml(const DocumentNode& old, const DocumentNode& wanted,
-               const std::set<const DocumentNode*>& requoted, TextEdits& edits) {
-    YamlEditor(edits, requoted).edit_value({.node = &old}, wanted);
+std::set<std::string> edit_yaml(const DocumentNode& old, const DocumentNode& wanted,
+                                const std::set<const DocumentNode*>& requoted, TextEdits& edits) {
+    YamlEditor editor(edits, requoted);
+    editor.edit_value({.node = &old}, wanted);
+    return editor.take_copied_merges();
 }
 
 }  // namespace cairn::client::exporting

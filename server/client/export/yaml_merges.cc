@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "server/client/export/tree_builder.h"
+#include "server/client/export/same_meaning.h"
 
 namespace cairn::client::exporting {
 namespace {

@@ -150,24 +150,33 @@ void hide_ignored_settings(const FolderOptions& options, SyncPlan& plan) {
     }
 }
 
-// Drops the excluded settings. A value that an export would write as the file has it counts as
-// unchanged, such as a list with another layout, or a line that `echo` has ended.
-void match_settings(IgnoreRules& rules, const StoredValues& values, FolderFiles& settings) {
-    std::erase_if(settings, [&](const auto& each) { return rules.excludes(each.first, false); });
-    std::set<std::string> padded;
+// A list that only has another layout counts as unchanged, because exports and imports give lists
+// their own. A line that `echo` has ended, or a number that TOML respells, is written again, since
+// readers get its bytes. But it is no drift, because an export wouldn't change the file for it.
+void match_settings(const StoredValues& values, const std::set<std::string>& toml_numbers,
+                    bool is_dry_run, FolderFiles& settings) {
+    std::set<std::string> respelled;
     for (auto& [rest, bytes] : settings) {
-        if (const auto stored = values.find(rest); stored != values.end() &&
-                                                   stored->second.bytes != bytes &&
-                                                   is_same_setting(stored->second.bytes, bytes)) {
-            if (!starts_like_json(bytes)) {
-                padded.insert(rest);
-            }
-            bytes = stored->second.bytes;
+        const auto stored = values.find(rest);
+        if (stored == values.end() || stored->second.bytes == bytes) {
+            continue;
+        }
+        const std::string& old = stored->second.bytes;
+        Document owner;
+        const bool is_same =
+            is_same_setting(old, bytes) ||
+            (toml_numbers.contains(rest) && read_toml_number(setting_text(old)) == bytes);
+        if (is_same && parse_list_value(old, owner) != nullptr) {
+            bytes = old;
+        } else if (is_same && is_dry_run) {
+            respelled.insert(rest);
+            bytes = old;
         }
     }
-    if (!padded.empty()) {
-        complain("sync keeps the line end or other white space around " + listed_paths(padded) +
-                 ", which run and export ignore; to remove it, use cairn set");
+    if (!respelled.empty()) {
+        complain("only white space or the spelling of a number differs in " +
+                 listed_paths(respelled) +
+                 ", which is no drift; without --dry-run, sync stores the file's text");
     }
 }
 
@@ -230,13 +239,13 @@ int apply_sync_plan(const SyncPlan& plan, const FolderFiles& files, const Stored
 
 }  // namespace
 
-int sync_folder(const FolderOptions& options, FolderFiles settings, const PlanOptions& writing,
-                Session& session) {
+int sync_folder(const FolderOptions& options, importing::NamedSettings settings,
+                const PlanOptions& writing, Session& session) {
     Faults faults;
     Faults rule_faults;
     IgnoreRules rules(options.root(), ignore_file_name, options.excluded, rule_faults);
-    FolderFiles files =
-        options.file.empty() ? read_folder(options.directory, rules, faults) : std::move(settings);
+    FolderFiles files = options.file.empty() ? read_folder(options.directory, rules, faults)
+                                             : std::move(settings.values);
     for (const auto& [rest, bytes] : files) {
         if (options.prefix.empty() && rest.empty()) {
             faults.add("a setting has an empty name");
@@ -249,7 +258,8 @@ int sync_folder(const FolderOptions& options, FolderFiles settings, const PlanOp
     check_exclusions(options, rules, values, files);
     std::erase_if(values, [&](const auto& value) { return rules.excludes(value.first, false); });
     if (!options.file.empty()) {
-        match_settings(rules, values, files);
+        std::erase_if(files, [&](const auto& each) { return rules.excludes(each.first, false); });
+        match_settings(values, settings.toml_numbers, options.dry_run, files);
     }
     rule_faults.throw_if_any("nothing was changed");
     // The likely cause is a volume that isn't mounted, or a failed checkout.

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "raft/base/descriptor.h"
+#include "server/client/documents/setting.h"
 #include "server/client/import/decoding.h"
 #include "server/client/import/detection.h"
 #include "server/client/terminal/output.h"
@@ -74,11 +75,17 @@ std::uint64_t read_entries(Format format, const Spool& text, const Profiles& pro
     return 0;
 }
 
-std::map<std::string, std::string> read_settings_by_name(const std::string& path,
-                                                         const std::string& format,
-                                                         const Profiles& profiles) {
+bool is_toml_number(Format format, const Entry& entry) {
+    return format == Format::toml && entry.node->style == DocumentNode::Style::plain &&
+           read_toml_number(entry.node->text).has_value();
+}
+
+NamedSettings read_settings_by_name(const std::string& path, const std::string& format,
+                                    const Profiles& profiles) {
     InputReport report(path == "-" ? "" : path);
-    std::map<std::string, std::string> values;
+    const Spool text = read_input(report);
+    const Detected found = detect_settings_format(format, text, report);
+    NamedSettings settings;
     std::uint64_t total_bytes = 0;
     const auto add = [&](Entry& entry) {
         total_bytes += held_bytes(entry.name.size(), entry.value.size());
@@ -86,11 +93,12 @@ std::map<std::string, std::string> read_settings_by_name(const std::string& path
             throw Failure(report.source() + " is too large for the memory of this machine");
         }
         if (!is_folder_marker(entry.name, entry.value)) {
-            values[entry.name] = std::move(entry.value);
+            if (is_toml_number(found.format, entry)) {
+                settings.toml_numbers.insert(entry.name);
+            }
+            settings.values[entry.name] = std::move(entry.value);
         }
     };
-    const Spool text = read_input(report);
-    const Detected found = detect_settings_format(format, text, report);
     if (!found.note.empty()) {
         complain(found.note);
     }
@@ -104,7 +112,7 @@ std::map<std::string, std::string> read_settings_by_name(const std::string& path
                       "add --format json");
     }
     print_report(report);
-    return values;
+    return settings;
 }
 
 }  // namespace cairn::client::importing

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <set>
+#include <tuple>
 #include <utility>
 
 #include <boost/algorithm/string/classification.hpp>
@@ -279,6 +280,23 @@ std::vector<EntryRange> apply_documents(std::vector<Entry> entries, const Profil
                                         bool are_properties, const EntrySink& sink,
                                         InputReport& report) {
     return DocumentMerger(std::move(entries), report).apply(profiles, are_properties, sink);
+}
+
+std::set<std::string> profiles_of(const std::vector<Entry>& entries) {
+    ProfileNames named;
+    bool has_documents = false;
+    for (const Entry& entry : entries) {
+        has_documents =
+            has_documents || (entry.start != Entry::Start::none && &entry != entries.data());
+        if (is_profile_condition(property_of(entry.name))) {
+            for (const std::string& item : items_of(entry.value)) {
+                // apply_documents() reports a malformed expression.
+                std::ignore = ProfileExpression{item, {}, named}.evaluate();
+            }
+        }
+    }
+    return has_documents ? std::set<std::string>(named.begin(), named.end())
+                         : std::set<std::string>();
 }
 
 }  // namespace cairn::client::importing

@@ -1,6 +1,7 @@
 // Joins the documents of a YAML or properties file as Spring Boot does. For one thread.
 #pragma once
 
+#include <set>
 #include <string>
 #include <vector>
 
@@ -26,5 +27,8 @@ struct EntryRange {
 std::vector<EntryRange> apply_documents(std::vector<Entry> entries, const Profiles& profiles,
                                         bool are_properties, const EntrySink& sink,
                                         InputReport& report);
+
+// Returns the profiles that the conditions of a file name. A file with one document has none.
+std::set<std::string> profiles_of(const std::vector<Entry>& entries);
 
 }  // namespace cairn::client::importing

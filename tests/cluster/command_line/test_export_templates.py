@@ -27,9 +27,9 @@ EDITS = (
      {"a": "False", "b": "2.0", "c": "0755", "d": "no", "e": "2027-03-04"},
      "a: False # c\nb: 2.0\nc: 0755\nd: no\ne: 2027-03-04\n"),
     ("a.yaml", "b: true\na: 1\nc: 2026-01-02\nd:\n", {"b": "no", "a": "010", "c": "2026-13-45", "d": "5\n"},
-     'b: "no"\na: "010"\nc: "2026-13-45"\nd: 5\n'),
+     'b: no\na: 010\nc: "2026-13-45"\nd: 5\n'),
     ("a.yaml", "b: 'x'\na:   y z\nc: x\n", {"b": "1", "a": "http://a:80", "c": "true"},
-     "b: '1'\na:   http://a:80\nc: \"true\"\n"),
+     "b: '1'\na:   http://a:80\nc: true\n"),
     ("a.yaml", "a: | # c\n    x\n    y\n\nb: 1\n", {"a": "x\nz\n"}, "a: | # c\n    x\n    z\n\nb: 1\n"),
     ("a.yaml", "a: |\n  x", {"b": "1"}, 'a: "x"\nb: 1\n'),
     ("a.yaml", "l:\n- a # one\n- True\n- c # three\n", {"l": '["z","a","True","d"]'},
@@ -85,29 +85,28 @@ def test_an_edit_changes_only_its_setting(cluster, directory, name):
 
 
 def test_each_form_of_a_setting_can_replace_each_other(cluster, directory, name):
-    # Each form has a value for the template, a new one, and whether that has its type also without a template.
-    common = (("1", "23", True), ("1234567890123456789", "9007199254740993", False), ("-1", "-23", True),
-              ("1.5", "2.25", True), ("1.0", "2.10", False), ("1.0e+3", "2.0e+5", False), ("true", "false", True))
-    dates_and_hex = (("2026-01-02", "2027-03-04", False), ("0x1F", "0xA0", False))
-    # A long integer doesn't replace a short one, because the program may read that as a double.
-    also_same_form = {("1.5", "2.10"), ("true", "False"), ("yes", "False")}
+    # Each form has its type, a value for the template, a new one, and whether that has its type without a template.
+    common = (("number", "1", "23", True), ("number", "1234567890123456789", "9007199254740993", False),
+              ("number", "-1", "-23", True), ("number", "1.5", "2.25", True), ("number", "1.0", "2.10", False),
+              ("number", "1.0e+3", "2.0e+5", False), ("boolean", "true", "false", True))
+    dates_and_hex = (("date", "2026-01-02", "2027-03-04", False), ("number", "0x1F", "0xA0", False))
+    only_yaml = (("boolean", "True", "False", False), ("boolean", "yes", "no", False), ("number", "0644", "0755", False))
     folder = Folder(cluster, directory, name)
     for file, frame, line, forms in (
             ("a.json", '{\n%s"a": 0}\n', '"%s": %s,\n', common),
             ("a.toml", "%sa = 0\n", "%s = %s\n", common + dates_and_hex),
-            ("a.yaml", "%sa: 0\n", "%s: %s\n",
-             common + dates_and_hex + (("True", "False", False), ("yes", "no", False), ("0644", "0755", False)))):
+            ("a.yaml", "%sa: 0\n", "%s: %s\n", common + dates_and_hex + only_yaml)):
         before, values, expected = "", {}, ""
-        for number, ((old, own, _), (_, new, is_plain)) in enumerate(itertools.product(forms, forms)):
-            is_typed = is_plain or new == own or (old, new) in also_same_form
-            if file == "a.toml" and new in ("2.10", "2.0e+5", "0xA0"):  # sync would store another text for these
-                is_typed = False
+        for number, ((old_type, old, _, _), (new_type, _, new, is_plain)) in enumerate(itertools.product(forms, forms)):
+            is_typed = is_plain or new_type == old_type
             before += line % (f"k{number}", old)
             values[f"k{number}"] = new
             expected += line % (f"k{number}", new if is_typed else f'"{new}"')
         text = folder.edit(file, frame % before, values)[0]
         rows = zip(*(each.splitlines() for each in (frame % before, text, frame % expected)), strict=True)
         assert not (wrong := [row for row in rows if row[1] != row[2]]), wrong
+        folder.cairn("export", name, "--output", folder.home / file, "--dry-run")
+        folder.sync(file, text, "--dry-run")
 
 
 def test_an_edit_keeps_the_encoding(cluster, directory, name):
@@ -155,7 +154,7 @@ def test_which_files_are_templates(cluster, directory, name):
     assert broken.read_text() == "a: 1\nz: 2\n"
     folder.cairn("export", name, "--output", broken, "--strings")
     assert broken.read_text() == 'a: "1"\nz: "2"\n'
-    assert "no longer has a string" in folder.edit("a.yaml", "a: 1\nz: text\n", {"z": "2"})[1]
+    assert "changes the type" in folder.edit("a.yaml", "a: 1\nz: text\n", {"z": "2"})[1]
     assert folder.cairn("export", name, "--template", "-", stdin=b"z: '0'\nb:\n  c: 1\n") == "z: '2'\na: 1\n"
     for words in (("--template", broken, "--output", "a.toml"), ("--template", folder.home / "missing.yaml"),
                   ("--format", "json", "--profile", "a"), ("--format", "json", "--allow", "PATH"), ("--exclude", "a")):

@@ -24,8 +24,20 @@ def test_a_value_has_one_reading(cluster, directory, name):
         if isinstance(setting, list):
             items = {f"a__{i}": item for i, item in enumerate(setting)}
             assert folder.variables("--style", "dotnet") == (items or {"a": ""})
-    folder.change({"a": "x\n"})
-    assert "keeps the line end" in folder.sync("a.yaml", "a: x")
+
+
+def test_only_the_report_of_drift_is_tolerant(cluster, directory, name):
+    folder = Folder(cluster, directory, name)
+    for file, text, stored, synced in (("a.yaml", "a: |-\n  x\n", "x\n", "x"), ("a.toml", "a = 0.50", "0.50", "0.5")):
+        folder.change({"a": stored})
+        assert "no drift" in folder.sync(file, text, "--dry-run") and folder.values() == {"a": stored}
+        folder.sync(file, text)
+        assert folder.values() == {"a": synced}
+    folder.change({"a": "1.10"})
+    for file, text in (("a.toml", 'a = "1.1"'), ("a.yaml", "a: 1.1")):
+        folder.sync(file, text, "--dry-run", status=4)
+    folder.change({"a": "[ 1 ]"})
+    assert "nothing to change" in folder.sync("a.yaml", "a: [1]") and folder.values() == {"a": "[ 1 ]"}
 
 
 def test_own_settings_win_over_defaults(cluster, directory, name):

@@ -134,7 +134,7 @@ def change_list(choose, node, stored):
             each["added" if action == "a" else key] = value
 
 
-def change_documents(choose, documents, values):
+def change_documents(choose, kind, documents, values):
     """Changes, adds and removes settings. Returns the same changes by name, with None for a deletion."""
     settings = [leaf for document in documents for leaf in leaves(document) if f"{leaf[1]}{leaf[2]}" in values]
     changes = {}
@@ -154,7 +154,9 @@ def change_documents(choose, documents, values):
             change_list(choose, old, stored)
             changes[name] = json.dumps(stored)
         else:
-            changes[name], table[key] = [choose.choice(STRINGS)] * 2 if isinstance(old, str) else (text, value)
+            # These get a type in the place of a YAML string without quotes, which the parsed document doesn't show.
+            strings = [each for each in STRINGS if kind != "yaml" or each not in ("true", "[1,]")]
+            changes[name], table[key] = [choose.choice(strings)] * 2 if isinstance(old, str) else (text, value)
     return changes
 
 
@@ -165,10 +167,13 @@ def check_random_edits(folder, choose, kind, text, rounds=3):
         folder.sync(file.name, text, "--prune")
         assert folder.export("--template", str(file)) == text
         documents = parse(kind, text)
-        changes = change_documents(choose, documents, folder.values())
+        changes = change_documents(choose, kind, documents, folder.values())
         folder.change(changes)
         output = folder.cairn("export", folder.prefix, "--template", file, "--output", file)
         before, text = text, file.read_bytes().decode()
         story = f"{before}\n=== {changes}\n{text}\n{output}"
         assert meaning(kind, parse(kind, text)) == meaning(kind, documents) and "comments are gone" not in output, story
+        for _ in ("second", "third"):
+            assert "warning" not in folder.cairn("export", folder.prefix, "--template", file, "--output", file), story
+            assert file.read_bytes().decode() == text, story
         assert "\r\n" not in before or not re.search("(?<!\r)\n", text), story

@@ -1,0 +1,111 @@
+"""An export changes no type, and nothing for other readers, without a word."""
+import re
+
+import yaml
+
+from settings_folder import Folder
+
+ON = "spring.config.activate.on-profile"
+POOL = '<%= ENV.fetch("X") { 5 } %>'
+DEFAULT = f"""default: &default
+  pool: {POOL}
+  user: '<%= ENV["A"] || ''a'' %>'
+  password:
+  hosts:
+    - <%= ENV["B"] %>
+  note: >-
+      <%= "a" %>
+      b
+"""
+
+
+def named(output, phrase):
+    """Returns the names in the warning with this phrase, without the test's folder."""
+    lines = [line for line in output.splitlines() if "warning" in line and phrase in line]
+    return [name.partition("/")[2] or name for line in lines for name in re.findall(r'"(.*?)"', line)]
+
+
+def test_a_yaml_string_without_quotes_has_no_type(cluster, directory, name):
+    folder = Folder(cluster, directory, name)
+    before = "# web\ncache: auto\nlimit: unlimited\nhosts: all\nmode: auto\nlevel: low\nsize: 5\n"
+    text, output = folder.edit("web.yaml", before, {"cache": "false", "limit": "100", "hosts": '["a"]', "mode": "False",
+                                                    "level": "high", "size": "5 x"})
+    assert text == '# web\ncache: false\nlimit: 100\nhosts: [a]\nmode: "False"\nlevel: high\nsize: 5 x\n'
+    assert (named(output, "changes the type"), named(output, "in doubt")) == (["cache", "hosts", "limit", "size"], ["mode"])
+    text, output = folder.edit("web.yaml", text, {"cache": "auto", "limit": "unlimited", "hosts": "all", "size": "5"})
+    assert text == before.replace("low", "high").replace("mode: auto", 'mode: "False"')
+    assert named(output, "changes the type") == ["cache", "hosts", "limit", "size"]
+
+
+def test_each_format_names_the_types_to_check(cluster, directory, name):
+    folder = Folder(cluster, directory, name)
+    changes = {"a": "false", "b": "[1]", "c": "7", "d": "many", "e": "1.0", "f": "0.50", "g": "1"}
+    old = {"g": "true", "a": '"x"', "b": '"x"', "c": '"x"', "d": "1", "e": "0", "f": "0.25"}
+    new = {"g": "1", "a": '"false"', "b": '"[1]"', "c": '"7"', "d": '"many"', "e": "1.0", "f": "0.50"}
+    for file, frame, line, joint in (("a.json", "{%s}", '"%s": %s', ","), ("a.toml", "%s", "%s = %s", "\n"),
+                                     ("a.yaml", "%s", "%s: %s", "\n")):
+        before, after = (frame % joint.join(line % item for item in each.items()) for each in (old, new))
+        text, output = folder.edit(file, before, changes)
+        assert text == (after.replace('"many"', "many") if file == "a.yaml" else after)
+        assert (named(output, "changes the type"), named(output, "like the template")) == (["d", "g"], ["a", "b"]), output
+        assert "warning" not in folder.cairn("export", name, "--output", folder.home / file)
+        assert (folder.home / file).read_text() == text
+
+
+def test_a_text_that_only_resembles_a_number_gets_quotes(cluster, directory, name):
+    folder = Folder(cluster, directory, name)
+    for file, line, texts in (("a.yaml", "a: ", ("12:30", "0b12", "1e+-")), ("a.toml", "a = ", ("010", "1 # c", "9" * 30))):
+        for each in texts:
+            text, output = folder.edit(file, f"{line}1 # c\n", {"a": each})
+            assert text == f'{line}"{each}" # c\n' and named(output, "changes the type") == ["a"], (text, output)
+
+
+def test_strings_quotes_unchanged_settings_too(cluster, directory, name):
+    folder = Folder(cluster, directory, name)
+    for file, before, after in (
+            ("a.yaml", "a: &x 1 # c\nb: True\nc: *x\nd: text\ne: [1]\nown: 2\n",
+             'a: &x "1" # c\nb: "True"\nc: *x\nd: text\ne: [1]\nown: 2\n'),
+            ("a.toml", "a = 1 # c\nown = 2\n", 'a = "1" # c\nown = 2\n'),
+            ("a.json", '{"own": 2, "a": true} // c', '{"own": 2, "a": "true"} // c')):
+        folder.sync(file, before, "--prune")
+        for _ in range(2):
+            output = folder.cairn("export", name, "--output", folder.home / file, "--strings", "--exclude", "own")
+            assert (folder.home / file).read_text() == after and "warning" not in output, output
+
+
+def test_a_copied_scalar_keeps_its_bytes(cluster, directory, name):
+    folder = Folder(cluster, directory, name)
+    others = "more: &more\n  port: 1\ndevelopment:\n  <<: *default\n  database: a\ntest:\n  <<: [*default, *more] # both\n"
+    text, output = folder.edit("database.yml", DEFAULT + others, {"default/host": "db"})
+    assert named(output, "the merge") == ["<<", "<<"] and '"development/<<", "test/<<"' in output, output
+    for line in DEFAULT.splitlines()[1:]:
+        assert len(re.findall(rf"(?m)^[ -]*{re.escape(line.strip(' -'))}-?$", text)) == 3, (line, text)
+    expected = yaml.safe_load(DEFAULT + others)
+    expected["default"]["host"] = "db"
+    assert yaml.safe_load(text) == expected and "# both" in text
+    text, output = folder.edit("database.yml", DEFAULT + others, {"default/pool": "7"})
+    assert text.count(f"  pool: {POOL}\n") == 2 and "the merge" not in output, text
+    assert folder.edit("a.yaml", f"a: &x {POOL}\nb: *x\n", {"a": "x"})[0] == f"a: &x x\nb: {POOL}\n"
+
+
+def test_a_change_of_a_shared_document_names_whom_it_reaches(cluster, directory, name):
+    folder = Folder(cluster, directory, name)
+    for file, line in (("a.yaml", "---"), ("a.properties", "#---")):
+        text = f"a: 1\nb: 2\n{line}\n{ON}: prod\nb: 3\n{line}\n{ON}: dev | test\nc: 4\n"
+        output = folder.edit(file, text, {"a": "5", "b": "6"}, "--profile", "prod")[1]
+        assert named(output, "shared document") == ["a", "default", "dev", "test"], output
+        assert "warning" not in folder.edit(file, text, {"b": "6"}, "--profile", "prod")[1]
+        output = folder.cairn("export", name, "--output", folder.home / file)
+        assert named(output, "add --profile") == ["b", "default", "dev", "test"], output
+        assert "warning" not in folder.edit(file, f"{ON}: prod\nb: 3\n", {"b": "6"}, "--profile", "prod")[1]
+
+
+def test_a_new_variable_in_a_compose_file_is_named(cluster, directory, name):
+    folder = Folder(cluster, directory, name)
+    before = "services:\n  db:\n    image: a:${TAG}\n    user: a\n    command: [a]\n    price: x\n    home: $HOME\n"
+    changes = {"image": "b:${TAG}", "user": "pa$word", "command": '["${A}"]', "price": "$$a 5$ $1"}
+    for file in ("compose.yaml", "stack.yml"):
+        text, output = folder.edit(file, before, {f"services/db/{key}": value for key, value in changes.items()})
+        assert "user: pa$word" in text and named(output, "Compose") == ["services/db/command", "services/db/user"], output
+        assert "warning" not in folder.cairn("export", name, "--output", folder.home / file)
+    assert "warning" not in folder.edit("a.yaml", "a: x # c\n", {"a": "pa$word"})[1]
