@@ -8,6 +8,7 @@ import itertools
 import os
 import resource
 import threading
+import unittest.mock
 
 import cluster as harness
 import metrics
@@ -171,6 +172,83 @@ async def test_a_silent_node_stops_neither_the_loop_nor_a_stream(make_cluster, n
         assert not calls.done()
         assert [each.value for each in await calls] == ["1", "1"]
     silent.resume()
+
+
+async def repeated_with_timeouts(call, seconds):
+    async with asyncio.timeout(20 * harness.slowness):
+        while True:
+            with contextlib.suppress(TimeoutError):
+                return await asyncio.wait_for(call(), seconds)
+
+
+@in_loop
+async def test_a_program_with_its_own_timeouts_leaves_a_silent_node(make_cluster, name):
+    cluster = make_cluster()
+    silent, leader = cluster.followers()[0], cluster.leader()
+    async with connect([silent, leader]) as one, connect([silent, leader]) as other, one.events(name) as events:
+        silent.pause()
+        leader.client().put(name, "1")
+        found = await asyncio.gather(repeated_with_timeouts(lambda: anext(events), 0.001),
+                                     repeated_with_timeouts(lambda: other.get(name), 1))
+        assert [each.value for each in found] == ["1", "1"]
+    silent.resume()
+
+
+def test_closing_waits_for_the_release_of_a_cancelled_task(cluster, name):
+    async def main():
+        async with connect(cluster.nodes) as cairn:
+            async def hold():
+                async with cairn.lock(name, ttl="1h"):
+                    held.set()
+                    await asyncio.Event().wait()
+
+            held, task = asyncio.Event(), asyncio.create_task(hold())
+            await held.wait()
+            task.cancel()
+
+    needs_module("aiohttp")
+    asyncio.run(main())
+    assert cluster.leader().client().get(name).status == 404
+
+
+@in_loop
+async def test_a_callback_may_start_and_cancel_tasks(cluster, name):
+    seen, tasks, go = {}, [], asyncio.Event()
+
+    async def write_and_look():
+        await go.wait()
+        await folder.wait_for((await cairn.set(f"{name}/a", "2")).index)
+        return dict(seen)
+
+    async def on_change(values):
+        if not values:
+            tasks.extend(map(asyncio.create_task, (asyncio.Event().wait(), write_and_look())))
+        elif values["a"] == "1":
+            tasks[0].cancel()
+            await tasks[0]
+        await asyncio.sleep(0.02)
+        seen.update(values)
+
+    async with connect(cluster.nodes) as cairn, cairn.follow(f"{name}/", on_change) as folder:
+        await folder.wait_for((await cairn.set(f"{name}/a", "1")).index)
+        assert isinstance(folder.error, asyncio.CancelledError)
+        go.set()
+        assert (await tasks[1], folder.error) == ({"a": "2"}, None)
+
+
+def test_a_callback_that_waits_for_the_caller_fails_no_wait(cluster, name):
+    mutex = threading.Lock()
+    with cairn_client.connect(urls(cluster.nodes), token="", store=harness.store or "") as cairn, mutex:
+        folder = cairn.follow(f"{name}/", lambda values: values and mutex.acquire())
+        index = cairn.set(f"{name}/a", "1").index
+        eventually(lambda: folder.values)
+        folder.wait_for(index, timeout=0.05)
+
+
+def test_a_mock_of_the_blocking_client_blocks():
+    assert not inspect.isawaitable(unittest.mock.MagicMock(spec=cairn_client.Client).get("a"))
+    assert not inspect.iscoroutinefunction(inspect.unwrap(cairn_client.Client.get))
+    assert "Iterator" in str(inspect.signature(cairn_client.Client.list).return_annotation)
 
 
 @in_loop

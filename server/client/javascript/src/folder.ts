@@ -117,7 +117,7 @@ export class FollowedFolder implements Folder {
     const may_be_caller = calls.finished < running;
     if (!may_be_caller) await this.until(() => calls.finished >= needed, timeout_ms - waited(), signal);
     signal?.throwIfAborted();
-    if (!may_be_caller && calls.finished < needed && !this.has_ended) throw this.unavailable("has a callback that didn't finish in time");
+    if (!may_be_caller && calls.finished < needed && !this.has_ended) console.warn(`cairn-client: The callback for ${JSON.stringify(this.prefix)} didn't finish in time.`);
   }
 
   close(): void {

@@ -5,6 +5,7 @@ import inspect
 import math
 import ssl
 import sys
+import weakref
 from collections import deque
 from collections.abc import Awaitable, Callable
 from typing import Any, cast
@@ -26,6 +27,7 @@ else:
 _POLL_SECONDS = 0.1
 _CONNECT_SECONDS_MAX = 4.99  # aiohttp rounds a longer limit up to a whole second
 _TLS_CHECK_SECONDS = 1
+_RESUME_SECONDS = 1
 _BACKLOG_BYTES = 32 << 10  # after a read of this size, the kernel probably has more
 _FAILURES = (aiohttp.ClientError, aiohttp.http.HttpProcessingError, asyncio.TimeoutError, OSError)
 _TOO_LATE = "the node did not respond in time"
@@ -107,6 +109,7 @@ class _Lines:
         self._content, self._watchdog = response.content, _Watchdog(response)
         self._lines: deque[bytes] = deque()
         self._partial: list[bytes] = []
+        self._silent_since: float | None = None  # it outlasts a cancelled read
         self.backlog_age = stopwatch()
 
     async def read_line(self, exchange: Exchange) -> bytes:
@@ -124,9 +127,11 @@ class _Lines:
     async def _read(self, exchange: Exchange) -> bytes:
         try:
             if data := self._content.read_nowait():
+                self._silent_since = None
                 return data
-            self._watchdog.start(min(exchange.deadline, monotonic() + exchange.silence_seconds))
-            data = await self._content.readany()
+            self._silent_since = self._silent_since or monotonic()
+            self._watchdog.start(min(exchange.deadline, self._silent_since + exchange.silence_seconds))
+            data, self._silent_since = await self._content.readany(), None
         except _FAILURES as error:
             raise (NetworkFailure(_TOO_LATE) if self._watchdog.has_expired else _failure_of(error)) from None
         finally:
@@ -148,6 +153,43 @@ class _Signal(asyncio.Event):
                 await self.wait()
 
 
+class Reading:
+    """The reads of one stream, which a program may cancel and repeat, as with wait_for(anext(stream), 1).
+
+    A cancelled read keeps its connection for a moment, and connecting goes on in a task. Otherwise such a program would
+    never notice a silent node, or never finish connecting.
+    """
+
+    def __init__(self, start: Callable[[Work[None]], "asyncio.Task[None]"], disconnect: Callable[[], None]) -> None:
+        self._start, self._disconnect = start, disconnect
+        self._task: asyncio.Task[None] | None = None
+        self._timer: asyncio.TimerHandle | None = None
+
+    async def run(self, read: Callable[[], Work[None]], in_task: bool) -> None:
+        """It can return without a result, so the caller checks what it needs."""
+        if self._timer:
+            self._timer.cancel()
+            self._timer = None
+        try:
+            if not in_task and self._task is None:
+                return await read()
+            task = self._task = self._task or self._start(read())
+            await asyncio.wait([task])
+        except asyncio.CancelledError:
+            self._timer = asyncio.get_running_loop().call_later(_RESUME_SECONDS, self.stop)
+            raise
+        self._task = None
+        return None if task.cancelled() else task.result()
+
+    def stop(self) -> None:
+        task, self._task = self._task, None
+        if task:
+            task.cancel()
+            # Nobody is left to hear of its failure, and the next read would meet that again.
+            task.add_done_callback(lambda ended: ended.cancelled() or ended.exception())
+        self._disconnect()
+
+
 class AiohttpIo:
     """For one event loop at a time."""
 
@@ -158,17 +200,20 @@ class AiohttpIo:
         self._session: aiohttp.ClientSession | None = None
         self._distrusted: list[aiohttp.ClientSession] = []  # their streams go on
         self._tasks: dict[asyncio.Task[Any], bool] = {}  # with whether each must finish
+        self._streams: weakref.WeakSet[_Lines] = weakref.WeakSet()
 
     async def close(self) -> None:
         self._is_closed = True
         sessions, self._session, self._distrusted = [*filter(None, [self._session]), *self._distrusted], None, []
-        others = [task for task in self._tasks if task is not asyncio.current_task()]
-        for task in others:
-            if not self._tasks[task]:
+        for task, must_finish in self._tasks.items():
+            if not must_finish and task is not asyncio.current_task():
                 task.cancel()
+        for lines in self._streams:
+            lines.close()
         for session in sessions:
             await session.close()
-        if others:
+        await asyncio.sleep(0)  # a task that was just cancelled begins its release now
+        while others := [task for task in self._tasks if task is not asyncio.current_task()]:
             await asyncio.wait(others)
 
     def _open_session(self) -> aiohttp.ClientSession:
@@ -213,7 +258,8 @@ class AiohttpIo:
             async with _within(exchange.deadline):
                 response = await self._open_session().get(address, headers=headers, **options)
                 if response.status == 200:
-                    return _Lines(response)
+                    self._streams.add(lines := _Lines(response))
+                    return lines
                 async with response:
                     raise error_of(response.status, await response.read())
         except _FAILURES as error:
@@ -241,6 +287,9 @@ class AiohttpIo:
 
     def new_signal(self) -> _Signal:
         return _Signal()
+
+    def new_reading(self, disconnect: Callable[[], None]) -> Reading:
+        return Reading(lambda work: self._start("cairn-connect", work, False), disconnect)
 
     def _start(self, name: str, work: Work[Result], must_finish: bool) -> "asyncio.Task[Result]":
         task = asyncio.create_task(work, name=name)

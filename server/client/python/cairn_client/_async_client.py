@@ -8,13 +8,14 @@ from ._arguments import Duration, Name, seconds_of
 from ._async_folder import AsyncFolder
 from ._calls import Calls
 from ._follower import Values
-from ._io import Io, Result, Work, current_task
+from ._io import Result, Work, current_task
 from ._listings import Listings, Pages
 from ._lock_turns import LockTurns, is_exiting
 from ._nodes import Nodes
 from ._settings import File, resolve
 from ._stream_reader import StreamReader
 from ._values import Change
+from ._wrapping import describe
 
 if TYPE_CHECKING:
     from ._aiohttp_io import AiohttpIo
@@ -25,26 +26,26 @@ _Parameters = ParamSpec("_Parameters")
 class AsyncStream(AsyncIterator[Change]):
     """The iterator of watch() and events(). It connects at `async with`, at `await`, or else at its first read."""
 
-    def __init__(self, io: Io, reader: StreamReader, on_synced: Callable[[], object] | None) -> None:
-        self._io, self._reader, self._on_synced, self._has_connected = io, reader, on_synced, False
+    def __init__(self, io: "AiohttpIo", reader: StreamReader, on_synced: Callable[[], object] | None) -> None:
+        self._io, self._reader, self._on_synced = io, reader, on_synced
+        self._reading = io.new_reading(reader.disconnect)
 
     async def __aenter__(self) -> "AsyncStream":
-        if not self._has_connected and not self._reader.ending.is_closed:
-            await self._reader.receive()
-            self._has_connected = True
+        if not self._reader.has_connected and not self._reader.ending.is_closed:
+            await self._reading.run(self._reader.receive, in_task=True)
         return self
 
     def __await__(self) -> Generator[Any, None, "AsyncStream"]:
         return self.__aenter__().__await__()
 
     async def __anext__(self) -> Change:
-        """Cancelling it ends the connection. The next read resumes, and misses nothing."""
+        """After a cancellation, the next read misses nothing. If none follows within a second, the connection ends."""
         reader = self._reader
-        if not self._has_connected:
+        if not reader.has_connected:
             await self
         while not reader.is_closed():
             if not reader.pending:
-                await reader.fill()
+                await self._reading.run(reader.fill, in_task=not reader.is_connected())
             elif (change := reader.pending.popleft()).type != "synced":
                 return change
             elif self._on_synced:
@@ -54,7 +55,7 @@ class AsyncStream(AsyncIterator[Change]):
 
     async def aclose(self) -> None:
         """Ends the iteration, also in another task."""
-        self._reader.disconnect()
+        self._reading.stop()
         self._reader.close()
 
     close = aclose
@@ -125,7 +126,7 @@ def _iterating(method: Callable[Concatenate[Listings, _Parameters], Pages[Result
     def call(client: "AsyncClient", /, *arguments: _Parameters.args, **options: _Parameters.kwargs) -> AsyncIterator[Result]:
         return _Items(method(Listings(client._nodes), *arguments, **options))
 
-    functools.update_wrapper(call, method)
+    describe(call, method, AsyncIterator)
     return call
 
 

@@ -29,7 +29,7 @@ class AsyncFolder(Follower):
         return self._is_current()
 
     async def wait_for(self, index: int, timeout: Duration | None = None) -> None:
-        """Returns once `values` and the callback have the write with this index. A timeout raises UnavailableError."""
+        """Waits until `values` has the write with this index, or raises UnavailableError. Then it waits for the callback."""
         self._check_loaded()
         await self._wait_for(index, timeout)
 

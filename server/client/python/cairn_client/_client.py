@@ -1,5 +1,4 @@
 """The blocking client."""
-import functools
 from collections.abc import Callable, Iterable, Iterator
 from typing import Concatenate, ParamSpec
 
@@ -15,6 +14,7 @@ from ._nodes import Nodes
 from ._settings import File, resolve
 from ._stream import Stream
 from ._stream_reader import StreamReader
+from ._wrapping import describe
 
 _Parameters = ParamSpec("_Parameters")
 
@@ -24,7 +24,7 @@ def _blocking(method: Callable[Concatenate[Calls, _Parameters], Work[Result]]
     def call(client: "Client", /, *arguments: _Parameters.args, **options: _Parameters.kwargs) -> Result:
         return run(method(client._calls, *arguments, **options))
 
-    functools.update_wrapper(call, method)
+    describe(call, method)
     return call
 
 
@@ -38,7 +38,7 @@ def _iterating(method: Callable[Concatenate[Listings, _Parameters], Pages[Result
     def call(client: "Client", /, *arguments: _Parameters.args, **options: _Parameters.kwargs) -> Iterator[Result]:
         return _items_of(method(Listings(client._nodes), *arguments, **options))
 
-    functools.update_wrapper(call, method)
+    describe(call, method, Iterator)
     return call
 
 

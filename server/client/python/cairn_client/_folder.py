@@ -134,7 +134,7 @@ class Folder(Follower):
         return self._is_current()
 
     def wait_for(self, index: int, timeout: Duration | None = None) -> None:
-        """Returns once `values` and the callback have the write with this index. A timeout raises UnavailableError."""
+        """Waits until `values` has the write with this index, or raises UnavailableError. Then it waits for the callback."""
         self._resume()
         run(self._wait_for(index, timeout))
 

@@ -9,13 +9,20 @@ from types import MappingProxyType
 from ._arguments import Duration, Name, bytes_of, check_type
 from ._clock import monotonic, stopwatch
 from ._errors import CairnError, UnavailableError, log
-from ._io import Cancelled, Signal
+from ._io import Cancelled, Signal, current_task, is_cancellation
 from ._nodes import Nodes
 from ._stream_reader import Subscription, stream_path, subscribe
 from ._values import cursor_index, decode, decode_name
 
 Values = Mapping[str, str | bytes]
-_is_in_callback = ContextVar("cairn_is_in_callback", default=False)  # of any folder
+# Has the folder whose callback is running. The list is emptied afterwards, because tasks that it has started share it.
+_calling: ContextVar[list[object] | None] = ContextVar("cairn_calling", default=None)
+
+
+def _is_callback_failure(error: BaseException) -> bool:
+    """A callback also fails if it awaits a task that was cancelled. Python 3.10 can't tell that from its own end."""
+    is_own_end = getattr(current_task(), "cancelling", lambda: True)
+    return isinstance(error, (Exception, SystemExit)) or (is_cancellation(error) and not is_own_end())
 
 
 class Follower:
@@ -44,22 +51,25 @@ class Follower:
         check_type("index", index, int)
         seconds, began = self._nodes.call_seconds(timeout), monotonic()
 
-        async def wait(problem: str) -> float:
-            if (waited := monotonic() - began) >= seconds:
-                raise UnavailableError(f"{problem} index {index} in time.") from self._connection_error
-            await self._nodes.io.pause(min(0.001 + waited / 10, 0.05), lambda: False)
-            return waited
+        async def pause() -> None:
+            await self._nodes.io.pause(min(0.001 + (monotonic() - began) / 10, 0.05), lambda: False)
 
         while index > self._complete_index and index not in (updates := self._update_indexes.copy()):
             if self._is_closed() or self._has_stopped:
                 raise CairnError("The folder is no longer followed.", code="CLOSED") from self._connection_error
+            if (waited := monotonic() - began) >= seconds:
+                raise UnavailableError(f"The folder didn't reach index {index} in time.") from self._connection_error
             # A busy folder gets no heartbeat, so only a download can prove an index that no update had.
-            if await wait("The folder didn't reach") > 1 and updates and updates[-1] > index:
+            if waited > 1 and updates and updates[-1] > index:
                 self._must_reload = True
+            await pause()
         # A callback must not wait for itself, or for one that waits for it.
-        version = self._version if self._on_change is not None and not _is_in_callback.get() else 0
+        version = self._version if self._on_change is not None and not _calling.get() else 0
         while self._reported_version < version and not self._is_closed():
-            await wait("The folder's callback didn't finish with")
+            if monotonic() - began >= seconds:  # the callback may need something that the caller holds
+                log.warning("The callback for %s didn't finish with index %d in time", self._path, index)
+                return
+            await pause()
 
     async def _load(self) -> Subscription:
         deadline = monotonic() + self._seconds
@@ -153,16 +163,18 @@ class Follower:
         version, values = self._version, self._values
         is_new = values is not self._reported
         if is_new and self._on_change is not None:
-            outer = _is_in_callback.set(True)
+            call: list[object] = [self]
+            outer = _calling.set(call)
             try:
                 await self._nodes.io.resolve(self._on_change(values))
                 self._callback_error = None
-            except (Exception, SystemExit) as error:
-                if is_first:
+            except BaseException as error:
+                if is_first or not _is_callback_failure(error):
                     raise
                 log.exception("The callback for %s failed", self._path)
                 self._callback_error = error
             finally:
-                _is_in_callback.reset(outer)
+                call.clear()
+                _calling.reset(outer)
         self._reported, self._reported_version = values, version
         return is_new

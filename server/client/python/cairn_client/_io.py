@@ -101,6 +101,10 @@ def current_task() -> object:
         return None
 
 
+def is_cancellation(error: BaseException) -> bool:
+    return "asyncio" in sys.modules and isinstance(error, sys.modules["asyncio"].CancelledError)
+
+
 def run(work: Work[Result]) -> Result:
     """Runs a coroutine whose Io blocks."""
     try:

@@ -11,12 +11,14 @@ from urllib.parse import SplitResult
 from ._arguments import Duration, Name, bytes_of, duration_text, seconds_of, with_query
 from ._clock import monotonic, stopwatch
 from ._errors import CairnError, UnavailableError, error_of, is_missing
-from ._io import BAD_EXCHANGE, Cancelled, Exchange, Io, NetworkFailure, Reply, Work
+from ._io import BAD_EXCHANGE, Cancelled, Exchange, Io, NetworkFailure, Reply, Work, is_cancellation
 from ._settings import Settings, authorization
 from ._values import Json, decode_name, parse_json
 
 Attempt = Callable[[SplitResult, float, Cancelled], Work[Any]]
 _RETRY_SECONDS_MAX = 540  # nodes remember an idempotency key for 10 minutes
+_TIMER_SLACK_SECONDS = 0.02
+_SUSPECT_SECONDS = 0.5
 
 
 def new_key() -> dict[str, str]:
@@ -73,6 +75,8 @@ class Nodes:
         try:
             token: str = await self.io.resolve(result, deadline)
         except TimeoutError:
+            if monotonic() < deadline - _TIMER_SLACK_SECONDS:  # it is the function's own error
+                raise
             raise UnavailableError("The token function didn't return in time.", outcome="not_applied") from None
         return authorization(token)
 
@@ -110,6 +114,11 @@ class Nodes:
                 is_open = refusal.outcome == "unknown" or (refusal.outcome is None and refusal.status > 507)
                 error, is_unknown = refusal, is_open or (is_unknown and not is_decided)
                 break
+            except BaseException as other:
+                # A program whose own timeout is shorter than an attempt would otherwise never leave a frozen node.
+                if is_cancellation(other) and monotonic() - began > _SUSPECT_SECONDS:
+                    self.leave(url)
+                raise
             if not cancelled():
                 self.leave(url)
             if len(untrusted) == count or (is_unknown and repeat == "unsafe"):

@@ -10,7 +10,7 @@ from urllib.parse import SplitResult
 from ._arguments import Duration, Name, bytes_of, check_type, moment_text, name_path, with_query
 from ._clock import monotonic
 from ._errors import CairnError, UnavailableError, log
-from ._io import BAD_EXCHANGE, Cancelled, Exchange, Lines, NetworkFailure
+from ._io import BAD_EXCHANGE, Cancelled, Exchange, Lines, NetworkFailure, is_cancellation
 from ._nodes import Nodes
 from ._values import Change, Json, change_of, cursor_index, parse_json
 
@@ -115,10 +115,13 @@ class StreamReader:
         self._subscription: Subscription | None = None  # none during a read
         self._latest: weakref.ref[Subscription] | None = None
         self.pending: deque[Change] = deque()
-        self.ending = _Ending(nodes)
+        self.ending, self.has_connected = _Ending(nodes), False
 
     def is_closed(self) -> bool:
         return self.ending.is_closed or self._nodes.is_closed
+
+    def is_connected(self) -> bool:
+        return self._subscription is not None
 
     def close(self) -> None:
         """For any thread. A read in another thread notices it within a poll."""
@@ -126,6 +129,7 @@ class StreamReader:
 
     def disconnect(self) -> None:
         """Also ends a read in another task."""
+        self._subscription = None
         if subscription := self._latest and self._latest():
             subscription.close()
 
@@ -144,7 +148,7 @@ class StreamReader:
 
     async def receive(self) -> None:
         """Takes one message, and connects first if necessary."""
-        # After any exception, such as Ctrl-C in the middle of a line, the next call resumes from the cursor.
+        # After an exception, such as Ctrl-C in the middle of a line, the next call resumes from the cursor.
         subscription, self._subscription = self._subscription, None
         if subscription is None or self._pid != os.getpid():
             if self._is_watch and self._cursor == "0":  # the current values were incomplete
@@ -154,8 +158,11 @@ class StreamReader:
             self._latest = weakref.ref(subscription)
         try:
             message = await subscription.read()
-        except BaseException:
-            subscription.close()
+        except BaseException as error:
+            if is_cancellation(error):  # a task is only cancelled between whole reads
+                self._subscription = subscription
+            else:
+                subscription.close()
             raise
         cursor, cluster = message.get("cursor", self._cursor), message.get("cluster") or self._cluster
         if self._is_watch:
@@ -163,6 +170,7 @@ class StreamReader:
         if message["type"] in (("synced",) if self._is_watch else _EVENT_TYPES):
             self.pending.append(change_of(message | {"cluster": cluster}))
         self._cursor, self._cluster, self._subscription = cursor, cluster, subscription
+        self.has_connected = True
 
     def _updates(self, message: Json) -> Iterator[Change]:
         if message["type"] == "gap":
