@@ -85,7 +85,7 @@ std::string double_quoted(std::string_view text) {
 bool can_stay_plain(const std::string& text, bool is_in_brackets) {
     const auto first = static_cast<unsigned char>(text[0]);
     return (std::isalnum(first) != 0 || first >= 0x80 || first == '/' || first == '$' ||
-            text.starts_with("./")) &&
+            text.starts_with("./") || text.starts_with("<%")) &&
            !has_implicit_type(text) && !boost::iequals(text, "y") && !boost::iequals(text, "n") &&
            // Ruby reads 1,000 as a number.
            (text.find(',') == std::string::npos ||
@@ -102,7 +102,10 @@ NodeStyle scalar_style(Syntax syntax, const DocumentNode& node, bool is_in_brack
         is_implicitly_typed(node)) {
         return NodeStyle::plain;
     }
-    if (node.style == NodeStyle::single_quoted && has_only_printable(node.text) &&
+    // Escaped quotes would break the code in a placeholder of Rails.
+    const bool has_code = was_plain && node.text.find("<%") != std::string::npos &&
+                          !can_stay_plain(node.text, is_in_brackets);
+    if ((node.style == NodeStyle::single_quoted || has_code) && has_only_printable(node.text) &&
         node.text.find('\'') == std::string::npos) {
         return NodeStyle::single_quoted;
     }

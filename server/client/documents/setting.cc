@@ -165,10 +165,10 @@ bool is_stable_number(const std::string& text) {
            std::abs(number) <= exact_max && fmt::format("{}", number) == text;
 }
 
-std::optional<std::string> read_toml_number(std::string_view text) {
+std::optional<std::string> read_toml_literal(std::string_view text) {
     Document probe;
-    if (!has_only(text, "+-._0123456789abcdefABCDEFxoin") ||
-        parse_document(Syntax::toml, "a=" + std::string(text), &probe) || is_yaml_date(text)) {
+    if (!has_only(text, "+-._0123456789abcdefABCDEFxoin:TZ ") || text.front() == ' ' ||
+        text.back() == ' ' || parse_document(Syntax::toml, "a=" + std::string(text), &probe)) {
         return std::nullopt;
     }
     return probe.root()->members.front().node->text;

@@ -34,8 +34,8 @@ bool is_same_setting(std::string_view stored, std::string_view written);
 // Whether a program that has only doubles would print the number back unchanged.
 bool is_stable_number(const std::string& text);
 
-// Returns what Cairn stores for a number of TOML, such as 160 for 0xA0, or nullopt for other text.
-std::optional<std::string> read_toml_number(std::string_view text);
+// Returns what Cairn stores for a number or a date of TOML, such as 160 for 0xA0, or else nullopt.
+std::optional<std::string> read_toml_literal(std::string_view text);
 
 // Whether YAML 1.1 reads the text without quotes as true or false.
 bool is_yaml_boolean(std::string_view text);

@@ -40,7 +40,7 @@ bool have_same_meaning(Syntax syntax, const DocumentNode& wanted, const Document
         // The reader of TOML respells a number such as 1.50 or 0xA0.
         return wanted.kind == Kind::null || wanted.text == found.text ||
                (syntax == Syntax::toml && found.style == Style::plain &&
-                read_toml_number(wanted.text) == found.text);
+                read_toml_literal(wanted.text) == found.text);
     }
     if (syntax == Syntax::toml && wanted.kind == Kind::table) {
         return have_same_toml_members(wanted, found);

@@ -65,7 +65,7 @@ void remove_missing(const ParsedFile& file, const Selection& selected, const Val
 bool lacks_quotes(const Entry& entry, const TextOptions& options) {
     const std::optional<Syntax> syntax = syntax_of(options.format);
     return options.as_strings && syntax && entry.node->is_scalar() &&
-           type_of(*syntax, *entry.node) != ValueType::string &&
+           entry.node->kind != Kind::null && type_of(*syntax, *entry.node) != ValueType::string &&
            !options.excluded.contains(entry.name);
 }
 
@@ -103,8 +103,8 @@ void check_values(const ParsedFile& result, const Values& values, const TextOpti
         // NestedEdit compares lists, because TOML reorders and respells their parts.
         if (entry == nullptr || !((entry->node != nullptr && entry->node->kind == Kind::list) ||
                                   is_same_setting(bytes, entry->value) ||
-                                  (importing::is_toml_number(result.format(), *entry) &&
-                                   read_toml_number(setting_text(bytes)) == entry->value))) {
+                                  (importing::is_toml_literal(result.format(), *entry) &&
+                                   read_toml_literal(setting_text(bytes)) == entry->value))) {
             wrong.insert(options.prefix + name);
         }
     }
@@ -159,9 +159,9 @@ class NestedEdit {
  private:
     void warn_of_copied_merges() const {
         if (!copied_merges_.empty()) {
-            complain("warning: the merge " + listed_paths(copied_merges_) +
-                     " now has a copy instead of an alias, because it would otherwise get other "
-                     "settings than Cairn has; it no longer follows its anchor");
+            complain("warning: a copy replaces the merge in " + listed_paths(copied_merges_) +
+                     ", because the anchor now has other settings; later edits of the anchor "
+                     "don't reach a copy");
         }
     }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cctype>
+#include <iterator>
 #include <utility>
 
 #include "server/client/documents/setting.h"
@@ -116,12 +117,19 @@ class ValueRevision {
         return revised;
     }
 
-    static bool is_reordered(const DocumentNode& old, const DocumentNode& fresh) {
+    // In TOML, the syntax decides where tables go, so an earlier export may have moved them.
+    bool is_reordered(const DocumentNode& old, const DocumentNode& fresh) const {
         const MembersByKey before = members_by_key(old);
         const Member* last = old.members.data();
         return std::ranges::any_of(fresh.members, [&](const Member& member) {
             const auto found = before.find(member.key);
-            return found != before.end() && std::exchange(last, found->second) > found->second;
+            if (found == before.end()) {
+                return false;
+            }
+            const DocumentNode& node = *found->second->node;
+            const bool has_position =
+                syntax_ != Syntax::toml || node.is_scalar() || node.style != Style::block;
+            return has_position && std::exchange(last, found->second) > found->second;
         });
     }
 
@@ -134,7 +142,23 @@ class ValueRevision {
                 members.emplace_back(found == before.end() ? Member{member.key} : *found->second);
             revised.node = &revise_part(member.key, revised.node, *member.node);
         }
-        return members;
+        // The editors need the old members in their old order; see is_reordered().
+        std::vector<std::pair<const Member*, Member*>> kept;
+        for (Member& member : members) {
+            if (const auto found = before.find(member.key); found != before.end()) {
+                kept.emplace_back(found->second, &member);
+            }
+        }
+        if (std::ranges::is_sorted(kept)) {
+            return members;
+        }
+        std::ranges::sort(kept);
+        std::vector<Member> ordered;
+        std::ranges::transform(kept, std::back_inserter(ordered),
+                               [](const auto& pair) { return *pair.second; });
+        std::ranges::copy_if(members, std::back_inserter(ordered),
+                             [&](const Member& member) { return !before.contains(member.key); });
+        return ordered;
     }
 
     // Matches equal items in one pass. An item that is gone and one that is new count as a change.

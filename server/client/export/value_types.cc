@@ -17,7 +17,7 @@ std::optional<DocumentNode> unquoted(Syntax syntax, const std::string& text) {
         return std::nullopt;
     }
     const DocumentNode& node = *probe.root()->members.front().node;
-    if (node.text != text && !(syntax == Syntax::toml && read_toml_number(text))) {
+    if (node.text != text && !(syntax == Syntax::toml && read_toml_literal(text))) {
         return std::nullopt;
     }
     return DocumentNode{.kind = node.kind, .style = node.style, .text = text};
@@ -25,7 +25,8 @@ std::optional<DocumentNode> unquoted(Syntax syntax, const std::string& text) {
 
 // This is stricter than has_implicit_type(), which only has to suspect a number.
 bool is_valid_yaml_number(std::string_view text, std::string_view old) {
-    const bool is_toml_number = read_toml_number(text).has_value();
+    const bool is_toml_number =
+        text.find(':') == std::string_view::npos && read_toml_literal(text).has_value();
     text.remove_prefix(text.starts_with('-') || text.starts_with('+') ? 1 : 0);
     // A time such as 12:30 is a number in base 60 only for YAML 1.1.
     const std::string_view letters =
@@ -34,6 +35,24 @@ bool is_valid_yaml_number(std::string_view text, std::string_view old) {
            text.find_first_not_of(letters) == std::string_view::npos ||
            (text.size() > 2 && text.starts_with("0x") &&
             text.find_first_not_of("0123456789abcdefABCDEF", 2) == std::string_view::npos);
+}
+
+// PyYAML and Ruby follow YAML 1.1, which takes 1e-4, 08 and 0o17 for strings.
+bool needs_yaml_1_2(Syntax syntax, const DocumentNode& node) {
+    if (syntax != Syntax::yaml || type_of(syntax, node) != ValueType::number) {
+        return false;
+    }
+    const std::string_view text = node.text;
+    const bool has_sign = text.starts_with('-') || text.starts_with('+');
+    const std::string_view digits = text.substr(has_sign ? 1 : 0);
+    const std::size_t exponent =
+        digits.starts_with("0x") ? std::string_view::npos : digits.find_first_of("eE");
+    const bool has_point = digits.find('.') != std::string_view::npos;
+    return digits.starts_with("0o") || (has_sign && digits.starts_with('.') && digits != ".inf") ||
+           (exponent != std::string_view::npos &&
+            (!has_point || digits.find_first_of("+-") != exponent + 1)) ||
+           (digits.starts_with('0') && digits.find_first_of(".:x") == std::string_view::npos &&
+            digits.find_first_of("89") != std::string_view::npos);
 }
 
 // Parsers know only three spellings, such as no, No and NO.
@@ -61,7 +80,8 @@ ValueType type_of(Syntax syntax, const DocumentNode& node) {
         return type_of_tag(node.tag);
     }
     if (node.kind == Kind::string && syntax == Syntax::toml && node.style == Style::plain) {
-        return read_toml_number(node.text) ? ValueType::number : ValueType::date;
+        return node.text.ends_with("inf") || node.text.ends_with("nan") ? ValueType::number
+                                                                        : ValueType::date;
     }
     if (node.kind == Kind::string && !is_implicitly_typed(node)) {
         return ValueType::string;
@@ -104,7 +124,9 @@ std::optional<TypeNote> note_on_type(Syntax syntax, const DocumentNode* old,
         return TypeNote::changed;
     }
     if (type != ValueType::string) {
-        return std::nullopt;
+        const bool is_new_form = old != nullptr && !needs_yaml_1_2(syntax, *old);
+        return is_new_form && needs_yaml_1_2(syntax, now) ? std::optional(TypeNote::needs_yaml_1_2)
+                                                          : std::nullopt;
     }
     if (old != nullptr && is_quoted_string(syntax, *old)) {
         Document owner;

@@ -25,8 +25,9 @@ std::optional<DocumentNode> with_type_of(Syntax syntax, const DocumentNode& old,
 // Why a user should check the type of an exported value.
 enum class TypeNote : std::uint8_t {
     changed,
-    doubtful,      // it became a string, although it looks like something else, such as False
-    still_string,  // the template has quotes, although it is now true, false or a list
+    doubtful,        // it became a string, although it looks like something else, such as False
+    still_string,    // the template has quotes, although it is now true, false or a list
+    needs_yaml_1_2,  // older parsers read this number as a string
 };
 
 // `old` is null for a new value. `as_strings` is --strings.

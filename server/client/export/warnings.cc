@@ -31,11 +31,15 @@ std::set<std::string> changed_settings(const ParsedFile& before, const ParsedFil
 }
 
 // Returns $NAME and ${NAME as NAME. Compose reads $$ as a dollar sign.
-std::set<std::string_view> compose_variables(std::string_view text) {
+std::multiset<std::string> compose_variables(std::string_view bytes) {
+    Document owner;
+    const DocumentNode* const list = parse_list_value(bytes, owner);
+    const std::string unescaped = list != nullptr ? compact_json(*list) : "";
+    const std::string_view text = list != nullptr ? unescaped : bytes;
     const auto is_in_name = [](unsigned char letter) {
         return std::isalnum(letter) != 0 || letter == '_';
     };
-    std::set<std::string_view> names;
+    std::multiset<std::string> names;
     for (std::size_t at = 0; (at = text.find('$', at)) != std::string_view::npos;) {
         std::string_view rest = text.substr(++at);
         at += rest.starts_with('$') ? 1 : 0;
@@ -44,19 +48,22 @@ std::set<std::string_view> compose_variables(std::string_view text) {
         const std::string_view name(rest.begin(), std::ranges::find_if_not(rest, is_in_name));
         if (has_brace ||
             (!name.empty() && std::isdigit(static_cast<unsigned char>(name.front())) == 0)) {
-            names.insert(name);
+            names.emplace(name);
         }
     }
     return names;
 }
 
 bool is_compose_file(const std::string& path, const Values& values) {
-    return std::filesystem::path(path).filename().string().find("compose") != std::string::npos ||
-           std::ranges::any_of(values, [](const auto& value) {
-               const std::string& name = value.first;
-               return name.starts_with("services/") && name.ends_with("/image") &&
-                      std::ranges::count(name, '/') == 2;
-           });
+    const std::string file = std::filesystem::path(path).filename();
+    const auto is_service = [](const auto& value) {
+        const std::string_view name = value.first;
+        const std::string_view key = name.substr(name.find('/', name.find('/') + 1) + 1);
+        return name.starts_with("services/") &&
+               (key == "image" || key == "build" || key.starts_with("build/"));
+    };
+    return file.find("compose.") != std::string::npos ||
+           file.find("compose-") != std::string::npos || std::ranges::any_of(values, is_service);
 }
 
 }  // namespace
@@ -66,6 +73,9 @@ void warn_of_doubts(const TreeBuilder& builder, bool has_template) {
         const std::string list = listed_paths(names);
         if (note == TypeNote::changed) {
             complain("warning: the export changes the type of " + list);
+        } else if (note == TypeNote::needs_yaml_1_2) {
+            complain("warning: PyYAML and Ruby read the number in " + list +
+                     " as a string; spell it like 0.0001 or 1.0e-4");
         } else if (note == TypeNote::still_string) {
             complain("warning: the export has a string for " + list +
                      ", like the template, although the value is true, false or a list; for "
@@ -141,7 +151,8 @@ void warn_of_other_profiles(const ParsedFile& before, const ParsedFile& result,
     }
     if (!names.empty()) {
         complain("warning: the change of " + listed_paths(names) +
-                 " is in a shared document, so it reaches the profiles " + listed_paths(reached) +
+                 " is in a shared document, so it reaches " +
+                 (reached.size() == 1 ? "the profile " : "the profiles ") + listed_paths(reached) +
                  (chosen.empty() ? "; if the values are those of one profile, add --profile"
                                  : " too; to avoid that, add it to the profile's own document"));
     }
@@ -149,7 +160,8 @@ void warn_of_other_profiles(const ParsedFile& before, const ParsedFile& result,
 
 void warn_of_compose_variables(const std::string& path, const ParsedFile* before,
                                const Values& values, const TextOptions& options) {
-    if (options.format != Format::yaml || !is_compose_file(path, values)) {
+    if ((options.format != Format::yaml && options.format != Format::json) ||
+        !is_compose_file(path, values)) {
         return;
     }
     std::map<std::string_view, std::string_view> old_values;
@@ -160,7 +172,8 @@ void warn_of_compose_variables(const std::string& path, const ParsedFile* before
     }
     std::set<std::string> names;
     for (const auto& [name, bytes] : values) {
-        if (!std::ranges::includes(compose_variables(old_values[name]), compose_variables(bytes))) {
+        if (bytes != old_values[name] &&
+            !std::ranges::includes(compose_variables(old_values[name]), compose_variables(bytes))) {
             names.insert(options.prefix + name);
         }
     }

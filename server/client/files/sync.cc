@@ -10,6 +10,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "fsm/text.h"
+#include "server/base/flag_text.h"
 #include "server/base/printable.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/documents/setting.h"
@@ -151,9 +152,9 @@ void hide_ignored_settings(const FolderOptions& options, SyncPlan& plan) {
 }
 
 // A list that only has another layout counts as unchanged, because exports and imports give lists
-// their own. A line that `echo` has ended, or a number that TOML respells, is written again, since
+// their own. A line that `echo` has ended, or a literal that TOML respells, is written again, since
 // readers get its bytes. But it is no drift, because an export wouldn't change the file for it.
-void match_settings(const StoredValues& values, const std::set<std::string>& toml_numbers,
+void match_settings(const StoredValues& values, const std::set<std::string>& toml_literals,
                     bool is_dry_run, FolderFiles& settings) {
     std::set<std::string> respelled;
     for (auto& [rest, bytes] : settings) {
@@ -165,8 +166,9 @@ void match_settings(const StoredValues& values, const std::set<std::string>& tom
         Document owner;
         const bool is_same =
             is_same_setting(old, bytes) ||
-            (toml_numbers.contains(rest) && read_toml_number(setting_text(old)) == bytes);
-        if (is_same && parse_list_value(old, owner) != nullptr) {
+            (toml_literals.contains(rest) && read_toml_literal(setting_text(old)) == bytes);
+        if (is_same && parse_list_value(old, owner) != nullptr &&
+            server::flag_text(old) != server::flag_text(bytes)) {
             bytes = old;
         } else if (is_same && is_dry_run) {
             respelled.insert(rest);
@@ -174,7 +176,7 @@ void match_settings(const StoredValues& values, const std::set<std::string>& tom
         }
     }
     if (!respelled.empty()) {
-        complain("only white space or the spelling of a number differs in " +
+        complain("only white space or the spelling of a number or date differs in " +
                  listed_paths(respelled) +
                  ", which is no drift; without --dry-run, sync stores the file's text");
     }
@@ -259,7 +261,7 @@ int sync_folder(const FolderOptions& options, importing::NamedSettings settings,
     std::erase_if(values, [&](const auto& value) { return rules.excludes(value.first, false); });
     if (!options.file.empty()) {
         std::erase_if(files, [&](const auto& each) { return rules.excludes(each.first, false); });
-        match_settings(values, settings.toml_numbers, options.dry_run, files);
+        match_settings(values, settings.toml_literals, options.dry_run, files);
     }
     rule_faults.throw_if_any("nothing was changed");
     // The likely cause is a volume that isn't mounted, or a failed checkout.

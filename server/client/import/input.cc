@@ -75,9 +75,9 @@ std::uint64_t read_entries(Format format, const Spool& text, const Profiles& pro
     return 0;
 }
 
-bool is_toml_number(Format format, const Entry& entry) {
+bool is_toml_literal(Format format, const Entry& entry) {
     return format == Format::toml && entry.node->style == DocumentNode::Style::plain &&
-           read_toml_number(entry.node->text).has_value();
+           read_toml_literal(entry.node->text).has_value();
 }
 
 NamedSettings read_settings_by_name(const std::string& path, const std::string& format,
@@ -93,8 +93,8 @@ NamedSettings read_settings_by_name(const std::string& path, const std::string& 
             throw Failure(report.source() + " is too large for the memory of this machine");
         }
         if (!is_folder_marker(entry.name, entry.value)) {
-            if (is_toml_number(found.format, entry)) {
-                settings.toml_numbers.insert(entry.name);
+            if (is_toml_literal(found.format, entry)) {
+                settings.toml_literals.insert(entry.name);
             }
             settings.values[entry.name] = std::move(entry.value);
         }

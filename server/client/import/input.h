@@ -28,11 +28,11 @@ std::uint64_t read_entries(Format format, const Spool& text, const Profiles& pro
                            const EntrySink& sink, InputReport& report);
 
 // Whether the entry's value may have another spelling in the file, as 0.5 for 0.50.
-bool is_toml_number(Format format, const Entry& entry);
+bool is_toml_literal(Format format, const Entry& entry);
 
 struct NamedSettings {
     std::map<std::string, std::string> values;
-    std::set<std::string> toml_numbers;  // names
+    std::set<std::string> toml_literals;  // names
 };
 
 // Returns the settings of a file by name, and prints its warnings and errors. The path "-" is

@@ -60,11 +60,28 @@ def test_a_text_that_only_resembles_a_number_gets_quotes(cluster, directory, nam
             assert text == f'{line}"{each}" # c\n' and named(output, "changes the type") == ["a"], (text, output)
 
 
+def test_numbers_and_dates_keep_their_spelling(cluster, directory, name):
+    folder = Folder(cluster, directory, name)
+    for each in ("1e-4", "1.0e3", "08", "0o17", "-.5", "1.0e-4", "0.09", "0x1e8", "-.inf", "010", "1_000"):
+        text, output = folder.edit("a.yaml", "a: 0.001 # c\n", {"a": each})
+        assert text == f"a: {each} # c\n" and ("PyYAML" in output) == isinstance(yaml.safe_load(text)["a"], str), output
+    for each in ("2021-01-01 10:00:00Z", "2021-01-01T10:00:00.500+00:00", "10:00:00"):
+        text, output = folder.edit("a.toml", "a = 2020-01-01 # c\n", {"a": each})
+        assert text == f"a = {each} # c\n" and "warning" not in output, output
+        folder.sync("a.toml", text, "--dry-run")
+
+
+def test_a_second_export_leaves_a_moved_table_alone(cluster, directory, name):
+    folder = Folder(cluster, directory, name)
+    text = folder.edit("a.toml", "[[a]] # c\n[a.b]\nc = 1.50 # d\n", {"a": '[{"b":{"c":1.5},"e":2}]'})[0]
+    assert text == "[[a]] # c\ne = 2\n[a.b]\nc = 1.50 # d\n" == folder.export("--template", str(folder.home / "a.toml"))
+
+
 def test_strings_quotes_unchanged_settings_too(cluster, directory, name):
     folder = Folder(cluster, directory, name)
     for file, before, after in (
-            ("a.yaml", "a: &x 1 # c\nb: True\nc: *x\nd: text\ne: [1]\nown: 2\n",
-             'a: &x "1" # c\nb: "True"\nc: *x\nd: text\ne: [1]\nown: 2\n'),
+            ("a.yaml", "a: &x 1 # c\nb: True\nc: *x\nd: text\ne: [1]\nf:\nown: 2\n",
+             'a: &x "1" # c\nb: "True"\nc: *x\nd: text\ne: [1]\nf:\nown: 2\n'),
             ("a.toml", "a = 1 # c\nown = 2\n", 'a = "1" # c\nown = 2\n'),
             ("a.json", '{"own": 2, "a": true} // c', '{"own": 2, "a": "true"} // c')):
         folder.sync(file, before, "--prune")
@@ -86,6 +103,8 @@ def test_a_copied_scalar_keeps_its_bytes(cluster, directory, name):
     text, output = folder.edit("database.yml", DEFAULT + others, {"default/pool": "7"})
     assert text.count(f"  pool: {POOL}\n") == 2 and "the merge" not in output, text
     assert folder.edit("a.yaml", f"a: &x {POOL}\nb: *x\n", {"a": "x"})[0] == f"a: &x x\nb: {POOL}\n"
+    before, other = f"a: &x\n  pool: {POOL}\nb: {{<<: *x}}\n", POOL.replace("5", "9")
+    assert folder.edit("a.yaml", before, {"a/pool": other})[0] == f"a: &x\n  pool: {other}\nb: {{<<: *x, pool: '{POOL}'}}\n"
 
 
 def test_a_change_of_a_shared_document_names_whom_it_reaches(cluster, directory, name):
@@ -102,10 +121,10 @@ def test_a_change_of_a_shared_document_names_whom_it_reaches(cluster, directory,
 
 def test_a_new_variable_in_a_compose_file_is_named(cluster, directory, name):
     folder = Folder(cluster, directory, name)
-    before = "services:\n  db:\n    image: a:${TAG}\n    user: a\n    command: [a]\n    price: x\n    home: $HOME\n"
-    changes = {"image": "b:${TAG}", "user": "pa$word", "command": '["${A}"]', "price": "$$a 5$ $1"}
+    before = "services:\n  db:\n    image: a:${TAG}\n    user: a\n    command: [$A]\n    price: x\n    home: $HOME\n"
+    changes = {"image": "b:${TAG}", "user": "pa$word", "command": '["$A","\\u0024A"]', "price": "$$a 5$ $1"}
     for file in ("compose.yaml", "stack.yml"):
         text, output = folder.edit(file, before, {f"services/db/{key}": value for key, value in changes.items()})
         assert "user: pa$word" in text and named(output, "Compose") == ["services/db/command", "services/db/user"], output
         assert "warning" not in folder.cairn("export", name, "--output", folder.home / file)
-    assert "warning" not in folder.edit("a.yaml", "a: x # c\n", {"a": "pa$word"})[1]
+    assert "warning" not in folder.edit("composer.yaml", "a: x # c\n", {"a": "pa$word"})[1]

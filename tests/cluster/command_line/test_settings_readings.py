@@ -28,7 +28,8 @@ def test_a_value_has_one_reading(cluster, directory, name):
 
 def test_only_the_report_of_drift_is_tolerant(cluster, directory, name):
     folder = Folder(cluster, directory, name)
-    for file, text, stored, synced in (("a.yaml", "a: |-\n  x\n", "x\n", "x"), ("a.toml", "a = 0.50", "0.50", "0.5")):
+    for file, text, stored, synced in (("a.yaml", "a: |-\n  x\n", "x\n", "x"), ("a.toml", "a = 0.50", "0.50", "0.5"),
+                                       ("a.yaml", "a: |-\n  [1, 2]\n", "[1, 2]\n", "[1, 2]")):
         folder.change({"a": stored})
         assert "no drift" in folder.sync(file, text, "--dry-run") and folder.values() == {"a": stored}
         folder.sync(file, text)

@@ -173,7 +173,9 @@ def check_random_edits(folder, choose, kind, text, rounds=3):
         before, text = text, file.read_bytes().decode()
         story = f"{before}\n=== {changes}\n{text}\n{output}"
         assert meaning(kind, parse(kind, text)) == meaning(kind, documents) and "comments are gone" not in output, story
-        for _ in ("second", "third"):
-            assert "warning" not in folder.cairn("export", folder.prefix, "--template", file, "--output", file), story
-            assert file.read_bytes().decode() == text, story
+        second = folder.export("--template", str(file))
+        # Cairn's JSON has merged keys in another order than programs see. A copy gets it from the second export.
+        assert second == text or ("<<" in before and parse(kind, second) == documents), story
+        file.write_bytes(second.encode())
+        assert folder.export("--template", str(file)) == second, story
         assert "\r\n" not in before or not re.search("(?<!\r)\n", text), story
