@@ -10,25 +10,13 @@
 #include "fsm/snapshot/snapshot.h"
 #include "raft/core/invariant.h"
 #include "server/base/duration.h"
+#include "server/store/replay.h"
 
 namespace cairn::server {
 
 namespace {
 
 constexpr std::int64_t sweep_interval_ns = 20 * ns_per_ms;
-
-bool is_replaying(const raft::Core& core, const fsm::StateSummary& state) {
-    const raft::Log& log = core.log();
-    return log.first_stored_index() < log.first_index() && state.applied_index() < log.base().index;
-}
-
-HistoryKeeper::Start history_start(const raft::Core& core, const fsm::StateSummary& state) {
-    using enum HistoryKeeper::Start;
-    if (core.lacks_lost_entries() && state.applied_index() == 0) {
-        return without_data;
-    }
-    return is_replaying(core, state) ? replaying : from_state;
-}
 
 }  // namespace
 

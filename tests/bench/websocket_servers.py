@@ -135,7 +135,8 @@ class Nchan(Pair):
     def command(self, port: int) -> list[str]:
         path = os.path.join(self.directory, str(port))
         os.makedirs(path)
-        tls = " ssl; ssl_protocols TLSv1.3; ssl_certificate {}; ssl_certificate_key {}".format(*self.tls_files) if self.tls else ""
+        tls_settings = " ssl; ssl_protocols TLSv1.3; ssl_certificate {}; ssl_certificate_key {}"
+        tls = tls_settings.format(*self.tls_files) if self.tls else ""
         with open(f"{path}/nginx.conf", "w", encoding="utf-8") as file:
             # A master process would restart the worker after its kill.
             file.write(f"""load_module /usr/lib/nginx/modules/ngx_nchan_module.so;

@@ -66,7 +66,8 @@ class SyncCommand final : public ClusterCommand {
                             : importing::read_settings_by_name(
                                   options_.file, format_,
                                   {.names = profiles_, .refuses_unknown = options_.prune});
-        return sync_folder(options_, std::move(settings), writing_, session);
+        return sync_folder(options_, std::move(settings.values), settings.toml_literals, writing_,
+                           session);
     }
 
     std::string format_;

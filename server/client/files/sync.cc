@@ -241,13 +241,14 @@ int apply_sync_plan(const SyncPlan& plan, const FolderFiles& files, const Stored
 
 }  // namespace
 
-int sync_folder(const FolderOptions& options, importing::NamedSettings settings,
-                const PlanOptions& writing, Session& session) {
+int sync_folder(const FolderOptions& options, FolderFiles settings,
+                const std::set<std::string>& toml_literals, const PlanOptions& writing,
+                Session& session) {
     Faults faults;
     Faults rule_faults;
     IgnoreRules rules(options.root(), ignore_file_name, options.excluded, rule_faults);
-    FolderFiles files = options.file.empty() ? read_folder(options.directory, rules, faults)
-                                             : std::move(settings.values);
+    FolderFiles files =
+        options.file.empty() ? read_folder(options.directory, rules, faults) : std::move(settings);
     for (const auto& [rest, bytes] : files) {
         if (options.prefix.empty() && rest.empty()) {
             faults.add("a setting has an empty name");
@@ -261,7 +262,7 @@ int sync_folder(const FolderOptions& options, importing::NamedSettings settings,
     std::erase_if(values, [&](const auto& value) { return rules.excludes(value.first, false); });
     if (!options.file.empty()) {
         std::erase_if(files, [&](const auto& each) { return rules.excludes(each.first, false); });
-        match_settings(values, settings.toml_literals, options.dry_run, files);
+        match_settings(values, toml_literals, options.dry_run, files);
     }
     rule_faults.throw_if_any("nothing was changed");
     // The likely cause is a volume that isn't mounted, or a failed checkout.

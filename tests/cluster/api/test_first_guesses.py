@@ -28,8 +28,10 @@ def test_short_subscriptions(etcd_cluster, name):
                     {"subscribe": {"kind": "watch", "prefix": f"{name}/"}}, {"watch": {"prefix": f"{name}/"}}):
         for ending in ({"id": 1, "unsubscribe": True}, {"unsubscribe": 1}, {"id": 1, "unsubscribe": []}):
             first, last = replies_to(etcd_cluster, {"id": 1, **message}, ending)
-            assert (first.get("name"), first.get("value"), last.get("type")) == (f"{name}/a", "1", "unsubscribed"), (first, last)
-    for message in ({"events": name, "cursor": 1}, {"subscribe": {"kind": "events", "name": name, "cursor": 1}, "input": None}):
+            assert (first.get("name"), first.get("value")) == (f"{name}/a", "1"), first
+            assert last.get("type") == "unsubscribed", last
+    for message in ({"events": name, "cursor": 1},
+                    {"subscribe": {"kind": "events", "name": name, "cursor": 1}, "input": None}):
         (reply,) = replies_to(etcd_cluster, {"id": 1, **message})
         assert reply.get("type") in ("subscribed", "gap"), reply
 
@@ -38,7 +40,8 @@ def test_ambiguous_messages_get_an_example(etcd_cluster):
     follow, end = '"subscribe":{"kind":"watch"', '"unsubscribe":{}'
     for message, example in (({"subscribe": "a"}, follow), ({"prefix": "app/"}, follow), ({"watch": "app/"}, follow),
                              ({"name": "app/", "watch": {}, "prefix": True}, follow), ({"name": "a", "watch": "b"}, follow),
-                             ({"subscribe": {"kind": "watch", "name": "a", "prefix": "app/"}}, '"prefix" must be true or false'),
+                             ({"subscribe": {"kind": "watch", "name": "a", "prefix": "app/"}},
+                              '"prefix" must be true or false'),
                              ({"subscribe": {"name": "a"}}, '"watch" or "events"'), ({"unsubscribe": 2}, end),
                              ({"unsubscribe": False}, end), ({"get": "a"}, '"operations":[{"get"'),
                              ({"subscribe": {}, "unsubscribe": {}}, "only one of"), ({"put": {}}, '"operations":[{"put"')):
@@ -59,13 +62,16 @@ def with_wrong_values(valid):
 def test_no_error_shows_the_internals_of_protobuf(etcd_cluster, name):
     node, errors = etcd_cluster.nodes[0], []
     update = {"update": {"value": "eA==", "prev_index": 1, "ttl": "1s"}}
-    for valid in ({"id": 1, "subscribe": {"kind": "watch", "name": name, "prefix": False}}, {"id": 1, "name": name, "input": update},
+    for valid in ({"id": 1, "subscribe": {"kind": "watch", "name": name, "prefix": False}},
+                  {"id": 1, "name": name, "input": update},
                   {"id": 1, "timeout": "1s", "txn": {"operations": [{"name": name}]}}):
         for message in with_wrong_values(valid):
-            errors += [reply["error"]["detail"] for reply in replies_to(etcd_cluster, message, skipped=()) if "error" in reply]
+            replies = replies_to(etcd_cluster, message, skipped=())
+            errors += [reply["error"]["detail"] for reply in replies if "error" in reply]
     client = node.client()
     for body in with_wrong_values(update):
-        errors.append(client.request("POST", f"/v1/values/{name}", json.dumps(body), {"Content-Type": "application/json"}).json["detail"])
+        response = client.request("POST", f"/v1/values/{name}", json.dumps(body), {"Content-Type": "application/json"})
+        errors.append(response.json["detail"])
     with etcd.Json(node.etcd_port) as other:
         for body in with_wrong_values({"compare": [{"key": "eA==", "target": "MOD", "mod_revision": 1}],
                                        "success": [{"request_range": {"key": "eA==", "keys_only": True}}]}):
@@ -87,7 +93,8 @@ def test_parameters(etcd_cluster, name):
     client, path = etcd_cluster.leader().client(), f"/v1/values/{name}"
 
     def send(method, target, body=None):
-        return client.request(method, target, body and json.dumps(body), {"Content-Type": "application/json"} if body else {})
+        headers = {"Content-Type": "application/json"} if body else {}
+        return client.request(method, target, body and json.dumps(body), headers)
 
     for body in ({"value": "x"}, {"value": "x", "ttl": "1h"}):
         assert send("PUT", f"{path}?ttl=1h", body).status < 300 and "expire" in send("GET", path).json
