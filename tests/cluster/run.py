@@ -42,6 +42,7 @@ sys.path[:0] = [os.path.join(HERE, "harness"), HERE, os.path.dirname(HERE)]
 import cluster as harness  # noqa: E402
 import contract  # noqa: E402
 import leaks  # noqa: E402
+import previous_version  # noqa: E402
 import standstill  # noqa: E402
 import tiers  # noqa: E402
 import tmpfs  # noqa: E402
@@ -64,6 +65,7 @@ ALONE = (  # their floods would delay others, or they measure waits that others 
 
 selected_tiers = ()  # main() sets both
 requires_tools = False
+new_cluster = harness.Cluster
 
 
 class DeadlineExceeded(BaseException):
@@ -92,7 +94,7 @@ class Fixtures:
 
     def cluster(self, etcd=False, tokens=False):
         if self.shared is None:
-            self.shared = harness.Cluster(etcd=etcd)
+            self.shared = new_cluster(etcd=etcd)
             self.shared.start()
             if tokens:
                 self.shared.require_tokens()
@@ -100,7 +102,7 @@ class Fixtures:
         return self.shared
 
     def make_cluster(self, size=3, options=(), start=True, etcd=False):
-        made = harness.Cluster(size, options, etcd)
+        made = new_cluster(size, options, etcd)
         self.own.append(made)
         return made.start() if start else made
 
@@ -227,6 +229,11 @@ def test_files():
 
 def tier_of(test, transport, store):
     """A variant is never in an earlier tier than its test. An unknown tier is an error, because nothing would run it."""
+    if new_cluster is previous_version.Cluster and not store:
+        if not previous_version.applies(test.__name__):
+            return None
+        if test.__name__ in previous_version.MORE:
+            return tiers.QUICK
     own = test.tier(transport) if hasattr(test, "tier") else tiers.REGULAR
     assert own in tiers.ALL, f"{test.__name__}: tests/tiers.py has no part {own}"
     return max(own, test.store_variant, key=tiers.ALL.index) if store else own
@@ -298,7 +305,7 @@ def run_files(file_names, lanes, pattern, watch):
 
 
 def main():
-    global selected_tiers, requires_tools
+    global selected_tiers, requires_tools, new_cluster
     # Not ignored, as it is where a shell started this in the background: programs under test would ignore it, too.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -307,7 +314,9 @@ def main():
     parser.add_argument("--require-tools", action="store_true", help="fail a test whose tool is missing")
     parser.add_argument("--topic", choices=sorted(set(topics().values())), help="only the tests in this folder")
     parser.add_argument("--slowness", type=float, default=1.0, help="factor for all time limits")
+    parser.add_argument("--previous-version", action="store_true", help="start clusters at the previous cluster version")
     arguments = parser.parse_args()
+    new_cluster = previous_version.Cluster if arguments.previous_version else harness.Cluster
     harness.binary = os.path.abspath(arguments.binary)
     harness.slowness = arguments.slowness
     harness.is_long_run = arguments.long

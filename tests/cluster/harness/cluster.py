@@ -351,6 +351,8 @@ def _named_status(status):
 
 
 class Cluster:
+    node_type = Node
+
     def __init__(self, size=3, options=(), etcd=False):
         self.etcd = etcd  # whether nodes serve the etcd API
         self.directory = tempfile.mkdtemp(prefix="cairn-test-", dir=parent_directory)
@@ -361,7 +363,7 @@ class Cluster:
         self.lacks_store = True  # wait_ready() creates the store of a variant; set it again when the nodes start over
         self.default_token = None  # for `default`, if `token` belongs to the store of a variant
         self.store_backup = None  # arguments of `cairn store restore`, if the store of a variant isn't to start empty
-        self.nodes = [Node(self, i + 1) for i in range(size)]
+        self.nodes = [self.node_type(self, i + 1) for i in range(size)]
         self.initial_cluster = ",".join(f"{n.id}={n.raft_address}" for n in self.nodes)
 
     def start(self):

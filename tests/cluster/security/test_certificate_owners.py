@@ -414,7 +414,7 @@ def test_a_certificate_user_can_delete_a_damaged_store(make_cluster, directory):
 def test_a_pair_from_the_old_release_becomes_safe(make_cluster, directory):
     old = os.environ.get("OLD_CAIRN")
     if not old or cluster_version_of(old) != 22:
-        raise unittest.SkipTest("it needs tests/run --upgrade with a release of cluster version 22")
+        raise unittest.SkipTest("only a release of cluster version 22 can make this pair; pass one to tests/run --upgrade")
 
     def old_cluster(*arguments, **options):
         cluster = make_cluster(*arguments, **options)

@@ -1,0 +1,56 @@
+"""Clusters of this program that still have the previous cluster version, as on the day of an upgrade."""
+import os
+import subprocess
+
+import cluster as harness
+from client import wait_until
+from recordings import VERSIONS, recorded, unpack
+
+VERSION = int(VERSIONS[-2])
+# These tests use a feature of this version. An entry has no effect once there is a later one.
+NEWER = {25: (
+    "test_readme", "test_python_client_examples", "test_a_comment_is_wherever_the_author_is",
+    "test_each_command_that_writes_takes_a_comment", "test_ten_thousand_operations_apply_at_one_index",
+    "test_each_command_takes_one_transaction", "test_an_undo_is_one_transaction", "test_conflicts_can_be_skipped",
+    "test_a_copy_overwrites_and_prunes_only_on_request", "test_copy_a_folder", "test_rename_a_folder")}
+# These need a new cluster. The ones here come from `cairn recover`, which raises the indexes, keeps the old files,
+# and retires the ids of the other members.
+NEW_CLUSTER = (
+    "test_init_creates_the_cluster_once_all_nodes_respond", "test_undo_can_be_undone",
+    "test_all_that_was_acknowledged_before_is_in_the_restored_cluster", "test_a_survivor_becomes_a_new_cluster",
+    "test_etcdctl_enables_authentication_while_clients_go_on", "test_one_two_three_five_three_one_under_load")
+# These count as quick tests here, because their features have none that applies.
+MORE = ("test_taking_away_gives_no_credential_a_new_right", "test_a_later_user_takes_no_name_from_its_token")
+
+
+def applies(name):
+    return name not in NEW_CLUSTER and not any(name in names for version, names in NEWER.items() if version > VERSION)
+
+
+class Node(harness.Node):
+    def start(self, *options, **more):
+        """The first node continues an empty cluster of the earlier release, and the others join it."""
+        if self.id == 1 and not self.cluster.started and not os.path.exists(self.data_dir) and not self.program:
+            unpack(recorded(str(VERSION), "empty.tar.xz"), self.cluster.directory)
+            os.rename(os.path.join(self.cluster.directory, "data"), self.data_dir)
+            subprocess.run([harness.binary, "recover", "--data-dir", self.data_dir, "--yes", "--raft", self.raft_address],
+                           env=harness.clean_environment(), capture_output=True, check=True)
+            self.cluster.is_continued = True
+        had_its_id = self not in self.cluster.started and self.id <= 3  # the recorded cluster had three members
+        if self.cluster.is_continued and had_its_id and "--rejoin" not in self.cluster.options:
+            options += ("--rejoin",)
+        super().start(*options, **more)
+
+
+class Cluster(harness.Cluster):
+    node_type = Node
+    is_continued = False  # a restored cluster has the newest version instead
+
+    def start(self):
+        super().start()
+        if self.is_continued:
+            first = self.nodes[0]
+            wait_until(lambda: [member["role"] for member in first.status()["members"]] == ["voter"] * len(self.nodes),
+                       15 * harness.slowness, "all nodes vote")
+            assert first.status()["cluster_version"] == VERSION
+        return self
