@@ -2,7 +2,7 @@
 
 DIR/index.html is the first page. Open it as a file, or serve DIR at any path; the site loads nothing from other hosts.
 DIR must be new, empty, or an earlier output of this command. A failure, such as a broken link, leaves it as it was.
-The first run installs MkDocs if necessary, and gets Mermaid from npm. Later runs need no network.
+The first run installs MkDocs if necessary, and gets Mermaid and Lunr from npm. Later runs need no network.
 """
 import argparse
 import html
@@ -23,6 +23,8 @@ PARTS = Path(__file__).resolve().parent
 DEPLOY = PARTS.parent
 ROOT = DEPLOY.parent
 FILE_LIST = ".cairn-manual"  # in DIR: the files that a later run may replace
+LIBRARIES = (("mermaid", "@mermaid-js/tiny", ("dist/mermaid.tiny.js", "LICENSE", "THIRD_PARTY_NOTICES")),
+             ("lunr", "lunr", ("lunr.min.js", "LICENSE")))
 REFERENCE_INDEX = """
 ## From the program
 
@@ -109,17 +111,18 @@ def convert_search_index(site: Path) -> None:
     (site / "assets" / "sections.js").write_text(f"window.manual_sections = {json.dumps(sections)};\n", "utf-8")
 
 
-def add_mermaid(site: Path, work: Path) -> None:
+def add_libraries(site: Path, work: Path) -> None:
     for name in ("package.json", "package-lock.json"):
         shutil.copy(PARTS / name, work)
-    # Only browsers run it, so the version of Node.js doesn't matter.
+    # Only browsers run them, so the version of Node.js doesn't matter.
     if subprocess.run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline", "--no-engine-strict",
                        "--no-update-notifier", "--loglevel=error"], cwd=work, stdin=subprocess.DEVNULL,
                       stdout=subprocess.DEVNULL, check=False).returncode != 0:
-        raise ManualError("can't get Mermaid; check that npm can download packages")
-    (site / "assets" / "mermaid").mkdir()
-    for name in ("dist/mermaid.tiny.js", "LICENSE", "THIRD_PARTY_NOTICES"):
-        shutil.copy(work / "node_modules" / "@mermaid-js" / "tiny" / name, site / "assets" / "mermaid")
+        raise ManualError("can't get Mermaid and Lunr; check that npm can download packages")
+    for folder, package, names in LIBRARIES:
+        (site / "assets" / folder).mkdir()
+        for name in names:
+            shutil.copy(work / "node_modules" / package / name, site / "assets" / folder)
 
 
 def publish(site: Path, directory: Path) -> None:
@@ -154,7 +157,7 @@ def build(directory: Path, program_path: Path | None) -> None:
         add_reference(program, docs, work)
         run_mkdocs(docs, site, program.version)
         convert_search_index(site)
-        add_mermaid(site, work)
+        add_libraries(site, work)
         links.check(site)
         publish(site, directory)
 

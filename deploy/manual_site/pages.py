@@ -98,7 +98,7 @@ def contents_of(directory: Path) -> Contents:
         for first, others in rows:
             for page, title in pages_in(INDEX, first).items():
                 below = list(pages_in(INDEX, others))
-                if page.endswith(f"/{INDEX}"):
+                if page.endswith(f"/{INDEX}") and not page.startswith(f"{OTHER_FILES}/"):
                     below += [each for each in pages_in(page, read(page)) if each.startswith(page.removesuffix(INDEX))]
                 subpages: Contents = [{"Overview": page}]
                 for each in below:

@@ -6,6 +6,7 @@ from typing import Any
 from .links import ManualError
 from .pages import fenced
 from .reference import link_to, table
+from .route_examples import command_of
 
 Json = dict[str, Any]
 LIMITS = {"minimum": "at least {}", "maximum": "at most {}", "minLength": "length at least {}",
@@ -71,7 +72,11 @@ class Api:
         yield f"## `{title}`\n\n{operation['summary']}.\n\n{operation.get('description', '')}\n"
         if operation.get("security") in ([], [{}]):
             yield "This route needs no token.\n"
-        parameters = map(self.resolved, [*shared_parameters, *operation.get("parameters", [])])
+        parameters = [*map(self.resolved, [*shared_parameters, *operation.get("parameters", [])])]
+        inputs = [self.resolved(operation.get("requestBody", {})), *(each for each in parameters if each["in"] == "query")]
+        method, path = title.split()
+        if command := command_of(method, path, operation, any(each.get("required") for each in inputs)):
+            yield fenced(command, "sh")
         yield table(("parameter", "in", "type", "meaning"), (
             (f"`{each['name']}`" + (" (required)" if each.get("required") else ""), each["in"],
              type_of(each.get("schema", {})), each.get("description") or self.meaning(each.get("schema", {})))
@@ -98,7 +103,8 @@ class Api:
                    for _, operation, _ in operations for response in operation["responses"].values()
                    for name, header in self.resolved(response).get("headers", {}).items()}
         return "\n".join([
-            "# All routes\n\nThese are the routes of `GET /openapi.json`. Start with [HTTP API](../http.md).\n",
+            "# All routes\n\nThese are the routes of `GET /openapi.json`. Start with [HTTP API](../http.md).",
+            "The commands need [`$BASE`](../examples.md). Set their other variables, such as `$index`, yourself.\n",
             *(f"{scheme.get('description', '')}\n" for scheme in self.document["components"]["securitySchemes"].values()),
             *(part for each in operations for part in self.operation(*each)),
             "## Response headers\n", table(("header", "type", "meaning"), sorted(headers))])

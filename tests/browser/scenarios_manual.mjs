@@ -7,9 +7,21 @@ import { tmpdir } from "node:os";
 import { extname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
-import { checkAccess, equal, good, MissingTool, openPage, scenario } from "./harness.mjs";
+import { connect } from "cairn-client";
+import { ask, checkAccess, equal, good, MissingTool, openPage, scenario, startCluster, until } from "./harness.mjs";
 
 const types = { ".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".png": "image/png" };
+
+const plain_questions = [
+  ["restoring a backup", "backup.html#restore-a-backup"],
+  ["expiration", "http.html#expiry-ttl"],
+  ["rotate certificates", "certificates.html#renew-certificates"],
+  ["compare and swap", "http.html#compare-and-set"],
+  ["pagination", "http.html#list-values"],
+  ["encryption at rest", "security.html#encryption-at-rest"],
+  ["adding a node", "membership.html#add-a-node"],
+  ["hardw", "install.html#choose-the-hardware"],
+];
 
 async function serve(directory) {
   const server = createServer((request, response) => {
@@ -42,6 +54,15 @@ async function readManual(browser, base, pages_with_diagrams) {
     await page.waitForURL(`${base}/reference/${target}`);
     equal(await page.locator(":target").textContent(), words, "the heading that was found");
   }
+  const results = page.getByRole("region", { name: "Search results" }).getByRole("link");
+  for (const [words, target] of plain_questions) {
+    await page.getByRole("searchbox").fill(words);
+    await results.first().waitFor();
+    equal(await results.first().getAttribute("href"), `${base}/${target}`, `the first result for "${words}"`);
+  }
+  await page.keyboard.press("Escape");
+  await navigation.getByRole("link", { name: "Quick start", exact: true }).click();
+  await page.getByRole("heading", { name: "Quick start" }).waitFor();
   for (const name of pages_with_diagrams) {
     await page.goto(`${base}/${name}`);
     for (const diagram of await page.locator("pre.mermaid").all()) await diagram.locator("svg[aria-roledescription]").waitFor();
@@ -80,4 +101,21 @@ scenario("the manual's site works below a path and as files, and asks no other h
     server.close();
     await rm(directory, { recursive: true });
   }
+});
+
+scenario("the manual's WebSocket example misses no update while nodes fail", async (browser) => {
+  const bases = Object.values((await startCluster(3)).bases);
+  const [, example] = /```js\n(.*?)```/s.exec(await readFile(`${process.env.REPOSITORY}/server/docs/websocket.md`, "utf8"));
+  const client = connect(bases);
+  const { page, context } = await openPage(browser, `${bases[0]}/livez`, bases);
+  const printed = [];
+  page.on("console", (message) => message.type() === "log" && printed.push(message.text()));
+  await client.set("greeting", "1");
+  await page.evaluate(example.replace(/ws:\/\/127\.0\.0\.1:808(\d)/g, (_, node) => bases[node].replace("http", "ws")));
+  await until("the first value", () => printed.length > 0);
+  await ask({ do: "kill", node: 1 });
+  await client.set("greeting", "2");
+  await until("the update", () => printed.length > 1);
+  equal(printed.join(), "1,2", "the values");
+  await context.close();
 });

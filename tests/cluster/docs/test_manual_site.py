@@ -15,7 +15,7 @@ from documented_metrics import expected_types
 from program import MissingTool, needs
 
 sys.path.append(DEPLOY)
-from manual_site import links, pages  # noqa: E402
+from manual_site import links, pages, routes as route_pages  # noqa: E402
 
 SAMPLE = """# Sample
 
@@ -142,6 +142,25 @@ def test_the_site_replaces_an_earlier_one_and_has_everything(directory: str) -> 
     assert '<span class="k">await</span>' in sample, "code is not highlighted"
     assert "await sample.call(" in (site / "assets/sections.js").read_text("utf-8"), "the search can't find code as typed"
     check_reference(site / "reference")
+
+
+def test_a_node_understands_the_example_of_each_route(make_cluster, directory: str) -> None:
+    needs("curl")
+    node = make_cluster(1).nodes[0]
+    page = route_pages.Api(node.client().request("GET", "/openapi.json").body.decode()).routes_page()
+    commands = re.findall(r"```sh\n(.*)", page)
+    assert len(commands) == page.count("\n## `") - 1, "only /v1/stream has no example"
+    Path(directory, "shop.backup").write_text("x")
+    variables = {"BASE": f"http://127.0.0.1:{node.http_port}", "id": "0123456789abcdef", "password": "x",
+                 "index": str(node.client().put("app/color", "red").json["index"]), "PATH": os.environ["PATH"]}
+    # The first token would lock out the other commands, and nothing may contact the member of the example.
+    for command in sorted(commands, key=lambda each: '"grants"' in each):
+        script = command.replace("node-4.example:7080", f"127.0.0.1:{harness.free_port()}")
+        limit = "--max-time 1" if " -N " in command else ""
+        output = subprocess.run(["bash", "-c", f"{script} -s {limit} -w '\\n%{{http_code}}'"], cwd=directory,
+                                env=variables, capture_output=True, check=False).stdout
+        is_misunderstood = output[-3:] in (b"000", b"400", b"405", b"415") or b'"reason":"no_such_path"' in output
+        assert not is_misunderstood, (command, output[-300:])
 
 
 def test_a_broken_link_fails_and_leaves_the_earlier_site(directory: str) -> None:

@@ -2,9 +2,10 @@
 "use strict";
 
 /** @typedef {{location: string, title: string, page: string, text: string}} Section */
-/** @type {Window & {manual_sections?: Section[], mermaid?: {initialize(options: object): void, run(): Promise<void>}}} */
+/** @type {Window & {manual_sections?: Section[], lunr?: any, mermaid?: {initialize(options: object): void, run(): Promise<void>}}} */
 const loaded = window;
 const results_max = 30;
+const words_max = 20;
 
 /** @param {string} id */
 const part = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
@@ -22,32 +23,55 @@ function element(tag, text) {
   return made;
 }
 
+/** @type {any} */
+let index;
+
+/** @param {Section[]} sections */
+function makeIndex(sections) {
+  // A name such as --log-level or cairn_raft_has_leader is found by its words.
+  loaded.lunr.tokenizer.separator = /[^\p{L}\p{N}]/u;
+  return loaded.lunr(/** @param {any} builder */ (builder) => {
+    builder.field("title", { boost: 5 });
+    builder.field("page");
+    builder.field("text");
+    // The generated pages repeat many words of the manual, and explain less.
+    sections.forEach((section, id) => builder.add({ ...section, id }, { boost: /^(reference|repository)\//.test(section.location) ? 0.5 : 1 }));
+  });
+}
+
 /**
- * 0 unless the section has every word. Words match as typed, so that names such as --log-level are found.
- * @param {Section} section
- * @param {string[]} words
+ * Lunr stems and ranks. Before its rank come a title that is the query, and the number of words that were found.
+ * @param {Section[]} sections
+ * @param {string} text in lower case
  */
-function score(section, words) {
-  const [title, page, text] = [section.title, section.page, section.text].map((each) => each.toLowerCase());
-  const phrase = words.join(" ");
-  let sum = (title === phrase ? 50 : 0) + (title.includes(phrase) ? 10 : 0) + (text.includes(phrase) ? 3 : 0);
+function search(sections, text) {
+  index ??= makeIndex(sections);
+  // Porter's stemmer makes "ad" of these two.
+  const words = loaded.lunr.tokenizer(text.replace(/\badd(ing|ed)\b/g, "add")).map(String).slice(0, words_max);
+  /** @type {Map<Section, {words: number, score: number}>} */
+  const found = new Map();
   for (const word of words) {
-    const points = (title.includes(word) ? 10 : 0) + (page.includes(word) ? 3 : 0) + Math.min(5, text.split(word).length - 1);
-    if (points === 0) return 0;
-    sum += points;
+    /** @param {any} query */
+    const exact = (query) => query.term(word);
+    /** @param {any} query */
+    const unfinished = (query) => query.term(`${word}*`, { usePipeline: false });
+    const matches = index.query(exact);
+    for (const { ref, score } of matches.length === 0 && word.length > 2 && word === words.at(-1) ? index.query(unfinished) : matches) {
+      const before = found.get(sections[ref]) ?? { words: 0, score: 0 };
+      found.set(sections[ref], { words: before.words + 1, score: before.score + score });
+    }
   }
-  return sum;
+  /** @param {Section} section */
+  const isNamed = (section) => Number(section.title.toLowerCase() === text);
+  return [...found].sort(([a, x], [b, y]) => isNamed(b) - isNamed(a) || y.words - x.words || y.score - x.score).map(([section]) => section);
 }
 
 function showResults() {
   const words = input.value.toLowerCase().split(/\s+/).filter(Boolean);
   results.hidden = words.length === 0;
   if (results.hidden || !loaded.manual_sections) return;
-  const found = loaded.manual_sections
-    .map((section) => ({ section, points: score(section, words) }))
-    .filter(({ points }) => points > 0)
-    .sort((a, b) => b.points - a.points);
-  const entries = found.slice(0, results_max).map(({ section }) => {
+  const found = search(loaded.manual_sections, words.join(" "));
+  const entries = found.slice(0, results_max).map((section) => {
     const link = element("a", section.title === section.page ? section.page : `${section.page} › ${section.title}`);
     link.setAttribute("href", new URL(section.location, home).href);
     const start = Math.max(0, section.text.toLowerCase().indexOf(words[0]) - 50);
