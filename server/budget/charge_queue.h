@@ -47,7 +47,8 @@ class WaitingCharge : public Charge, public AutoUnlinkHook {
     ChargeQueue& queue_;
     std::function<void()> on_done_;
     std::size_t wanted_bytes_ = 0;
-    std::optional<std::chrono::steady_clock::time_point> since_;  // from the first serve() on
+    // The wait counts from the first serve() that finds this charge in the queue.
+    std::optional<std::chrono::steady_clock::time_point> since_;
 };
 
 struct ChargeQueueLimits {

@@ -140,7 +140,8 @@ bool needs_current_rights(const Call& /*call*/) {
     return false;
 }
 
-// For the audit log.
+// The audit log records an HTTP status for every transport, so these are the service's only use of
+// HTTP's numbers.
 template <class Value>
 int success_status(const Value& /*result*/) {
     return 200;

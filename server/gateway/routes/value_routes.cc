@@ -342,9 +342,17 @@ Result<List> parse_list(const ApiRequest& request) {
         return Problem{Cause::too_old,
                        "That moment belongs to another cluster; start the list again."};
     }
-    return List{given.prefix,         given.read, given.after,   given.limit, given.delimiter,
-                given.search,         given.at,   given.details, given.only,  given.lease,
-                given.searches_values};
+    return List{.prefix = given.prefix,
+                .read = given.read,
+                .after = given.after,
+                .limit = given.limit,
+                .delimiter = given.delimiter,
+                .search = given.search,
+                .at = given.at,
+                .details = given.details,
+                .only = given.only,
+                .lease = given.lease,
+                .searches_values = given.searches_values};
 }
 
 Awaitable<HttpResponse> poll_folder(ApiRequest& request) {

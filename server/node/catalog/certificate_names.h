@@ -43,7 +43,7 @@ class CertificateNames {
     std::size_t saved_count_ = 0;
     bool is_saving_ = false;
     bool has_failed_ = false;
-    // The users' revision, and the names.
+    // The last check saw the users at this revision, and these names. It repeats when one changes.
     std::pair<fsm::Index, std::shared_ptr<const fsm::BoundCertificates>> checked_;
     std::set<std::string> reported_users_;
 };

@@ -105,8 +105,11 @@ def test_a_token_that_is_revoked_during_a_replace_stays_revoked(cluster):
             # A node responds with 429 once it has seen 20 invalid tokens in quick succession.
             refused = settled(lambda: StoreClient(one, token["token"]).put("k", "x"))
             assert refused.status in (401, 429) and refused.json["code"] == "UNAUTHORIZED", refused
+            checked.append(number)
 
+    checked = []
     sweep(attempt, 24)
+    assert checked, "no revocation has succeeded"
 
 
 @harness.long

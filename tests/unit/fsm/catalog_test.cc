@@ -45,7 +45,7 @@ struct CatalogRig {
     Index index = 10;
 };
 
-TEST_CASE("catalog: the first founding that is published gets the name") {
+TEST_CASE("catalog: of two new stores with one name, only the first can be published") {
     CatalogRig rig;
     const StoreId slow = rig.entered("a");
     CHECK(rig.catalog.find("a") == nullptr);

@@ -85,5 +85,30 @@ TEST_CASE("large transactions: they count as long work, with a comment and if th
     CHECK(work_of_entry(teams.machine, 0, small, SIZE_MAX) + work_of_operations(small) == 0);
 }
 
+TEST_CASE("cost: each kind of operation counts the values that can end with its name") {
+    Teams teams;
+    teams.set(heavy, "lease", 1);
+    REQUIRE(teams.run(heavy, Operations().touch("lease", 1)) == Status::ok);
+    REQUIRE(teams.run(heavy, Operations().put("a", 1, "lease").put("b", 1, "lease")) == Status::ok);
+    const auto* const kinds = server::v1::TransactionOperation::descriptor();
+    for (int number = 0; number < kinds->field_count(); ++number) {
+        Operations operations;
+        auto* const operation = operations.transaction.add_operations();
+        auto* const body = server::v1::TransactionOperation::GetReflection()->MutableMessage(
+            operation, kinds->field(number));
+        body->GetReflection()->SetString(body, body->GetDescriptor()->FindFieldByNumber(1),
+                                         "lease");
+        const auto work_at = [&](std::int64_t now_ns) {
+            return work_of_entry(teams.machine, now_ns, command_of(operations, heavy), SIZE_MAX);
+        };
+        const std::string kind(kinds->field(number)->name());
+        CAPTURE(kind);
+        CHECK((work_at(0) >= 2) == kind.starts_with("delete"));
+        CHECK(work_at(1'000'000 * second_ns) >= 2);
+    }
+    // A new kind may do other work than these. Teach it to command_cost.cc, and check that here.
+    CHECK(kinds->field_count() == 6);
+}
+
 }  // namespace
 }  // namespace cairn::fsm::test::large_transactions
