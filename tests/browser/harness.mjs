@@ -240,3 +240,13 @@ export function equal(actual, expected, what) {
 export function good(condition, what) {
   if (!condition) throw new Error(what);
 }
+
+/** Clicks a dialog's action, and agrees if it asks about rows behind "Show more". scenarios_sight.mjs tests that question. */
+export async function writeAll(page, action) {
+  await page.getByRole("dialog").getByRole("button", { name: action, exact: true }).click();
+  await page.evaluate(() => new Promise((drawn) => requestAnimationFrame(() => setTimeout(drawn))));
+  const question = page.getByRole("dialog", { name: /that the list doesn't show/ });
+  if ((await question.count()) === 0) return;
+  await question.getByRole("button", { name: action, exact: true }).click();
+  await question.waitFor({ state: "detached" });
+}

@@ -9,7 +9,7 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "cairn-client";
-import { choose, equal, good, open, scenario, startCluster, toast, until } from "./harness.mjs";
+import { choose, equal, good, open, scenario, startCluster, toast, until, writeAll } from "./harness.mjs";
 
 const rows = JSON.parse(await readFile(join(process.env.REPOSITORY, "tests/browser/bulk_writes.json"), "utf8"));
 
@@ -71,7 +71,7 @@ async function dialog({ cluster, client, store, token }, browser, query, begin) 
   const confirm = page.getByRole("dialog").getByRole("button", { name: /^(Import|Revert) \d/, disabled: false });
   const failure = page.getByRole("dialog").getByText(/has room for|token (can't|may not)|\d of \d+ values( were written)?\./);
   await confirm.or(failure).waitFor();
-  if (await confirm.isVisible()) await confirm.click();
+  if (await confirm.isVisible()) await writeAll(page, await confirm.textContent());
   await toast(page).getByText(/^(Imported|Reverted)/).or(failure).waitFor();
   const error = (await failure.allInnerTexts()).join("");
   await close(/401|507/);

@@ -1,6 +1,6 @@
 // Whole changes in the dashboard: one transaction with a comment, and its undo after a reload.
 import { connect } from "cairn-client";
-import { checkAccess, choose, equal, field, good, longScenario, open, panel, row, scenario, showAsOlder, startCluster, toast, until } from "./harness.mjs";
+import { checkAccess, choose, equal, field, good, longScenario, open, panel, row, scenario, showAsOlder, startCluster, toast, until, writeAll } from "./harness.mjs";
 import { same } from "./units.mjs";
 
 const dialog = (page) => page.getByRole("dialog");
@@ -27,7 +27,7 @@ async function lastWrite(cairn) {
 
 async function confirm(page, text, action) {
   await comment(dialog(page)).fill(text);
-  await button(dialog(page), action).click();
+  await writeAll(page, action);
   await dialog(page).waitFor({ state: "detached" });
 }
 

@@ -1,6 +1,6 @@
 // Copying, comparing and renaming values and folders.
 import { connect } from "cairn-client";
-import { checkAccess, choose, equal, good, open, panel, quickScenario, routePlanWrites, row, scenario, showAsOlder, startCluster, toast, until } from "./harness.mjs";
+import { checkAccess, choose, equal, good, open, panel, quickScenario, routePlanWrites, row, scenario, showAsOlder, startCluster, toast, until, writeAll } from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 async function fill(client, values) {
@@ -33,7 +33,7 @@ async function begin(page, action, target, menu = "Actions for this list") {
 /** An undo in several transactions needs a click on its `action`. */
 async function undo(page, action) {
   await toast(page).getByRole("button", { name: "Undo" }).click();
-  if (action) await press(page, action);
+  if (action) await writeAll(page, action);
   await toast(page).getByText(/^Undid/).waitFor();
 }
 
@@ -256,7 +256,7 @@ scenario("copy: an undo that stops halfway can be finished", async (browser) => 
     return route.fulfill({ status: 507, json: { status: 507, detail: "The store is full.", code: "QUOTA_EXCEEDED", outcome: "not_applied" } });
   });
   await toast(page).getByRole("button", { name: "Undo" }).click();
-  await press(page, "Undo 140 changes");
+  await writeAll(page, "Undo 140 changes");
   await says(page, "Changed 128 of 140 values. To finish, compare again.");
   await press(page, "Compare again");
   await press(page, "Undo 12 changes");

@@ -1,6 +1,6 @@
 // The history: searching it, folders at an earlier moment, undo and revert, and the client's methods for it.
 import { connect, nameFromBytes } from "cairn-client";
-import { checkAccess, choose, equal, good, longScenario, open, panel, quickScenario, routePlanWrites, row, scenario, showAsOlder, startCluster, toast, until, watchCopies } from "./harness.mjs";
+import { checkAccess, choose, equal, good, longScenario, open, panel, quickScenario, routePlanWrites, row, scenario, showAsOlder, startCluster, toast, until, watchCopies, writeAll } from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 const odd_name = `shop/${nameFromBytes(Uint8Array.of(0xff))} &+\n`;
@@ -219,7 +219,7 @@ scenario("history: a deleted folder is viewed as it was, and reverted in steps",
   await button(page, "Revert to this…").click();
   await dialog(page).getByText("This takes 2 transactions.").waitFor();
   equal(await counts(page), "1 to change,150 to restore,1 left out", "the preview");
-  await button(page, "Revert 151 changes").click();
+  await writeAll(page, "Revert 151 changes");
   await toast(page).getByText("Reverted 151 changes in 2 transactions. Left out 1.").waitFor();
   good((await cairn.delete("tied")) && (await cairn.delete("shop/holder")), "the lease and its value have stayed");
   equal(await contents(cairn, "shop/"), before, "the folder after the revert");
@@ -283,11 +283,11 @@ longScenario("history: a revert stops at a newer change and goes on; one that is
     }
     await route.continue();
   });
-  await button(page, "Revert 1,200 changes").click();
+  await writeAll(page, "Revert 1,200 changes");
   await dialog(page).getByText("a/10200 has changed since the preview. Changed 128 of 1,200 values.").waitFor();
   await button(page, "Compare again").click();
   await dialog(page).locator(".removed", { hasText: "newer" }).waitFor();
-  await button(page, "Revert 1,072 changes").click();
+  await writeAll(page, "Revert 1,072 changes");
   await toast(page).getByText("Reverted 1,072 changes in 9 transactions.").waitFor();
   equal(await contents(cairn, "a/"), await contents(cairn, "a/", { at: index }), "the folder");
   await fill(cairn, "a/more/", 50_001);

@@ -74,7 +74,7 @@ class ValueRevision {
     // `fresh` has the type that it would get without a template.
     const DocumentNode& scalar_like(const DocumentNode& old, const DocumentNode& fresh) {
         if (fresh.kind != Kind::string) {
-            return fresh;
+            return owner_.own(fresh);
         }
         if (std::optional<DocumentNode> typed = with_type_of(syntax_, old, fresh.text)) {
             return owner_.own(*std::move(typed));
@@ -83,7 +83,7 @@ class ValueRevision {
         const bool keeps_style =
             type_of(syntax_, old) == ValueType::string ||
             (syntax_ == Syntax::yaml && old.style == Style::plain && old.tag == nullptr);
-        return keeps_style ? string_like(old, fresh.text) : fresh;
+        return keeps_style ? string_like(old, fresh.text) : owner_.own(fresh);
     }
 
     void remember_parts(const std::string& key, const DocumentNode& node) {

@@ -57,6 +57,7 @@ std::string documented_name(const FieldDescriptor& field) {
 
 std::string member_names_text(const MessageType& type) {
     std::vector<std::string> names;
+    names.reserve(static_cast<std::size_t>(type.field_count()));
     for (int i = 0; i < type.field_count(); ++i) {
         names.push_back(documented_name(*type.field(i)));
     }
@@ -76,6 +77,7 @@ std::string scalar_form_of(const FieldDescriptor& field) {
             return "a whole number from 0";
         case FieldDescriptor::CPPTYPE_ENUM: {
             std::vector<std::string> names;
+            names.reserve(static_cast<std::size_t>(field.enum_type()->value_count()));
             for (int i = 0; i < field.enum_type()->value_count(); ++i) {
                 names.emplace_back(field.enum_type()->value(i)->name());
             }

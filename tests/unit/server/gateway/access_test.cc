@@ -135,7 +135,8 @@ TEST_CASE("access: what each route requires") {
             : route.path == "/v1/tokens" ? R"({"name":"n","grants":[{"access":"admin"}]})"
                                          : "";
         const std::string path =
-            route.path == "/v1/values"                 ? "/v1/values?prefix=a"
+            route.path == "/v1/values" || route.path == "/v1/watch" || route.path == "/v1/events"
+                ? std::string(route.path) + "?prefix=a"
             : route.path == "/v1/cluster/members/{id}" ? "/v1/cluster/members/9"
             : route.path == "/v1/cluster/history"      ? "/v1/cluster/history?after=1"
             : route.path == "/v1/uploads/{id}"         ? "/v1/uploads/0123456789abcdef"

@@ -91,7 +91,7 @@ TEST_CASE("router: paths that aren't there") {
     ApiHarness api;
     for (const char* target :
          {"//", "/index.html", "/..", "/v1", "/v1/", "/v1/value/a", "/v1/valuesa", "/V1/values/a",
-          "//v1/values/a", "/v1/raw", "/v1/watch", "/livez/", "/v1/cluster/", "/v2/values/a",
+          "//v1/values/a", "/v1/raw", "/v1/watches", "/livez/", "/v1/cluster/", "/v2/values/a",
           "/v1%2Fvalues/a", "/./v1/values/a", "/metrics/"}) {
         CAPTURE(target);
         CHECK(api.status("GET", target) == 404);
@@ -239,7 +239,7 @@ TEST_CASE("router: a parameter that isn't known or isn't right is refused by nam
         CHECK(api.code() == "INVALID");
         CHECK(api.detail().find(part) != std::string::npos);
     }
-    CHECK(api.status("PUT", "/v1/values/a?ttl=30s", {}, put_x) == 400);
+    CHECK(api.status("PUT", "/v1/values/a?lease=b", {}, put_x) == 400);
     CHECK(api.status("PUT", "/v1/values/a?consistency=local", {}, put_x) == 400);
     CHECK(api.status("DELETE", "/v1/raw/a?ttl=30s") == 400);
     CHECK(api.status("GET", "/livez?verbose") == 400);
