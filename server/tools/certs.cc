@@ -30,6 +30,7 @@
 #include "server/base/printable.h"
 #include "server/base/shell_word.h"
 #include "server/base/token_text.h"
+#include "server/tools/tool_output.h"
 
 namespace cairn::server {
 namespace {
@@ -532,6 +533,16 @@ std::string make_certs(const CertsOptions& options, std::string& text) {
     }
     text = *std::move(made);
     return {};
+}
+
+Expected<int> run_certs(const CertsOptions& options) {
+    std::string text;
+    const std::string error = make_certs(options, text);
+    if (!error.empty()) {
+        return Error::refused(error);
+    }
+    print_output(text);
+    return finish_output(0);
 }
 
 }  // namespace cairn::server

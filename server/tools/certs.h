@@ -8,6 +8,8 @@
 #include <string>
 #include <vector>
 
+#include "server/base/expected.h"
+
 namespace cairn::server {
 
 struct CertsOptions {
@@ -25,5 +27,8 @@ struct CertsOptions {
 // Writes the files. Returns an empty string, or one line that says what is wrong. `text` gets the
 // commands that use the files.
 std::string make_certs(const CertsOptions& options, std::string& text);
+
+// Runs the command on the main thread, and returns an exit status; see tool_output.h.
+Expected<int> run_certs(const CertsOptions& options);
 
 }  // namespace cairn::server

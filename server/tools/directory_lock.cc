@@ -1,6 +1,7 @@
 #include "server/tools/directory_lock.h"
 
 #include <cerrno>
+#include <cstring>
 
 #include <fcntl.h>
 #include <sys/file.h>
@@ -37,6 +38,21 @@ bool has_running_backup(const std::string& path) {
     struct flock whole = {.l_type = F_WRLCK};
     return directory.is_open() && ::fcntl(directory.get(), F_OFD_GETLK, &whole) == 0 &&
            whole.l_type != F_UNLCK;
+}
+
+Expected<Descriptor> lock_for_reading(const std::string& directory) {
+    const std::string path = directory + "/lock";
+    Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+    if (!file.is_open() && errno != ENOENT) {
+        return Error::refused(path + ": " + std::strerror(errno));
+    }
+    if (file.is_open() && ::flock(file.get(), LOCK_SH | LOCK_NB) != 0) {
+        return Error::refused(
+            errno == EWOULDBLOCK
+                ? directory + ": a running node is using this data directory; stop it first"
+                : path + ": " + std::strerror(errno));
+    }
+    return file;
 }
 
 }  // namespace cairn::server

@@ -17,6 +17,8 @@
 #include "server/base/base64.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
+#include "server/tools/directory_lock.h"
+#include "server/tools/tool_output.h"
 #include "server/tools/verify.h"
 
 namespace cairn::server {
@@ -413,6 +415,14 @@ std::string plain_text(const Json& json) {
 
 std::string json_text(const Json& json) {
     return json.dump(-1, ' ', true, Json::error_handler_t::replace);
+}
+
+Expected<int> run_dump(const DumpOptions& options) {
+    const Expected<Descriptor> lock = lock_for_reading(options.data_dir);
+    RAFT_RETURN_IF_FAILED(lock);
+    const auto is_intact = dump_data_directory(raft::posix_file_system(), options, print_output);
+    RAFT_RETURN_IF_FAILED(is_intact);
+    return finish_output(*is_intact ? 0 : 1);
 }
 
 }  // namespace cairn::server

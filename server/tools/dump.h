@@ -57,4 +57,7 @@ void describe_value(std::string_view bytes, bool with_values, nlohmann::ordered_
 std::string plain_text(const nlohmann::ordered_json& json);
 std::string json_text(const nlohmann::ordered_json& json);
 
+// Runs the command on the main thread, and returns an exit status; see tool_output.h.
+Expected<int> run_dump(const DumpOptions& options);
+
 }  // namespace cairn::server

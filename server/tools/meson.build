@@ -1,6 +1,7 @@
 tools_sources = files(
   'bolt_file.cc',
   'certs.cc',
+  'convert_command.cc',
   'directory_lock.cc',
   'dump.cc',
   'dump_reader.cc',
@@ -16,12 +17,13 @@ tools_sources = files(
   'recover.cc',
   'remote_backup.cc',
   'restore.cc',
-  'restore_differences.cc',
   'restore_certificates.cc',
+  'restore_command.cc',
+  'restore_differences.cc',
   'restore_source.cc',
   'restore_target.cc',
-  'tools.cc',
   'verify.cc',
+  'verify_command.cc',
   'verify_history.cc',
   'verify_text.cc',
 )

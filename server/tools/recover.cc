@@ -1,6 +1,7 @@
 #include "server/tools/recover.h"
 
 #include <algorithm>
+#include <cstdio>
 #include <memory>
 #include <set>
 #include <utility>
@@ -13,8 +14,10 @@
 #include "raft/disk/data_directory.h"
 #include "server/base/expected.h"
 #include "server/base/printable.h"
+#include "server/base/random_number.h"
 #include "server/store/snapshot/new_cluster.h"
 #include "server/tools/restore_differences.h"
+#include "server/tools/tool_output.h"
 #include "server/tools/verify.h"
 
 namespace cairn::server {
@@ -430,6 +433,37 @@ RecoverResult recover_data_directory(raft::FileSystem& files, const RecoverOptio
         result.reason = outcome.error().text;
     }
     return result;
+}
+
+Expected<int> run_recover(const RecoverOptions& options) {
+    raft::FileSystem& files = raft::posix_file_system();
+    // This check comes first, because locking the directory creates a file in it.
+    RAFT_RETURN_IF_FAILED(require_data_directory(files, options.data_dir));
+    std::string error;
+    const std::unique_ptr<raft::DataDirectory> directory =
+        raft::DataDirectory::open(files, options.data_dir, error);
+    if (!directory) {
+        return Error::refused(error);
+    }
+    const RecoverResult result = recover_data_directory(
+        files, options, {random_number(), random_number(), random_number(), random_number()});
+    print_output(result.text);
+    std::fflush(stdout);
+    if (!result.reason.empty()) {
+        return result.outcome == RecoverOutcome::damaged ? Error::damaged(result.reason)
+                                                         : Error::refused(result.reason);
+    }
+    if (result.outcome == RecoverOutcome::planned) {
+        return Error::refused("nothing was changed; to do this, add --yes");
+    }
+    print_output(
+        fmt::format("Done. Start the node with its old options, or with:\n"
+                    "    cairn serve --id {} --data-dir {} ...\n"
+                    "Then add nodes with new ids, using cairn serve --join, or start empty nodes "
+                    "with --rejoin.\n",
+                    directory->identity() ? std::to_string(directory->identity()->node_id) : "N",
+                    printable(options.data_dir)));
+    return 0;
 }
 
 }  // namespace cairn::server

@@ -29,6 +29,7 @@
 #include "raft/disk/file_system.h"
 #include "raft/disk/wal.h"
 #include "server/base/address.h"
+#include "server/base/expected.h"
 
 namespace cairn::server {
 
@@ -64,5 +65,8 @@ struct RecoverResult {
 RecoverResult recover_data_directory(raft::FileSystem& files, const RecoverOptions& options,
                                      const RecoverNumbers& numbers,
                                      const raft::WalOptions& log_sizes = {});
+
+// Runs the command on the main thread, and returns an exit status; see tool_output.h.
+Expected<int> run_recover(const RecoverOptions& options);
 
 }  // namespace cairn::server

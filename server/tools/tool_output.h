@@ -1,4 +1,8 @@
-// What the offline tools print. For the main thread.
+// What the offline tools print, and how they end. For the main thread.
+//
+// Exit status: 0 success; 1 the data or the backup is damaged; 2 the command wasn't carried out,
+// for example because a node uses the directory, or, for `recover`, because it wasn't confirmed.
+// The reason for 2 is one line on standard error.
 #pragma once
 
 #include <cerrno>

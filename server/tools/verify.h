@@ -3,7 +3,7 @@
 //
 // On one thread, any. Reads everything and changes nothing. It needs as much memory as a node after
 // its start: the log and the state. The caller makes sure that no node uses the directory
-// (lock_for_reading() in tools.h).
+// (lock_for_reading() in directory_lock.h).
 //
 // Damage is everything that keeps a node or a store from starting, and what a node doesn't check:
 // older snapshots, terms and timestamps that go back, a second vote in a term. What a crash can

@@ -18,9 +18,14 @@
 #include "server/settings/operand_list.h"
 #include "server/settings/options.h"
 #include "server/settings/settings_file.h"
+#include "server/tools/certs.h"
+#include "server/tools/convert_command.h"
+#include "server/tools/dump.h"
+#include "server/tools/recover.h"
+#include "server/tools/restore_command.h"
 #include "server/tools/restore_source.h"
 #include "server/tools/tool_output.h"
-#include "server/tools/tools.h"
+#include "server/tools/verify_command.h"
 
 namespace cairn::client {
 namespace {

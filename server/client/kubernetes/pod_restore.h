@@ -6,7 +6,7 @@
 #include "server/base/address.h"
 #include "server/client/session/session.h"
 #include "server/settings/initial_cluster.h"
-#include "server/tools/tools.h"
+#include "server/tools/restore_command.h"
 
 namespace cairn::client {
 

@@ -10,7 +10,12 @@
 
 #include "server/client/commands/offline_command.h"
 #include "server/program/command_line.h"
-#include "server/tools/tools.h"
+#include "server/tools/certs.h"
+#include "server/tools/convert_command.h"
+#include "server/tools/dump.h"
+#include "server/tools/recover.h"
+#include "server/tools/restore_command.h"
+#include "server/tools/verify_command.h"
 
 using namespace cairn::server;
 

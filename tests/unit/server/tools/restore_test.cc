@@ -12,8 +12,8 @@
 #include "fsm/command.h"
 #include "raft/disk/recovered_log.h"
 #include "server/store/snapshot/new_cluster.h"
+#include "server/tools/restore_command.h"
 #include "server/tools/restore_target.h"
-#include "server/tools/tools.h"
 #include "server/tools/verify.h"
 #include "tests/support/sample_data.h"
 

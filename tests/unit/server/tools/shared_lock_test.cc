@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "raft/disk/data_directory.h"
-#include "server/tools/tools.h"
+#include "server/tools/directory_lock.h"
 
 namespace cairn::server {
 
