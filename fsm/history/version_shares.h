@@ -40,15 +40,15 @@ class VersionShares {
     bool postpone(Stored& stored);
 
  private:
-    struct Listed {
+    struct AgedName {
         Index since = 0;  // no later than the entry that ended its oldest version
         std::string_view name;
-        friend auto operator<=>(const Listed&, const Listed&) = default;
+        friend auto operator<=>(const AgedName&, const AgedName&) = default;
     };
 
     void unlist(std::string_view name, Past& past, std::uint64_t bytes);
 
-    Shares<Listed> shares_;
+    Shares<AgedName> shares_;
 };
 
 }  // namespace cairn::fsm

@@ -161,7 +161,7 @@ void CatchUp::take(StreamOpen& part) {
         resumed_ = end_;
     } else {
         unlink();  // the newest part stays, however large it is
-        hub.review_backlogs();
+        hub.review_unread_events();
         hub.note_active(*this);
     }
 }

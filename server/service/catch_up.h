@@ -15,8 +15,8 @@
 #include <vector>
 
 #include "server/budget/charge_queue.h"
-#include "server/service/backlog.h"
 #include "server/service/stream_request.h"
+#include "server/service/unread_events.h"
 #include "server/store/backend.h"
 
 namespace cairn::server {
@@ -31,7 +31,7 @@ inline fsm::Index last_whole_entry(const fsm::Cursor& place) {
     return place.position == fsm::Cursor::whole_entry ? place.index : place.index - 1;
 }
 
-class CatchUp final : public Backlog {
+class CatchUp final : public UnreadEvents {
  public:
     struct Position {
         std::optional<fsm::Cursor> seen = {};    // none: the stream is new, or starts over

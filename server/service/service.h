@@ -94,6 +94,11 @@ using ResultOf =
     decltype(result_of(std::declval<const Call&>(), std::declval<typename QueryOf<Call>::Answer&>(),
                        std::declval<const Context&>()));
 
+template <class CallResult>
+RequestEnd end_of_call(const CallResult& result) {
+    return result ? RequestEnd{.status = success_status(*result)} : end_of(result.error().cause);
+}
+
 class Service : public std::enable_shared_from_this<Service> {
  public:
     // The result has to be stopped; until then it keeps itself alive.
@@ -192,6 +197,10 @@ class Service : public std::enable_shared_from_this<Service> {
     void complete(Query& query, const Context& context, const Claim& claim) const;
     void complete_write(Write& write, const Context& context, const Claim& claim,
                         fsm::TokenId sender) const;
+    // Completes `query`, and moves it into a request for the node.
+    template <class Query>
+    AskedPointer<Query> make_request(Query& query, const Context& context,
+                                     const Claim& claim) const;
     template <class Query>
     void submit(const AskedPointer<Query>& asked, NodeWait& wait, int left_ms = INT_MAX);
     std::size_t needed_for_answer(const Context& context) const;
@@ -212,6 +221,14 @@ class Service : public std::enable_shared_from_this<Service> {
     static Problem no_room(bool may_be_applied);
     // Returns the problem, if any, that prevents a result after the wait.
     std::optional<Problem> conclude(NodeWait& wait, const Claim& claim) const;
+    // Takes the problem, if there is one, or else the answer in `asked`.
+    template <class Call>
+    ResultOf<Call> result_or_problem(Call& call, const AskedPointer<QueryOf<Call>>& asked,
+                                     std::optional<Problem>& problem, const Context& context) const;
+    static Problem as_not_applied(Problem problem) {
+        problem.outcome = Outcome::not_applied;
+        return problem;
+    }
     // Completes the problem of fsm::Status::store_full, and leaves all others as they are.
     Problem with_reached_limit(Problem problem, const Context& context) const;
     void end_wait(NodeWait& wait, Failure failure);
@@ -266,9 +283,7 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
 
     AskedPointer<Query> asked;
     if (!problem) {
-        complete(*query, context, claim);
-        asked = std::make_shared<Asked<Query>>(std::move(*query));
-        asked->store = claim.store.value_or(context.caller.store_id());
+        asked = make_request(*query, context, claim);
         NodeWait wait(executor_, context, asked);
         submit(asked, wait);
         co_await wait.done.wait();
@@ -291,15 +306,8 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
         }
     }
 
-    ResultOf<Call> result =
-        problem ? ResultOf<Call>(std::move(*problem)) : result_of(call, asked->answer, context);
-    const RequestEnd end =
-        result ? RequestEnd{.status = success_status(*result)} : end_of(result.error().cause);
-    if constexpr (std::is_same_v<Query, Write>) {
-        if (!result && result.error().cause == Cause::quota_exceeded) {
-            result = with_reached_limit(result.error(), context);
-        }
-    }
+    ResultOf<Call> result = result_or_problem(call, asked, problem, context);
+    const RequestEnd end = end_of_call(result);
     count(context, claim, end);
     if (auditor_.is_due(claim, end)) {
         if (result) {
@@ -312,11 +320,32 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
     }
     context.receipt.is_settled = true;
     if (!result && claim.is_change && result.error().outcome == Outcome::none) {
-        Problem refusal = result.error();
-        refusal.outcome = Outcome::not_applied;
-        co_return refusal;
+        co_return as_not_applied(result.error());
     }
     co_return result;
+}
+
+template <class Query>
+AskedPointer<Query> Service::make_request(Query& query, const Context& context,
+                                          const Claim& claim) const {
+    complete(query, context, claim);
+    AskedPointer<Query> asked = std::make_shared<Asked<Query>>(std::move(query));
+    asked->store = claim.store.value_or(context.caller.store_id());
+    return asked;
+}
+
+template <class Call>
+ResultOf<Call> Service::result_or_problem(Call& call, const AskedPointer<QueryOf<Call>>& asked,
+                                          std::optional<Problem>& problem,
+                                          const Context& context) const {
+    ResultOf<Call> result =
+        problem ? ResultOf<Call>(std::move(*problem)) : result_of(call, asked->answer, context);
+    if constexpr (std::is_same_v<QueryOf<Call>, Write>) {
+        if (!result && result.error().cause == Cause::quota_exceeded) {
+            result = with_reached_limit(result.error(), context);
+        }
+    }
+    return result;
 }
 
 template <class Query>

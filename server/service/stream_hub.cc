@@ -128,15 +128,15 @@ void StreamHub::on_events(const std::shared_ptr<const EventBatch>& batch) {
     if (!awaiting_progress_.empty()) {
         std::ranges::for_each(std::exchange(awaiting_progress_, {}), &Subscription::signal);
     }
-    review_backlogs();
+    review_unread_events();
 }
 
-// Looking at all backlogs is too slow for every batch.
-void StreamHub::review_backlogs() {
+// Looking at all unread events is too slow for every batch.
+void StreamHub::review_unread_events() {
     const std::size_t queued_bytes = pool_.balance().of(Use::events);
     reviewed_bytes_ = std::min(reviewed_bytes_, queued_bytes);
     if (queued_bytes > reviewed_bytes_ + pool_.limits().events_bytes_max / 32) {
-        drop_backlogs(std::nullopt);
+        drop_unread_events(std::nullopt);
     }
 }
 
@@ -161,23 +161,23 @@ void StreamHub::put(const EventBatch& batch, const fsm::Event& event) {
     }
 }
 
-void StreamHub::note_active(Backlog& backlog) {
-    backlog.active_at = now();
-    backlog.unlink();
-    backlogs_.push_back(backlog);
+void StreamHub::note_active(UnreadEvents& unread) {
+    unread.active_at = now();
+    unread.unlink();
+    unread_events_.push_back(unread);
 }
 
-void StreamHub::discard(std::unique_ptr<Backlog> backlog, std::size_t event_count) {
+void StreamHub::discard(std::unique_ptr<UnreadEvents> unread, std::size_t event_count) {
     constexpr std::size_t events_per_tick = 30'000;
-    backlog->unlink();
+    unread->unlink();
     if (destroyed_events_ < events_per_tick) {
         destroyed_events_ += event_count;
     } else {
-        discarded_.emplace_back(std::move(backlog), event_count);
+        discarded_.emplace_back(std::move(unread), event_count);
     }
 }
 
-void StreamHub::drop_backlogs(const std::optional<Pressure>& pressure) {
+void StreamHub::drop_unread_events(const std::optional<Pressure>& pressure) {
     pool_.set_freed_bytes(view_.freed_bytes);
     // A reader that keeps up has this much now and then.
     const std::size_t usual_bytes_max = pool_.limits().events_bytes_max / 256;
@@ -185,38 +185,38 @@ void StreamHub::drop_backlogs(const std::optional<Pressure>& pressure) {
     const Ranking ranking(pool_.accounts(), [](const PoolState& /*pool*/, const Balance& of) {
         return of.transient();
     });
-    AutoUnlinkList<Backlog> kept;
-    while (!backlogs_.empty()) {
-        Backlog& backlog = backlogs_.front();
-        const Account& account = *backlog.charge().account();
+    AutoUnlinkList<UnreadEvents> kept;
+    while (!unread_events_.empty()) {
+        UnreadEvents& unread = unread_events_.front();
+        const Account& account = *unread.charge().account();
         const bool is_excess =
-            (backlog.charge().bytes() > usual_bytes_max || pool_.is_overdrawn()) &&
+            (unread.charge().bytes() > usual_bytes_max || pool_.is_overdrawn()) &&
             account.is_over(Use::events) &&
             (!account.is_light() || ranking.is_of_large_tenant(account)) &&
             (!account.pool->is_light(account.balance) || ranking.is_large_in_tenant(account));
-        const bool is_cut = pressure && pressure->cuts(account, backlog.active_at);
+        const bool is_cut = pressure && pressure->cuts(account, unread.active_at);
         if (is_excess || is_cut) {
-            backlog.drop();
+            unread.drop();
         } else {
-            backlogs_.pop_front();
-            kept.push_back(backlog);
+            unread_events_.pop_front();
+            kept.push_back(unread);
         }
     }
-    backlogs_.swap(kept);
+    unread_events_.swap(kept);
     reviewed_bytes_ = pool_.balance().of(Use::events);
 }
 
 void StreamHub::tick(std::chrono::steady_clock::time_point now) {
     destroyed_events_ = 0;
-    for (auto& [backlog, event_count] : std::exchange(discarded_, {})) {
-        discard(std::move(backlog), event_count);
+    for (auto& [unread, event_count] : std::exchange(discarded_, {})) {
+        discard(std::move(unread), event_count);
     }
     beat(now);
-    if (backlogs_.empty()) {  // so that hundreds of idle stores don't each rank all accounts
+    if (unread_events_.empty()) {  // so that hundreds of idle stores don't each rank all accounts
         seen_denials_ = pool_.denials();
         pool_.set_freed_bytes(view_.freed_bytes);
     } else if (const std::optional<Pressure> pressure = pool_.pressure(seen_denials_, now)) {
-        drop_backlogs(pressure);
+        drop_unread_events(pressure);
     }
 }
 

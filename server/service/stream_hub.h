@@ -98,15 +98,15 @@ class StreamHub : public EventListener {
     void put(const EventBatch& batch, const fsm::Event& event);
 
     std::chrono::steady_clock::time_point now() const {
-        return beaten_at_.value_or(Backlog::Time());
+        return beaten_at_.value_or(UnreadEvents::Time());
     }
     // Its slowest reader has taken something, or it is new.
-    void note_active(Backlog& backlog);
+    void note_active(UnreadEvents& unread);
     // Destroys it now, or in a later tick if this one has destroyed many events.
-    void discard(std::unique_ptr<Backlog> backlog, std::size_t event_count);
+    void discard(std::unique_ptr<UnreadEvents> unread, std::size_t event_count);
     // After events were added to one. It may drop any of them.
-    void review_backlogs();
-    void drop_backlogs(const std::optional<Pressure>& pressure);
+    void review_unread_events();
+    void drop_unread_events(const std::optional<Pressure>& pressure);
 
     Backend* backend_;  // null after stop()
     const NodeView& view_;
@@ -128,9 +128,9 @@ class StreamHub : public EventListener {
     fsm::Index applied_index_ = 0;                         // of the newest batch
     MessageCache messages_;
     AutoUnlinkList<NeedsLeader> needing_leader_;
-    AutoUnlinkList<Backlog> backlogs_;  // the longest inactive first
-    std::size_t reviewed_bytes_ = 0;    // of events, the least since drop_backlogs()
-    std::vector<std::pair<std::unique_ptr<Backlog>, std::size_t>> discarded_;
+    AutoUnlinkList<UnreadEvents> unread_events_;  // the longest inactive first
+    std::size_t reviewed_bytes_ = 0;              // of events, the least since drop_unread_events()
+    std::vector<std::pair<std::unique_ptr<UnreadEvents>, std::size_t>> discarded_;
     std::size_t destroyed_events_ = 0;  // since the last tick
     std::uint64_t seen_denials_ = 0;
     std::uint64_t reviewed_tokens_ = 0;  // TokenView::version()

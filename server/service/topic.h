@@ -14,8 +14,8 @@
 
 #include "fsm/history/history.h"
 #include "fsm/values/name_hash.h"
-#include "server/service/backlog.h"
 #include "server/service/queued_event.h"
+#include "server/service/unread_events.h"
 
 namespace cairn::server {
 
@@ -65,7 +65,7 @@ class Topic {
 
  private:
     // Most topics have none most of the time.
-    struct Queue final : Backlog {
+    struct Queue final : UnreadEvents {
         explicit Queue(const SharedAccount& account) : bytes(Use::events, account) {}
         const Charge& charge() const override { return bytes; }
         void drop() override;

@@ -7,8 +7,8 @@ namespace {
 
 // A volume has no record if an older chart has restored it, or if its pod wasn't the last one then.
 bool is_volume_from_request(const RestoreEvidence& evidence) {
-    const RestoreRequest& request = evidence.request;
-    const RestoreRequest recorded = evidence.recorded.value_or(RestoreRequest{request.source, ""});
+    const RestoreId& request = evidence.request;
+    const RestoreId recorded = evidence.recorded.value_or(RestoreId{request.source, ""});
     return evidence.own_cluster_id != evidence.created_cluster_id &&
            recorded.source == request.source &&
            (request.installation.empty() || recorded.installation == request.installation);

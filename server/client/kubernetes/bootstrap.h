@@ -19,16 +19,16 @@ server::Expected<> check_bucket_for_creation(server::RemoteBackup::State bucket,
                                              const std::string& error);
 
 // Identifies a restore. The last pod records it on its empty volume.
-struct RestoreRequest {
+struct RestoreId {
     std::string source;        // the remote and the moment
     std::string installation;  // differs for each `helm install`; empty: unknown
 };
 
 struct RestoreEvidence {
-    RestoreRequest request;
+    RestoreId request;
     std::string created_cluster_id;  // the id that these pods get from `cairn init`
     std::string own_cluster_id;      // empty: the volume has no data
-    std::optional<RestoreRequest> recorded;
+    std::optional<RestoreId> recorded;
     NodeSurvey others;  // only read if the volume has no data
 };
 

@@ -20,7 +20,7 @@ constexpr const char* restore_record_name = "restore-request";
 
 void read_pod_volume(const std::string& data_dir, RestoreEvidence& evidence) {
     std::ifstream file(data_dir + "/" + restore_record_name);
-    if (RestoreRequest request;
+    if (RestoreId request;
         std::getline(file, request.source) && std::getline(file, request.installation)) {
         evidence.recorded = request;
     }
@@ -33,7 +33,7 @@ void read_pod_volume(const std::string& data_dir, RestoreEvidence& evidence) {
     }
 }
 
-void record_restore(const std::string& data_dir, const RestoreRequest& request) {
+void record_restore(const std::string& data_dir, const RestoreId& request) {
     const raft::IoResult<void> written =
         raft::write_file_atomically(raft::posix_file_system(), data_dir, restore_record_name,
                                     request.source + "\n" + request.installation + "\n");

@@ -198,7 +198,7 @@ std::string protobuf_json_error(std::string_view text, const MessageType& type,
                                 UnknownMembers unknown) {
     const auto [json, fault, id] = parse_json_body(text, transaction_json_values_max);
     if (!fault.empty()) {
-        return "The JSON " + fault + ".";
+        return "The request " + fault + ".";
     }
     return (json.is_object() ? find_message_error(json, type, unknown) : std::nullopt)
         .value_or("The JSON must be an object with " + member_names_text(type) + ".");

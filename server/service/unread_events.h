@@ -11,11 +11,11 @@
 
 namespace cairn::server {
 
-class Backlog : public AutoUnlinkHook {
+class UnreadEvents : public AutoUnlinkHook {
  public:
     using Time = std::chrono::steady_clock::time_point;
 
-    virtual ~Backlog() = default;
+    virtual ~UnreadEvents() = default;
     // It is in the account of the slowest reader.
     virtual const Charge& charge() const = 0;
     // Lets go of what only the slowest readers need. May destroy this object.
