@@ -42,6 +42,9 @@ FILES = {
     "tests/new.mjs": ("const unused = 1;\n", "no-unused-vars"),
     "tests/node_script": ("#!/usr/bin/env node\nconst unused = 1;\n", "no-unused-vars"),
     "tests/new.ts": ("export let anything: any;\n", "no-explicit-any"),
+    "tests/wide.ts": (f'export const text = "{"x" * 103}";\n', "max-len"),
+    "tests/tall.ts": ("export function tall() {\n" + "  tall();\n" * 68 + "}\n", "max-lines-per-function"),
+    "tests/old_wide.ts": (f'export const text = "{"x" * 103}";\n', None),
     "server/mistyped.ts": ('export const count: number = "one";\n', "TS2322"),
     "server/untyped.mjs": ("export const same = (value) => value;\n", "TS7006"),
     "server/good.mjs": ('import { EOL } from "node:os";\n\nconsole.log(EOL);\n', None),
@@ -54,7 +57,8 @@ FILES = {
 
 def make_tree(tree, packages):
     texts = {path: text for path, (text, _) in FILES.items()}
-    texts.update({"meson.build": MESON, "tests/lint_exempt.txt": "\n".join(EXEMPT)})
+    texts.update({"meson.build": MESON, "tests/lint_exempt.txt": "\n".join(EXEMPT),
+                  "tests/linters/length_exempt.txt": "tests/old_wide.ts"})
     for path in [*texts, *COPIED]:
         os.makedirs(os.path.join(tree, os.path.dirname(path)), exist_ok=True)
     for path, text in texts.items():
