@@ -7,6 +7,9 @@ import cluster as harness
 from stand_in import StandIn
 from stores import Store, eventually
 
+# What a failed move says if the store is where it was, and takes requests.
+SOURCE_SERVES = "the source still has the store, and serves it"
+
 
 class Clusters:
     """Two clusters with the contexts `a` and `b`. Their requests pass proxies, where `intervene` can act."""

@@ -8,7 +8,7 @@ import time
 import cluster as harness
 import stores
 from cluster_backups import cairn, new_store, restore
-from moves import Clusters, is_restore, is_step
+from moves import SOURCE_SERVES, Clusters, is_restore, is_step
 from stand_in import StandIn
 from stores import Store, expect
 
@@ -47,7 +47,7 @@ def test_the_target_is_checked_first(make_cluster, directory):
     with Clusters(make_cluster, directory, target_options=["--max-data-bytes", "100KB"]) as both:
         def refused(name, text, **options):
             output = both.move(name, status=1, **options)
-            assert text in output and "the source still has the store, and serves it" in output, output
+            assert text in output and SOURCE_SERVES in output, output
             assert not any("suspended" in store for store in stores.listed(stores.admin(both.a)).values())
 
         shop, other = new_store(both.a, "shop"), new_store(both.b, "taken")
@@ -96,7 +96,7 @@ def test_a_wrong_copy_never_serves(make_cluster, directory):
 
         new_store(both.a, "blog")
         both.stand_in_for, both.intervene = lambda side, request: None, resume
-        assert "and serves it" in both.move("blog", status=1) and both.serving("blog") == [both.a]
+        assert SOURCE_SERVES in both.move("blog", status=1) and both.serving("blog") == [both.a]
         both.intervene = lambda side, request: None
         assert "deleting the copy of a cancelled move" in both.move("blog") and both.serving("blog") == [both.b]
 
@@ -116,7 +116,7 @@ def test_the_loser_of_two_moves_names_the_winner(make_cluster, directory):
 
 def test_errors_say_which_side_has_the_store(make_cluster, directory):
     with Clusters(make_cluster, directory) as both:
-        for stage, text, serving in (("leaving", "and serves it", [both.a]), ("left", "the target has the store", []),
+        for stage, text, serving in (("leaving", SOURCE_SERVES, [both.a]), ("left", "the target has the store", []),
                                      ("arrived", "the target has the store", [both.b])):
             new_store(both.a, stage + "-1")
             both.intervene = lambda _side, request, s=stage: f'"{s}"'.encode() in request.body
@@ -147,7 +147,7 @@ def test_a_failed_move_takes_back_only_its_own_suspension(make_cluster, director
             source.write("large", letter * 200_000)
         both.intervene = fill_target
         output = both.move("shop", status=1)
-        assert "about 1.1 MiB" in output and "and serves it" in output and both.serving("shop") == [both.a], output
+        assert "about 1.1 MiB" in output and SOURCE_SERVES in output and both.serving("shop") == [both.a], output
         other.write("large", "")
         both.run("store", "suspend", "shop", "--context", "a")
         assert "cancelling" in both.move("shop", status=1) and both.serving("shop") == []
@@ -163,7 +163,7 @@ def test_an_interrupted_move_is_cancelled(make_cluster, directory):
     with Clusters(make_cluster, directory) as both:
         new_store(both.a, "shop")
         both.intervene = interrupt
-        assert "and serves it" in both.move("shop", status=-15) and both.serving("shop") == [both.a]
+        assert SOURCE_SERVES in both.move("shop", status=-15) and both.serving("shop") == [both.a]
 
 
 def test_commands_on_the_wrong_side_or_late_change_nothing(make_cluster, directory):

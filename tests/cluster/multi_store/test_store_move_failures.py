@@ -9,7 +9,7 @@ import threading
 import cluster as harness
 import stores
 from cluster_backups import new_store
-from moves import Clusters, is_restore, is_step
+from moves import SOURCE_SERVES, Clusters, is_restore, is_step
 from stores import eventually
 
 
@@ -52,7 +52,7 @@ def test_a_stalled_request_cancels_the_move(make_cluster, directory):
         for stalls in (lambda request: "/backup" in request.path, is_restore):
             both.intervene = lambda _side, request, stalls=stalls: stalls(request) and both.process.wait()
             output = both.move("shop", timeout, status=5)
-            assert "and serves it" in output and both.serving("shop") == [both.a], output
+            assert SOURCE_SERVES in output and both.serving("shop") == [both.a], output
             assert ("may still have a suspended copy" in output) == (stalls is is_restore), output
         both.intervene = lambda side, request: None
         both.move("shop")
@@ -70,7 +70,7 @@ def test_a_failed_read_after_the_restore_cancels_the_move(make_cluster, director
         for path in ("/v1/stores/", "/v1/cluster"):
             is_restored = threading.Event()
             output = both.move("shop", f"--timeout={int(700 * harness.slowness)}ms", status=5)
-            assert is_restored.is_set() and "and serves it" in output and both.serving("shop") == [both.a], output
+            assert is_restored.is_set() and SOURCE_SERVES in output and both.serving("shop") == [both.a], output
             assert "shop" not in both.run("store", "list", "--context", "b"), "the target has kept its copy"
 
 
@@ -113,7 +113,7 @@ def test_a_failed_read_after_a_refused_step_cancels_the_move(make_cluster, direc
         new_store(both.a, "shop")
         pass_on, both.pass_on = both.pass_on, refuse_decision
         output = both.move("shop", status=None)
-        assert is_refused.is_set() and "and serves it" in output and both.serving("shop") == [both.a], output
+        assert is_refused.is_set() and SOURCE_SERVES in output and both.serving("shop") == [both.a], output
 
 
 def test_a_target_that_refuses_the_upload_has_no_copy(make_cluster, directory):
@@ -130,7 +130,7 @@ def test_a_target_that_refuses_the_upload_has_no_copy(make_cluster, directory):
         new_store(both.a, "shop")
         pass_on, both.pass_on = both.pass_on, refuse_from_upload_on
         output = both.move("shop", status=1)
-        assert is_refused.is_set() and "and serves it" in output and "suspended copy" not in output, output
+        assert is_refused.is_set() and SOURCE_SERVES in output and "suspended copy" not in output, output
 
 
 def test_blocked_output_cancels_the_move(make_cluster, directory):

@@ -334,6 +334,7 @@ TEST_CASE("tokens: a damaged snapshot is refused") {
     m.create({token(1)});
     m.create({child(Kind::login, 3, 1), child(Kind::session, 4, 3)}, 1);
     const std::string whole = snapshot_of(m.machine);
+    REQUIRE(load(whole));
     for (std::size_t i = 0; i < whole.size(); ++i) {
         std::string damaged = whole;
         damaged[i] ^= 1;
