@@ -78,9 +78,10 @@ def test_backup():
 @benchmark
 def test_compare(directory):
     needs("wrk", "etcd", "nginx")
-    output = run("compare", directory, "--rounds 1 --keys 100 --rows put2,get1,rate100,failover --markdown",
-                 "--peers", "etcd,nginx,skeleton", "--skeleton", built("skeleton"))
-    check_figures(output, "etcd-grpc", "etcd-json", "nginx", "skeleton", "writes per second, 2 in flight",
+    output = run("compare", directory, "--rounds 1 --keys 100 --rows put2,get1,get4,rate100,failover --markdown",
+                 "--peers", "etcd,nginx,skeleton", "--skeleton", built("skeleton"), "--small-calls", built("small_calls"))
+    check_figures(output, "etcd-grpc", "etcd-json", "etcd-c++", "cairn-c++", "nginx", "skeleton",
+                  "writes per second, 2 in flight",
                   "single linearizable read", "p99 latency at 100 writes per second", "to the next write")
 
 
