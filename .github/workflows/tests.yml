@@ -38,7 +38,9 @@ jobs:
       - run: git config --global --add safe.directory "$PWD"
       - name: Ignore other tags of this commit, such as that of a release candidate
         run: git tag --points-at HEAD | grep -vxF "$GITHUB_REF_NAME" | xargs -r git tag --delete
-      - run: deploy/release release
+      - name: Build the files, with a dashboard that links to the site on GitHub Pages
+        run: CAIRN_MANUAL_URL=https://${GITHUB_REPOSITORY_OWNER,,}.github.io/${GITHUB_REPOSITORY#*/}/ deploy/release release
+        shell: bash
       - uses: actions/upload-artifact@v6
         with: {name: release, path: release, if-no-files-found: error}
 

@@ -8,7 +8,7 @@ import { extname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { connect } from "cairn-client";
-import { ask, checkAccess, equal, good, MissingTool, openPage, scenario, startCluster, until } from "./harness.mjs";
+import { ask, checkAccess, equal, good, MissingTool, open, openPage, scenario, startCluster, until } from "./harness.mjs";
 
 const types = { ".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".png": "image/png" };
 
@@ -60,6 +60,10 @@ async function readManual(browser, base, pages_with_diagrams) {
     await results.first().waitFor();
     equal(await results.first().getAttribute("href"), `${base}/${target}`, `the first result for "${words}"`);
   }
+  for (const option of ["--to", "--from", "--since"]) {
+    await page.getByRole("searchbox").fill(option);
+    await until(`a result for ${option}`, async () => (await results.allTextContents())[0]?.includes(option));
+  }
   await page.keyboard.press("Escape");
   await navigation.getByRole("link", { name: "Quick start", exact: true }).click();
   await page.getByRole("heading", { name: "Quick start" }).waitFor();
@@ -103,7 +107,7 @@ scenario("the manual's site works below a path and as files, and asks no other h
   }
 });
 
-scenario("the manual's WebSocket example misses no update while nodes fail", async (browser) => {
+scenario("the manual's WebSocket example shows the current value while nodes fail", async (browser) => {
   const bases = Object.values((await startCluster(3)).bases);
   const [, example] = /```js\n(.*?)```/s.exec(await readFile(`${process.env.REPOSITORY}/server/docs/websocket.md`, "utf8"));
   const client = connect(bases);
@@ -118,4 +122,37 @@ scenario("the manual's WebSocket example misses no update while nodes fail", asy
   await until("the update", () => printed.length > 1);
   equal(printed.join(), "1,2", "the values");
   await context.close();
+});
+
+/** The index.html that the dashboard's build makes for this address of the manual. */
+async function bundlePage(manual_url) {
+  const output = await mkdtemp(join(tmpdir(), "cairn-test-"));
+  try {
+    const env = { ...process.env, CAIRN_MANUAL_URL: manual_url };
+    await promisify(execFile)("node", ["build.mjs", output], { cwd: process.env.DASHBOARD, env });
+    return await readFile(join(output, "index.html"), "utf8");
+  } finally {
+    await rm(output, { recursive: true });
+  }
+}
+
+scenario("manual: the dashboard links to the address that its build was given", async (browser) => {
+  const cluster = await startCluster(1);
+  const { page, close } = await open(browser, cluster, "#/values", { bypassCSP: true });
+  const [views, link] = [page.getByRole("navigation", { name: "Views" }), page.getByRole("link", { name: "Manual" })];
+  await views.waitFor();
+  equal(await link.count(), 0, "links without an address");
+
+  const url = `${cluster.base}/manual/?a=$&copy=1`;
+  const body = await bundlePage(url);
+  await page.route(`${cluster.base}/`, (route) => route.fulfill({ contentType: "text/html", body }));
+  await page.reload();
+  equal(await link.getAttribute("href"), url, "the link");
+  await page.setViewportSize({ width: 360, height: 700 });
+  await page.getByText(/^Connected to node/).waitFor();
+  await checkAccess(page, "the header with the link");
+  await close();
+
+  const refusal = await bundlePage("javascript:alert(1)").catch((error) => error.stderr);
+  good(refusal.includes("must be an http:// or https:// URL"), refusal);
 });

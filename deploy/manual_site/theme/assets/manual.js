@@ -31,6 +31,7 @@ function makeIndex(sections) {
   // A name such as --log-level or cairn_raft_has_leader is found by its words.
   loaded.lunr.tokenizer.separator = /[^\p{L}\p{N}]/u;
   return loaded.lunr(/** @param {any} builder */ (builder) => {
+    builder.pipeline.remove(loaded.lunr.stopWordFilter); // options such as --to have these names
     builder.field("title", { boost: 5 });
     builder.field("page");
     builder.field("text");
@@ -40,14 +41,25 @@ function makeIndex(sections) {
 }
 
 /**
- * Lunr stems and ranks. Before its rank come a title that is the query, and the number of words that were found.
+ * Leaves out words such as "a" and "to", unless they name an option or there are no others.
+ * @param {string} text
+ */
+function wordsOf(text) {
+  // Porter's stemmer makes "ad" of these two.
+  /** @type {string[]} */
+  const all = loaded.lunr.tokenizer(text.replace(/\badd(ing|ed)\b/g, "add")).map(String);
+  const kept = all.filter((word) => loaded.lunr.stopWordFilter(word) || text.includes(`--${word}`));
+  return kept.length > 0 ? kept : all;
+}
+
+/**
+ * Lunr stems and ranks. Before its rank come a title that is the query, options as typed, and the number of words that were found.
  * @param {Section[]} sections
  * @param {string} text in lower case
  */
 function search(sections, text) {
   index ??= makeIndex(sections);
-  // Porter's stemmer makes "ad" of these two.
-  const words = loaded.lunr.tokenizer(text.replace(/\badd(ing|ed)\b/g, "add")).map(String).slice(0, words_max);
+  const words = wordsOf(text).slice(0, words_max);
   /** @type {Map<Section, {words: number, score: number}>} */
   const found = new Map();
   for (const word of words) {
@@ -63,7 +75,12 @@ function search(sections, text) {
   }
   /** @param {Section} section */
   const isNamed = (section) => Number(section.title.toLowerCase() === text);
-  return [...found].sort(([a, x], [b, y]) => isNamed(b) - isNamed(a) || y.words - x.words || y.score - x.score).map(([section]) => section);
+  const options = (text.match(/--\w[\w-]*/g) ?? []).slice(0, words_max).map((option) => new RegExp(`${option}(?![\\w-])`));
+  /** @param {Section} section */
+  const optionsIn = (section) => options.filter((option) => option.test(section.text)).length;
+  return [...found]
+    .sort(([a, x], [b, y]) => isNamed(b) - isNamed(a) || optionsIn(b) - optionsIn(a) || y.words - x.words || y.score - x.score)
+    .map(([section]) => section);
 }
 
 function showResults() {

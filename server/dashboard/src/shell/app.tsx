@@ -8,6 +8,7 @@ import { startFigures } from "../cluster/figures";
 import { startChangeLog } from "../cluster/history_log";
 import { IncidentLine } from "../cluster/incident_view";
 import { lazyView } from "../parts/lazy_view";
+import { ManualLink } from "./manual_link";
 import { Palette } from "./palette";
 import { filterBy, formatPlace, isBusy, place, type Place, type View } from "../base/place";
 import { listPrefix, mayAdminister } from "../connection/rights";
@@ -210,6 +211,7 @@ export function App() {
         )}
         {!must_sign_in && !state.lacks_store && <ConnectionBadge />}
         <Account />
+        <ManualLink />
         <button
           type="button"
           class="quiet icon"
