@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "raft/disk/file_system.h"
 #include "server/tools/tool_output.h"
 
 namespace cairn::server {

@@ -126,6 +126,9 @@ def test_other_parsers_agree_after_random_edits(cluster, directory, name):
         check_random_edits(Folder(cluster, directory, f"{name}-{seed}"), choose, kind, SeededFiles(choose).text(kind))
 
 
+test_other_parsers_agree_after_random_edits.deadline_seconds = 300  # the long run starts thousands of commands
+
+
 def test_a_change_goes_into_the_document_that_supplies_it(cluster, directory, name):
     folder = Folder(cluster, directory, name)
     for file, line in (("a.yaml", "---"), ("a.properties", "#---")):
