@@ -339,7 +339,10 @@ std::optional<Omission> UndoPlanner::omission_for_source(const Target& target) c
         return std::nullopt;
     }
     const Target& source = targets_.at(*target.source);
-    if (is_restored(source) || (source.conflict && !page_.request().skips_conflicts)) {
+    // Without `then`, the undone writes have also created the value, so neither name should have
+    // it.
+    if (!source.then || is_restored(source) ||
+        (source.conflict && !page_.request().skips_conflicts)) {
         return std::nullopt;
     }
     if (source.conflict) {

@@ -34,6 +34,16 @@ def test_a_renamed_value_stays_if_its_old_name_is_a_skipped_conflict(cluster, na
         assert contents(client, source) == {"00000": "same", "00001": "another", "00002": "same"}
 
 
+def test_a_renamed_value_goes_if_the_undone_writes_have_also_created_it(cluster, name):
+    client, p = ready(cluster), f"{name}/"
+    created = write(client, {p + "old": "moved"})
+    carry_out(client, "rename", source=p + "old", to=p + "new")
+    locked = client.put(p + "old", "lock", ttl="1h").json["index"]
+    undone = carry_out(client, "undo", indexes=[f"{created}-{locked}"])
+    assert [each["name"] for each in undone["skipped"]] == [p + "old"]
+    assert contents(client, p) == {"old": "lock"}
+
+
 def test_a_renewed_copy_is_a_conflict(cluster, name):
     client, p = ready(cluster), f"{name}/"
     client.put(p + "a", "1", ttl="1h")
