@@ -197,7 +197,7 @@ scenario("a member that is added is waited for until it starts", async (browser)
   await page.keyboard.press("Escape");
   await card(page, 4).getByText("In sync").waitFor();
   await page.getByText("Node 4 is now a voter").waitFor();
-  equal(await page.locator(".incident").count(), 0, "incidents");
+  await page.locator(".incident").waitFor({ state: "detached" });
   // Its address wasn't allowed before: the page had to renew its policy, which the browser reports.
   await page.context().close();
 });

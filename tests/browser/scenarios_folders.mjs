@@ -403,7 +403,8 @@ longScenario("figures: those of dead nodes go with them, and all go when no node
   await page.getByText("Writes fail: nodes 2 and 3 are unreachable").first().waitFor();
   await page.getByText("No leader", { exact: true }).waitFor();
   same(await legends(page, "Lag"), ["–", "–", "–"], "lag");
-  same(await legends(page, "Write latency"), ["–", "–"], "write latency");
+  // The surviving node's own latency stays until the next collection.
+  await until("no write latency", async () => (await legends(page, "Write latency")).join() === "–,–");
   same((await legends(page, "Memory")).slice(1), ["–", "–"], "memory");
   same([(await facts(page, 1))[0], ...(await facts(page, 2))], ["–", "–", "–", "–", "–"], "cards");
   equal(await page.locator(".link.good").count(), 0, "round trips");
