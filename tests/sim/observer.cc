@@ -261,6 +261,7 @@ void Observer::on_send(raft::NodeId id, const raft::Core& core, const raft::Mess
     if (const auto* const chunk = std::get_if<raft::InstallSnapshot>(&message)) {
         raft::Index& sent = nodes_[chunk->header.to].sent_snapshot;
         sent = std::max(sent, chunk->last_included.index);
+        last_chunk_ns_ = queue_.now_ns();
     }
     const auto found = nodes_.find(id);
     if (found == nodes_.end() || found->second.durable == nullptr) {

@@ -57,6 +57,8 @@ class Observer {
     bool looks_away() const { return on_entry_ != nullptr; }
     // The index of the newest snapshot that a leader has begun to send to this node.
     raft::Index snapshot_sent_to(raft::NodeId id) { return nodes_[id].sent_snapshot; }
+    // When a leader last sent a part of a snapshot; 0: never.
+    std::int64_t last_chunk_ns() const { return last_chunk_ns_; }
 
     Reference& reference() { return reference_; }
     const Reference& reference() const { return reference_; }
@@ -111,6 +113,7 @@ class Observer {
     Trace& trace_;
     const Swarm& swarm_;
     Reference reference_;
+    std::int64_t last_chunk_ns_ = 0;
     std::function<void(raft::NodeId, const raft::Entry&)> on_entry_;
     std::map<raft::NodeId, Watched> nodes_;
     std::map<raft::Term, raft::NodeId> leaders_;

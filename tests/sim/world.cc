@@ -13,6 +13,9 @@ namespace {
 
 // After the faults: how long it may take to come to rest, in virtual time.
 constexpr std::int64_t rest_bound_ns = 120 * second;
+// With the smallest slices, a snapshot of a megabyte takes minutes. So the time counts from the
+// last chunk of a transfer, up to this bound.
+constexpr std::int64_t transfer_bound_ns = 600 * second;
 constexpr std::int64_t look_every_ns = 100 * ms;
 // So many operations are enough for one run.
 constexpr std::int64_t operations_max = 6000;
@@ -114,6 +117,15 @@ void World::run_faults() {
     }
 }
 
+std::int64_t World::rest_deadline_ns(std::int64_t healed_ns) {
+    constexpr std::int64_t install_bound_ns = 60 * second;
+    std::int64_t deadline_ns = healed_ns + rest_bound_ns;
+    for (const auto& [id, store] : stores_) {
+        deadline_ns = std::max(deadline_ns, observers_.of(id).last_chunk_ns() + install_bound_ns);
+    }
+    return std::min(deadline_ns, healed_ns + transfer_bound_ns);
+}
+
 void World::run() {
     found_cluster();
     stores_.try_emplace(fsm::default_store_id, surroundings(), nodes_, faults_);
@@ -124,7 +136,7 @@ void World::run() {
         operator_.start();
         run_faults();
     }
-    const std::int64_t deadline_ns = queue_.now_ns() + rest_bound_ns;
+    const std::int64_t healed_ns = queue_.now_ns();
     run_until(queue_.now_ns() + 2 * second);
     finishing_ = true;
     for (auto& [id, store] : stores_) {
@@ -132,7 +144,8 @@ void World::run() {
     }
     std::string unrest;
     do {
-        require(queue_.now_ns() < deadline_ns, "it does not come to rest: ", unrest);
+        require(queue_.now_ns() < rest_deadline_ns(healed_ns),
+                "it does not come to rest: ", unrest);
         run_until(queue_.now_ns() + look_every_ns);
         faults_.bring_everybody_up();
         unrest = what_is_not_at_rest();

@@ -85,6 +85,7 @@ class World final : public BatchListener {
     void found_cluster();
     void run_until(std::int64_t time_ns);
     void run_faults();
+    std::int64_t rest_deadline_ns(std::int64_t healed_ns);
     void follow_catalog();
     void check_removal(fsm::StoreId store);
     void check_certificates() const;
