@@ -94,7 +94,8 @@ std::optional<fsm::Index> HistoryReads::oldest_on_disk() const {
         return std::nullopt;
     }
     const bool may_grow = is_copying_ || !keeper_.is_status_current();
-    return std::max(keeper_.erased_index(), may_grow ? 0 : keeper_.status().oldest.place.index);
+    return std::max(keeper_.erased_index(),
+                    may_grow ? keeper_.leap_index() : keeper_.status().oldest.place.index);
 }
 
 fsm::TimedCursor HistoryReads::oldest() const {
