@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <utility>
 #include <vector>
 
 #include "tests/sim/idle_cluster.h"
@@ -36,6 +37,7 @@ class ExpiryRun {
     explicit ExpiryRun(std::uint64_t seed) : cluster_(seed, swarm_for_clocks(seed, true)) {}
 
     void run() {
+        crash_beside_store_without_ttl();
         for (int round = 0; round < 3; ++round) {
             add_locks();
             watch(random_.between(0, 35 * second));
@@ -57,12 +59,29 @@ class ExpiryRun {
     void add_locks() {
         for (const fsm::StoreId store : cluster_.stores) {
             for (const std::int64_t ttl_ns : {random_.between(2, 15) * second, 55 * second}) {
-                const std::string name = "lock/" + std::to_string(cluster_.queue.now_ns());
-                cluster_.set(store, name, ttl_ns);
-                const std::int64_t slowest_ns =
-                    ttl_ns * 1000 / (1000 - cluster_.swarm.drift_per_mille);
-                locks_.push_back({store, name, cluster_.queue.now_ns() + slowest_ns + 5 * second});
+                add_lock(store, ttl_ns);
             }
+        }
+    }
+
+    void add_lock(fsm::StoreId store, std::int64_t ttl_ns) {
+        const std::string name = "lock/" + std::to_string(cluster_.queue.now_ns());
+        cluster_.set(store, name, ttl_ns);
+        const std::int64_t slowest_ns = ttl_ns * 1000 / (1000 - cluster_.swarm.drift_per_mille);
+        locks_.push_back({store, name, cluster_.queue.now_ns() + slowest_ns + 5 * second});
+    }
+
+    // Only the idle store's deadline gives the nodes a reason to save their clocks.
+    void crash_beside_store_without_ttl() {
+        // A store that is woken for a check would report its deadline again.
+        const std::uint64_t checks = std::exchange(cluster_.swarm.quiescent_check_of_10000, 0);
+        add_lock(cluster_.stores.back(), 30 * second);
+        watch(20 * second);
+        cluster_.swarm.quiescent_check_of_10000 = checks;
+        faults_ += " crash-while-idle";
+        restart(cluster_.swarm.nodes, 0, SimNode::End::killed);
+        while (!locks_.empty()) {
+            watch(1 * second);
         }
     }
 

@@ -124,7 +124,7 @@ void SimNode::observe(const server::Replica& replica) {
 // A turn that a quiescent store hasn't asked for must find no work.
 void SimNode::check_quiescent_stores() {
     for (const server::HostedStore* const store : host_->stores().running()) {
-        if (!store->quiescent || !random_of_checks_.chance(50)) {
+        if (!store->quiescent || !random_of_checks_.chance(world_.swarm.quiescent_check_of_10000)) {
             continue;
         }
         server::Replica& replica = *store->replica();

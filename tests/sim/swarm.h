@@ -127,6 +127,8 @@ struct Swarm {
     int store_names = 0;
     bool stores_differ = false;          // each store draws a Character, also the default one
     std::uint64_t idle_of_10000 = 5000;  // of those stores
+    // How often a quiescent store gets a turn, to check that it has no work. That wakes it.
+    std::uint64_t quiescent_check_of_10000 = 50;
     bool binds_certificates = false;
     std::int64_t stores_every_ns = 1 * second;
 
