@@ -94,8 +94,19 @@ class ShortDiskRun {
 
     void check_all_versions() {
         for (std::size_t name = 0; name < names; ++name) {
-            const auto versions = cluster_.send(server::ListVersions{std::to_string(name), {}},
-                                                cluster_.stores[name < in_tenant_]);
+            const auto list = [&] {
+                return cluster_.send(server::ListVersions{std::to_string(name), {}},
+                                     cluster_.stores[name < in_tenant_]);
+            };
+            // The node may still be receiving a snapshot of megabytes, in small chunks.
+            const std::int64_t deadline_ns = cluster_.queue.now_ns() + 120 * second;
+            auto versions = list();
+            while (versions->failure == server::Failure::timeout &&
+                   cluster_.queue.now_ns() < deadline_ns) {
+                versions = list();
+            }
+            require(versions->failure == server::Failure::none, "a read fails with ",
+                    static_cast<int>(versions->failure));
             require(std::ssize(versions->answer) == rounds, "one short disk has left ",
                     versions->answer.size(), " versions of a value");
         }
