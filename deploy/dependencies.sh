@@ -43,7 +43,7 @@ find_compiler() {
 find_python() {
     local python
     for python in "$(command -v python3)" /usr/bin/python3 "$environment/bin/python3"; do
-        if [ -x "$python" ] && "$python" -c 'import sys, google.protobuf, grpc, hpack, jsonschema, urllib3, websocket, yaml
+        if [ -x "$python" ] && "$python" -c 'import sys, aiohttp, google.protobuf, grpc, hpack, jsonschema, urllib3, websocket, yaml
 sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
             echo "$python"
             return
@@ -89,7 +89,7 @@ missing_to_compile() {
 missing_to_test() {
     local program
     find_python >/dev/null ||
-        echo 'Python 3.11 or newer, with grpcio, hpack, jsonschema, protobuf, PyYAML, urllib3 and websocket-client'
+        echo 'Python 3.11 or newer, with aiohttp, grpcio, hpack, jsonschema, protobuf, PyYAML, urllib3 and websocket-client'
     for program in curl jq git openssl ps uuidgen; do
         has "$program" || echo "$program"
     done

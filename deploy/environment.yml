@@ -33,6 +33,7 @@ dependencies:
   - procps-ng
   - util-linux
   - python>=3.11
+  - aiohttp
   - grpcio
   - hpack
   - jsonschema
