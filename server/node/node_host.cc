@@ -322,6 +322,8 @@ void NodeHost::report_lineages() {
 void NodeHost::hand_over_leadership() {
     is_stopping_ = true;
     stores_.wake_all();
+    // Otherwise the others' balancers would see a node that leads nothing, and send it stores.
+    peers_.heartbeat.decline_leaderships(node_.clock.steady_ns());
     raft::NodeId last = 0;  // the successors take turns
     stores_.for_each([&last](Replica& replica) {
         if (replica.leads()) {

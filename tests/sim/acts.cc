@@ -409,20 +409,36 @@ class Acts {
                [&] { return everywhere(has_left, &node) && serves(&node) && node.is_retired(); });
     }
 
+    // A balancer may send the node a store until it hears of the stop, but not afterwards.
+    void hand_over(SimNode& node) {
+        const auto is_settled = [](const server::Replica& replica) {
+            return !replica.core().is_transferring() && replica.core().leader_id() != 0;
+        };
+        std::vector<fsm::StoreId> followed = stores();
+        std::erase_if(followed, [&](fsm::StoreId id) { return node.replica_of(id)->leads(); });
+        node.hand_over();
+        pass(stage_.world.swarm.delay_ns + stage_.world.swarm.jitter_ns);
+        std::vector<fsm::StoreId> kept_away = stores();
+        std::erase_if(kept_away, [&](fsm::StoreId id) {
+            const auto stays = [&](const SimNode* other) {
+                return other->replica_of(id)->leads() && is_settled(*other->replica_of(id));
+            };
+            return std::ranges::count(followed, id) > 0 &&
+                   std::ranges::none_of(running(&node), stays);
+        });
+        within("handing over before a stop", act_limit::transfer_ns,
+               [&] { return everywhere(is_settled); });
+        pass(act_limit::step_ns);  // the node finishes its requests
+        for (const fsm::StoreId id : kept_away) {
+            require(!node.replica_of(id)->leads(), "a node that stops leads store ", id);
+        }
+    }
+
     void restart_one() {
         SimNode& node = some_leader();
         if (random_.chance(5000)) {
-            std::vector<fsm::StoreId> led = stores();
-            std::erase_if(led, [&](fsm::StoreId id) { return !node.replica_of(id)->leads(); });
-            node.hand_over();
-            within("handing over before a stop", act_limit::transfer_ns, [&] {
-                return std::ranges::all_of(led, [&](fsm::StoreId id) {
-                    const raft::NodeId leader = node.replica_of(id)->core().leader_id();
-                    return leader != 0 && leader != node.id();
-                });
-            });
+            hand_over(node);
             node.stop();
-            // Until the next heartbeat tells it of the stop, a balancer can send the node a store.
             within("replacing a stopped leader", act_limit::election_ns, [&] { return serves(); });
         } else {
             node.crash(SimNode::End::killed);

@@ -40,6 +40,12 @@ void SharedHeartbeat::turn(std::int64_t now_ns) {
     }
 }
 
+void SharedHeartbeat::decline_leaderships(std::int64_t now_ns) {
+    if (std::exchange(wants_leaderships_, false) && node_.stores.running().size() > 1) {
+        send(now_ns);
+    }
+}
+
 void SharedHeartbeat::send(std::int64_t now_ns) {
     v1::SharedHeartbeat& heartbeat = *heartbeat_.mutable_heartbeat();
     heartbeat.Clear();
