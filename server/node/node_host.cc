@@ -160,6 +160,7 @@ void NodeHost::turn() {
     steady_ns_ = node_.clock.steady_ns();
     watch_disks();
     stores_.turn();
+    resources_.blocked_writes.turn(state_, steady_ns_);
     follower_.turn();
     resources_.memory.turn(steady_ns_);
     resources_.disk.turn();
@@ -192,7 +193,7 @@ void NodeHost::ping_members() {
     const raft::Core& core = metadata_.core();
     LinkProbe::Report report{.spare_disk_bytes = resources_.history_space.spare_bytes(),
                              .versions_bytes_max = state_.disk_plan.versions_bytes_max,
-                             .has_blocked_write = resources_.blocked_writes.has_any(),
+                             .has_blocked_write = resources_.blocked_writes.has_any(steady_ns_),
                              .started_utc_ns = started_utc_ns_};
     node_health_.describe(report);
     peers_.links.tick(core.configuration().members(), core.log().stable_index(), steady_ns_, report,
@@ -210,9 +211,8 @@ std::uint64_t NodeHost::quorum_versions_bytes_max() const {
 
 // The write may have come to one store, while the leader of another has to drop versions.
 void NodeHost::share_disk_space() {
-    resources_.blocked_writes.tick(state_, steady_ns_);
-    state_.has_blocked_write =
-        resources_.blocked_writes.has_any() || peers_.links.has_any_blocked_write(steady_ns_);
+    state_.has_blocked_write = resources_.blocked_writes.has_any(steady_ns_) ||
+                               peers_.links.has_any_blocked_write(steady_ns_);
     resources_.memory.limit_past(quorum_versions_bytes_max());
 }
 

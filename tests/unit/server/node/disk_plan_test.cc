@@ -4,6 +4,7 @@
 
 #include <doctest/doctest.h>
 
+#include "server/node/resources/blocked_writes.h"
 #include "server/node/resources/log_reuse.h"
 
 namespace cairn::server {
@@ -79,6 +80,27 @@ TEST_CASE("disk plan: the failed snapshot of a tiny store costs the others no ve
     for (const std::uint64_t versions_mib : {0U, 3U}) {
         CHECK(past_mib_max(2, 1000, {store_of(0, versions_mib, true), store_of(30, 30)}, 0) >= 30);
     }
+}
+
+TEST_CASE("blocked writes: a refusal counts for a minute, even if the log has room again") {
+    NodeState node;
+    BlockedWrites blocked;
+    blocked.turn(node, 0);
+    CHECK_FALSE(blocked.has_any(0));
+
+    ++node.used.blocked_writes;  // one that is only held back
+    blocked.turn(node, 0);
+    CHECK(blocked.has_any(1 * ns_per_s));
+    CHECK_FALSE(blocked.has_any(3 * ns_per_s));
+
+    ++node.used.blocked_writes;
+    node.lacks_disk_room = true;
+    blocked.turn(node, 10 * ns_per_s);
+    ++node.used.blocked_writes;
+    node.lacks_disk_room = false;
+    blocked.turn(node, 11 * ns_per_s);
+    CHECK(blocked.has_any(69 * ns_per_s));
+    CHECK_FALSE(blocked.has_any(71 * ns_per_s));
 }
 
 TEST_CASE("log reuse: it follows the data and the recent writes, up to a limit") {
