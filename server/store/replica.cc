@@ -45,17 +45,15 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
                       history_start(node_.core(), summary())),
       history_reads_(state_, history_keeper_, procedures_, host_.permits),
       history_copier_(node_, transport_, history_keeper_, history_reads_, procedures_),
-      reads_(node_, state_, lender_, history_reads_, view_, clock_, options.reads,
-             {.status =
-                  [this](AskedPointer<GetStatus> asked, Failure failure) {
-                      host_.answer_status(*this, std::move(asked), failure);
-                  },
-              .backup =
-                  [this](AskedPointer<CreateBackup> asked) {
-                      backups_.open(std::move(asked), summary().applied_index());
-                  },
-              .on_tokens = [this] { tokens_.on_confirmed(); }},
-             request_turn_, host_.permits),
+      reads_(
+          node_, state_, lender_, history_reads_, view_, clock_, options.reads,
+          {.status =
+               [this](AskedPointer<GetStatus> asked, Failure failure) {
+                   host_.answer_status(*this, std::move(asked), failure);
+               },
+           .backup = [this](AskedPointer<CreateBackup> asked) { backups_.open(std::move(asked)); },
+           .on_tokens = [this] { tokens_.on_confirmed(); }},
+          request_turn_, host_.permits),
       snapshot_dependencies_{procedures_,   surroundings.runner, surroundings.snapshots,
                              request_turn_, host_.log_reader,    options.release_free_memory},
       snapshots_(node_, storage_, state_, snapshot_dependencies_, options.snapshots,

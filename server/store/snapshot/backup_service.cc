@@ -28,18 +28,17 @@ BackupService::BackupService(SnapshotService& snapshots, const SnapshotDependenc
       cluster_id_(cluster_id),
       permits_(permits.backups) {}
 
-void BackupService::open(AskedPointer<CreateBackup> asked, raft::Index needed_index) {
+void BackupService::open(AskedPointer<CreateBackup> asked) {
     if (backups_.size() >= open_backups_max) {
         return answer(asked, Failure::overloaded);
     }
     const auto backup = backups_.insert(backups_.end(), {.creating = asked,
                                                          .deadline_ns = asked->deadline_ns,
                                                          .progress = snapshots_.written_slices()});
-    context_.procedures.spawn(run(backup, needed_index),
-                              [backup] { fail(*backup, Failure::draining); });
+    context_.procedures.spawn(run(backup), [backup] { fail(*backup, Failure::draining); });
 }
 
-Procedure<> BackupService::run(std::list<Backup>::iterator backup, raft::Index needed_index) {
+Procedure<> BackupService::run(std::list<Backup>::iterator backup) {
     Semaphore::Permit permit;
     co_await context_.procedures.until(
         [&] { return !backup->creating || permits_.try_acquire(permit); });
@@ -49,8 +48,6 @@ Procedure<> BackupService::run(std::list<Backup>::iterator backup, raft::Index n
             co_await send_from_memory(*backup);
         } else if (index == 0) {
             fail(*backup, Failure::disk_error, "this node has no data yet");
-        } else if (index < needed_index) {  // it began before the request
-            co_await context_.procedures.next_turn();
         } else if (co_await check(*backup)) {
             hand_out(*backup);
             co_await send(*backup);

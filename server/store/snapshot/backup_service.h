@@ -25,9 +25,9 @@ class BackupService {
     BackupService(SnapshotService& snapshots, const SnapshotDependencies& dependencies,
                   std::uint64_t cluster_id, const NodePermits& permits = {});
 
-    // Creates a backup that includes everything up to `needed_index`, which must be applied. The
-    // timeout of the request limits how long there is no progress: a large state takes longer.
-    void open(AskedPointer<CreateBackup> asked, raft::Index needed_index);
+    // Creates a backup that includes everything that is applied by now. The timeout of the request
+    // limits how long there is no progress: a large state takes longer.
+    void open(AskedPointer<CreateBackup> asked);
     void read(AskedPointer<ReadPiece> asked, std::int64_t now_ns);
     // Only the first step of a backup.
     void take_snapshot(const AskedPointer<TakeSnapshot>& asked);
@@ -62,7 +62,7 @@ class BackupService {
         std::string error;
     };
 
-    Procedure<> run(std::list<Backup>::iterator backup, raft::Index needed_index);
+    Procedure<> run(std::list<Backup>::iterator backup);
     Procedure<> run(AskedPointer<TakeSnapshot> asked);
     Procedure<std::optional<Taken>> next_snapshot(std::int64_t deadline_ns = INT64_MAX);
     Procedure<bool> check(Backup& backup);

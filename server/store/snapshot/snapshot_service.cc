@@ -67,7 +67,7 @@ void SnapshotService::take(Taken done) {
         done(0, "too many requests are waiting for a snapshot");
         return;
     }
-    waiting_.push_back(std::move(done));
+    waiting_.push_back({state_.summary().applied_index(), std::move(done)});
     retry_at_ns_ = 0;
     context_.request_turn();
 }
@@ -343,9 +343,13 @@ void SnapshotService::abandon_file() {
 }
 
 void SnapshotService::answer_waiting(raft::Index index, const std::string& error) {
-    const std::vector<Taken> answered = std::exchange(waiting_, {});
-    for (const Taken& done : answered) {
-        done(index, error);
+    for (Waiting& waiting : std::exchange(waiting_, {})) {
+        if (error.empty() && index < waiting.index) {  // the snapshot began before the request
+            waiting_.push_back(std::move(waiting));
+            context_.request_turn();
+        } else {
+            waiting.done(index, error);
+        }
     }
 }
 

@@ -61,7 +61,8 @@ class SnapshotService {
     std::uint64_t peak_data_bytes() const {
         return std::max(older_peak_bytes_, recent_peak_bytes_);
     }
-    // Takes a snapshot now. `done` gets its index, or 0 and an error. There is no timeout.
+    // Takes a snapshot that includes all entries that are applied by now. `done` gets its index, or
+    // 0 and an error. There is no timeout.
     using Taken = std::function<void(raft::Index index, const std::string& error)>;
     void take(Taken done);
     // Pins the present state. No other snapshot begins while the caller holds the result. Returns
@@ -141,6 +142,10 @@ class SnapshotService {
 
         bool goes_on() const { return error.empty() && !is_overtaken; }
     };
+    struct Waiting {
+        raft::Index index = 0;  // the snapshot must include this entry
+        Taken done;
+    };
     struct Received {
         std::uint64_t next_offset = 0;
         std::string error;
@@ -213,7 +218,7 @@ class SnapshotService {
     std::uint64_t written_slices_ = 0;
     std::shared_ptr<Taking> taking_;
     std::shared_ptr<MemorySnapshot> in_memory_;  // set while the data is pinned for it
-    std::vector<Taken> waiting_;
+    std::vector<Waiting> waiting_;
     Semaphore permits_;
     Semaphore::Permit permit_;  // while a snapshot is due or being taken
     Semaphore installs_;

@@ -43,8 +43,7 @@ def test_a_start_does_not_load_the_deleted_values_of_all_stores(make_cluster):
     *emptied, last = stores.create_many(cluster, 4)
     for store in emptied:
         write(store, range(700))
-        for _ in range(2):  # the first request may get a snapshot that had already begun
-            store.take_snapshot(node)
+        store.take_snapshot(node)
         expect(store.client().request("DELETE", "/v1/values?prefix=v/"), 200)
     write(last, range(700))
     check_restart(cluster, node)

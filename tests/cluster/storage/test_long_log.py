@@ -49,8 +49,7 @@ def filled(make_cluster):
 
 def fill(cluster):
     write(cluster.leader(), VALUES, 0)
-    for _ in range(2):  # the first request may get a snapshot that had already begun
-        cluster.nodes[0].take_snapshot()
+    cluster.nodes[0].take_snapshot()
     return cluster
 
 

@@ -233,8 +233,7 @@ def test_a_node_starts_in_little_memory_after_its_values_were_deleted(make_clust
     node = cluster.nodes[0]
     start(cluster, 4096)
     write(node, range(2800), 0)
-    for _ in range(2):  # the first request may get a snapshot that had already begun
-        node.take_snapshot()
+    node.take_snapshot()
     deleted = expect(node.client().request("DELETE", "/v1/values?prefix=v/"), 200).json["index"]
     eventually(lambda: node.status()["snapshot_index"] >= deleted, "a snapshot lacks the deleted values")
     node.kill()

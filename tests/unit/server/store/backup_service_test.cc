@@ -64,7 +64,7 @@ struct Rig {
     AskedPointer<CreateBackup> open() {
         auto asked = make_asked(CreateBackup{});
         asked->accept(port, now);
-        service.open(asked, state.summary().applied_index());
+        service.open(asked);
         return asked;
     }
     AskedPointer<ReadPiece> ask(const std::shared_ptr<const Download>& download,

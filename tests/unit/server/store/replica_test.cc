@@ -231,6 +231,23 @@ TEST_CASE("replica: a snapshot is taken on request; one that takes too long time
     CHECK(raft::test::latest_index(*rig.store) > first->answer.index);
 }
 
+TEST_CASE("replica: a requested snapshot has all earlier writes, although one had begun") {
+    Rig rig;
+    rig.write(set_command("n", "v"));
+    const auto earlier = rig.submit(TakeSnapshot{});
+    rig.settle();
+    rig.write(set_command("n", "w"));
+    const raft::Index written = rig.replica.summary().applied_index();
+    const auto later = rig.submit(TakeSnapshot{});
+    for (int i = 0; i < 40 && !rig.is_done(later); ++i) {
+        rig.runner.run_all();
+        rig.settle();
+    }
+    CHECK(earlier->answer.index < written);
+    CHECK(later->answer.index == written);
+    CHECK(raft::test::latest_index(*rig.store) == written);
+}
+
 TEST_CASE("replica: a snapshot that can't be written fails, with the reason") {
     Rig rig;
     rig.write(set_command("n", "v"));
