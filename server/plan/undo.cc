@@ -12,6 +12,10 @@ namespace {
 
 using server::Cause;
 
+bool has_same_bytes(const std::optional<Value>& one, const std::optional<Value>& other) {
+    return one && other && *one->bytes == *other->bytes;
+}
+
 class UndoPlanner {
  public:
     UndoPlanner(const Undo& undo, Planning& planning, PageBuilder& page)
@@ -32,11 +36,17 @@ class UndoPlanner {
         std::optional<Change> conflict;  // the newest
         bool was_changed = true;         // by the undone writes, all together
         bool is_on_page = false;
-        const std::string* source = nullptr;  // the name from which an undone write has moved it
+        // The undone writes have moved `then` of the source to `now` of its holder, in any number
+        // of renames. A name has at most one of each.
+        const std::string* source = nullptr;
+        Target* holder = nullptr;
+        std::optional<Item::Reason> source_reason;  // why its source is left out
+        bool holds_other_write = false;  // they have moved a value here that came between them
     };
 
     Procedure<std::optional<Problem>> read_range(IndexRange range);
     void add_undone(Change& change);
+    static void follow_value(const Change& change, bool is_newest, Target& target, Target* deleted);
     // Returns whether there are names beyond the page.
     bool keep_page();
     void add_other(Change& change);
@@ -44,7 +54,8 @@ class UndoPlanner {
     Procedure<std::optional<Problem>> find_renewals();
     Procedure<std::optional<Problem>> mark_leases();
     void add_item(const std::string& name, const Target& target);
-    std::optional<Omission> omission_for_source(const Target& target) const;
+    void mark_moved_values();
+    std::optional<Item::Reason> reason_to_leave(std::string_view name, const Target& target) const;
 
     bool is_restored(const Target& target) const;
     std::optional<Omission> omission_of(std::string_view name, const Target& target) const;
@@ -60,7 +71,7 @@ class UndoPlanner {
     Targets targets_;
     // The deletion that add_undone() got last, if that was its last change. A rename writes each
     // target right before it deletes the source.
-    const Targets::value_type* deleted_ = nullptr;
+    Target* deleted_ = nullptr;
 };
 
 Procedure<std::optional<Problem>> UndoPlanner::run() {
@@ -91,6 +102,7 @@ Procedure<std::optional<Problem>> UndoPlanner::run() {
     if (problem) {
         co_return problem;
     }
+    mark_moved_values();
     for (const auto& [name, target] : targets_) {
         if (target.is_on_page && page_.begin(name)) {
             add_item(name, target);
@@ -148,19 +160,16 @@ Procedure<std::optional<Problem>> UndoPlanner::read_range(IndexRange range) {
 
 // Changes come newest first, and a name can have several in one entry.
 void UndoPlanner::add_undone(Change& change) {
-    const Targets::value_type* const deleted = std::exchange(deleted_, nullptr);
+    Target* const deleted = std::exchange(deleted_, nullptr);
     if (!page_.request().selects(change.name)) {
         return;
     }
     const auto [entry, is_newest] = targets_.try_emplace(std::move(change.name));
     Target& target = entry->second;
     target.first_index = change.index;
-    if (!change.after && !change.is_expiry) {
-        deleted_ = &*entry;
-    } else if (deleted != nullptr && deleted->second.first_index == change.index &&
-               deleted->second.then && change.after &&
-               *deleted->second.then->bytes == *change.after->bytes) {
-        target.source = &deleted->first;
+    if (!change.is_expiry) {
+        deleted_ = change.after ? nullptr : &target;
+        follow_value(change, is_newest, target, deleted);
     }
     if (is_newest) {
         constexpr std::size_t overhead_bytes = 400;
@@ -185,15 +194,40 @@ void UndoPlanner::add_undone(Change& change) {
     }
 }
 
-// The sources of the page's names stay too, because their fate decides that of their targets.
+// Follows the value that the change has written one step back: to the same name or to the source of
+// a rename. Otherwise an undone write has made the value, and no name should keep it.
+void UndoPlanner::follow_value(const Change& change, bool is_newest, Target& target,
+                               Target* deleted) {
+    Target* const holder = is_newest ? &target : std::exchange(target.holder, nullptr);
+    if (holder == nullptr) {
+        return;
+    }
+    if (!is_newest && !has_same_bytes(target.then, change.after)) {
+        holder->holds_other_write = holder != &target && target.then;
+    } else if (has_same_bytes(change.before, change.after)) {
+        target.holder = holder;
+    } else if (deleted != nullptr && deleted->first_index == change.index &&
+               has_same_bytes(deleted->then, change.after)) {
+        deleted->holder = holder;
+    }
+}
+
+// The sources of the page's names stay too, because their fate decides that of their holders.
 bool UndoPlanner::keep_page() {
+    for (auto& [name, target] : targets_) {
+        Target* const holder = std::exchange(target.holder, nullptr);
+        if (holder != nullptr && holder != &target && target.then) {
+            holder->source = &name;
+        }
+    }
     Names sources;
     auto next = targets_.upper_bound(page_.request().after);
     for (std::size_t count = 0; next != targets_.end() && count < page_.request().items_max;
          ++count, ++next) {
         next->second.is_on_page = true;
-        if (next->second.source != nullptr) {
-            sources.insert(*next->second.source);
+        const std::string* source = next->second.source;
+        while (source != nullptr && sources.insert(*source).second) {
+            source = targets_.at(*source).source;
         }
     }
     const bool has_more = next != targets_.end();
@@ -206,7 +240,9 @@ bool UndoPlanner::keep_page() {
     });
     for (auto& [name, target] : targets_) {
         target.was_changed = !is_restored(target);
-        target.source = target.is_on_page ? target.source : nullptr;
+        if (target.source != nullptr) {
+            targets_.at(*target.source).holder = &target;
+        }
     }
     return has_more;
 }
@@ -325,31 +361,44 @@ void UndoPlanner::add_item(const std::string& name, const Target& target) {
         }
     } else if (const auto omission = omission_of(name, target)) {
         page_.add_omitted(std::move(item), *omission);
-    } else if (const auto of_source = omission_for_source(target)) {
-        page_.add_omitted(std::move(item), *of_source);
+    } else if (target.holds_other_write) {
+        page_.add_conflict(std::move(item), Item::Reason::changed,
+                           "was moved here after a write that isn't undone");
+    } else if (target.source_reason) {
+        page_.add_omitted(std::move(item),
+                          {*target.source_reason, "was moved here from a name that is left out"});
     } else {
         page_.add(std::move(item));
     }
 }
 
 // Unless its source comes back, a moved value must stay where it is, or neither name would have it.
-std::optional<Omission> UndoPlanner::omission_for_source(const Target& target) const {
-    constexpr std::string_view detail = "was moved here from a name that is left out";
-    if (target.source == nullptr) {
+void UndoPlanner::mark_moved_values() {
+    for (const auto& [name, source] : targets_) {
+        const std::optional<Item::Reason> reason =
+            source.holder != nullptr ? reason_to_leave(name, source) : std::nullopt;
+        for (Target* holder = source.holder;
+             reason && holder != nullptr && !holder->source_reason && !is_restored(*holder);
+             holder = holder->holder) {
+            holder->source_reason = reason;
+        }
+    }
+}
+
+// A conflict that isn't skipped is no reason, because the undo then writes nothing.
+std::optional<Item::Reason> UndoPlanner::reason_to_leave(std::string_view name,
+                                                         const Target& target) const {
+    if (is_restored(target)) {
         return std::nullopt;
     }
-    const Target& source = targets_.at(*target.source);
-    // Without `then`, the undone writes have also created the value, so neither name should have
-    // it.
-    if (!source.then || is_restored(source) ||
-        (source.conflict && !page_.request().skips_conflicts)) {
-        return std::nullopt;
+    const std::optional<Omission> omission = omission_of(name, target);
+    if (omission && !target.conflict) {
+        return omission->reason;
     }
-    if (source.conflict) {
-        return Omission{Item::Reason::conflict, detail};
-    }
-    const std::optional<Omission> omission = omission_of(*target.source, source);
-    return omission ? std::optional(Omission{omission->reason, detail}) : std::nullopt;
+    const bool is_skipped = page_.request().skips_conflicts
+                                ? target.conflict || target.holds_other_write
+                                : target.conflict && !target.was_changed;
+    return is_skipped ? std::optional(Item::Reason::conflict) : std::nullopt;
 }
 
 bool UndoPlanner::is_restored(const Target& target) const {

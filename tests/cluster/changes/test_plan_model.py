@@ -32,12 +32,13 @@ def apply(history: History, route: str, counts: collections.Counter, **members) 
     return before, after, {entry["name"]: entry for entry in done["skipped"]}
 
 
-def without_moved(skipped: dict[str, Json], wanted: State) -> tuple[dict[str, Json], set[str]]:
+def without_moved(skipped: dict[str, Json], wanted: State, after: State) -> tuple[dict[str, Json], set[str]]:
     """Splits off the names that stay because they look like the target of a rename, whose source is skipped."""
     moved = {name for name, entry in skipped.items() if "was moved here" in entry.get("detail", "")}
     others = {name: entry for name, entry in skipped.items() if name not in moved}
     for name in moved:
-        assert any(entry["reason"] == skipped[name]["reason"] and source in wanted for source, entry in others.items()), name
+        sources = [source for source in skipped if source != name and source in wanted]
+        assert any(wanted[source]["value"] == after[name]["value"] for source in sources), name
     return others, moved
 
 
@@ -62,7 +63,7 @@ def test_an_undo_restores_what_it_does_not_report(make_cluster):
         for index, wanted, written in history.random.sample(history.writes[-6:], 3):
             names = {name for name in wanted | written if wanted.get(name) != written.get(name)}
             before, after, skipped = apply(history, "undo", counts, indexes=[index])
-            skipped, moved = without_moved(skipped, wanted)
+            skipped, moved = without_moved(skipped, wanted, after)
             # A temporary value that the write left as it was is skipped as unchanged, whatever has happened since.
             rewritten = {name for name in skipped
                          if is_temporary(wanted.get(name)) and content_of(wanted[name]) == content_of(written.get(name))}
@@ -81,7 +82,7 @@ def test_an_undo_of_the_newest_writes_has_no_conflicts(make_cluster):
         history = History(client, f"{seed}/", seed)
         first, wanted, _ = history.random.choice(history.writes)
         before, after, skipped = apply(history, "undo", counts, indexes=[f"{first}-{history.writes[-1][0]}"])
-        skipped, moved = without_moved(skipped, wanted)
+        skipped, moved = without_moved(skipped, wanted, after)
         changes = all_pages(client, f"/v1/changes?prefix={history.prefix}&since={first - 1}", "changes")
         expired = {each["name"] for each in changes if each.get("expired") and is_temporary(wanted.get(each["name"]))}
         check_restored(set(history.names) - expired - moved, wanted, before, after, skipped)

@@ -44,6 +44,60 @@ def test_a_renamed_value_goes_if_the_undone_writes_have_also_created_it(cluster,
     assert contents(client, p) == {"old": "lock"}
 
 
+def rename_in_turn(client, prefix, *pairs):
+    return [carry_out(client, "rename", source=prefix + source, to=prefix + to)["index"] for source, to in pairs]
+
+
+def check_skipped(client, prefix, indexes, names):
+    for limit in (1, 1000):
+        pages = preview_pages(client, "undo", indexes=indexes, skip_conflicts=True, limit=limit)
+        skipped = [each["name"] for page in pages for each in page["skipped"] if each["reason"] == "conflict"]
+        assert skipped == [prefix + each for each in names], skipped
+    carry_out(client, "undo", indexes=indexes, skip_conflicts=True)
+
+
+def test_a_value_that_was_renamed_twice_stays_if_its_first_name_is_left_out(cluster, name):
+    client = ready(cluster)
+    for reused in ("a", "ab"):
+        p = f"{name}/{reused}/"
+        write(client, {p + "a": "moved"})
+        indexes = rename_in_turn(client, p, "ab", "bc")
+        write(client, {p + each: "other" for each in reused})
+        check_skipped(client, p, indexes, reused + "c")
+        assert contents(client, p) == {"c": "moved"} | dict.fromkeys(reused, "other")
+
+
+def test_a_renamed_value_stays_if_its_old_name_keeps_another_renamed_value(cluster, name):
+    client, p = ready(cluster), f"{name}/"
+    write(client, {p + "a": "first", p + "b": "second"})
+    indexes = rename_in_turn(client, p, "bc", "ab")
+    write(client, {p + "a": "other"})
+    check_skipped(client, p, indexes, "abc")
+    assert contents(client, p) == {"a": "other", "b": "first", "c": "second"}
+
+
+def test_a_swap_by_renames_is_undone_whole_or_not_at_all(cluster, name):
+    client, p = ready(cluster), f"{name}/"
+    write(client, {p + "a": "first", p + "b": "second"})
+    carry_out(client, "undo", indexes=rename_in_turn(client, p, "at", "ba", "tb"))
+    assert contents(client, p) == {"a": "first", "b": "second"}
+    indexes = rename_in_turn(client, p, "at", "ba", "tb")
+    write(client, {p + "a": "other"})
+    check_skipped(client, p, indexes, "ab")
+    assert contents(client, p) == {"a": "other", "b": "first"}
+
+
+def test_a_renamed_value_is_a_conflict_if_a_write_that_is_not_undone_has_made_it(cluster, name):
+    client, p = ready(cluster), f"{name}/"
+    created = write(client, {p + "a": "created"})
+    write(client, {p + "a": "edited"})
+    indexes = [created, *rename_in_turn(client, p, "ab")]
+    refused = expect(send(client, "undo", indexes=indexes), 409).json
+    assert [(each["name"], each["reason"]) for each in refused["conflicts"]] == [(p + "b", "changed")]
+    check_skipped(client, p, indexes, "b")
+    assert contents(client, p) == {"b": "edited"}
+
+
 def test_a_renewed_copy_is_a_conflict(cluster, name):
     client, p = ready(cluster), f"{name}/"
     client.put(p + "a", "1", ttl="1h")
