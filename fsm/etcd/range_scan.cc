@@ -86,7 +86,7 @@ RangeScan::RangeScan(const RangeRequest& request, Index at_index, bool is_page)
 ScanProgress RangeScan::step(const StateMachine& machine, std::size_t& work_left) {
     const NameRange names = range_of(request_);
     const Stored* const one = names.is_one() ? RangeCursor(machine.values(), names).get() : nullptr;
-    if (one != nullptr && one->index() <= at_index_) {
+    if (one != nullptr && one->index() <= at_index_ && !requires_history_) {
         work_left -= std::min<std::size_t>(work_left, 1);
         result_.count = 1;
         if (items_max_ > 0) {

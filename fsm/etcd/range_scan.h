@@ -35,6 +35,9 @@ class RangeScan {
     // before its limit, when it has read much from the disk.
     RangeScan(const etcdserverpb::RangeRequest& request, Index at_index, bool is_page = false);
 
+    // Makes it look into the history even for one unchanged value. Call this before the first step
+    // if the history may not reach back to `at_index`, which is then perhaps from before a restore.
+    void require_history() { requires_history_ = true; }
     // Takes from `work_left` what it does. It isn't called again once it is `done`.
     ScanProgress step(const StateMachine& machine, std::size_t& work_left);
     // After ScanProgress::needs_disk.
@@ -51,6 +54,7 @@ class RangeScan {
     const Index at_index_;
     const bool is_page_;
     const std::size_t items_max_;  // it can end with so many
+    bool requires_history_ = false;
     std::optional<PastScan> scan_;
     RangeResult result_;
 };

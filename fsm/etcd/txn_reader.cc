@@ -23,20 +23,20 @@ Refusal revision_fault(const etcdserverpb::RangeRequest& range, const StateMachi
 }
 
 TxnReader::TxnReader(const etcdserverpb::TxnRequest& txn, const StateMachine& machine,
-                     std::optional<Index> oldest_on_disk, bool is_page)
+                     std::optional<DiskReach> disk, bool is_page)
     : path_(choose_path(txn, machine)),
       applied_index_(machine.applied_index()),
-      has_disk_(oldest_on_disk.has_value()),
+      disk_(disk),
       is_page_(is_page),
       bytes_left_(
           std::min(machine.values().usage().bytes + repeated_bytes_max, message_bytes_max)) {
     // Nothing has changed since the revision, whether or not the history still knows.
-    const Index oldest = std::min({machine.history().oldest().index, machine.revision(),
-                                   oldest_on_disk.value_or(UINT64_MAX)});
+    const Index oldest = std::min(
+        {machine.history().oldest().index, machine.revision(), disk ? disk->oldest : UINT64_MAX});
     reading_.revision = machine.revision();
     reading_.first_watchable = std::max(machine.compact_index(), oldest + 1);
     // Compact and the disk move that revision only now and then, but memory does with each write.
-    const bool is_steady = machine.compact_index() > oldest || oldest_on_disk == oldest;
+    const bool is_steady = machine.compact_index() > oldest || (disk && disk->oldest == oldest);
     reading_.restart_revision =
         is_steady ? reading_.first_watchable
                   : std::min(machine.history().lasting_index(), machine.revision()) + 1;
@@ -64,12 +64,15 @@ bool TxnReader::step(const StateMachine& machine, std::size_t& work_left) {
             const auto revision = static_cast<Index>(range.revision());
             scans_present_ = range.revision() <= 0 || revision >= reading_.revision;
             scan_.emplace(range, scans_present_ ? applied_index_ : revision, is_page_);
+            if (!scans_present_ && disk_ && !disk_->is_certain) {
+                scan_->require_history();
+            }
         }
         const ScanProgress progress = scan_->step(machine, work_left);
         needs_disk_ = progress == ScanProgress::needs_disk;
         RangeResult& result = scan_->result();
         const std::uint64_t bytes = result.bytes + item_overhead_bytes * result.items.size();
-        if ((needs_disk_ && !has_disk_) || bytes > bytes_left_) {
+        if ((needs_disk_ && !disk_) || bytes > bytes_left_) {
             return refuse(bytes > bytes_left_ ? Refusal::result_too_large : Refusal::compacted);
         }
         if (progress != ScanProgress::done) {

@@ -23,12 +23,18 @@ struct TxnReading {
     std::size_t bytes = 0;            // of the names and values in them
 };
 
+// How far the history on disk reaches back.
+struct DiskReach {
+    Index oldest = 0;        // the disk has all events after this entry
+    bool is_certain = true;  // otherwise it may get them soon, or never
+};
+
 class TxnReader {
  public:
-    // `txn` has no fault, and outlives it. The history on disk, if there is one, has all events
-    // after the entry `oldest_on_disk`. For `is_page`, see RangeScan.
+    // `txn` has no fault, and outlives it. `disk` is none without a history on disk. For `is_page`,
+    // see RangeScan.
     TxnReader(const etcdserverpb::TxnRequest& txn, const StateMachine& machine,
-              std::optional<Index> oldest_on_disk = std::nullopt, bool is_page = false);
+              std::optional<DiskReach> disk = std::nullopt, bool is_page = false);
 
     // Returns whether it is finished. See RangeScan::step().
     bool step(const StateMachine& machine, std::size_t& work_left);
@@ -47,7 +53,7 @@ class TxnReader {
  private:
     TxnPath path_;
     Index applied_index_;
-    const bool has_disk_;
+    const std::optional<DiskReach> disk_;
     const bool is_page_;
     bool needs_disk_ = false;
     bool scans_present_ = false;  // the last scan reads the state of the first step

@@ -131,7 +131,6 @@ void HistoryKeeper::append(std::shared_ptr<const std::vector<fsm::Event>> events
 
 void HistoryKeeper::skip_to(fsm::Index index, std::int64_t utc_ns) {
     has_leaped_ = utc_ns == 0;
-    leap_index_ = has_leaped_ && inherited_index_ != 0 ? index : leap_index_;
     utc_offset_ns_ = has_leaped_ ? 0 : state_.summary().utc_offset_ns();
     if (is_on()) {
         flush();

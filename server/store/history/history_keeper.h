@@ -80,9 +80,6 @@ class HistoryKeeper {
     // Otherwise a hole is on its way into the status.
     bool is_status_current() const { return unreported_holes_ == 0; }
     fsm::Index erased_index() const { return retention_.erased_index; }
-    // The history begins no earlier, because the indexes have leaped there after a restore. It is
-    // known before the status shows it. 0: there was no leap since the start.
-    fsm::Index leap_index() const { return leap_index_; }
     // Has the clock steps in memory and on the disk, also while the history on disk is off.
     const history::Timeline& timeline() const { return timeline_; }
     // Whether the store was restored, and still has the time of day of its backup.
@@ -109,7 +106,6 @@ class HistoryKeeper {
     history::Timeline timeline_;
     std::int64_t utc_offset_ns_ = state_.summary().utc_offset_ns();  // after the last step; 0: none
     fsm::Index inherited_index_ = 0;
-    fsm::Index leap_index_ = 0;
     bool has_leaped_ = false;   // and no entry has set the clock since
     history::Applied pending_;  // not yet submitted
     std::size_t pending_bytes_ = 0;

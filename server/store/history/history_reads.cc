@@ -89,13 +89,13 @@ void HistoryReads::start(HistoryRead read) {
     waiting_.push(user, std::move(read));
 }
 
-std::optional<fsm::Index> HistoryReads::oldest_on_disk() const {
+std::optional<fsm::DiskReach> HistoryReads::disk_reach() const {
     if (!has_disk()) {
         return std::nullopt;
     }
     const bool may_grow = is_copying_ || !keeper_.is_status_current();
-    return std::max(keeper_.erased_index(),
-                    may_grow ? keeper_.leap_index() : keeper_.status().oldest.place.index);
+    const fsm::Index oldest = may_grow ? 0 : keeper_.status().oldest.place.index;
+    return fsm::DiskReach{std::max(keeper_.erased_index(), oldest), !may_grow};
 }
 
 fsm::TimedCursor HistoryReads::oldest() const {

@@ -13,6 +13,7 @@
 #include <optional>
 #include <vector>
 
+#include "fsm/etcd/txn_reader.h"
 #include "server/budget/fair_queue.h"
 #include "server/history/archive_reads.h"
 #include "server/store/backend.h"
@@ -91,8 +92,8 @@ class HistoryReads {
     const StoreState& state() const { return state_; }
     const HistoryKeeper& keeper() const { return keeper_; }
     bool has_disk() const { return keeper_.is_on(); }
-    // The entry after which the disk has all events, or may soon have them. None without a disk.
-    std::optional<fsm::Index> oldest_on_disk() const;
+    // None without a disk. It is uncertain while history is being copied, or a hole is reported.
+    std::optional<fsm::DiskReach> disk_reach() const;
     // The oldest moment that can be read now.
     fsm::TimedCursor oldest() const;
 

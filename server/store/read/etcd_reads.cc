@@ -68,8 +68,7 @@ void EtcdReads::continue_on_disk(RangeRead read) {
 
 std::shared_ptr<fsm::TxnReader> EtcdReads::reader_for(const fsm::StateMachine& data,
                                                       const ReadRanges& query) const {
-    return std::make_shared<fsm::TxnReader>(*query.txn, data, history_.oldest_on_disk(),
-                                            query.is_page);
+    return std::make_shared<fsm::TxnReader>(*query.txn, data, history_.disk_reach(), query.is_page);
 }
 
 bool EtcdReads::is_long(const fsm::StateMachine& data, const GetLease& query) const {
@@ -83,8 +82,8 @@ bool EtcdReads::has_long_compares(const fsm::StateMachine& data, const ReadRange
 void EtcdReads::compare_in_job(RangeRead range) {
     const auto reader = std::make_shared<std::shared_ptr<fsm::TxnReader>>();
     const auto compare = [reader, query = range.asked->query, bytes_max = bytes_max_ / 16,
-                          oldest = history_.oldest_on_disk()](const fsm::StateMachine& state) {
-        *reader = std::make_shared<fsm::TxnReader>(*query.txn, state, oldest, query.is_page);
+                          disk = history_.disk_reach()](const fsm::StateMachine& state) {
+        *reader = std::make_shared<fsm::TxnReader>(*query.txn, state, disk, query.is_page);
         read_ahead(**reader, state, bytes_max);
     };
     comparing_ = std::move(range);

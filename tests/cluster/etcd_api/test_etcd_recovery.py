@@ -8,6 +8,7 @@ from client import wait_until
 from etcd import error_of, prefix
 from etcd_grpc import Grpc
 from etcd_setup import puts
+from stores import Store
 
 NO_LEADER = (etcd.UNAVAILABLE, "etcdserver: no leader")
 
@@ -123,3 +124,29 @@ def test_without_a_majority(make_cluster):
         assert strict.keep_alive(lease)["TTL"] == 600
         strict.put("/k", "after")
         assert lasting.events(1)[0]["kv"]["value"] == b"after"
+
+
+def test_a_member_that_copies_its_history_refuses_revisions_from_before_a_restore(make_cluster, directory):
+    old = make_cluster(1, etcd=True).nodes[0]
+    with etcd.client(old) as client:
+        client.put("/k", "saved")
+        take_backup(old, f"{directory}/backup")
+        lost = client.put("/k", "lost")
+    cluster = make_cluster(etcd=True, options=["--snapshot-entries", "20"], start=False)
+    for node in cluster.nodes:
+        restore(f"{directory}/backup", node, "--initial-cluster", cluster.initial_cluster)
+    cluster.start()
+    silent, leader, behind = cluster.nodes
+    Store(cluster, "default").move_leader(leader)
+    behind.terminate()
+    with etcd.client(leader) as client:
+        last = [client.put("/counter", str(number)) for number in range(200)][-1]
+    wait_until(lambda: leader.status()["snapshot_index"] >= last - 50, 10 * harness.slowness, "a snapshot")
+    behind.start()
+    silent.pause()  # the member asks this node first for the history, and waits for its reply
+    try:
+        wait_until(lambda: behind.applied() >= last, 20 * harness.slowness, "the member catches up")
+        with etcd.client(behind) as client:
+            assert error_of(client.get, "/k", revision=lost, serializable=True).code == etcd.OUT_OF_RANGE
+    finally:
+        silent.resume()

@@ -457,6 +457,26 @@ TEST_CASE("etcd: a range is compacted once the history lacks an event or a value
     CHECK(current.first_watchable == revision + 1);
 }
 
+TEST_CASE("etcd: an unchanged key is read from the disk while that may lack the revision") {
+    EtcdTeams teams;
+    teams.machine.limit_history({.events_max = 4, .bytes_max = 100'000});
+    teams.refusal(txn_of({put_op("unchanged")}));
+    const Index then = teams.machine.revision();
+    teams.fill(10);
+    const auto needs_disk = [&](Index revision, bool is_certain) {
+        const TxnRequest txn = txn_of({range_op("unchanged", "", 0, revision)});
+        TxnReader txn_reader(txn, teams.machine, DiskReach{0, is_certain});
+        std::size_t work_left = SIZE_MAX;
+        if (txn_reader.step(teams.machine, work_left)) {
+            CHECK(txn_reader.reading().ranges.at(0).items.size() == 1);
+        }
+        return txn_reader.for_disk() != nullptr;
+    };
+    CHECK(needs_disk(then, false));
+    CHECK_FALSE(needs_disk(then, true));
+    CHECK_FALSE(needs_disk(teams.machine.revision(), false));
+}
+
 TEST_CASE("etcd: a long range is read in steps that keep to their work") {
     EtcdTeams teams;
     teams.fill(3'000);

@@ -10,7 +10,6 @@
 #include <doctest/doctest.h>
 
 #include "tests/support/etcd_requests.h"
-#include "tests/support/memory_file_system.h"
 #include "tests/unit/fsm/teams.h"
 #include "tests/unit/server/support/replica_rig.h"
 
@@ -225,26 +224,6 @@ TEST_CASE("etcd reads: after a forget, a range fails only if its revision is gon
         REQUIRE(asked->answer.refusal == fsm::Refusal::none);
         CHECK(asked->answer.ranges.back().items.size() == long_range_keys - 1);
     }
-}
-
-TEST_CASE(
-    "etcd reads: revisions from before a restore are gone before the history thread has run") {
-    constexpr fsm::Index leap_index = 2'000'000'000;
-    raft::test::MemoryFileSystem files;
-    DiskHistoryOptions options;
-    options.archive.file = {&files, "/data/history", 7, true, 64U << 10};
-    options.archive.keep_ns = 3600 * second_ns;
-    options.runner.run = [](const JobRunner::Job& /*work*/, const JobRunner::Job& /*done*/) {
-        return true;
-    };
-    StoreState state{Teams().machine};
-    FakeClock clock;
-    Procedures procedures{[] {}};
-    HistoryKeeper keeper{state, options, clock, [] {}};
-    const HistoryReads history{state, keeper, procedures};
-    keeper.turn(0, state.summary().applied_index());
-    keeper.skip_to(leap_index, 0);
-    CHECK(history.oldest_on_disk() == leap_index);
 }
 
 TEST_CASE("etcd reads: unfinished ranges end at their deadline, or when the node stops") {
