@@ -202,7 +202,7 @@ void UndoPlanner::follow_value(const Change& change, bool is_newest, Target& tar
     if (holder == nullptr) {
         return;
     }
-    if (!is_newest && !has_same_bytes(target.then, change.after)) {
+    if (!is_newest && !(target.then && change.after && target.then->index == change.after->index)) {
         holder->holds_other_write = holder != &target && target.then;
     } else if (has_same_bytes(change.before, change.after)) {
         target.holder = holder;

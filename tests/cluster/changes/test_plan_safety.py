@@ -88,14 +88,16 @@ def test_a_swap_by_renames_is_undone_whole_or_not_at_all(cluster, name):
 
 
 def test_a_renamed_value_is_a_conflict_if_a_write_that_is_not_undone_has_made_it(cluster, name):
-    client, p = ready(cluster), f"{name}/"
-    created = write(client, {p + "a": "created"})
-    write(client, {p + "a": "edited"})
-    indexes = [created, *rename_in_turn(client, p, "ab")]
-    refused = expect(send(client, "undo", indexes=indexes), 409).json
-    assert [(each["name"], each["reason"]) for each in refused["conflicts"]] == [(p + "b", "changed")]
-    check_skipped(client, p, indexes, "b")
-    assert contents(client, p) == {"b": "edited"}
+    client = ready(cluster)
+    for value in ("edited", "created"):
+        p = f"{name}/{value}/"
+        created = write(client, {p + "a": "created"})
+        write(client, {p + "a": value})
+        indexes = [created, *rename_in_turn(client, p, "ab")]
+        refused = expect(send(client, "undo", indexes=indexes), 409).json
+        assert [(each["name"], each["reason"]) for each in refused["conflicts"]] == [(p + "b", "changed")]
+        check_skipped(client, p, indexes, "b")
+        assert contents(client, p) == {"b": value}
 
 
 def test_a_renewed_copy_is_a_conflict(cluster, name):
