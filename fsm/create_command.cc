@@ -1,6 +1,7 @@
 #include "fsm/create_command.h"
 
 #include <algorithm>
+#include <charconv>
 #include <tuple>
 
 #include <google/protobuf/io/coded_stream.h>
@@ -96,6 +97,15 @@ std::string with_key_number(std::string_view command, std::uint64_t number) {
         append_sender(create->sender, changed);
     }
     return changed;
+}
+
+std::uint64_t client_key_hash(const Idempotency& idempotency) {
+    const std::string_view key = idempotency.key;
+    std::uint64_t hash = 0;
+    const bool is_derived =
+        key.find(' ') != std::string_view::npos &&
+        std::from_chars(key.data(), key.data() + key.size(), hash).ec == std::errc();
+    return is_derived ? hash : siphash({0, idempotency.fingerprint}, key);
 }
 
 // An unused number doesn't end the search, because the refusal before a success expires first.

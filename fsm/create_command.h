@@ -31,6 +31,8 @@ std::optional<CreateCommand> read_create(std::string_view command);
 
 // Returns the command with the key of that number. read_create() must accept the command.
 std::string with_key_number(std::string_view command, std::uint64_t number);
+// Returns the same hash for a client's key and for all that with_key_number() derives from it.
+std::uint64_t client_key_hash(const Idempotency& idempotency);
 
 // find_key() looks only at the numbers below this.
 constexpr std::uint64_t key_numbers_max = 16;

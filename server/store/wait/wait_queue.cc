@@ -68,6 +68,7 @@ void WaitQueue::enqueue(raft::NodeId from, const v1::WaitNote::Enqueue& request,
                   .arrived_ns = now_ns - bounded_wait_ns(request.waited_ns()),
                   .sequence = ++last_sequence_,
                   .deadline_ns = now_ns + bounded_wait_ns(request.left_ns())};
+    waiter.key_hash = fsm::client_key_hash(waiter.idempotency());
     const auto same_key = waiters_.get<by_key>().find(waiter.key());
     const std::optional<std::int64_t> earlier_ns =
         same_key != waiters_.get<by_key>().end()
@@ -183,6 +184,24 @@ void WaitQueue::on_refused(std::string_view command, std::int64_t now_ns) {
     }
     changed_.insert(named->first);
     trim(named);
+}
+
+// The write of an earlier request can arrive after its grant has ended. Its repetition must not go
+// on waiting for a name that it holds.
+void WaitQueue::on_succeeded(std::string_view command) {
+    const std::optional<fsm::CreateCommand> create = fsm::read_create(command);
+    if (!create) {
+        return;
+    }
+    const std::uint64_t key_hash = fsm::client_key_hash(create->idempotency);
+    const auto& keys = waiters_.get<by_key>();
+    for (auto next = keys.lower_bound(Waiter::Key(create->name, key_hash, 0, {}));
+         next != keys.end() && next->queue->first == create->name && next->key_hash == key_hash;
+         ++next) {
+        if (!next->is_granted) {
+            new_waiters_.push_back(next->id);
+        }
+    }
 }
 
 void WaitQueue::on_events(std::span<const fsm::Event> events) {

@@ -72,6 +72,8 @@ class WaitQueue {
 
     // An entry with this command has failed its condition.
     void on_refused(std::string_view command, std::int64_t now_ns);
+    // An entry with this command has succeeded, and was not a replay.
+    void on_succeeded(std::string_view command);
     void on_events(std::span<const fsm::Event> events);
     // Any name may have changed without an event.
     void on_state_replaced();
@@ -109,16 +111,17 @@ class WaitQueue {
 
     struct Waiter {
         using Order = std::tuple<std::string_view, bool, std::int64_t, std::uint64_t>;
-        using Key = std::tuple<std::string_view, std::uint64_t, std::string_view>;
+        using Key = std::tuple<std::string_view, std::uint64_t, std::uint64_t, std::string_view>;
         // Granted waiters come first.
         Order order() const { return {queue->first, !is_granted, arrived_ns, sequence}; }
-        Key key() const { return {queue->first, fingerprint, idempotency_key}; }
+        Key key() const { return {queue->first, key_hash, fingerprint, idempotency_key}; }
         fsm::Idempotency idempotency() const { return {idempotency_key, fingerprint}; }
 
         Id id;
         Queues::iterator queue;
         std::string idempotency_key;
         std::uint64_t fingerprint = 0;
+        std::uint64_t key_hash = 0;  // fsm::client_key_hash()
         fsm::TokenId sender = 0;
         std::int64_t arrived_ns = 0;
         std::uint64_t sequence = 0;
@@ -158,7 +161,7 @@ class WaitQueue {
     Waiters waiters_;
     std::list<std::string_view> idle_queues_;     // the oldest first
     std::set<std::string, std::less<>> changed_;  // the names to advance
-    std::vector<Id> new_waiters_;                 // their keys haven't been looked up
+    std::vector<Id> new_waiters_;                 // their keys have to be looked up
     std::set<std::pair<std::int64_t, std::string>> slot_ends_;
     std::map<fsm::TokenId, std::size_t> counts_by_sender_;  // none is 0
     SavedPositions saved_positions_;

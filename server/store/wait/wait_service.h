@@ -56,6 +56,9 @@ class WaitService {
         if (output.status == fsm::Status::already_exists ||
             output.status == fsm::Status::conflict) {
             on_refused(entry, output);
+        } else if (queue_.size() != 0 && entry.kind == raft::EntryKind::command &&
+                   output.status == fsm::Status::ok && !output.replayed) {
+            queue_.on_succeeded(entry.payload.view());
         }
     }
     void on_events(std::span<const fsm::Event> events) { queue_.on_events(events); }

@@ -30,6 +30,8 @@ struct QueueRig {
         fsm::Output output = machine.apply(machine.applied_index() + 1, now_ns, command, events);
         if (output.status == fsm::Status::already_exists) {
             queue.on_refused(command, now_ns);
+        } else if (output.status == fsm::Status::ok && !output.replayed) {
+            queue.on_succeeded(command);
         }
         queue.on_events(events);
         return output;
@@ -104,6 +106,20 @@ TEST_CASE("wait queue: a waiter that loses races goes on, and a repetition finds
 
         rig.enqueue(101, "key");
         REQUIRE(rig.serve() == Ids{101});
+        const fsm::Output again = rig.write_granted("key");
+        CHECK((again.status == fsm::Status::ok && again.replayed && again.index == index));
+    }
+}
+
+TEST_CASE("wait queue: a waiter learns at once that a late write with its key has the name") {
+    for (const std::uint64_t number : {0U, 1U}) {
+        QueueRig rig;
+        rig.enqueue(1, "other");
+        rig.enqueue(2, "key");
+        REQUIRE(rig.serve().empty());
+        rig.release();
+        const fsm::Index index = rig.apply(fsm::with_key_number(create_of("key"), number)).index;
+        REQUIRE(rig.serve() == Ids{2});
         const fsm::Output again = rig.write_granted("key");
         CHECK((again.status == fsm::Status::ok && again.replayed && again.index == index));
     }
