@@ -99,6 +99,7 @@ std::string with_key_number(std::string_view command, std::uint64_t number) {
     return changed;
 }
 
+// A derived key begins with this hash of the client's key; see derived_key_prefix().
 std::uint64_t client_key_hash(const Idempotency& idempotency) {
     const std::string_view key = idempotency.key;
     std::uint64_t hash = 0;

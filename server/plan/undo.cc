@@ -41,7 +41,9 @@ class UndoPlanner {
         const std::string* source = nullptr;
         Target* holder = nullptr;
         std::optional<Item::Reason> source_reason;  // why its source is left out
-        bool holds_other_write = false;  // they have moved a value here that came between them
+        // An undone rename has moved a value here that was written by a write that isn't undone,
+        // between two that are.
+        bool holds_other_write = false;
     };
 
     Procedure<std::optional<Problem>> read_range(IndexRange range);

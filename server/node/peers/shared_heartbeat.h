@@ -36,7 +36,8 @@ class SharedHeartbeat {
     // Sends one at once if the catalog or the cluster's tokens have changed, or a member has
     // connected.
     void turn(std::int64_t now_ns);
-    // Tells the members at once that this node wants no leaderships, until the next tick().
+    // Tells the members at once that this node wants no leaderships. Later heartbeats say what
+    // tick() is given.
     void decline_leaderships(std::int64_t now_ns);
     void on_connected() { sent_catalog_ = nullptr; }
     void on_heartbeat(raft::NodeId from, const v1::SharedHeartbeat& heartbeat, std::int64_t now_ns);
