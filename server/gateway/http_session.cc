@@ -265,6 +265,9 @@ void HttpSession::complete(const ApiRequest& request, std::int64_t received_ns,
             set_refusal_status(request.http, response);
         }
         response.render_problem();
+        // A problem can list many conflicts or failed conditions.
+        std::ignore =
+            charge_response(response.body.capacity() + response.problem->more_members.capacity());
         if (is_ofrep(request.http)) {
             // refuse_stranger() puts the whole path into the name.
             const bool has_key = request.route != nullptr && request.route->has_variable() &&

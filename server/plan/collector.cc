@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <string>
+#include <string_view>
 #include <utility>
 
+#include "fsm/text.h"
 #include "fsm/transaction.h"
 
 namespace cairn::plan {
@@ -12,6 +14,35 @@ namespace {
 constexpr std::size_t preview_bytes_max = std::size_t{2} << 20;
 constexpr std::size_t listed_conflicts_max = 1000;
 constexpr std::size_t listed_skips_max = 10'000;
+// For the texts in each of these two lists. A short request can make every name long.
+constexpr std::size_t listed_bytes_max = std::size_t{4} << 20;
+
+// Returns an upper bound for the size of the bytes as a JSON string, or in base64.
+std::size_t json_bytes(std::string_view bytes) {
+    if (!fsm::is_valid_utf8(bytes)) {
+        return (bytes.size() + 2) / 3 * 4;
+    }
+    std::size_t size = bytes.size();
+    for (const char c : bytes) {
+        size += static_cast<unsigned char>(c) < ' ' ? 5U : c == '"' || c == '\\' ? 1U : 0U;
+    }
+    return size;
+}
+
+// The same for the texts of an item, without its values. A renamed value has two entries.
+std::size_t json_bytes(const Item& item) {
+    const fsm::Attribution notes =
+        item.changed_by ? item.changed_by->attribution : fsm::Attribution();
+    return (item.deletes_source() ? 2U : 1U) * (json_bytes(item.name) + json_bytes(item.source)) +
+           json_bytes(item.detail) + json_bytes(notes.author()) + json_bytes(notes.comment());
+}
+
+std::size_t json_bytes(const std::optional<Value>& value) {
+    constexpr std::size_t fields_bytes = 128;
+    return value ? fields_bytes + json_bytes(value->bytes.or_empty()) +
+                       json_bytes(value->lease.or_empty())
+                 : 0;
+}
 
 }  // namespace
 
@@ -28,10 +59,13 @@ bool Collector::add(Item item) {
     if (is_dry_run_) {
         held_bytes +=
             sizeof(Item) + name_bytes + content_bytes(item.now) + content_bytes(item.wanted);
-        result.items.push_back(std::move(item));
+        result.response_bytes +=
+            json_bytes(item.now) + (item.deletes_source() ? 2U : 1U) * json_bytes(item.wanted);
+        list(std::move(item));
         return held_bytes < preview_bytes_max;
     }
-    if (!is_change && item.kind == Item::Kind::skipped && ++skip_count_ > listed_skips_max) {
+    const bool is_skip = !is_change && item.kind == Item::Kind::skipped;
+    if (is_skip && ++skip_count_ > listed_skips_max) {
         result.is_truncated = true;
         return true;
     }
@@ -41,6 +75,12 @@ bool Collector::add(Item item) {
         if (!item.source.empty()) {
             depended_names.insert(item.source);
         }
+        held_bytes += sizeof(Item) + name_bytes;
+    }
+    skip_bytes_ += is_skip ? json_bytes(item) : 0;
+    if (is_skip && skip_bytes_ > listed_bytes_max) {
+        result.is_truncated = true;
+        return true;
     }
     if (is_change) {
         count_change(item);
@@ -51,11 +91,21 @@ bool Collector::add(Item item) {
     if (item.now && !needs_own_check(item)) {
         item.now->bytes = nullptr;
     }
-    conflict_count_ += item.kind == Item::Kind::conflict ? 1 : 0;
-    held_bytes +=
-        2 * (sizeof(Item) + name_bytes) + content_bytes(item.now) + content_bytes(item.wanted);
+    if (item.kind == Item::Kind::conflict) {
+        ++conflict_count_;
+        conflict_bytes_ += json_bytes(item);
+    }
+    held_bytes += sizeof(Item) + name_bytes + content_bytes(item.now) + content_bytes(item.wanted);
+    list(std::move(item));
+    return !is_too_large && conflict_count_ < listed_conflicts_max &&
+           conflict_bytes_ < listed_bytes_max;
+}
+
+void Collector::list(Item item) {
+    constexpr std::size_t entry_fields_bytes = 72;
+    const unsigned entries = item.deletes_source() || item.changed_by ? 2 : 1;
+    result.response_bytes += entries * entry_fields_bytes + json_bytes(item);
     result.items.push_back(std::move(item));
-    return !is_too_large && conflict_count_ < listed_conflicts_max;
 }
 
 void Collector::count_change(const Item& item) {

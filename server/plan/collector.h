@@ -33,6 +33,7 @@ class Collector {
     // Before its version, a put with a condition returns the old value, and results are limited.
     bool needs_own_check(const Item& item) const;
     void count_change(const Item& item);
+    void list(Item item);
     void add_operations(const Item& item, std::int64_t now_ns,
                         server::v1::Transaction& transaction) const;
 
@@ -41,6 +42,8 @@ class Collector {
     const std::size_t body_bytes_max_;
     std::size_t operation_count_ = 0;
     std::size_t conflict_count_ = 0;
+    std::size_t conflict_bytes_ = 0;  // as JSON, like the next one
+    std::size_t skip_bytes_ = 0;
     std::size_t skip_count_ = 0;
 };
 

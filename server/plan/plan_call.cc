@@ -52,6 +52,13 @@ class PlanRun {
     Awaitable<Result<server::ListChanges::Answer>> find(server::FindChanges query);
     Awaitable<std::optional<Problem>> check_unchanged();
     Awaitable<std::optional<Problem>> write();
+    // A list of conflicts is copied once more, into the body of its problem.
+    std::size_t response_bytes() const {
+        const PlanResult& result = collector_.result;
+        return (result.has_conflicts && !call_.is_dry_run ? 2U : 1U) * result.response_bytes;
+    }
+    // The front end counts the result and its response from now on.
+    PlanResult take_result();
     Problem too_large() const;
 
     server::Service& service_;
@@ -73,14 +80,24 @@ Awaitable<Result<PlanResult>> PlanRun::run() {
         result.index = planning_.index;
     } else if (!problem && !result.has_conflicts) {
         problem = collector_.is_too_large ? too_large() : co_await check_unchanged();
-        if (!problem && collector_.change_count != 0) {
-            problem = co_await write();
-        }
+    }
+    if (!problem) {
+        const bool writes =
+            !call_.is_dry_run && !result.has_conflicts && collector_.change_count != 0;
+        problem = writes ? co_await write() : reads_.charge(response_bytes());
     }
     if (problem) {
         co_return std::move(*problem);
     }
-    co_return std::move(result);
+    co_return take_result();
+}
+
+PlanResult PlanRun::take_result() {
+    if (server::Charge* const room = context_.room.charge) {
+        room->set_account(context_.account);
+        room->set(collector_.held_bytes + response_bytes());
+    }
+    return std::move(collector_.result);
 }
 
 Awaitable<std::optional<Problem>> PlanRun::plan() {
@@ -105,10 +122,16 @@ Awaitable<std::optional<Problem>> PlanRun::plan() {
             co_return problem;
         }
     }
-    const Sink sink = [this](Item item) { return collector_.add(std::move(item)); };
+    // One read can lead to a thousand items, each of which is much larger than what was read.
+    std::optional<Problem> no_memory;
+    const Sink sink = [&](Item item) {
+        const bool takes_more = collector_.add(std::move(item));
+        no_memory = no_memory ? no_memory : reads_.charge();
+        return takes_more && !no_memory;
+    };
     Result<Summary> summary = co_await reads_.run(make_plan(call_.request, planning_, sink));
-    if (!summary) {
-        co_return summary.error();
+    if (no_memory || !summary) {
+        co_return no_memory ? *no_memory : summary.error();
     }
     collector_.result.summary = {summary->unchanged_count,
                                  call_.is_dry_run ? std::move(summary->next) : std::nullopt};
@@ -191,9 +214,12 @@ Awaitable<std::optional<Problem>> PlanRun::check_unchanged() {
 }
 
 Awaitable<std::optional<Problem>> PlanRun::write() {
-    // The message and the command each have the values. A client that has left may have got
-    // another result from another node, which its key doesn't record if nothing was written.
-    if (std::optional<Problem> problem = reads_.check_limits(2 * collector_.written_bytes)) {
+    // The message and the command each have the values. The response replaces them, and can't be
+    // refused after the write.
+    const std::size_t more_bytes = std::max(2 * collector_.written_bytes, response_bytes());
+    // A client that has left may have got another result from another node, which its key doesn't
+    // record if nothing was written.
+    if (std::optional<Problem> problem = reads_.check_limits(more_bytes)) {
         co_return problem;
     }
     const std::int64_t now_ns =
@@ -233,7 +259,7 @@ Awaitable<PlanResult> PlanRun::replay(Index index) {
     }
     const bool is_known = hidden && *hidden == 0 && !written.empty();
     const std::optional<Problem> problem = is_known ? co_await plan() : std::nullopt;
-    if (!is_known || problem) {
+    if (!is_known || problem || reads_.charge(response_bytes())) {
         co_return PlanResult{.index = index, .is_truncated = true};
     }
     PlanResult& result = collector_.result;
@@ -245,7 +271,7 @@ Awaitable<PlanResult> PlanRun::replay(Index index) {
     result.index = index;
     result.is_truncated = result.is_truncated || collector_.is_too_large;
     result.has_conflicts = false;
-    co_return std::move(result);
+    co_return take_result();
 }
 
 Problem PlanRun::too_large() const {

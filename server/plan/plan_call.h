@@ -2,7 +2,8 @@
 // of one moment, plans, and writes one transaction with conditions.
 //
 // For the gateway thread. It makes several calls with the context, and leaves the receipt of the
-// whole request there. If nothing was written, the front end must still settle that.
+// whole request there. If nothing was written, the front end must still settle that. The memory for
+// the result and its response is left in the context's room.
 #pragma once
 
 #include <cstddef>
@@ -33,7 +34,8 @@ struct PlanResult {
     std::vector<Item> items = {};
     Summary summary = {};
     bool has_conflicts = false;
-    bool is_truncated = false;  // items are missing, and there is no next page
+    bool is_truncated = false;       // items are missing, and there is no next page
+    std::size_t response_bytes = 0;  // the items take at most this much as JSON
 };
 
 server::Awaitable<server::Result<PlanResult>> call_plan(server::Service& service,

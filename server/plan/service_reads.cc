@@ -1,5 +1,7 @@
 #include "server/plan/service_reads.h"
 
+#include <algorithm>
+
 #include "fsm/history/write_times.h"
 #include "server/service/history_calls.h"
 
@@ -49,6 +51,7 @@ server::Task ServiceReads::run_to_end(Procedure<> procedure) {
             context_.room.charge->set(0);
         }
     }
+    page_bytes_ = 0;
 }
 
 template <class Call>
@@ -80,7 +83,12 @@ std::optional<Problem> ServiceReads::check_limits(std::size_t more_bytes) {
                        "The plan wasn't ready in time; change less at once, or choose a longer "
                        "timeout, such as ?timeout=60s."};
     }
-    if (charge_.try_set(held_bytes_() + more_bytes)) {
+    return charge(more_bytes);
+}
+
+std::optional<Problem> ServiceReads::charge(std::size_t more_bytes) {
+    // The planner compares two lists, and keeps a page of each.
+    if (charge_.try_set(held_bytes_() + 2 * page_bytes_ + more_bytes)) {
         return std::nullopt;
     }
     return server::passing(Cause::overloaded, server::too_much_buffered);
@@ -106,9 +114,12 @@ Procedure<Result<ValuesPage>> ServiceReads::list(ValuesQuery query) {
         co_return found.error();
     }
     ValuesPage page;
+    std::size_t name_bytes = 0;
     for (fsm::ListItem& item : found->items) {
+        name_bytes += item.name.size();
         page.values.emplace_back(std::move(item.name), value_of(item.value));
     }
+    page_bytes_ = std::max(page_bytes_, name_bytes);
     if (!found->next.empty()) {
         page.next = std::move(found->next);
     }

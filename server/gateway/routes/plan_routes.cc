@@ -21,6 +21,7 @@ HttpResponse conflicts_response(const plan::PlanResult& result) {
                                 "Nothing was changed, because " + shown(first.name) + ' ' +
                                     first.detail + ". " + way + R"("skip_conflicts":true.)",
                                 Reason::conflicting_changes});
+    problem.more_members.reserve(result.response_bytes);
     append_conflicts_member(result, false, problem.more_members);
     return problem;
 }
@@ -58,6 +59,7 @@ Awaitable<HttpResponse> serve_plan(ApiRequest& request, PlanAction action) {
             return conflicts_response(*result);
         }
         HttpResponse response;
+        response.body.reserve(result->response_bytes);
         append_plan_json(*result, is_dry_run, response.body);
         return response;
     });
