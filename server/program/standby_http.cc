@@ -50,7 +50,7 @@ HttpResponse respond_in_standby(const HttpRequest& request, const StandbyOptions
         return HttpProblem(421, Code::forbidden, Reason::host_not_allowed,
                            fmt::format("{} {}", standby_status_prefix, *refused));
     }
-    if (request.method == "OPTIONS") {
+    if (is_preflight(request)) {
         // A page can read the status only if its preflight succeeds.
         constexpr std::string_view methods = "GET, HEAD, PUT, DELETE, PATCH, POST, OPTIONS";
         HttpResponse response;

@@ -129,10 +129,14 @@ void add_cors_headers(const HttpRequest& request, const AllowedOrigins& allowed,
     }
 }
 
+bool is_preflight(const HttpRequest& request) {
+    return request.method == "OPTIONS" && request.count("Origin") > 0 &&
+           request.count("Access-Control-Request-Method") > 0;
+}
+
 void add_preflight_headers(const HttpRequest& request, const AllowedOrigins& allowed,
                            std::string_view methods, HttpResponse& response) {
-    if (!allowed.contain(request.header("Origin")) ||
-        request.count("Access-Control-Request-Method") == 0) {
+    if (!is_preflight(request) || !allowed.contain(request.header("Origin"))) {
         return;
     }
     response.add_header("Access-Control-Allow-Methods", methods);

@@ -42,7 +42,10 @@ bool origin_allowed(const HttpRequest& request, const AllowedOrigins& allowed);
 // credentials.
 void add_cors_headers(const HttpRequest& request, const AllowedOrigins& allowed,
                       HttpResponse& response);
-// For the response to a preflight request, which is OPTIONS, to a path with these methods.
+// Whether a browser asks for permission to send a request. Load balancers send OPTIONS too, as a
+// health check.
+bool is_preflight(const HttpRequest& request);
+// For the response to a preflight request to a path with these methods.
 void add_preflight_headers(const HttpRequest& request, const AllowedOrigins& allowed,
                            std::string_view methods, HttpResponse& response);
 

@@ -105,6 +105,11 @@ std::optional<GrpcCode> check_json_destination(const ApiOptions& api, const Http
                      "API, metrics and the cairn command use the port of --http."});
     }
     const std::string_view allowed = method != nullptr ? "POST" : "GET, HEAD";
+    // Load balancers such as HAProxy check health with OPTIONS.
+    if (http.method == "OPTIONS" && route == health_path && !is_preflight(http)) {
+        response.add_header("Allow", allowed);
+        return std::nullopt;
+    }
     if (http.method == "OPTIONS") {
         response.status = 204;
         response.add_header("Allow", allowed);

@@ -69,13 +69,19 @@ Awaitable<HttpResponse> get_livez(ApiRequest& /*request*/) {
     co_return HttpResponse("{\"status\":\"ok\"}");
 }
 
-HttpResponse readyz_response(const ApiRequest& /*request*/, const ClusterStatus& status) {
+HttpResponse readyz_response(const ApiRequest& request, const ClusterStatus& status) {
     if (!status.ready) {
         const std::string& reason = status.not_ready_reason;
         Problem problem =
             passing(Cause::unavailable, reason.empty() ? "This node is not ready." : reason);
         problem.leader = status.leader;
         return problem;
+    }
+    if (request.http.method == "OPTIONS") {
+        HttpResponse response;
+        response.status = 204;
+        response.add_header("Allow", "GET, HEAD, OPTIONS");
+        return response;
     }
     // If every node lacks its audit log, they all stay ready for reads.
     if (const NodeProblem* const audit = status.problems.find(ProblemKind::audit_log_failed)) {

@@ -10,6 +10,7 @@
 
 #include "server/base/name_check.h"
 #include "server/base/percent.h"
+#include "server/connections/http/allowed_origins.h"
 #include "server/connections/http/request_trace.h"
 #include "server/gateway/streams/stream_transport.h"
 
@@ -248,7 +249,10 @@ ApiRequest::ApiRequest(const HttpRequest& http_request, const ApiOptions& api_op
     // OpenFeature's providers append their path to a base URL, also to one with a final slash.
     path.remove_prefix(path.starts_with("//ofrep/") ? 1 : 0);
     routes = find_routes(path);
-    route = find_method(routes, http.method);
+    // Load balancers such as HAProxy check readiness with OPTIONS.
+    const bool is_probe =
+        kind() == RouteKind::readiness && http.method == "OPTIONS" && !is_preflight(http);
+    route = find_method(routes, is_probe ? "GET" : http.method);
     is_write = http.is_write() && (route == nullptr || !route->only_reads);
     if (!routes.empty()) {
         const std::string_view variable = path.substr(routes.front().fixed_path.size());
@@ -296,7 +300,7 @@ std::optional<HttpResponse> check_request(ApiRequest& request) {
     if (std::optional<HttpResponse> response = check_destination(request)) {
         return response;
     }
-    if (request.http.method == "OPTIONS") {
+    if (request.route == nullptr) {  // the method is OPTIONS
         const std::string methods = allowed_methods(request.routes);
         HttpResponse response;
         response.status = 204;

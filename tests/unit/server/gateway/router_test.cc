@@ -134,6 +134,7 @@ TEST_CASE("router: a body where none is taken is refused") {
 
 TEST_CASE("router: methods") {
     ApiHarness api;
+    api.cluster.ready = true;
     const std::vector<std::tuple<const char*, const char*, const char*>> rows = {
         {"POST", "/v1/raw/a", "GET, HEAD, PUT, DELETE, OPTIONS"},
         {"POST", "/v1/values", "GET, HEAD, DELETE, OPTIONS"},
@@ -445,6 +446,7 @@ TEST_CASE("router: cluster and health") {
     CHECK(api.status("GET", "/readyz") == 503);
     CHECK(api.code() == "UNAVAILABLE");
     CHECK(api.header("Retry-After") == "1");
+    CHECK(api.status("OPTIONS", "/readyz") == 503);
     api.cluster.not_ready_reason = "It has no leader.";
     api.send("GET", "/readyz");
     CHECK(api.json()["detail"] == "It has no leader.");
