@@ -5,6 +5,7 @@
 #include <boost/endian/conversion.hpp>
 
 #include "server/base/address.h"
+#include "server/connections/http/request_trace.h"
 
 namespace cairn::server {
 namespace {
@@ -143,6 +144,8 @@ void log_request(Connection& connection, const Context& context, AccessLine line
     const std::string id =
         line.request_id.empty() ? gateway.request_id_of(context) : std::string(line.request_id);
     const fsm::Index index = context.receipt.served ? context.receipt.served->index : 0;
+    const std::string target = logged_target(context.route, line.target);
+    line.target = target;
     line.time = std::chrono::system_clock::now();
     line.remote = remote;
     line.method = context.method;

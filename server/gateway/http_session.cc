@@ -9,6 +9,7 @@
 #include "server/base/clock.h"
 #include "server/base/printable.h"
 #include "server/connections/http/credentials.h"
+#include "server/connections/http/request_trace.h"
 #include "server/connections/streams/websocket_session.h"
 #include "server/gateway/formats/flag_json.h"
 #include "server/gateway/standard_headers.h"
@@ -61,6 +62,11 @@ bool needs_confirmation(const ApiRequest& request) {
             (request.kind() != RouteKind::liveness && request.kind() != RouteKind::sign_in)) &&
            (request.route == nullptr || request.context.caller.has_wrong_store() ||
             !request.route->is_public || request.is_write || credentials_of(request.http));
+}
+
+std::string_view audited_name(const ApiRequest& request) {
+    return is_harmless_path(request.context.route, request.path) ? request.name
+                                                                 : std::string_view();
 }
 
 }  // namespace
@@ -179,7 +185,7 @@ Awaitable<std::optional<HttpResponse>> HttpSession::respond() {
     }
     if (!context_.receipt.is_settled) {
         std::optional<Problem> unaudited = co_await service.settle(
-            context_, request.name, end_of_response(response->status), request.is_write);
+            context_, audited_name(request), end_of_response(response->status), request.is_write);
         if (unaudited) {
             response.emplace(std::move(*unaudited));
         }
@@ -312,8 +318,9 @@ void HttpSession::log(const HttpRequest& http, const Context& context, bool is_c
         response.add_header("X-Request-Id", id);
     }
     if (is_cluster_change) {
-        spdlog::info("{} {} from {}: {} request_id={}{}{}", http.method, in_quotes(http.target),
-                     remote_text(), response.status, id,
+        spdlog::info("{} {} from {}: {} request_id={}{}{}", context.method,
+                     in_quotes(logged_target(context.route, http.target)), remote_text(),
+                     response.status, id,
                      context.trace_id.empty() ? "" : " trace_id=", context.trace_id);
     }
     const std::uint64_t bytes = response.download ? response.download->bytes : response.body.size();

@@ -1,10 +1,66 @@
 #include "server/connections/http/request_trace.h"
 
 #include <algorithm>
+#include <utility>
 
 #include <spdlog/fmt/fmt.h>
 
+#include "server/base/percent.h"
+#include "server/observe/gateway_statistics.h"
+
 namespace cairn::server {
+namespace {
+
+constexpr std::string_view hidden_part = "...";
+
+// These query parameters contain only names, comments, numbers and fixed words. `search` is
+// missing, because it contains parts of values. The last three are for the probes of the etcd port.
+constexpr std::string_view harmless_parameters =
+    " after after_index at at_index by cluster comment consistency cursor delimiter details"
+    " flagConfigEtag flagConfigLastModified force heartbeat keep_expiry keys_only lease limit"
+    " min_index name names offset only prefix search_values since store timeout ttl until wait"
+    " exclude serializable verbose ";
+
+bool is_harmless_parameter(std::string_view parameter) {
+    const std::string word = fmt::format(" {} ", parameter.substr(0, parameter.find('=')));
+    return harmless_parameters.find(word) != std::string_view::npos;
+}
+
+}  // namespace
+
+bool is_harmless_path(std::string_view route, std::string_view path) {
+    constexpr std::size_t id_digits_max = 20;
+    if (!route.ends_with("{id}")) {
+        return route != no_route;
+    }
+    const std::string_view id = path.substr(std::min(route.find('{'), path.size()));
+    return id.size() <= id_digits_max &&
+           id.find_first_not_of("0123456789abcdefABCDEF") == std::string_view::npos;
+}
+
+std::string logged_target(std::string_view route, std::string_view target) {
+    auto [path, query] = split_target(target);
+    if (!is_harmless_path(route, path)) {
+        return std::string(target.empty() ? target : hidden_part);
+    }
+    std::string logged(path);
+    char separator = '?';
+    bool has_hidden = false;
+    while (!query.empty()) {
+        // Some clients append a parameter with a second question mark, or with a semicolon.
+        const std::string_view parameter = query.substr(0, query.find_first_of("&?;"));
+        query.remove_prefix(std::min(parameter.size() + 1, query.size()));
+        if (is_harmless_parameter(parameter)) {
+            logged.append(1, std::exchange(separator, '&')).append(parameter);
+        } else if (!parameter.empty()) {
+            has_hidden = true;
+        }
+    }
+    if (has_hidden) {
+        logged.append(1, separator).append(hidden_part);
+    }
+    return logged;
+}
 
 bool is_request_id(std::string_view text) {
     constexpr std::size_t bytes_max = 128;

@@ -1,6 +1,6 @@
-// The id of a request and the trace that it belongs to, as they appear in logs.
+// The target of a request, its id and the trace that it belongs to, as they appear in logs.
 //
-// Invalid headers are ignored. Results have no character that could end a line or a field.
+// Invalid headers are ignored. The ids have no character that could end a line or a field.
 #pragma once
 
 #include <cstdint>
@@ -25,6 +25,13 @@ bool is_request_id(std::string_view text);
 // The trace id of a traceparent header (W3C Trace Context level 1, §3.2), also of later versions;
 // empty if it is invalid.
 std::string_view trace_id_of(std::string_view traceparent);
+
+// Whether logs may show the path of a request with this route. A path that the node doesn't know
+// can contain anything, and people send a token in the place of its id.
+bool is_harmless_path(std::string_view route, std::string_view path);
+
+// Returns the parts of a target that are known to contain no secret. "..." stands for the others.
+std::string logged_target(std::string_view route, std::string_view target);
 
 // Makes ids that are unique in the cluster if `seed` is random.
 class RequestIds {

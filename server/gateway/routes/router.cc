@@ -263,9 +263,8 @@ ApiRequest::ApiRequest(const HttpRequest& http_request, const ApiOptions& api_op
         }
     }
     const RequestTrace trace = trace_of(http);
-    // A download needs the name of its method after the request is gone.
-    const std::string_view method = method_name(http.method);
-    context.method = method != other_method ? method : http.method;
+    // An unknown method can be the rest of a body whose Content-Length was too small.
+    context.method = method_name(http.method);
     context.route = routes.empty() ? no_route : routes.front().path;
     context.request_id = trace.request_id;
     context.trace_id = trace.trace_id;

@@ -5,6 +5,7 @@ import signal
 import cluster as harness
 import metrics
 from access_logs import TRACE, TRACEPARENT, lines_of, logging_cluster, wait_for_line
+from audit_log import AuditLog
 from client import quoted, raw_exchange, wait_until
 
 
@@ -35,6 +36,48 @@ def test_lines_ids_and_traces(make_cluster, directory, name):
     stream.next()
     wait_until(lambda: any(l["status"] == 101 for l in lines_of(follower.access_log)), 10, "the stream's line")
     stream.close()
+
+
+def test_only_harmless_parts_of_a_target_are_logged(make_cluster, directory):
+    cluster = make_cluster(1, ("--log-format", "json"), start=False, etcd=True)
+    node = cluster.nodes[0]
+    node.access_log, audit = os.path.join(directory, "access"), AuditLog(node)
+    node.environment["CAIRN_ACCESS_LOG"] = node.access_log
+    secret = cluster.start().require_tokens().token
+    http, etcd, token = node.http_port, node.etcd_port, f"Authorization: Bearer {secret}\r\n"
+    parameters = [*query_parameters(harness.openapi_document())]
+    documented = "/v1/values?" + "&".join(f"{name}=1" for name in sorted({*parameters} - {"search"}))
+    assert "search" in parameters and "prefix=1" in documented
+    for number, (port, line, headers, logged) in enumerate((
+            (http, f"GET /v1/values/a?access_token={secret}", "", "/v1/values/a?..."),
+            (http, f"GET /v1/values?prefix=a/&search={secret}&limit=5", token, "/v1/values?prefix=a/&limit=5&..."),
+            (http, f"GET /v1/values?%73earch={secret}&{secret}", token, "/v1/values?..."),
+            (http, f"GET /v1/values?limit=5?token={secret};key={secret}", token, "/v1/values?limit=5&..."),
+            (http, f"POST /v1/cluster/snapshot?token={secret}", token, "/v1/cluster/snapshot?..."),
+            (http, f"PUT /{secret}/v1/values/a", "Transfer-Encoding: chunked\r\n", "..."),
+            (http, f"DELETE /v1/tokens/{secret}", token, "..."),
+            (http, f"DELETE /v1/tokens/{secret}", "", "..."),
+            (http, "DELETE /v1/tokens/9f86d081884c7d65", token, "/v1/tokens/9f86d081884c7d65"),
+            (http, f"{secret}GET /livez", "", "/livez"),
+            (http, f"GET {documented}", token, documented),
+            (etcd, f"POST /v3/kv/range?token={secret}", "", "/v3/kv/range?..."),
+            (etcd, f"GET /health?serializable=true&token={secret}", "", "/health?serializable=true&..."),
+            (etcd, f"GET /v2/keys/{secret}", "", "..."))):
+        head = f"{line} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nX-Request-Id: id-{number}\r\n{headers}\r\n"
+        raw_exchange(port, head.encode(), 10 * harness.slowness, half_close=True)
+        assert wait_for_line(node, f"id-{number}")["target"] == logged, number
+    node.terminate()
+    for log in (lines_of(node.access_log), audit.lines(), node.log_tail(1000)):
+        assert secret[:30] not in str(log)
+
+
+def query_parameters(part):
+    """Yields the names of the query parameters in a part of the OpenAPI document."""
+    if isinstance(part, dict) and part.get("in") == "query":
+        yield part["name"]
+    elif isinstance(part, (dict, list)):
+        for inner in part.values() if isinstance(part, dict) else part:
+            yield from query_parameters(inner)
 
 
 def test_rotation_and_metrics(make_cluster, directory, name):
