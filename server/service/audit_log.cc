@@ -11,6 +11,7 @@
 #include <spdlog/spdlog.h>
 #include <unistd.h>
 
+#include "fsm/attribution.h"
 #include "server/base/base64.h"
 #include "server/base/clock.h"
 #include "server/base/duration.h"
@@ -29,23 +30,65 @@ void append_audit_member(std::string_view name, std::string_view text, std::stri
     append_printable_json(text, out);
 }
 
-// Anything can be in a name that was refused.
-void append_audit_name(std::string_view name, std::size_t bytes_max, std::string& out) {
-    const bool is_cut = name.size() > bytes_max;
-    std::string text;
-    const bool is_text = fsm::is_valid_utf8(name);
-    if (is_text) {
-        text = name.substr(0, bytes_max);
-    } else {
-        append_base64(name.substr(0, bytes_max), text);
+// Returns the longest start of the text that has at most this many bytes once it is escaped.
+std::string_view escaped_start(std::string_view text, std::size_t bytes_max) {
+    std::string escaped;
+    std::size_t escaped_bytes = 0;
+    for (std::size_t kept = 0; kept < text.size();) {
+        const std::size_t size = decode_utf8(text.substr(kept)).size_bytes;
+        escaped.clear();
+        append_printable_json(text.substr(kept, size), escaped);
+        escaped_bytes += escaped.size() - 2;  // without the quotes
+        if (escaped_bytes > bytes_max) {
+            return text.substr(0, kept);
+        }
+        kept += size;
     }
-    append_audit_member(is_text ? "name" : "name_base64", text + (is_cut ? "…" : ""), out);
+    return text;
+}
+
+// Anything can be in a name that was refused.
+void append_audit_name(std::string_view name, const AuditLine& line, std::string& out) {
+    const bool is_text = fsm::is_valid_utf8(name);
+    const std::string_view kept = is_text && line.is_bounded
+                                      ? escaped_start(name, line.name_bytes_max)
+                                      : name.substr(0, line.name_bytes_max);
+    std::string text;
+    if (is_text) {
+        text = kept;
+    } else {
+        append_base64(kept, text);
+    }
+    append_audit_member(is_text ? "name" : "name_base64",
+                        text + (kept.size() < name.size() ? "…" : ""), out);
+}
+
+// Lists the operations while `out` stays within the limit, and counts the others.
+void append_audit_operations(const AuditLine& line, std::size_t bytes_max, std::string& out) {
+    std::size_t listed = 0;
+    for (const AuditedOperation& operation : line.operations) {
+        const std::size_t start = out.size();
+        out += fmt::format("{}{{\"type\":\"{}\"", listed == 0 ? ",\"operations\":[" : ",",
+                           operation.type);
+        append_audit_name(operation.name, line, out);
+        out += '}';
+        if (out.size() > bytes_max) {
+            out.resize(start);
+            break;
+        }
+        ++listed;
+    }
+    out += listed == 0 ? "" : "]";
+    if (listed < line.operations.size()) {
+        out += fmt::format(",\"omitted_operations\":{}", line.operations.size() - listed);
+    }
 }
 
 }  // namespace
 
 std::string audit_text(const AuditLine& line) {
-    constexpr std::size_t audited_method_bytes_max = 32;
+    constexpr std::size_t comment_bytes_max = 2 * fsm::comment_bytes_max;  // escaped
+    constexpr std::size_t last_fields_bytes_max = 192;
     std::string text = "{\"time\":\"";
     append_rfc3339(line.utc_ns, text);
     text += '"';
@@ -57,21 +100,21 @@ std::string audit_text(const AuditLine& line) {
         append_audit_member("token_name", line.token_name, text);
     }
     append_audit_member("address", line.remote, text);
-    append_audit_member("method", line.method.substr(0, audited_method_bytes_max), text);
+    append_audit_member("method", line.method, text);
     append_audit_member("route", line.route, text);
-    append_audit_name(line.name, line.name_bytes_max, text);
-    std::string_view before = ",\"operations\":[";
-    for (const AuditedOperation& operation : line.operations) {
-        text += fmt::format("{}{{\"type\":\"{}\"", std::exchange(before, ","), operation.type);
-        append_audit_name(operation.name, line.name_bytes_max, text);
-        text += '}';
-    }
-    text += line.operations.empty() ? "" : "]";
+    append_audit_name(line.name, line, text);
+    append_audit_operations(
+        line,
+        line.is_bounded ? bounded_audit_line_bytes_max - comment_bytes_max - last_fields_bytes_max
+                        : SIZE_MAX,
+        text);
     if (!line.branch.empty()) {
         append_audit_member("branch", line.branch, text);
     }
     if (!line.comment.empty()) {
-        append_audit_member("comment", line.comment, text);
+        const std::string kept(line.is_bounded ? escaped_start(line.comment, comment_bytes_max)
+                                               : line.comment);
+        append_audit_member("comment", kept + (kept.size() < line.comment.size() ? "…" : ""), text);
     }
     if (line.index != 0) {
         text += fmt::format(",\"index\":{}", line.index);

@@ -30,6 +30,9 @@ struct AuditedOperation {
     std::string_view name;
 };
 
+// The limit for the line of a request that has changed nothing. Such a request needs no rights.
+inline constexpr std::size_t bounded_audit_line_bytes_max = 8192;
+
 struct AuditLine {
     std::int64_t utc_ns = 0;
     fsm::TokenId token = 0;  // 0: none
@@ -46,6 +49,7 @@ struct AuditLine {
     std::uint64_t omitted = 0;  // the line only counts this many lines of strangers
     std::size_t name_bytes_max = fsm::any_name_bytes_max;  // longer names are cut
     std::string_view store = {};                           // empty: the default one
+    bool is_bounded = false;  // the line is cut to bounded_audit_line_bytes_max
 };
 
 // With its newline.

@@ -1,5 +1,6 @@
 #include "server/service/auditor.h"
 
+#include <algorithm>
 #include <string>
 
 #include "server/base/clock.h"
@@ -9,6 +10,13 @@ namespace {
 
 // Of a name in the line of a client without a valid token.
 constexpr std::size_t strangers_name_bytes_max = 100;
+
+bool has_only_read_operations(const Claim& claim) {
+    const auto reads = [](const AuditedOperation& operation) {
+        return operation.type == "get" || operation.type == "check";
+    };
+    return !claim.operations.empty() && std::ranges::all_of(claim.operations, reads);
+}
 
 // Completes on the executor, with whether the line is on disk.
 auto write_line(AuditLog& log, std::string text, bool is_kept, const Executor& executor) {
@@ -46,7 +54,7 @@ std::optional<Problem> Auditor::refusal(const Claim& claim) const {
 }
 
 Awaitable<std::optional<Problem>> Auditor::write(const Context& context, const Claim& claim,
-                                                 int status, Worker& worker) {
+                                                 int status, bool has_no_effect, Worker& worker) {
     const std::optional<Served>& served = context.receipt.served;
     const bool was_carried_out = served && is_audited(claim);
     const bool is_stranger = !context.caller.is_admitted() && !was_carried_out;
@@ -64,6 +72,7 @@ Awaitable<std::optional<Problem>> Auditor::write(const Context& context, const C
                    .index = served && claim.is_change ? served->index : 0,
                    .status = status};
     line.store = context.caller.store_name();
+    line.is_bounded = has_no_effect || has_only_read_operations(claim);
     if (is_stranger) {
         line.operations = {};
         line.comment = {};
@@ -74,8 +83,9 @@ Awaitable<std::optional<Problem>> Auditor::write(const Context& context, const C
         line.token_name = token->name;
     }
     constexpr std::size_t few_operations_max = 2'000;  // about a millisecond
-    std::string text = co_await worker.run(line.operations.size() > few_operations_max,
-                                           [&line] { return audit_text(line); });
+    std::string text =
+        co_await worker.run(!line.is_bounded && line.operations.size() > few_operations_max,
+                            [&line] { return audit_text(line); });
     const bool is_written = co_await write_line(*log_, std::move(text), was_carried_out, executor_);
     if (is_written) {
         co_return std::nullopt;

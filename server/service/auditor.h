@@ -26,9 +26,10 @@ class Auditor {
     bool is_due(const Claim& claim, RequestEnd end) const {
         return log_ && (is_audited(claim) || end.kind == RequestEnd::Kind::denied);
     }
-    // Returns a problem to answer with instead if the line can't be written now.
+    // Returns a problem to answer with instead if the line can't be written now. `has_no_effect`
+    // means that the request has certainly changed nothing.
     Awaitable<std::optional<Problem>> write(const Context& context, const Claim& claim, int status,
-                                            Worker& worker);
+                                            bool has_no_effect, Worker& worker);
 
  private:
     static bool is_audited(const Claim& claim) {

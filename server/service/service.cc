@@ -450,7 +450,8 @@ Awaitable<std::optional<Problem>> Service::settle(Context& context, std::string_
     if (std::exchange(context.receipt.is_settled, true) || !auditor_.is_due(claim, end)) {
         co_return std::nullopt;
     }
-    co_return co_await auditor_.write(context, claim, end.status, worker_);
+    // Only a call can change something.
+    co_return co_await auditor_.write(context, claim, end.status, /*has_no_effect=*/true, worker_);
 }
 
 Awaitable<Result<std::string>> Service::hash_password(std::string password, std::string old_hash) {

@@ -313,7 +313,8 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
         if (result) {
             amend_claim(call, *result, claim);
         }
-        problem = co_await auditor_.write(context, claim, end.status, worker_);
+        const bool has_no_effect = !result && result.error().outcome != Outcome::unknown;
+        problem = co_await auditor_.write(context, claim, end.status, has_no_effect, worker_);
         if (problem) {
             result = std::move(*problem);
         }
