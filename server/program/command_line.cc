@@ -100,6 +100,9 @@ void add_other_sources(CLI::App& app, const Environment& environment, const std:
     // They belong in the log, which may be JSON.
     result.options.warnings = warnings;
     result.err.clear();
+    if (result.action == Action::serve) {
+        reject_misspelled_variables(app, *command, environment);
+    }
 }
 
 // Declares only the options of the command that comes first, if nothing needs the others.

@@ -37,6 +37,20 @@ bool is_service_link(const std::string& name) {
            name.ends_with("_SERVICE_HOST");
 }
 
+// Returns their names, cut to the length that a message shows.
+std::vector<std::string> unknown_variables(const CLI::App& program,
+                                           const Environment& environment) {
+    const std::set<std::string> known = known_variables(program);
+    std::vector<std::string> names;
+    for (const auto& [name, text] : environment) {
+        if (name.starts_with(variable_prefix) && !text.empty() && !known.contains(name) &&
+            !is_service_link(name)) {
+            names.push_back(name.substr(0, variable_name_bytes_max));
+        }
+    }
+    return names;
+}
+
 // What to do about the variable, or an empty string if it resembles nothing that `command` takes.
 std::string advice_for(const std::string& name, const CLI::App& command,
                        const Environment& environment) {
@@ -125,21 +139,31 @@ void read_variables(CLI::App& command, const Environment& environment) {
 
 std::vector<std::string> variable_warnings(const CLI::App& program, const CLI::App& command,
                                            const Environment& environment, bool reports_all) {
-    const std::set<std::string> known = known_variables(program);
     std::vector<std::string> warnings;
-    for (const auto& [name, text] : environment) {
-        if (!name.starts_with(variable_prefix) || text.empty() || known.contains(name) ||
-            is_service_link(name)) {
-            continue;
-        }
-        const std::string shown = name.substr(0, variable_name_bytes_max);
-        const std::string advice = advice_for(shown, command, environment);
+    for (const std::string& name : unknown_variables(program, environment)) {
+        const std::string advice = advice_for(name, command, environment);
         if (reports_all || !advice.empty()) {
-            warnings.push_back("ignoring the unknown variable " + printable(shown) +
+            warnings.push_back("ignoring the unknown variable " + printable(name) +
                                (advice.empty() ? "" : "; " + advice));
         }
     }
     return warnings;
+}
+
+void reject_misspelled_variables(const CLI::App& program, const CLI::App& command,
+                                 const Environment& environment) {
+    Environment set_options;
+    for (const CLI::Option* option : command.get_options()) {
+        if (option->count() > 0) {
+            set_options.emplace(variable_of(*option), "");
+        }
+    }
+    for (const std::string& name : unknown_variables(program, environment)) {
+        if (const std::string advice = advice_for(name, command, set_options); !advice.empty()) {
+            throw CLI::ValidationError(printable(name),
+                                       "correct or unset this unknown variable; " + advice);
+        }
+    }
 }
 
 }  // namespace cairn::server

@@ -37,4 +37,9 @@ void read_variables(CLI::App& command, const Environment& environment);
 std::vector<std::string> variable_warnings(const CLI::App& program, const CLI::App& command,
                                            const Environment& environment, bool reports_all);
 
+// Throws CLI::ValidationError if such a variable looks like one for an option that isn't set. A
+// node must not run without the token or the data directory that its operator has meant to give it.
+void reject_misspelled_variables(const CLI::App& program, const CLI::App& command,
+                                 const Environment& environment);
+
 }  // namespace cairn::server

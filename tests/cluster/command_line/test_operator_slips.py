@@ -16,11 +16,20 @@ def test_a_node_warns_of_variables_that_it_ignores(make_cluster):
     node = make_cluster(1, ("--log-format", "json"), start=False).nodes[0]
     node.environment = {"CAIRN_DATADIR": "x", "CAIRN_LOG_LEVLE": "x", "CAIRN_FLAVOUR": "secret", "CAIRN_ENDPOINT": "a:1",
                         "CAIRN_SERVICE_HOST": "10.0.0.1", "CAIRN_PORT_8080_TCP": "x", "CAIRN_EMPTY": ""}
-    node.start()
+    node.start("--log-level", "info")
     node.wait_for_log("started node 1")
     messages = [json.loads(line)["message"] for line in node.log_tail().splitlines()[1:]]
     assert [text.removeprefix("ignoring the unknown variable ") for text in messages if "CAIRN_" in text] == [
         "CAIRN_DATADIR; did you mean CAIRN_DATA_DIR?", "CAIRN_FLAVOUR", "CAIRN_LOG_LEVLE; did you mean CAIRN_LOG_LEVEL?"]
+
+
+def test_a_node_does_not_start_without_the_option_that_a_variable_means(directory):
+    data = pathlib.Path(directory, "data")
+    for variable, meant in (("CAIRN_ADMIN_TOKEN", "CAIRN_ADMIN_TOKEN_FILE"), ("CAIRN_AUDITLOG", "CAIRN_AUDIT_LOG")):
+        result = run("serve", "--data-dir", data, "--http", "127.0.0.1:0", "--raft", "127.0.0.1:0",
+                     environment={variable: "secret"})
+        refused(result, f"{variable}: correct or unset", f"did you mean {meant}?")
+        assert "secret" not in result.stderr and not data.exists(), result
 
 
 def test_a_typo_is_named_with_the_error_that_it_causes(directory):
