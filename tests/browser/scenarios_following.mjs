@@ -79,6 +79,20 @@ scenario("client following: in a page", async (browser) => {
   await context.close();
 });
 
+scenario("client following: a name with a final slash means the folder", async () => {
+  const cairn = connect((await startCluster(1)).base);
+  const signal = AbortSignal.timeout(patience_ms);
+  const events = cairn.events("app/", { signal });
+  await cairn.set("app/a", "1");
+  const streams = [cairn.watch("app/", { signal }), events, cairn.watch("app/", { prefix: false, signal })];
+  const names = [];
+  for (const stream of streams) {
+    names.push((await stream.next()).value.name);
+    await stream.return();
+  }
+  assert.deepEqual(names, ["app/a", "app/a", "app/"]);
+});
+
 scenario("client following: half a transaction stays hidden, and a slow or failed callback stops nothing", async () => {
   const { node, cairn } = scripted();
   const sizes = [];
@@ -149,14 +163,6 @@ scenario("client following: a late subscription delays calls, or else begins wit
   release();
   assert.deepEqual([await next(overtaken), await next(overtaken)], ["gap", "value"]);
   await Promise.all([late.return(), overtaken.return()]);
-});
-
-scenario("client following: a final slash without `prefix` gets one warning", async () => {
-  const code = `for (const [name, prefix] of [["a/", false], ["b/"], ["c/"]]) {
-    for await (const update of cairn.watch(name, { prefix })) { console.log(update.name); break; } }`;
-  const { stdout, stderr } = await run((await startCluster(1)).base, code);
-  assert.equal(stdout, "a/\nb/\nc/\n");
-  assert.match(stderr, /^cairn-client: watch\("b\/"\).*prefix: true.*\n$/);
 });
 
 scenario("client following: a watch ends a transaction whose last version it knows", async () => {

@@ -123,28 +123,26 @@ class UseContextCommand final : public ContextCommand {
         reject_if(name_.empty() && app.count("--none") == 0,
                   "CONTEXT: name a context, or pass --none");
         ContextCommand::prepare(app, environment);
-        for (const char* const variable : {"CAIRN_ENDPOINT", "CAIRN_CONTEXT", parent_variable}) {
-            if (!server::variable_text(environment, variable).empty()) {
-                overriding_variable_ = variable;
-            }
-        }
+        // The next command would go to another cluster than the user expects.
+        const std::string chosen = server::variable_text(environment, "CAIRN_CONTEXT");
+        reject_if(!server::variable_text(environment, parent_variable).empty(),
+                  "commands that run under another cairn use its cluster; pass --context to them "
+                  "instead");
+        reject_if(!chosen.empty() && chosen != name_,
+                  "CAIRN_CONTEXT would override this choice; unset it first");
+        reject_if(chosen.empty() && !name_.empty() &&
+                      !server::variable_text(environment, "CAIRN_ENDPOINT").empty(),
+                  "CAIRN_ENDPOINT would override this choice; unset it first");
     }
 
     int execute() override {
-        const int status = apply(name_.empty() ? "using no" : "using", [this](Contexts& contexts) {
+        return apply(name_.empty() ? "using no" : "using", [this](Contexts& contexts) {
             if (!name_.empty()) {
                 require_existing(contexts);
             }
             contexts.current = name_;
         });
-        if (status == exit_done && !overriding_variable_.empty() &&
-            (!name_.empty() || overriding_variable_ != "CAIRN_ENDPOINT")) {
-            complain("warning: " + overriding_variable_ + " overrides this choice; unset it");
-        }
-        return status;
     }
-
-    std::string overriding_variable_;
 };
 
 class DeleteContextCommand final : public ContextCommand {

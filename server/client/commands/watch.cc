@@ -1,10 +1,7 @@
 // `cairn watch` and `cairn events`.
 #include <boost/algorithm/string/case_conv.hpp>
-#include <spdlog/fmt/fmt.h>
 
 #include "server/base/parse_result.h"
-#include "server/base/printable.h"
-#include "server/base/shell_word.h"
 #include "server/client/api/cluster_requests.h"
 #include "server/client/api/stream.h"
 #include "server/client/api/value_requests.h"
@@ -45,11 +42,11 @@ Response<Identity> identity_before_stream(Endpoints& endpoints) {
     }
 }
 
-// Streams know only the founding id, but `cairn status` also shows the cluster id. Returns what to
-// send for `id`. A node that doesn't tell its cluster id gets `id`, and at worst reports a gap.
-std::string id_for_stream(const std::string& id, Session& session) {
+// Streams know only the founding id, but `cairn status` also shows the cluster id. A node that
+// doesn't reveal its cluster id gets `id`, and at worst reports a gap.
+void reject_cluster_id(const std::string& id, Session& session) {
     if (id.empty() || id == "0") {
-        return id;
+        return;
     }
     const auto identity = identity_before_stream(session.endpoints);
     if (identity.status() == exit_unavailable) {
@@ -58,12 +55,13 @@ std::string id_for_stream(const std::string& id, Session& session) {
                  "no node could continue the stream: " + identity.asked.verdict.reason));
     }
     if (!identity || string_of(identity->all, "cluster_id") != id) {
-        return id;
+        return;
     }
-    complain("warning: --cluster " + id +
-             " is the cluster id, which stays the same if the cluster or the store is created "
-             "again; to detect that, pass the founding id, which cairn status and --json print");
-    return "0";
+    throw Failure(
+        "--cluster: " + id +
+            " is the cluster id, which stays the same if the cluster or the store is created "
+            "again; pass the founding id, which cairn status and --cluster 0 --json print",
+        exit_usage);
 }
 
 class WatchCommand final : public ClusterCommand {
@@ -82,13 +80,14 @@ class WatchCommand final : public ClusterCommand {
             app, options_.stream.kind == Subscribe::Kind::watch ? watch_details : events_details);
         add_name(app, options_.stream.name);
         app.add_flag("--prefix", options_.stream.is_prefix,
-                     "Follow all names that start with NAME; '' follows every name");
+                     "Follow all names that start with NAME; '' follows every name\n"
+                     "[default if NAME ends with a slash; --prefix=false follows one value]");
         add_option(app, "--cursor", "CURSOR", options_.stream.cursor, any_text,
                    "Resume after the message with this cursor");
         add_option(app, "--cluster", "ID", options_.stream.cluster, any_text,
                    "Founding id of the store that --cursor came from, to detect a\n"
                    "recreated one. cairn status shows it, and so does --json if you\n"
-                   "pass 0. The cluster id also works, but can't detect that");
+                   "pass 0");
         if (options_.stream.kind == Subscribe::Kind::watch) {
             add_option(app, "--exec", "COMMAND", options_.script, parse_shell_command,
                        "Run this shell command for the current value and for each update,\n"
@@ -102,7 +101,7 @@ class WatchCommand final : public ClusterCommand {
                          "Run the command once for all current values and once for each\n"
                          "transaction, with the changed values as lines of JSON on its\n"
                          "standard input")
-                ->needs("--exec", "--prefix")
+                ->needs("--exec")
                 ->excludes("--cursor", "--cluster");
             add_repeated(
                 app, "--defaults", "PREFIX", options_.defaults,
@@ -114,7 +113,12 @@ class WatchCommand final : public ClusterCommand {
                    "Exit after this many messages\n[default never]");
     }
 
-    void check(const CLI::App& /*app*/) override {
+    void check(const CLI::App& app) override {
+        if (app.count("--prefix") == 0) {
+            options_.stream.is_prefix = options_.stream.name.ends_with('/');
+        }
+        reject_if(options_.per_transaction && !options_.stream.is_prefix,
+                  "--per-transaction requires --prefix");
         for (std::string& folder : options_.defaults) {
             check_name("--defaults", folder, false);
             folder = as_folder(folder);
@@ -139,14 +143,7 @@ class WatchCommand final : public ClusterCommand {
 
     int run(Session& session) override {
         session.endpoints.report_suspensions(complain);
-        if (const Subscribe& stream = options_.stream;
-            !stream.is_prefix && stream.name.ends_with('/')) {
-            complain(fmt::format(
-                "following the one value named {0}; for the folder, use: cairn {1} --prefix {0}",
-                server::printable(server::shell_word(stream.name)),
-                stream.kind == Subscribe::Kind::watch ? "watch" : "events"));
-        }
-        options_.stream.cluster = id_for_stream(options_.stream.cluster, session);
+        reject_cluster_id(options_.stream.cluster, session);
         return options_.script.empty() ? follow(options_.stream, options_.limit, session)
                                        : watch_and_exec(options_, session);
     }

@@ -94,7 +94,19 @@ def test_a_nested_command_has_the_same_target(make_cluster, directory):
     assert nested("--context staging", before="CAIRN_CONTEXT=production", CAIRN_CONTEXT="production") == "production-default"
     cairn(directory, "set app/a 1")
     assert "has other credentials" in cairn(directory, f"run app/ -- {program} set a 1", 2, CAIRN_TOKEN=OTHER).stderr
-    assert nested("", before=f"{program} context use staging > /dev/null;") == "production-default"
+    assert nested("", before=f"env -i XDG_CONFIG_HOME={directory} {program} context use staging > /dev/null &&") \
+        == "production-default"
+    assert "pass --context" in cairn(directory, f"lock L -- {program} context use production", 2).stderr
+
+
+def test_a_choice_that_a_variable_would_override_is_refused(directory):
+    add(directory, "staging", 1, OWN)
+    for line, variable, value in (("staging", "CAIRN_ENDPOINT", "127.0.0.1:2"), ("staging", "CAIRN_CONTEXT", "production"),
+                                  ("--none", "CAIRN_CONTEXT", "staging")):
+        assert f"{variable} would override" in cairn(directory, f"context use {line}", 2, **{variable: value}).stderr
+        assert "127.0.0.1:8080" in cairn(directory, "get a --curl").stdout
+    cairn(directory, "context use staging", CAIRN_CONTEXT="staging")
+    cairn(directory, "context use --none", CAIRN_ENDPOINT="127.0.0.1:2")
 
 
 def test_the_file_of_contexts(directory):

@@ -140,7 +140,7 @@ def shell_for(node, **environment):
     return cairn
 
 
-def test_streams_take_both_ids_that_status_prints(make_cluster):
+def test_streams_take_only_the_id_that_detects_a_recreated_cluster(make_cluster):
     cluster = make_cluster(1)
     cairn = shell_for(cluster.nodes[0])
     cursor = str(json.loads(cairn("set", "a", "1", "--json").stdout)["index"])
@@ -148,11 +148,11 @@ def test_streams_take_both_ids_that_status_prints(make_cluster):
     cluster_id, founding_id = re.match(r"cluster +(\w+), founding id (\w+)", cairn("status").stdout).groups()
     for command in ("events", "watch"):
         resume = (command, "a", "--cursor", cursor, "--count", "1", "--cluster")
-        for given in (founding_id, founding_id.upper(), cluster_id):
+        for given in (founding_id, founding_id.upper()):
             result = cairn(*resume, given)
-            assert result.stdout.endswith("\ta\t2\n"), result
-            assert ("pass the founding id" in result.stderr) if given == cluster_id else (result.stderr == ""), result
-        assert json.loads(cairn(*resume, cluster_id, "--json").stdout.splitlines()[-1])["cluster"] == founding_id
+            assert result.stdout.endswith("\ta\t2\n") and result.stderr == "", result
+        refused(run(*at(cluster.nodes[0]), *resume, cluster_id, timeout=30), "pass the founding id")
+        assert json.loads(cairn(*resume, "0", "--json").stdout.splitlines()[-1])["cluster"] == founding_id
         assert cairn(*resume, "0123456789abcdef").stdout == "-\tgap\n"
 
 
@@ -160,18 +160,19 @@ def test_a_stream_with_an_id_passes_a_silent_node_as_soon_as_others(make_cluster
     (node,) = make_cluster(1).nodes
     cairn = shell_for(node)
     cairn("set", "a", "1")
-    for given in re.match(r"cluster +(\w+), founding id (\w+)", cairn("status").stdout).groups():
+    cluster_id, founding_id = re.match(r"cluster +(\w+), founding id (\w+)", cairn("status").stdout).groups()
+    for given in (cluster_id, founding_id):
         with socket.create_server(("127.0.0.1", 0)) as silent:
             endpoints = f"127.0.0.1:{silent.getsockname()[1]},127.0.0.1:{node.http_port}"
             result = run("watch", "a", "--count", "1", "--cluster", given, "--endpoint", endpoints, timeout=60)
-            assert result.stdout.endswith("\ta\t1\n"), result
+            assert result.stdout.endswith("\ta\t1\n") if given == founding_id else result.returncode == 2, result
             # The request's own timeout shows how long the client was willing to wait.
             with silent.accept()[0] as connection:
                 request = connection.recv(4096)
             assert re.search(rb"timeout=\d{1,3}ms ", request), request
 
 
-def test_a_reader_of_another_store_can_pass_the_cluster_id(make_cluster):
+def test_a_reader_of_another_store_can_get_the_founding_id(make_cluster):
     (node,) = make_cluster(1).nodes
     admin = shell_for(node, CAIRN_TOKEN=shell_for(node)("token", "create", "admin", "--admin").stdout.strip())
     admin("store", "create", "other")
@@ -179,7 +180,18 @@ def test_a_reader_of_another_store_can_pass_the_cluster_id(make_cluster):
     admin("set", "a", "2", "--store", "other")
     reader = shell_for(node, CAIRN_TOKEN=admin("token", "create", "r", "--read", "a", "--store", "other").stdout.strip())
     cluster_id = re.search(r"cluster +(\w+)", reader("whoami").stdout)[1]
-    assert reader("events", "a", "--cursor", cursor, "--cluster", cluster_id, "--count", "1").stdout.endswith("\ta\t2\n")
+    resume = ("events", "a", "--cursor", cursor, "--count", "1", "--cluster")
+    founding_id = json.loads(reader(*resume, "0", "--json").stdout.splitlines()[-1])["cluster"]
+    assert founding_id != cluster_id and reader(*resume, founding_id).stdout.endswith("\ta\t2\n")
+
+
+def test_a_stream_of_a_name_with_a_final_slash_follows_the_folder(cluster, name):
+    cairn = shell_for(cluster.nodes[0])
+    cursor = str(json.loads(cairn("set", f"{name}-first", "1", "--json").stdout)["index"])
+    cairn("set", f"{name}/a", "1")
+    for words in (("watch",), ("events", "--cursor", cursor)):
+        assert cairn(*words, f"{name}/", "--count", "1").stdout.endswith(f"\t{name}/a\t1\n")
+    assert cairn("watch", f"{name}/", "--prefix=false", "--count", "1").stdout.endswith(f"\tnot set\t{name}/\n")
 
 
 def test_printed_values_are_accepted(make_cluster):

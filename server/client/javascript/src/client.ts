@@ -168,7 +168,6 @@ async function* changesOf(messages: () => AsyncIterable<StreamMessage>, onSynced
  */
 export class BaseClient {
   protected readonly nodes: Nodes;
-  private has_warned_of_slash = false;
 
   constructor(endpoints: readonly string[], options: ConnectOptions) {
     this.nodes = new Nodes(endpoints, checkedOptions("connect()", options, connect_rules));
@@ -358,12 +357,11 @@ export class BaseClient {
    */
   async *watch(name: string, given: WatchOptions = {}): AsyncGenerator<Update> {
     check("watch()", "the name", name, a_name);
-    const { onSynced, ...options } = checkedOptions("watch()", given, watch_rules);
-    this.warnOfSlash("watch", name, options);
+    const { onSynced, prefix = name.endsWith("/"), ...options } = checkedOptions("watch()", given, watch_rules);
     const reading = new Attempt(options.signal);
-    const messages = follow(this.nodes, "watch", name, { ...options, signal: reading.signal });
+    const messages = follow(this.nodes, "watch", name, { ...options, prefix, signal: reading.signal });
     try {
-      yield* new Backlog(reading.signal).updates(messages, new Watched(options.prefix ?? false), onSynced);
+      yield* new Backlog(reading.signal).updates(messages, new Watched(prefix), onSynced);
     } finally {
       reading.end();
     }
@@ -373,8 +371,8 @@ export class BaseClient {
   events(name: string, given: WatchOptions & { cursor?: string | undefined; cluster?: string | undefined } = {}): AsyncGenerator<Change> {
     try {
       check("events()", "the name", name, a_name);
-      const { cursor, cluster, onSynced, ...options } = checkedOptions("events()", given, events_rules);
-      this.warnOfSlash("events", name, options);
+      const { cursor, cluster, onSynced, ...others } = checkedOptions("events()", given, events_rules);
+      const options = { ...others, prefix: others.prefix ?? name.endsWith("/") };
       if (cursor !== undefined) return changesOf(() => follow(this.nodes, "events", name, options, cursor, cluster), onSynced);
       const subscription = new Subscription(this.nodes, name, options, cluster);
       return changesOf(() => subscription.messages(), onSynced);
@@ -384,14 +382,6 @@ export class BaseClient {
         throw error;
       });
     }
-  }
-
-  /** Such a name is valid, but most callers mean the folder. */
-  private warnOfSlash(method: string, name: string, { prefix }: StreamOptions): void {
-    if (prefix !== undefined || !name.endsWith("/") || this.has_warned_of_slash) return;
-    this.has_warned_of_slash = true;
-    const advice = "Pass { prefix: true } to follow the folder, or { prefix: false } to hide this warning.";
-    console.warn(`cairn-client: ${method}(${JSON.stringify(name)}) follows one value. ${advice}`);
   }
 
   /** All stores in name order, with "default". This and the next three methods are for administrators of the cluster. */

@@ -9,7 +9,7 @@ import { isTlsFault, unreachable } from "./unreachable.js";
 
 /** `timeout` limits the wait for one node as it does in a call. The stream itself has no limit. */
 export interface StreamOptions extends CallOptions {
-  /** Follows all names that start with the given one. */
+  /** Follows all names that start with the given one. That is the default for a name that ends with a slash. */
   prefix?: boolean | undefined;
   /**
    * Called with null when a node sends the stream, and with the reason whenever it has to be opened again. That waits for
