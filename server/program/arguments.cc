@@ -245,6 +245,14 @@ void ArgumentSorter::check_operands_after_dashes(std::span<const CLI::Option* co
 void ArgumentSorter::note_unexpected(const std::string& word) {
     // The value of an unknown option such as --token= may be a secret.
     const std::string name = is_option_word(word) ? word.substr(0, word.find('=')) : word;
+    // So may a part of a value, which the shell has split or which starts with a dash.
+    if (command_->get_option_no_throw("VALUE") != nullptr &&
+        !(is_option_word(word) && word.starts_with("--"))) {
+        note_fault(
+            "unexpected argument; put a value with spaces in quotes, and -- before one that starts "
+            "with a dash");
+        return;
+    }
     const std::string fault = "unexpected argument " + in_quotes(name);
     // After a command that has its quotes, an unknown option is meant for cairn.
     if (script_ && (!is_option_word(word) || script_->find(' ') == std::string::npos)) {

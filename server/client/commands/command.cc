@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include <unistd.h>
+
 #include "server/base/base64.h"
 #include "server/base/duration.h"
 #include "server/base/moment.h"
@@ -72,6 +74,7 @@ int ClusterCommand::execute() {
     pass_on_connection(connection_);
     Session session{
         connection_, {connection_.endpoints, connection_.timeout, *std::move(access)}, is_json_};
+    session.shows_values = has_diff_ || (!is_keys_only_ && is_screen(STDOUT_FILENO));
     sign_in(session);
     read_cluster_time(session);
     if (writes() && !connection_.context.empty()) {
@@ -105,6 +108,20 @@ CLI::Option& ClusterCommand::add_prefix(CLI::App& app, std::string& name, const 
     app.add_flag("--name-base64", is_name_base64_,
                  "PREFIX is in base64, for example because it has a NUL byte");
     return operand;
+}
+
+CLI::Option& ClusterCommand::add_diff(CLI::App& app, const std::string& what) {
+    return *app.add_flag("--diff", has_diff_,
+                         "Show " + what + " also in a pipe, a file or a CI job");
+}
+
+void ClusterCommand::add_plan_flags(CLI::App& app, PlanOptions& options, const char* dry_run_help) {
+    add_comment(app, options.comment);
+    app.add_flag("--dry-run", options.dry_run, dry_run_help);
+    app.add_flag("--atomic", options.atomic, "Fail if the changes don't fit into one transaction");
+    add_diff(app, "the changed lines");
+    app.add_flag("--keys-only", is_keys_only_, "Print only the names, also at a terminal")
+        ->excludes("--diff");
 }
 
 void ClusterCommand::decode_name(const CLI::App& app) {

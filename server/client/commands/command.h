@@ -17,6 +17,7 @@
 #include "server/client/session/connection.h"
 #include "server/client/session/curl.h"
 #include "server/client/session/session.h"
+#include "server/client/values/plan_writer.h"
 #include "server/settings/environment.h"
 
 namespace cairn::client {
@@ -63,6 +64,13 @@ class ClusterCommand : public Command {
     void add_name(CLI::App& app, std::string& name);
     CLI::Option& add_prefix(CLI::App& app, std::string& name, const std::string& help);
 
+    // A command that writes shows values only on a screen, or with this option, --diff.
+    CLI::Option& add_diff(CLI::App& app, const std::string& what = "the previous value");
+    // --comment, --dry-run, --atomic, --diff and --keys-only.
+    void add_plan_flags(
+        CLI::App& app, PlanOptions& options,
+        const char* dry_run_help = "Only show the changes, and check that they can be written");
+
     // `moment` gets the text for requests before run(). A duration stays one, for the nodes to
     // resolve. Standard error shows how a local time was interpreted.
     CLI::Option& add_moment(CLI::App& app, const std::string& option, std::string& moment,
@@ -79,6 +87,8 @@ class ClusterCommand : public Command {
     Connection connection_;
     bool is_json_ = false;
     bool is_curl_ = false;
+    bool has_diff_ = false;
+    bool is_keys_only_ = false;
     std::string* name_ = nullptr;
     bool is_name_base64_ = false;
     std::vector<std::string> messages_;  // for standard error

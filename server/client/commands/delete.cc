@@ -5,7 +5,7 @@
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
 #include "server/client/terminal/failure.h"
-#include "server/client/terminal/text.h"
+#include "server/client/terminal/value_text.h"
 #include "server/client/values/batch_delete.h"
 #include "server/client/values/delete_preview.h"
 
@@ -27,6 +27,7 @@ class DeleteCommand final : public ClusterCommand {
             ->excludes("--idempotency-key");
         app.add_flag("--dry-run", is_dry_run_, "Only show what --prefix would delete")
             ->needs("--prefix");
+        add_diff(app).excludes("--prefix");
     }
 
     std::optional<CurlRequest> curl_request() const override {
@@ -45,9 +46,9 @@ class DeleteCommand final : public ClusterCommand {
         const auto deleted = call(session.endpoints, request_);
         return report_response(
             session, with_folder_hint(deleted.asked, request_.name, "delete --prefix --dry-run"),
-            fmt::format("deleted {}; previous value (index {}): {}\n",
-                        server::printable(deleted->name), deleted->index,
-                        shown_bytes(deleted->previous.bytes)));
+            fmt::format("deleted {}; {}\n", server::printable(deleted->name),
+                        previous_text(deleted->name, deleted->index, deleted->previous.bytes,
+                                      session.shows_values)));
     }
 
     DeletePrefix prefix_request() const {

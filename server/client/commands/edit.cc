@@ -55,6 +55,7 @@ class EditCommand final : public ClusterCommand {
             "nobody else has changed the value meanwhile.\n\n");
         add_name(app, name_);
         add_validate(app, validates_);
+        add_diff(app);
     }
 
     bool writes() const override { return true; }
@@ -106,7 +107,8 @@ class EditCommand final : public ClusterCommand {
                     kept);
         }
         ::unlink(path.c_str());
-        return report_response(session, saved.asked, put_text(saved, !is_new));
+        return report_response(session, saved.asked,
+                               put_text(saved, !is_new, session.shows_values));
     }
 
     std::string edit_and_check(const std::string& bytes, const std::string& path) const {

@@ -57,6 +57,8 @@ class ExportCommand final : public ClusterCommand {
                      "Prune, or replace --output, even if there are no values");
         app.add_flag("--dry-run", folder_.dry_run,
                      "Only show the changes; exit status 4 if there are any");
+        add_diff(app, "the changed lines of --output").needs("--dry-run", "--output");
+        add_use_umask(app, folder_.uses_umask);
     }
 
     void check_format() {
@@ -111,6 +113,9 @@ class ExportCommand final : public ClusterCommand {
     }
 
     int run(Session& session) override {
+        if (!folder_.uses_umask && folder_.directory.empty() && settings_.output.empty()) {
+            make_created_output_private();
+        }
         if (!is_folder()) {
             for_each_page(request_, session,
                           [](const Json& values, bool) { print_or_throw(json_lines(values)); });

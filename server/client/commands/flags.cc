@@ -199,13 +199,10 @@ void add_exclude(CLI::App& command, FolderOptions& options) {
                  ".gitignore or .cairnignore. Can be repeated");
 }
 
-void add_plan_flags(CLI::App& command, PlanOptions& options, const char* dry_run_help) {
-    add_comment(command, options.comment);
-    command.add_flag("--dry-run", options.dry_run, dry_run_help);
-    command.add_flag("--atomic", options.atomic,
-                     "Fail if the changes don't fit into one transaction");
-    command.add_flag("--keys-only", options.keys_only,
-                     "Print only the names, for example to keep secrets out of a log");
+void add_use_umask(CLI::App& command, bool& uses_umask) {
+    command.add_flag("--use-umask", uses_umask,
+                     "Let other users read new files, as far as the umask allows\n"
+                     "[default only you can read them]");
 }
 
 std::string as_folder(const std::string& prefix) {

@@ -11,7 +11,6 @@
 #include "server/base/parse_result.h"
 #include "server/client/api/encoding.h"
 #include "server/client/files/folder_options.h"
-#include "server/client/values/plan_writer.h"
 #include "server/settings/cli_option.h"
 
 namespace cairn::client {
@@ -32,7 +31,7 @@ inline constexpr const char* moment_help =
     "that means so long ago (10m).\n\n";
 
 inline constexpr const char* plan_help =
-    "It prints the difference, then writes without asking. Locks, leases and other temporary\n"
+    "It prints the changes, then writes without asking. Locks, leases and other temporary\n"
     "values are left out.\n\n";
 
 template <class Value>
@@ -75,10 +74,7 @@ void add_defaults(CLI::App& command, std::vector<std::string>& folders);
 // --keep-case and --allow.
 void add_variable_flags(CLI::App& command, bool& keeps_case, std::vector<std::string>& allowed);
 void add_exclude(CLI::App& command, FolderOptions& options);
-// --comment, --dry-run, --atomic and --keys-only.
-void add_plan_flags(
-    CLI::App& command, PlanOptions& options,
-    const char* dry_run_help = "Only show the changes, and check that they can be written");
+void add_use_umask(CLI::App& command, bool& uses_umask);
 
 // Adds the slash that keeps `app` from reaching into `app2/`.
 std::string as_folder(const std::string& prefix);

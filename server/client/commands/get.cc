@@ -19,6 +19,7 @@ class GetCommand final : public ClusterCommand {
         add_consistency(app, request_.consistency);
         add_option(app, "--output,-o", "FILE", output_, server::parse_path,
                    "Write the value to this file; - is standard output");
+        add_use_umask(app, uses_umask_);
         CLI::Option& after =
             add_option(app, "--after", "INDEX", request_.after_index, index_from(0),
                        "Wait until the value has another index than this; needs --wait");
@@ -77,10 +78,13 @@ class GetCommand final : public ClusterCommand {
 
     int deliver(std::string_view bytes) const {
         if (!output_.empty() && !is_standard_output(output_)) {
-            if (const std::string wrong = write_file(output_, bytes); !wrong.empty()) {
+            if (const std::string wrong = write_file(output_, bytes, uses_umask_); !wrong.empty()) {
                 throw Failure(wrong);
             }
             return exit_done;
+        }
+        if (!uses_umask_) {
+            make_created_output_private();
         }
         if (is_json() || !is_terminal()) {
             return printed(bytes);
@@ -98,6 +102,7 @@ class GetCommand final : public ClusterCommand {
 
     GetValue request_;
     std::string output_;
+    bool uses_umask_ = false;
 };
 
 }  // namespace

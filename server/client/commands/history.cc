@@ -47,6 +47,10 @@ class HistoryCommand final : public ClusterCommand {
                      "Always keep the expiry and lease, and fail if the value is deleted")
             ->needs("--restore")
             ->excludes("--ttl");
+        app.add_flag("--permanent", is_permanent_, "Restore it without an expiry and a lease")
+            ->needs("--restore")
+            ->excludes("--ttl", "--keep-expiry");
+        add_diff(app).needs("--restore");
     }
 
     std::optional<CurlRequest> curl_request() const override {
@@ -92,6 +96,32 @@ class HistoryCommand final : public ClusterCommand {
         return std::nullopt;
     }
 
+    // Whether the restored value keeps the present expiry and lease. Throws Failure if only the
+    // user can decide: a lock must not come back forever, and a setting must not expire by
+    // surprise.
+    bool keeps_present_expiry(Session& session, bool is_deleted, std::uint64_t replaced_at) const {
+        if (keeps_expiry_ || is_permanent_ || !ttl_.empty()) {
+            return keeps_expiry_;
+        }
+        const std::optional<bool> permanent = was_permanent(session, replaced_at);
+        if (permanent == true) {
+            return false;
+        }
+        const std::string cause =
+            permanent.has_value() ? "that version had an expiry or a lease"
+                                  : "the history doesn't say whether that version was permanent";
+        if (is_deleted) {
+            throw Failure(cause + "; add --ttl DURATION or --permanent");
+        }
+        if (!permanent.has_value()) {
+            const auto now = call_or_throw(session, GetValue{name_});
+            if (now->value.expires || !now->value.lease.empty()) {
+                throw Failure(cause + "; add --keep-expiry, --ttl DURATION or --permanent");
+            }
+        }
+        return true;
+    }
+
     // Writes only if `newest` is still the newest version.
     int restore(Session& session, const Json& newest, const std::string& bytes,
                 std::uint64_t replaced_at) const {
@@ -106,28 +136,18 @@ class HistoryCommand final : public ClusterCommand {
                            .ttl = ttl_,
                            .create = is_deleted,
                            .if_match = is_deleted ? "" : std::to_string(index)};
-        const bool may_keep = ttl_.empty() && !is_deleted;
-        const std::optional<bool> is_permanent =
-            may_keep && !keeps_expiry_ ? was_permanent(session, replaced_at) : false;
-        const auto written = may_keep && is_permanent != true
+        const auto written = keeps_present_expiry(session, is_deleted, replaced_at)
                                  ? rewrite_value(name_, index, bytes, session.endpoints)
                                  : call(session.endpoints, put);
-        const int status = report_response(session, written.asked, put_text(written, !is_deleted));
-        if (written && !is_permanent.has_value()) {
-            complain(
-                "the history doesn't say whether that version was permanent, so the value keeps "
-                "any expiry and lease");
-        }
-        if (written && is_deleted && ttl_.empty()) {
-            complain("the restored value has no expiry and no lease; --ttl would make it expire");
-        }
-        return status;
+        return report_response(session, written.asked,
+                               put_text(written, !is_deleted, session.shows_values));
     }
 
     std::string name_;
     std::uint64_t restored_index_ = 0;  // 0: the versions are only listed
     std::string ttl_;
     bool keeps_expiry_ = false;
+    bool is_permanent_ = false;
 };
 
 }  // namespace

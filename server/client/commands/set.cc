@@ -36,6 +36,7 @@ class SetCommand final : public ClusterCommand {
         if (is_update_) {
             request_.if_match = "*";
             add_index(app, request_.if_match);
+            add_diff(app);
         } else {
             app.add_flag("--create", request_.create, "Fail if the value already exists")
                 ->excludes("--keep-expiry");
@@ -71,7 +72,8 @@ class SetCommand final : public ClusterCommand {
         if (written && !validates_) {
             warn_of_syntax(session, written);
         }
-        return report_response(session, written.asked, put_text(written, is_update_));
+        return report_response(session, written.asked,
+                               put_text(written, is_update_, session.shows_values));
     }
 
     void validate(Session& session) const {

@@ -1,4 +1,8 @@
 // `cairn txn`.
+#include <string>
+
+#include <nlohmann/json.hpp>
+
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
 #include "server/client/terminal/output.h"
@@ -7,12 +11,27 @@
 namespace cairn::client {
 namespace {
 
+// A get asks for its value, but a put with a condition doesn't ask for the value that it replaces.
+std::string without_previous_values(const std::string& body) {
+    Json response = parse_json(body);
+    if (!member_of(response, "results").is_array()) {
+        return body;
+    }
+    for (Json& result : response["results"]) {
+        if (result.is_object()) {
+            result.erase("prev_value");
+        }
+    }
+    return response.dump();
+}
+
 class TxnCommand final : public ClusterCommand {
     void add_flags(CLI::App& app) override {
         add_details(app,
                     "FILE has the body of POST /v1/txn:\n"
                     "  {\"operations\":[{\"check\":{\"name\":\"a\",\"index\":4}},"
-                    "{\"put\":{\"name\":\"b\",\"value\":\"x\"}}]}\n\n");
+                    "{\"put\":{\"name\":\"b\",\"value\":\"x\"}}]}\n"
+                    "The results have the previous values of puts only with --json.\n\n");
         add_option(app, "FILE", "", file_, any_text,
                    "File with the operations; - or nothing reads standard input");
         add_comment(app, request_.comment);
@@ -32,7 +51,8 @@ class TxnCommand final : public ClusterCommand {
         Transaction request = request_;
         request.body = body;
         const Asked asked = call(session.endpoints, request).asked;
-        return report_response(session, asked, json_line(asked.reply.body));
+        return report_response(session, asked,
+                               json_line(without_previous_values(asked.reply.body)));
     }
 
     std::string file_;

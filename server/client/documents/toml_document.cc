@@ -136,6 +136,18 @@ std::optional<DocumentError> add_toml_node(const toml::node& node, const TomlSou
     return std::nullopt;
 }
 
+// toml++ quotes the text at which it has stopped, which may be a secret. Keys stay.
+std::string without_quoted_value(std::string_view cause) {
+    cause = cause.substr(0, cause.find(", saw "));
+    if (const std::size_t number = cause.find(": '");
+        number != std::string_view::npos && cause.find("cannot ") > number) {
+        return fmt::format("{}: the number{}", cause.substr(0, number),
+                           cause.substr(cause.rfind('\'') + 1));
+    }
+    const bool has_escape = cause.find(": unknown escape sequence") != std::string_view::npos;
+    return std::string(has_escape ? cause.substr(0, cause.find(" '")) : cause);
+}
+
 }  // namespace
 
 std::optional<DocumentError> parse_toml_document(std::string_view text, Document* document) {
@@ -145,7 +157,8 @@ std::optional<DocumentError> parse_toml_document(std::string_view text, Document
     const toml::parse_result parsed = toml::parse(text);
     if (!parsed) {
         const std::string_view cause = parsed.error().description();
-        return DocumentError{parsed.error().source().begin.line, server::printable(cause),
+        return DocumentError{parsed.error().source().begin.line,
+                             server::printable(without_quoted_value(cause)),
                              cause.find(" exceed") == std::string_view::npos};
     }
     if (document == nullptr) {

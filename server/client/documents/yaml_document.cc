@@ -8,7 +8,6 @@
 
 #include <nlohmann/json.hpp>
 
-#include "server/base/printable.h"
 #include "server/client/documents/text_index.h"
 #include "server/client/documents/yaml_events.h"
 
@@ -65,9 +64,10 @@ class YamlDocumentReader {
         }
         const std::optional<std::string_view> type = yaml_type_of(event.tag);
         if (!type) {
-            return refuse(event.line, "only the application knows what the tag " +
-                                          server::in_quotes(event.tag) +
-                                          " means; if it is text, put it in quotes");
+            // The message doesn't quote the tag, which may be a password that starts with "!".
+            return refuse(event.line,
+                          "only the application knows what the tag means; if it is text that "
+                          "starts with !, put it in quotes");
         }
         if (open_.empty() && !event.opens() && yaml_scalar_kind(event, *type) == Kind::null) {
             return std::nullopt;  // a document without content

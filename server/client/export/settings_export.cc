@@ -191,7 +191,8 @@ class SettingsExport {
         folder_.choose_file(std::filesystem::is_symlink(options_.output, unknown)
                                 ? std::filesystem::weakly_canonical(options_.output, unknown)
                                 : std::filesystem::path(options_.output));
-        const std::string diff = folder_.dry_run && !session.json ? diff_to(bytes) : "";
+        const std::string diff =
+            folder_.dry_run && session.shows_values && !session.json ? diff_to(bytes) : "";
         StoredValues file;
         file[std::filesystem::path(folder_.file).filename()].bytes = std::move(bytes);
         folder_.prefix.clear();

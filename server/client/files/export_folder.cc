@@ -37,7 +37,7 @@ class FolderExport {
         : options_(options),
           values_(std::move(values)),
           session_(session),
-          folder_(options.directory),
+          folder_(options.directory, options.uses_umask),
           rules_(options.root(), ignore_file_name, options.excluded, faults_) {}
 
     int run(std::string_view diff);
@@ -245,18 +245,22 @@ std::optional<std::string> FolderExport::obstacle(const std::string& rest,
 server::Expected<> FolderExport::pass_on_access(const std::string& rest, bool changes_kind) {
     const std::string path = folder_.path_of(rest);
     RAFT_RETURN_IF_FAILED(check_removal(path));
-    const std::optional<FileAccess> old = FileAccess::of(path);
-    if (!old) {
+    std::optional<FileAccess> access = FileAccess::of(path);
+    if (!access) {
         return server::Error::refused(system_error(path));
     }
-    const auto entry = access_.emplace(rest, changes_kind ? old->for_other_kind() : *old).first;
+    if (changes_kind) {  // the path gets a new file or folder
+        access = options_.uses_umask ? access->for_other_kind()
+                                     : access->for_other_kind().without_public_access();
+    }
+    const auto entry = access_.emplace(rest, *access).first;
     return check_access(path, entry->second);
 }
 
 server::Expected<> FolderExport::plan_update(const std::string& rest) {
     const std::string path = folder_.path_of(rest);
     const std::string& bytes = values_.at(rest).bytes;
-    changes_.push_back({rest, "", bytes});
+    changes_.push_back({.rest = rest, .before = "", .after = bytes, .hides_content = true});
     server::Expected<> planned = pass_on_access(rest, false);
     if (planned) {
         planned = space_.take(path, bytes.size());
@@ -272,7 +276,7 @@ server::Expected<> FolderExport::plan_update(const std::string& rest) {
 server::Expected<> FolderExport::plan_creation(const std::string& rest, const Found& found) {
     const std::string path = folder_.path_of(rest);
     const std::string& bytes = values_.at(rest).bytes;
-    changes_.push_back({rest, std::nullopt, bytes});
+    changes_.push_back({.rest = rest, .after = bytes, .hides_content = true});
     if (found.kind == Found::Kind::folder) {
         for (const std::string& below : paths_below(folders_, rest)) {
             check(check_removal(folder_.path_of(below)));
@@ -286,7 +290,7 @@ server::Expected<> FolderExport::plan_creation(const std::string& rest, const Fo
 
 void FolderExport::plan(const std::map<std::string, Found>& differing) {
     for (const std::string& rest : pruned_) {
-        changes_.push_back({rest, "", std::nullopt});
+        changes_.push_back({.rest = rest, .before = "", .hides_content = true});
         check(check_removal(folder_.path_of(rest)));
         space_.release(folder_.path_of(rest));
     }
@@ -354,10 +358,8 @@ void FolderExport::remove_emptied_folders() const {
 }
 
 void FolderExport::write_all() {
-    std::error_code error;
-    std::filesystem::create_directories(options_.directory, error);
-    if (error) {
-        throw Failure(server::printable(options_.directory) + ": " + error.message());
+    if (const server::Expected<> created = folder_.create_root(); !created) {
+        throw Failure(created.error().text);
     }
     for (const FileChange& change : changes_) {
         if (const server::Expected<> written = write(change); !written) {
@@ -404,7 +406,7 @@ int FolderExport::run(std::string_view diff) {
     if (options_.file.empty()) {
         warn_of_ignored_files();
     }
-    print_changes(session_, options_.prefix, folder_.path_of(""), changes_, false);
+    print_changes(session_, options_.prefix, folder_.path_of(""), changes_);
     print_or_throw(changes_.empty() ? "" : diff);
     if (!options_.dry_run) {
         write_all();

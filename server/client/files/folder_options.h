@@ -17,6 +17,7 @@ struct FolderOptions {
     bool validates = false;  // sync refuses broken syntax, instead of warning
     // sync reads settings from this file, and export writes them to it. `directory` is its parent.
     std::string file = {};
+    bool uses_umask = false;  // or else only their owner can read the files that export creates
 
     // The path that the user has named. Nothing is below a file, not even a .cairnignore.
     const std::string& root() const { return file.empty() ? directory : file; }

@@ -164,13 +164,27 @@ Descriptor FolderWriter::open_parent(const std::string& rest, bool creates) cons
     for (std::size_t at = 0, end = 0;
          parent.is_open() && (end = rest.find('/', at)) != std::string::npos; at = end + 1) {
         const std::string part = rest.substr(at, end - at);
-        if (creates && ::mkdirat(parent.get(), part.c_str(), 0777) != 0 && errno != EEXIST) {
+        if (creates && ::mkdirat(parent.get(), part.c_str(), new_folder_mode()) != 0 &&
+            errno != EEXIST) {
             return Descriptor();
         }
         parent = Descriptor(
             ::openat(parent.get(), part.c_str(), O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
     }
     return parent;
+}
+
+server::Expected<> FolderWriter::create_root() const {
+    fs::path folder;
+    for (const fs::path& part : fs::path(directory_)) {
+        folder /= part;
+        std::error_code unknown;  // mkdir() reports it
+        if (!fs::is_directory(folder, unknown) && ::mkdir(folder.c_str(), new_folder_mode()) != 0 &&
+            errno != EEXIST) {
+            return server::Error::unavailable(system_error(folder));
+        }
+    }
+    return {};
 }
 
 server::Expected<> FolderWriter::replace(const std::string& rest, std::string_view bytes,
@@ -183,7 +197,7 @@ server::Expected<> FolderWriter::replace(const std::string& rest, std::string_vi
                             ".cairn-" + server::hexadecimal(server::random_number()), parent.get());
     // The directory isn't synced, because that is slow for thousands of files. After a crash, the
     // user can repeat the export.
-    const bool is_written = file.open(access ? 0600 : 0666) &&
+    const bool is_written = file.open(new_file_mode(uses_umask_ && !access)) &&
                             (!access || access->apply_to(file.descriptor())) &&
                             write_whole(file.descriptor(), bytes) &&
                             (!access || access->apply_mode_to(file.descriptor())) && file.rename();

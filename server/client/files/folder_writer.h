@@ -26,7 +26,9 @@ std::optional<std::string> path_fault(std::string_view rest);
 
 class FolderWriter {
  public:
-    explicit FolderWriter(std::string directory) : directory_(std::move(directory)) {}
+    // Without `uses_umask`, only their owner can read new files and folders.
+    explicit FolderWriter(std::string directory, bool uses_umask = false)
+        : directory_(std::move(directory)), uses_umask_(uses_umask) {}
 
     struct Listing {
         std::vector<std::string> files;  // everything but folders
@@ -54,10 +56,13 @@ class FolderWriter {
     // The path as the user knows it.
     std::string path_of(const std::string& rest) const;
 
+    // Creates the folder and those above it, as far as they are missing.
+    server::Expected<> create_root() const;
+
     // These write, and the folder must exist. write_checks.h tells beforehand whether they can.
 
-    // A reader sees the old file or the new one, never a part. Without `access`, the file follows
-    // the umask and its folder. Missing folders are created.
+    // A reader sees the old file or the new one, never a part. Without `access`, the file gets
+    // the mode of a new one. Missing folders are created.
     server::Expected<> replace(const std::string& rest, std::string_view bytes,
                                const std::optional<server::FileAccess>& access) const;
     // Writes into the existing file.
@@ -72,8 +77,10 @@ class FolderWriter {
  private:
     // The folder that contains `rest`. Not open, with errno, if that failed.
     Descriptor open_parent(const std::string& rest, bool creates) const;
+    mode_t new_folder_mode() const { return uses_umask_ ? 0777 : 0700; }
 
     std::string directory_;
+    bool uses_umask_;
 };
 
 }  // namespace cairn::client

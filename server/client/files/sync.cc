@@ -232,7 +232,7 @@ int apply_sync_plan(const SyncPlan& plan, const FolderFiles& files, const Stored
     PlanWriter writer(options, session, {plan.changes.size(), operation_at},
                       "run the command again for the rest");
     writer.announce();
-    print_changes(session, options.prefix, options.prefix, plan.changes, !options.keys_only);
+    print_changes(session, options.prefix, options.prefix, plan.changes);
     print_kept_ttls(options.prefix, files, values, session.json);
     const int status = writer.apply(counts_of(plan.changes), plan.untouched);
     const bool has_drift = status == exit_done && options.dry_run && !plan.changes.empty();
@@ -276,7 +276,7 @@ int sync_folder(const FolderOptions& options, FolderFiles settings,
     SyncPlan plan(options, files, values);
     if (options.file.empty()) {
         hide_ignored_by_git(options, files, plan);
-    } else {
+    } else if (session.shows_values) {
         hide_ignored_settings(options, plan);
     }
     return apply_sync_plan(plan, files, values, writing, session);

@@ -70,7 +70,7 @@ std::string revert_line(const Session& session, std::string_view first, std::str
 class PlanRun {
  public:
     PlanRun(const plan::Request& request, const PlanOptions& options, Session& session)
-        : request_(request), options_(options), session_(session), changes_(options, session) {}
+        : request_(request), options_(options), session_(session), changes_(session) {}
 
     int run();
 

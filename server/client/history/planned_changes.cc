@@ -115,12 +115,13 @@ void PlannedChanges::add_change(const plan::Item& item) {
     }
 }
 
-void PlannedChanges::show(const FileChange& change, std::string_view source) {
+void PlannedChanges::show(FileChange change, std::string_view source) {
     totals_.changes.add(change);
     // A secret stays hidden if its copy has a harmless name.
-    const bool has_diff = !options_.keys_only && !session_.json;
-    const bool is_secret_copy = has_diff && is_secret(source, change.after.value_or(""));
-    text_.append(change_text(session_, "", "", change, has_diff && !is_secret_copy));
+    const bool is_secret_copy =
+        session_.shows_values && !session_.json && is_secret(source, change.after.value_or(""));
+    change.hides_content = change.hides_content || is_secret_copy;
+    text_.append(change_text(session_, "", "", change));
     if (is_secret_copy) {
         text_.append(value_diff(source, change.before.value_or(""), change.after.value_or("")));
     }

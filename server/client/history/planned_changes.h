@@ -40,8 +40,7 @@ class PlannedChanges {
         }
     };
 
-    PlannedChanges(const PlanOptions& options, Session& session)
-        : options_(options), session_(session) {}
+    explicit PlannedChanges(Session& session) : session_(session) {}
 
     // Takes the items in the order of their names.
     void add(const plan::Item& item);
@@ -63,11 +62,10 @@ class PlannedChanges {
     void add_change(const plan::Item& item);
     void add_left_out(const plan::Item& item);
     void add_conflict(const plan::Item& item);
-    void show(const FileChange& change, std::string_view source);
+    void show(FileChange change, std::string_view source);
     void keep(const BatchOperation& operation, std::int64_t expire_ns);
     BatchOperation operation_at(std::size_t position, bool has_checks);
 
-    const PlanOptions& options_;
     Session& session_;
     Totals totals_;
     importing::Spool text_;  // to print

@@ -9,6 +9,7 @@
 #include <boost/algorithm/string/case_conv.hpp>
 #include <boost/algorithm/string/predicate.hpp>
 #include <spdlog/fmt/fmt.h>
+#include <unistd.h>
 
 #include "server/base/nearest_word.h"
 #include "server/base/printable.h"
@@ -17,6 +18,7 @@
 #include "server/client/import/export_signs.h"
 #include "server/client/import/input.h"
 #include "server/client/import/json_reader.h"
+#include "server/client/terminal/output.h"
 
 namespace cairn::client::importing {
 namespace {
@@ -35,14 +37,19 @@ bool is_one_of(std::string_view word, std::initializer_list<std::string_view> wo
                               report.source(), kind, whole_file_advice));
 }
 
+// The guess can be wrong, and `message` is then a value.
+std::string error_message_text(std::string_view message) {
+    const std::string text = "is an error message, not an export";
+    return is_screen(STDERR_FILENO) ? text + ": " + server::printable(message) : text;
+}
+
 // `key` is in lower case. Both texts are JSON.
 void refuse_other_response(std::string_view key, std::string_view value,
                            const InputReport& report) {
     if (is_one_of(key, {"\"error\"", "\"errors\"", "\"errorcode\"", "\"detail\""})) {
         constexpr std::size_t shown_bytes_max = 300;
-        throw Failure(fmt::format(
-            "{} is an error message, not an export: {}; if it has settings, add --format json",
-            report.source(), server::printable(value.substr(0, shown_bytes_max))));
+        throw Failure(fmt::format("{} {}; if it has settings, add --format json", report.source(),
+                                  error_message_text(value.substr(0, shown_bytes_max))));
     }
     if (is_one_of(key, {"\"cluster_id\"", "\"raft_term\""}) ||
         (key == "\"status\"" && value.find("\"cluster_id\"") != std::string_view::npos)) {
@@ -154,7 +161,7 @@ void refuse_other_output(const Spool& text, bool may_be_properties, const InputR
     } else if (!may_be_properties &&
                (start.starts_with("Error: ") ||
                 starts_with_any({"error! ", "curl: (", "cairn: ", "error querying consul"}))) {
-        meaning = "is an error message, not an export: " + server::printable(start);
+        meaning = error_message_text(start);
     } else if (!may_be_properties && lower.size() > 1 && lower[0] == '/' && lower[1] != '/' &&
                lower[1] != '*' && line.find_first_of("=: \t") == std::string::npos) {
         meaning =

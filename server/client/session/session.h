@@ -17,6 +17,8 @@ struct Session {
     Connection connection;
     Endpoints endpoints;
     bool json = false;  // the output is for programs
+    // Whether the text of a command that writes may have values. ClusterCommand decides that.
+    bool shows_values = false;
 };
 
 // Ends a command because a request has failed.

@@ -4,6 +4,7 @@
 #include <array>
 #include <cerrno>
 #include <cstdio>
+#include <cstdlib>
 #include <cstring>
 #include <iostream>
 #include <optional>
@@ -85,6 +86,17 @@ void make_new_output_private() {
     }
 }
 
+void make_created_output_private() {
+    // Emptying an existing file sets the time of its last change, but not that of its creation.
+    struct statx status{};
+    if (::statx(STDOUT_FILENO, "", AT_EMPTY_PATH, STATX_BTIME | STATX_CTIME, &status) == 0 &&
+        (status.stx_mask & STATX_BTIME) != 0 &&
+        status.stx_btime.tv_sec == status.stx_ctime.tv_sec &&
+        status.stx_btime.tv_nsec == status.stx_ctime.tv_nsec) {
+        make_new_output_private();
+    }
+}
+
 bool is_standard_output(const std::string& path) {
     struct stat named{};
     struct stat standard{};
@@ -110,6 +122,12 @@ bool write_whole(int descriptor, std::string_view bytes) {
 
 bool is_terminal() {
     return isatty(STDOUT_FILENO) == 1;
+}
+
+bool is_screen(int stream) {
+    const char* const variable = std::getenv("CI");  // NOLINT(concurrency-mt-unsafe)
+    const std::string_view ci = variable == nullptr ? "" : variable;
+    return ::isatty(stream) == 1 && (ci.empty() || ci == "false" || ci == "0");
 }
 
 bool print(std::string_view text) {
@@ -142,8 +160,9 @@ bool overwrite_file(int descriptor, std::string_view bytes) {
            (status.st_size <= std::ssize(bytes) || ::ftruncate(descriptor, std::ssize(bytes)) == 0);
 }
 
-std::string write_file(const std::string& path, std::string_view bytes) {
-    Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_NOCTTY | O_CLOEXEC, 0666));
+std::string write_file(const std::string& path, std::string_view bytes, bool uses_umask) {
+    Descriptor file(
+        ::open(path.c_str(), O_WRONLY | O_CREAT | O_NOCTTY | O_CLOEXEC, new_file_mode(uses_umask)));
     const bool is_written = file.is_open() && overwrite_file(file.get(), bytes) && file.close();
     return is_written ? "" : system_error(path);
 }

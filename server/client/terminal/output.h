@@ -8,6 +8,8 @@
 #include <string>
 #include <string_view>
 
+#include <sys/types.h>
+
 #include "server/base/parse_result.h"
 #include "server/client/api/exit_status.h"
 
@@ -19,9 +21,15 @@ void reserve_standard_streams();
 
 bool is_terminal();
 
+// Whether only a person sees what goes to this standard stream, so that it may show values that
+// nobody has asked for. Anything else is a log, and so is the terminal of a CI job.
+bool is_screen(int stream);
+
 // If standard output is an empty file, as after `> FILE`, only its owner can read it from now on.
 // Complains if that fails.
 void make_new_output_private();
+// The same, but only if the redirection has created the file. An existing file keeps its mode.
+void make_created_output_private();
 
 // "-", or another name for it, such as /dev/stdout.
 bool is_standard_output(const std::string& path);
@@ -50,9 +58,14 @@ bool write_whole(int descriptor, std::string_view bytes);
 // the old content stays. False, with errno, if it failed.
 bool overwrite_file(int descriptor, std::string_view bytes);
 
+// The mode for a new file with values. Only its owner can read it, unless the umask is to decide.
+constexpr mode_t new_file_mode(bool uses_umask) {
+    return uses_umask ? 0666 : 0600;
+}
+
 // Writes into the file, whatever its kind, so that it keeps its permissions and links. Returns an
 // empty string, or what failed.
-std::string write_file(const std::string& path, std::string_view bytes);
+std::string write_file(const std::string& path, std::string_view bytes, bool uses_umask = false);
 
 // The most that a command can send as one value, with this machine's memory.
 std::size_t sendable_bytes_max();

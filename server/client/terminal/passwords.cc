@@ -1,5 +1,6 @@
 // Finds passwords inside of texts. It uses no std::regex, which overflows the stack on long ones.
 #include <algorithm>
+#include <array>
 #include <cctype>
 
 #include <boost/algorithm/string/predicate.hpp>
@@ -8,6 +9,55 @@
 
 namespace cairn::client {
 namespace {
+
+// A key or token that its issuer has made recognizable. Letters, digits and `punctuation` follow
+// its `start`. A start that ordinary words have too needs the usual length.
+struct KnownForm {
+    std::string_view start;
+    std::string_view punctuation;
+    std::size_t rest_bytes_min;
+};
+
+constexpr auto known_forms = std::to_array<KnownForm>({
+    // Cairn
+    {"cairn_", "_-", 43},
+    {"cairn_user.", "_-", 43},
+    // JWT
+    {"eyJ", "._-+/=", 20},
+    // Stripe
+    {"sk_live_", "_", 8},
+    {"sk_test_", "_", 8},
+    {"rk_live_", "_", 8},
+    {"rk_test_", "_", 8},
+    {"whsec_", "_", 8},
+    // GitHub and GitLab
+    {"ghp_", "_", 8},
+    {"gho_", "_", 8},
+    {"ghu_", "_", 8},
+    {"ghs_", "_", 8},
+    {"ghr_", "_", 8},
+    {"github_pat_", "_", 8},
+    {"glpat-", "._-", 8},
+    // Slack and Discord
+    {"xoxb-", "-", 8},
+    {"xoxp-", "-", 8},
+    {"xapp-", "-", 8},
+    {"hooks.slack.com", "/\\_-", 12},
+    {"discord.com/api/webhooks", "/_-", 8},
+    // AWS and Google
+    {"AKIA", "", 16},
+    {"ASIA", "", 16},
+    {"AIza", "_-", 35},
+    {"GOCSPX-", "_-", 8},
+    // OpenAI and Anthropic
+    {"sk-", "_-", 32},
+    // npm, PyPI, SendGrid, Vault and age
+    {"npm_", "", 36},
+    {"pypi-AgE", "_-", 8},
+    {"SG.", "._-", 60},
+    {"hvs.", "_-", 24},
+    {"AGE-SECRET-KEY-", "", 8},
+});
 
 class PasswordFinder {
  public:
@@ -26,6 +76,12 @@ class PasswordFinder {
         for (std::size_t at = 0; (at = text_.find('<', at)) != none;) {
             at = add_xml_setting(at + 1);
         }
+        for (std::size_t at = 0; at < text_.size();) {
+            at = starts_word(at) ? add_known_form(at) : at + 1;
+        }
+        for (std::size_t at = 0; (at = text_.find(pem_begin, at)) != none;) {
+            at = add_private_key(at + pem_begin.size());
+        }
         return std::move(ranges_);
     }
 
@@ -33,6 +89,8 @@ class PasswordFinder {
     static constexpr std::size_t none = std::string_view::npos;
     static constexpr std::string_view spaces = " \t\r\n";
     static constexpr std::string_view address_ends = " \t\r\n\"";
+
+    static constexpr std::string_view pem_begin = "-----BEGIN ";
 
     static bool is_in_name(unsigned char letter) {
         return std::isalnum(letter) != 0 || letter == '_' || letter == '.' || letter == '-';
@@ -57,6 +115,46 @@ class PasswordFinder {
             !part.empty()) {
             ranges_.push_back({begin, begin + part.size()});
         }
+    }
+
+    bool is_alphanumeric(std::size_t at) const {
+        return at < text_.size() && std::isalnum(static_cast<unsigned char>(text_[at])) != 0;
+    }
+
+    // A word can also follow an escape such as \n.
+    bool starts_word(std::size_t at) const {
+        return is_alphanumeric(at) &&
+               (at == 0 || !is_alphanumeric(at - 1) || (at > 1 && text_[at - 2] == '\\'));
+    }
+
+    // Returns where the search goes on.
+    std::size_t add_known_form(std::size_t begin) {
+        for (const auto& [start, punctuation, rest_bytes_min] : known_forms) {
+            if (start.front() != text_[begin] || !from(begin).starts_with(start)) {
+                continue;
+            }
+            std::size_t end = begin + start.size();
+            while (is_alphanumeric(end) || is_any(punctuation, end)) {
+                ++end;
+            }
+            if (end - begin >= start.size() + rest_bytes_min) {
+                ranges_.push_back({begin, end});
+                return end;
+            }
+        }
+        return begin + 1;
+    }
+
+    // `label` is after the "BEGIN" of a PEM block. Returns where the search goes on.
+    std::size_t add_private_key(std::size_t label) {
+        const std::size_t dashes = until("-", label);
+        if (text_.substr(label, dashes - label).find("PRIVATE KEY") == none) {
+            return label;
+        }
+        const std::size_t begin = after("-", dashes);
+        const std::size_t end = std::min(text_.find("-----END ", begin), text_.size());
+        add(text_.substr(begin, end - begin));
+        return end;
     }
 
     // `word` can have several URLs, whose slashes JSON may have escaped.

@@ -109,9 +109,9 @@ bool is_secret_name(std::string_view name) {
            (words.ends_with("pass ") &&
             !ends_with_phrase(words, {"bypass ", "compass ", "overpass ", "lowpass ", "highpass ",
                                       "multipass "})) ||
-           ends_with_phrase(
-               words, {"pw ", " auth ", " id rsa ", " id ecdsa ", " id ed 25519 ", " database url ",
-                       " database uri ", " db url ", " db uri ", " connection string "});
+           ends_with_phrase(words, {"pw ", " auth ", " id rsa ", " id ecdsa ", " id ed 25519 ",
+                                    " database url ", " database uri ", " db url ", " db uri ",
+                                    " connection string ", " salt ", " webhook url "});
 }
 
 bool is_secret(std::string_view name, std::string_view bytes) {
@@ -123,6 +123,11 @@ bool is_secret(std::string_view name, std::string_view bytes) {
 std::vector<SecretRange> find_secrets(std::string_view name, std::string_view bytes) {
     return is_secret(name, bytes) ? std::vector<SecretRange>{{0, bytes.size()}}
                                   : find_passwords(bytes);
+}
+
+std::string masked_value(std::string_view name, std::string_view bytes) {
+    std::set<std::string_view> found;
+    return with_masks({bytes, find_secrets(name, bytes)}, {}, found);
 }
 
 std::string masked_diff(const SecretText& before, const SecretText& after) {

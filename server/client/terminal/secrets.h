@@ -26,11 +26,15 @@ bool is_secret_name(std::string_view name);
 // Whether the whole value is hidden. A flag such as flags/reset-password is no secret.
 bool is_secret(std::string_view name, std::string_view bytes);
 
-// Finds the passwords in URLs, connection strings, JSON, YAML and XML, in linear time.
+// Finds the passwords in URLs, connection strings, JSON, YAML and XML, and well-known forms of keys
+// and tokens, in linear time.
 std::vector<SecretRange> find_passwords(std::string_view text);
 
 // Returns the whole value if its name promises a secret, or else its passwords.
 std::vector<SecretRange> find_secrets(std::string_view name, std::string_view bytes);
+
+// Returns the value with a mask for each secret.
+std::string masked_value(std::string_view name, std::string_view bytes);
 
 // Returns a line_diff() with a mask for each secret, which says if the secret has changed.
 std::string masked_diff(const SecretText& before, const SecretText& after);

@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/printable.h"
+#include "server/client/terminal/secrets.h"
 #include "server/client/terminal/text.h"
 
 namespace cairn::client {
@@ -30,12 +31,19 @@ std::string list_text(const Json& values, bool with_header) {
     return table(rows);
 }
 
-std::string put_text(const Response<WrittenValue>& written, bool is_update) {
+std::string previous_text(std::string_view name, std::uint64_t index, std::string_view bytes,
+                          bool shows_value) {
+    return shows_value ? fmt::format("previous value (index {}): {}", index,
+                                     shown_bytes(masked_value(name, bytes)))
+                       : fmt::format("previous index {}", index);
+}
+
+std::string put_text(const Response<WrittenValue>& written, bool is_update, bool shows_value) {
     const std::string name = server::printable(written->name);
     if (is_update) {
-        return fmt::format("updated {} at index {}; previous value (index {}): {}\n", name,
-                           written->index, written->previous.index,
-                           shown_bytes(written->previous.bytes));
+        return fmt::format("updated {} at index {}; {}\n", name, written->index,
+                           previous_text(written->name, written->previous.index,
+                                         written->previous.bytes, shows_value));
     }
     return fmt::format("{} {} at index {}\n", written.asked.reply.status == 201 ? "created" : "set",
                        name, written->index);

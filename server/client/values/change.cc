@@ -19,7 +19,7 @@ std::string_view kind_of(const FileChange& change) {
 }  // namespace
 
 std::string change_text(const Session& session, const std::string& prefix,
-                        const std::string& folder, const FileChange& change, bool with_diff) {
+                        const std::string& folder, const FileChange& change) {
     if (session.json) {
         Json line{{"change", kind_of(change)}};
         set_bytes(line, "name", prefix + change.rest);
@@ -27,16 +27,16 @@ std::string change_text(const Session& session, const std::string& prefix,
     }
     return fmt::format("{} {}{}\n{}", kind_of(change), server::printable(folder + change.rest),
                        change.note,
-                       with_diff && !change.hides_content
+                       session.shows_values && !change.hides_content
                            ? value_diff(prefix + change.rest, change.before.value_or(""),
                                         change.after.value_or(""))
                            : "");
 }
 
 void print_changes(const Session& session, const std::string& prefix, const std::string& folder,
-                   std::span<const FileChange> changes, bool with_diff) {
+                   std::span<const FileChange> changes) {
     for (const FileChange& change : changes) {
-        print_or_throw(change_text(session, prefix, folder, change, with_diff));
+        print_or_throw(change_text(session, prefix, folder, change));
     }
 }
 

@@ -42,14 +42,14 @@ struct Untouched {
     std::size_t left_out = 0;          // what a plan skips, such as locks
 };
 
-// A line with `folder` before the path, or in JSON `prefix`. With `with_diff`, the changed lines
-// follow.
+// A line with `folder` before the path, or in JSON `prefix`. If the session shows values, the
+// changed lines follow.
 std::string change_text(const Session& session, const std::string& prefix,
-                        const std::string& folder, const FileChange& change, bool with_diff);
+                        const std::string& folder, const FileChange& change);
 
 // Prints change_text() for each. Throws Failure if printing fails.
 void print_changes(const Session& session, const std::string& prefix, const std::string& folder,
-                   std::span<const FileChange> changes, bool with_diff);
+                   std::span<const FileChange> changes);
 
 // Prints the numbers, and the `indexes` of the writes. Returns the exit status.
 int print_summary(const Session& session, bool is_dry_run, ChangeCounts changes,

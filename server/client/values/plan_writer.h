@@ -26,9 +26,8 @@ BatchOperation planned_operation(std::string name, const StoredValue* stored,
 struct PlanOptions {
     std::string prefix;  // all names start with it
     bool dry_run = false;
-    bool atomic = false;     // refuses a plan that needs several transactions
-    bool keys_only = false;  // the output has no values
-    std::string comment;     // of every transaction
+    bool atomic = false;  // refuses a plan that needs several transactions
+    std::string comment;  // of every transaction
 };
 
 class PlanWriter {

@@ -100,7 +100,7 @@ def test_names_and_values(cluster, name):
     side_by_side(*(lambda part=part: store(list(values.items())[part::4]) for part in range(4)))
     listed = map(json.loads, done(cairn(ports, "export", f"{name}/")).splitlines())
     assert {bytes_of(entry, "name"): bytes_of(entry, "value") for entry in listed} == values
-    refused(cairn(ports, "set", name, "-hello"), "-hello", status=2)
+    refused(cairn(ports, "set", name, "-hello"), "-- before one that starts with a dash", status=2)
     for word, encoded in (("++", b"%2B%2B"), ("[a,b]", b"%5Ba%2Cb%5D"), ("get", b"get"), ("{}", b"%7B%7D")):
         assert b"prefix=" + encoded + b"&" in done(cairn(ports, "list", word, "--curl")), word
 

@@ -78,7 +78,7 @@ def test_values_from_first_to_last(cluster, name):
     for consistency in ("linearizable", "local"):
         got = done(cairn(ports, "get", name, "--consistency", consistency, "--min-index", str(updated["index"])))
         assert got == b"three", got
-    deleted = done(cairn(ports, "delete", name, "--index", str(updated["index"])))
+    deleted = done(cairn(ports, "delete", name, "--index", str(updated["index"]), "--diff"))
     assert deleted == f"deleted {name}; previous value (index {updated['index']}): three\n".encode(), deleted
 
 
@@ -211,7 +211,7 @@ def test_a_write_whose_answer_is_lost_is_done_once(cluster, name):
                 ports, "update", value, "y", "--index", str(before["index"]), "--json")))
             assert after["prev_value"]["value"] == "x", after
             assert done(cairn(ports, "get", value)) == b"y"
-            assert done(cairn(ports, "delete", value)).endswith(b": y\n")
+            assert done(cairn(ports, "delete", value, "--diff")).endswith(b": y\n")
             assert cutting.asked == 5, cutting.asked
         finally:
             cutting.close()

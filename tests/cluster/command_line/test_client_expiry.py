@@ -43,9 +43,15 @@ def test_rewriting_keeps_expiry_and_lease(cluster, name, directory):
     restore = ("history", tied, "--restore", str(before["index"]))
     done(cairn(ports, *restore, "--keep-expiry"), 3)
     restored = cairn(ports, *restore)
-    assert restored.returncode == 0 and b"no expiry and no lease" in restored.stderr, restored
+    assert restored.returncode == 1 and b"--permanent" in restored.stderr and client.get(tied).status == 404, restored
+    done(cairn(ports, *restore, "--permanent"))
+    assert not {"expire", "lease"} & set(client.get(tied).json)
     done(cairn(ports, *restore, "--ttl", "1h"))
     assert "expire" in client.get(tied).json
+    # A permanent version needs no option.
+    index = client.put(f"{name}/plain", "x").json["index"]
+    assert client.delete(f"{name}/plain").status == 200
+    done(cairn(ports, "history", f"{name}/plain", "--restore", str(index)))
 
 
 def test_import_ties_values_in_any_order(cluster, name):

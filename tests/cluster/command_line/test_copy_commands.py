@@ -24,7 +24,7 @@ def test_copy_a_folder(cluster, name):
     for planner, ports in each_planner(cluster):
         folder = f"{name}/{planner}"
         before, words = prepare_folders(client, folder), ("copy", f"{folder}/a", f"{folder}/b")
-        *lines, left_out, summary = lines_of(cairn(ports, *words, "--dry-run"), folder)
+        *lines, left_out, summary = lines_of(cairn(ports, *words, "--dry-run", "--diff"), folder)
         assert lines == ["create b/new", "  + 1"] and left_out.startswith("left out b/other ("), (lines, left_out)
         assert summary == "would create 1, update 0, delete 0; 1 unchanged; 1 left out"
         assert plans.contents(client, f"{folder}/") == before
@@ -45,7 +45,7 @@ def test_rename_a_folder(cluster, name):
         refused(result, f'"{folder}/b/other" ', "nothing was changed", "add --overwrite", status=4)
         assert result.stdout == b"" and plans.contents(client, f"{folder}/") == before
         assert json.loads(cairn(ports, *words, "--json").stdout)["change"] == "conflict"
-        result = cairn(ports, *words, "--overwrite")
+        result = cairn(ports, *words, "--overwrite", "--diff")
         assert lines_of(result, folder) == [
             "create b/new", "  + 1", "delete a/new", "update b/other", "  - 2", "  + 1", "delete a/other", "delete a/same",
             f"created 1, updated 1, deleted 3 at index {last_index(result)}; 1 unchanged"]
@@ -104,7 +104,7 @@ def test_any_bytes_are_copied_and_secrets_stay_hidden(cluster, name):
     for planner, ports in each_planner(cluster):
         assert b"\x1b" not in done(cairn(ports, "copy", f"{name}/{odd}", f"{name}/{planner}{odd}"))
         assert done(cairn(ports_of(cluster), "get", f"{name}/{planner}{odd}/{odd}")) == ALL_BYTES
-        assert b"hunter2" not in done(cairn(ports, "copy", f"{name}/password", f"{name}/{planner}"))
+        assert b"hunter2" not in done(cairn(ports, "copy", f"{name}/password", f"{name}/{planner}", "--diff"))
 
 
 def test_steps_keep_a_value_and_its_source_together(cluster, name):

@@ -196,7 +196,7 @@ def test_a_dry_run_shows_masked_lines(cluster, directory, name):
     text = "secrets:\n  db: hunter1\nport: 1\nenv:\n- name: DB_PW\n  value: hunter2\nsize: 1\n# url: u:hunter3@db\n"
     folder.sync("a.yaml", text)
     folder.change({"port": "2", "size": "2", "secrets/db": "hunter4"})
-    output = folder.cairn("export", name, "--output", folder.home / "a.yaml", "--dry-run", status=4)
+    output = folder.cairn("export", name, "--output", folder.home / "a.yaml", "--dry-run", "--diff", status=4)
     assert "- port: 1" in output and "+ port: 2" in output and "+   db: •••(new)" in output, output
     assert "hunter" not in output, output
     lines = folder.cairn("export", name, "--output", folder.home / "a.yaml", "--dry-run", "--json", status=4).splitlines()
@@ -206,7 +206,7 @@ def test_a_dry_run_shows_masked_lines(cluster, directory, name):
         folder.sync(file, text, "--prune")
         folder.change({"pw": "hunter2", "redisAuth": "hunter3"})
         output = folder.cairn("export", name, "-o", folder.home / file, "--defaults", f"{name}-secrets", "--dry-run",
-                              status=4)
+                              "--diff", status=4)
         assert "stripe" in output.lower() and "hunter" not in output, output
 
 
@@ -219,7 +219,7 @@ def test_a_dry_run_masks_aliases_and_keys_in_lists(cluster, directory, name):
                          ("z: 1\napi_tokens:\n- hunter1: admin\n", {"api_tokens": '[{"hunter2":"admin"}]'})):
         folder.sync("a.yaml", text + "host: one\n", "--prune")
         folder.change(change | {"host": "two"})
-        output = folder.cairn("export", name, "--output", folder.home / "a.yaml", "--dry-run", status=4)
+        output = folder.cairn("export", name, "--output", folder.home / "a.yaml", "--dry-run", "--diff", status=4)
         assert "+ host: two" in output and "hunter" not in output, output
 
 
@@ -231,7 +231,7 @@ def test_a_dry_run_hides_a_file_that_git_ignores(cluster, directory, name):
     (folder.home / "link.yaml").symlink_to("local.yaml")
     folder.change({"stripe": "hunter2"})
     for file in ("local.yaml", "link.yaml"):
-        output = folder.cairn("export", name, "--output", folder.home / file, "--dry-run", status=4)
+        output = folder.cairn("export", name, "--output", folder.home / file, "--dry-run", "--diff", status=4)
         assert "git ignores" in output and "hunter" not in output, output
     folder.cairn("export", name, "--output", folder.home / "link.yaml")
     assert (folder.home / "local.yaml").read_text() == "stripe: hunter2 # live\n"

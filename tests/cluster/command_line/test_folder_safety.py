@@ -221,7 +221,7 @@ def test_what_git_ignores_is_not_printed(cluster, name, directory):
     git(directory, "init", "-q")
     git(directory, "add", "-f", "conf/tracked.local")
     put_all(client, name, {"old.local": "hunter2"})
-    sync = ("sync", f"{directory}/conf", name, "--prune")
+    sync = ("sync", f"{directory}/conf", name, "--prune", "--diff")
     without_git = cairn(ports, *sync, "--dry-run", environment={"PATH": "/none"})
     result = cairn(ports, *sync)
     for each in (without_git, result):
@@ -286,7 +286,7 @@ def test_the_diff_shows_every_change(cluster, name, directory):
              ("a b", "a\u00a0b", ("a\\u00a0b",)), ("a\tb", "a\\tb", ("- a\\tb", "+ a\\\\tb")), ("\0ab", "\0ac", ("byte 3",))]
     for before, after, shown in cases:
         put_all(client, name, {"a": before})
-        diff = cairn(ports, "sync", fill(directory, {"a": after.encode()}), name, "--dry-run").stdout.decode()
+        diff = cairn(ports, "sync", fill(directory, {"a": after.encode()}), name, "--dry-run", "--diff").stdout.decode()
         assert all(part in diff for part in shown) and len(diff) < 2000, diff
 
 

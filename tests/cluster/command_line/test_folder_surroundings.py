@@ -38,12 +38,12 @@ def test_nested_repositories_hide_no_ignore_rule(cluster: harness.Cluster, name:
         echo hunter2 | tee sub/.env sub/new.key nested/own gone/.env vault/tracked.key""")
     listed = '".env", "gone/.env", "nested/own", "sub/.env", "sub/new.key", "vault/tracked.key", but'
     for more in ({}, {"GIT_DIR": f"{directory}/top/sub/.git"}, {"GIT_LITERAL_PATHSPECS": "1"}):
-        result = cairn(cluster, "sync", f"{directory}/top", name, "--dry-run", **user, **more)
+        result = cairn(cluster, "sync", f"{directory}/top", name, "--dry-run", "--diff", **user, **more)
         assert listed in result.stderr and "can't check" not in result.stderr, result
         # A tracked file has a diff, which is masked because of its name.
         assert "hunter2" not in result.stdout and "sub/tracked.key\n  + •" in result.stdout, result
         assert "vault/tracked.key\n  +" not in result.stdout and "new.key\n  +" not in result.stdout, result
-    above = cairn(cluster, "sync", directory, name, "--dry-run", **user)
+    above = cairn(cluster, "sync", directory, name, "--dry-run", "--diff", **user)
     assert '"top/.env"' in above.stderr and "hunter2" not in above.stdout, above
 
 
@@ -53,7 +53,7 @@ def test_a_failure_of_git_is_reported(cluster: harness.Cluster, name: str, direc
             ("rm -rf .git; echo 'gitdir: ../moved' > .git", {}))):
         home = f"{directory}/{number}"
         os.mkdir(home)
-        result = cairn(cluster, "sync", f"{home}/top", f"{name}/{number}", **make_repository(home, script), **more)
+        result = cairn(cluster, "sync", f"{home}/top", f"{name}/{number}", "--diff", **make_repository(home, script), **more)
         assert "can't check all ignore rules" in result.stderr and 'git ignores ".env"' in result.stderr, result
         assert result.returncode == 0 and "hunter2" not in result.stdout and "+ shown" in result.stdout, result
 

@@ -93,7 +93,7 @@ def test_diffs_hide_what_the_dashboard_hides(make_cluster, directory):
     examples = json.loads((EXAMPLES / "secrets.json").read_text())
 
     def shown(values):
-        output = folder.sync("a.json", json.dumps(values, indent=1), "--dry-run", status=4)
+        output = folder.sync("a.json", json.dumps(values, indent=1), "--dry-run", "--diff", status=4)
         return "\n".join(re.findall(r"(?m)^  \+ (.*)", output)).replace("\\r", "\r")
 
     assert "hunter2" not in shown(dict.fromkeys(examples["secret_names"], "hunter2"))
@@ -105,8 +105,8 @@ def test_diffs_hide_what_the_dashboard_hides(make_cluster, directory):
         assert shown({"a": "=" + part * (200_000 // len(part)) + "@"})
     for password in ("hunter2", "hunter3"):
         folder.change({"dbpass": password, "url": f"u:{password}@db"})
-    for output in (folder.sync("a.yaml", "a: 1", "--prune", "--dry-run", status=4), folder.cairn("changes", "--diff"),
-                   folder.cairn("undo", "--last", "--dry-run"),
+    for output in (folder.sync("a.yaml", "a: 1", "--prune", "--dry-run", "--diff", status=4),
+                   folder.cairn("changes", "--diff"), folder.cairn("undo", "--last", "--dry-run", "--diff"),
                    folder.cairn("import", "--replace", "--dry-run", "--prefix", "app", stdin=b"dbpass=hunter4\nurl=a")):
         assert "url" in output and "hunter" not in output, output
 

@@ -45,7 +45,7 @@ def test_a_file_is_synced_with_its_removals(cluster, directory, name):
     folder.sync("app.yaml", "debug: true\ndb: {host: a}\n")
     folder.client.put(f"{name}/locks/a", "held")
     assert f"delete {name}/debug" in folder.sync("app.yaml", "db: {host: b}", "--prune", "--dry-run", status=4)
-    assert "+ b" in folder.sync("app.yaml", "db: {host: b}\nlocks: {b: 1}", "--prune", "--exclude", "locks/")
+    assert "+ b" in folder.sync("app.yaml", "db: {host: b}\nlocks: {b: 1}", "--prune", "--exclude", "locks/", "--diff")
     assert folder.values() == {"db/host": "b", "locks/a": "held"}
     for pattern, meant in (("locks/,db/", "locks/ --exclude db/"), ("db.host", "db/host"), (f"{name}/locks/", "/locks/")):
         assert f"write --exclude {meant}" in folder.sync("app.yaml", "a: 1", "--prune", "--exclude", pattern, status=2)
@@ -60,7 +60,7 @@ def test_a_file_is_synced_with_its_removals(cluster, directory, name):
     folder.cairn("sync", directory, name, "--profile", "prod", status=2)
     subprocess.run(["git", "init", "-q", directory], check=True)
     (folder.home / ".gitignore").write_text(".env\n")
-    assert "hunter2" not in folder.sync(".env", "A=hunter2") and folder.values() == {"A": "hunter2"}
+    assert "hunter2" not in folder.sync(".env", "A=hunter2", "--diff") and folder.values() == {"A": "hunter2"}
 
 
 def test_documents_apply_by_profile(cluster, directory, name):

@@ -29,7 +29,7 @@ def test_only_differences_are_written_in_one_transaction(cluster, name, director
     changed = lines.replace("line 1\n", "").replace("line 15", "\x1b[2J")
     fill(directory, {"db/host": b"db1", "conf": changed.encode(), "new": b"\0"})
     assert b"db1" not in cairn(ports, "sync", directory, name, "--dry-run", "--keys-only").stdout
-    shown = done(cairn(ports, "sync", directory, name, "--prune")).decode().replace(f"{name}/", "")
+    shown = done(cairn(ports, "sync", directory, name, "--prune", "--diff")).decode().replace(f"{name}/", "")
     after = stored(ports, name)
     index = after["new"]["index"]
     assert shown.splitlines() == [

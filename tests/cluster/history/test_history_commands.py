@@ -119,10 +119,10 @@ def test_undo_can_be_undone(cluster, name):
     client.put(f"{name}/ab", "later")
     after = stored(ports, name)
     difference = ["update a", "  - 2", "  + 1", "create b", "  + 1", "delete c", "  - 2"]
-    assert lines_of(cairn(ports, "undo", str(index), "--dry-run"), name) == [
+    assert lines_of(cairn(ports, "undo", str(index), "--dry-run", "--diff"), name) == [
         *difference, "would create 1, update 1, delete 1; 1 unchanged"]
     assert stored(ports, name) == after
-    result = cairn(ports, "undo", str(index))
+    result = cairn(ports, "undo", str(index), "--diff")
     undone = last_index(result)
     assert lines_of(result, name) == [*difference, f"created 1, updated 1, deleted 1 at index {undone}; 1 unchanged"]
     assert contents(ports, name) == {"a": "1", "ab": "later", "b": "1", "same": "1"}

@@ -7,6 +7,27 @@ export type Range = [number, number];
 const spaces = " \t\r\n";
 const address_ends = ' \t\r\n"';
 
+const pem_begin = "-----BEGIN ";
+
+/** How a key or token starts, the punctuation that can follow among letters and digits, and the rest's shortest length. */
+const known_forms: [string, string, number][] = [
+  ["cairn_", "_-", 43], ["cairn_user.", "_-", 43],
+  ["eyJ", "._-+/=", 20],
+  ["sk_live_", "_", 8], ["sk_test_", "_", 8], ["rk_live_", "_", 8], ["rk_test_", "_", 8], ["whsec_", "_", 8],
+  ["ghp_", "_", 8], ["gho_", "_", 8], ["ghu_", "_", 8], ["ghs_", "_", 8], ["ghr_", "_", 8], ["github_pat_", "_", 8],
+  ["glpat-", "._-", 8],
+  ["xoxb-", "-", 8], ["xoxp-", "-", 8], ["xapp-", "-", 8], ["hooks.slack.com", "/\\_-", 12],
+  ["discord.com/api/webhooks", "/_-", 8],
+  ["AKIA", "", 16], ["ASIA", "", 16], ["AIza", "_-", 35], ["GOCSPX-", "_-", 8],
+  ["sk-", "_-", 32],
+  ["npm_", "", 36], ["pypi-AgE", "_-", 8], ["SG.", "._-", 60], ["hvs.", "_-", 24], ["AGE-SECRET-KEY-", "", 8],
+];
+// A word can also follow an escape such as \n.
+const known_start = new RegExp(
+  `(?<=^|[^A-Za-z0-9]|\\\\.)(?:${known_forms.map(([start]) => start.replaceAll(".", "\\.")).join("|")})`,
+  "g",
+);
+
 const nameLength = (text: string) => text.search(/[^\w.-]|$/);
 
 class Scanner {
@@ -248,6 +269,33 @@ function addXmlSetting(scanner: Scanner, begin: number): number {
   return is_secret_element && !tag.endsWith("/") ? addXmlContent(scanner, afterTag(scanner, "<value>", end + 1)) : end;
 }
 
+/** Returns where the search goes on. */
+function addNextKnownForm(scanner: Scanner, from: number): number {
+  const { text } = scanner;
+  known_start.lastIndex = from;
+  const begin = known_start.exec(text)?.index ?? text.length;
+  for (const [start, punctuation, rest_length_min] of known_forms) {
+    if (!text.startsWith(start, begin)) continue;
+    let end = begin + start.length;
+    while (/[A-Za-z0-9]/.test(text.charAt(end)) || scanner.isAny(punctuation, end)) end += 1;
+    if (end - begin < start.length + rest_length_min) continue;
+    scanner.ranges.push([begin, end]);
+    return end;
+  }
+  return begin + 1;
+}
+
+/** `label` is after the "BEGIN" of a PEM block. Returns where the search goes on. */
+function addPrivateKey(scanner: Scanner, label: number): number {
+  const dashes = scanner.until("-", label);
+  if (!scanner.text.slice(label, dashes).includes("PRIVATE KEY")) return label;
+  const begin = scanner.after("-", dashes);
+  const found = scanner.text.indexOf("-----END ", begin);
+  const end = found < 0 ? scanner.text.length : found;
+  if (end > begin) scanner.ranges.push([begin, end]);
+  return end;
+}
+
 /** The ranges are in no order, and can overlap. */
 export function findPasswords(text: string, isSecretName: (name: string) => boolean): Range[] {
   const scanner = new Scanner(text, isSecretName);
@@ -255,5 +303,9 @@ export function findPasswords(text: string, isSecretName: (name: string) => bool
   const keys = /[\w.-]+/g;
   for (let key = keys.exec(text); key; key = keys.exec(text)) keys.lastIndex = addKeyedValue(scanner, key.index, key[0]);
   for (let at = text.indexOf("<"); at >= 0; ) at = text.indexOf("<", addXmlSetting(scanner, at + 1));
+  for (let at = 0; at < text.length; ) at = addNextKnownForm(scanner, at);
+  for (let at = text.indexOf(pem_begin); at >= 0; ) {
+    at = text.indexOf(pem_begin, addPrivateKey(scanner, at + pem_begin.length));
+  }
   return scanner.ranges;
 }

@@ -12,7 +12,7 @@ const secret_words = [
   /(\/ |^)tokens \/|\b(api|access|auth|refresh) tokens\b/,
   /\b(api|access|auth|encryption|license|master|priv|private|signing|ssh|tls) ?keys?\b/,
   /(?<!\b(cache|foreign|partition|primary|public|routing|sort)) key( pem)?$/,
-  /\bid (rsa|ecdsa|ed25519)$|\b(database|db) ur[il]$|\bconnection string$/,
+  /\bid (rsa|ecdsa|ed25519)$|\b(database|db) ur[il]$|\b(connection string|salt|webhook url)$/,
 ];
 // A name such as token_ttl is a setting about a secret. The word before it must be in the same part of the path.
 const setting_ending = /\w (count|enabled|expiry|length|lifetime|limit|timeout|ttl)$/;
@@ -54,9 +54,9 @@ export function hasUnscannedText(value: Bytes | null): boolean {
   return typeof value === "string" ? value.length > scanned_characters_max : value !== null && hasUtf16Mark(value);
 }
 
-/** The first 64 KiB of a text, with a mask for each password in a URL, a connection string, JSON, YAML or XML. Undefined: they have none. */
+/** The first 64 KiB of a text, with a mask for each password and each well-known form of key. Undefined: they have none. */
 export function maskPasswords(value: Bytes | null): string | undefined {
-  if (typeof value !== "string" || !/[:=<@]/.test(value)) return undefined;
+  if (typeof value !== "string") return undefined;
   const text = value.slice(0, scanned_characters_max);
   const masked = withoutPasswords(text);
   return masked === text ? undefined : masked;

@@ -496,10 +496,11 @@ TEST_CASE("client: what writes have done") {
     Response<WrittenValue> written{{.reply = reply(201)}};
     REQUIRE(written->read(
         Json::parse(R"({"name":"a","index":8,"prev_value":{"value":"x","index":7}})")));
-    CHECK(put_text(written, false) == "created a at index 8\n");
+    CHECK(put_text(written, false, true) == "created a at index 8\n");
     written.asked.reply.status = 200;
-    CHECK(put_text(written, false) == "set a at index 8\n");
-    CHECK(put_text(written, true) == "updated a at index 8; previous value (index 7): x\n");
+    CHECK(put_text(written, false, true) == "set a at index 8\n");
+    CHECK(put_text(written, true, true) == "updated a at index 8; previous value (index 7): x\n");
+    CHECK(put_text(written, true, false) == "updated a at index 8; previous index 7\n");
 }
 
 TEST_CASE("client: words are completed from the description of the commands") {
