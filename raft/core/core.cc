@@ -84,6 +84,9 @@ Core::Core(const CoreOptions& options, CoreStart start)
     if (options_.refuse_votes_at_start && hard_state_.term > 0) {
         promise_ticks_left_ = options_.election_timeout_ticks;
     }
+    if (options_.hastens_first_election && is_blank()) {
+        election_elapsed_ = options_.election_timeout_ticks - options_.heartbeat_ticks;
+    }
     if (configuration().voters == std::vector<NodeId>{options_.id} && !configuration().is_joint()) {
         election_elapsed_ = randomized_timeout_;  // the only voter needn't wait for a leader
     }

@@ -46,6 +46,9 @@ struct CoreOptions {
     // Refuse votes for an election timeout after the start, because this node may have made a
     // promise before it. Has no effect on a node that never was in a term.
     bool refuse_votes_at_start = false;
+    // The driver has listened for a leader before it created the group. A node without a term and
+    // a log then needs only a heartbeat interval, and the random part of the timeout, to campaign.
+    bool hastens_first_election = false;
     // The driver exchanges one heartbeat for many groups, see Core::on_shared_heartbeat(). A leader
     // then sends none of its own to members that have everything and reply to the shared one.
     bool shares_heartbeat = false;

@@ -107,8 +107,8 @@ class TransportReceiver {
     // A member lost its data directory and wants to rejoin with a new one. Its messages are refused
     // until it may.
     virtual void on_disk_replaced(NodeId peer, std::uint64_t disk_id) = 0;
-    // The leader of another group with this one's cluster id knows this node with another data
-    // directory: this group was founded by mistake. Repeated while that leader tries to connect.
+    // The leader of another group knows this node with another data directory: this group was
+    // founded by mistake. Repeated while that leader tries to connect.
     virtual void on_claimed(NodeId /*by*/) {}
     // A good moment to act: everything from one read of a socket has been delivered, or a queue
     // that was full has room again.

@@ -129,6 +129,7 @@ std::string encode_hello_reply(const HelloReply& reply) {
     }
     wire.set_empty_disk_id(reply.empty_disk_id);
     wire.set_waits_for_init(reply.waits_for_init);
+    wire.set_awaits_founder(reply.awaits_founder);
     return with_prefix(HandshakeKind::hello_reply, wire.SerializeAsString());
 }
 
@@ -172,6 +173,7 @@ bool decode_hello_reply(std::string_view body, HelloReply& reply) {
     reply.is_retired = wire.has_is_retired() ? std::optional(wire.is_retired()) : std::nullopt;
     reply.empty_disk_id = wire.empty_disk_id();
     reply.waits_for_init = wire.waits_for_init();
+    reply.awaits_founder = wire.awaits_founder();
     reply.text = wire.text();
     reply.http_address = wire.http_address();
     reply.etcd_url = wire.etcd_url();
@@ -216,12 +218,6 @@ HandshakeReason validate_hello(const Hello& hello, const HandshakeExpectation& e
 HelloReply reply_to_hello(const Hello& hello, const HandshakeExpectation& expected,
                           bool is_continued) {
     const bool is_retired = is_continued && is_given_up(hello, expected);
-    if (hello.is_probe) {
-        return {.reason = HandshakeReason::wrong_node,
-                .text = {},
-                .http_address = {},
-                .is_retired = is_retired};
-    }
     HelloReply reply;
     reply.reason = validate_hello(hello, expected);
     reply.text = refusal_text(reply.reason, hello, expected);
@@ -242,6 +238,26 @@ HelloReply reply_to_hello(const Hello& hello, const HandshakeExpectation& expect
             "start node {0} with --rejoin and an empty data directory",
             hello.from);
     }
+    return reply;
+}
+
+HelloReply reply_to_probe(const Hello& probe, const HandshakeExpectation& expected,
+                          const ProbedNode& node) {
+    HelloReply reply{HandshakeReason::wrong_node, {}, {}};
+    const bool is_same_cluster = probe.cluster_id == expected.cluster_id;
+    if (!is_same_cluster && probe.to != 0 && probe.to != expected.node_id) {
+        reply.text =
+            fmt::format("this address belongs to node {} of another cluster", expected.node_id);
+        return reply;
+    }
+    reply.http_address = node.http_address;
+    reply.is_retired = node.is_continued && is_given_up(probe, expected);
+    reply.empty_node = is_same_cluster && node.is_blank ? expected.node_id : 0;
+    // A leader has heard from a majority, so the members that it awaits can't elect another.
+    const auto member = std::ranges::find(expected.members, probe.from, &Member::id);
+    reply.awaits_founder = is_same_cluster && expected.standing.leads && !node.has_heard_dialer &&
+                           probe.from != expected.node_id && member != expected.members.end() &&
+                           member->disk_id == 0;
     return reply;
 }
 

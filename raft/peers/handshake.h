@@ -71,6 +71,9 @@ struct HelloReply {
     // expected_disk_id tells it to.
     std::uint64_t empty_disk_id = 0;
     bool waits_for_init = false;
+    // For a probe: the speaker leads, and the dialer is an initial member that has never connected.
+    // The dialer has then made no promise that it could have forgotten.
+    bool awaits_founder = false;
     friend bool operator==(const HelloReply&, const HelloReply&) = default;
 };
 
@@ -98,11 +101,23 @@ bool decode_hello_reply(std::string_view body, HelloReply& reply);
 // of membership that this node hasn't heard of yet. Who came with another data directory than the
 // one that was noted isn't.
 HandshakeReason validate_hello(const Hello& hello, const HandshakeExpectation& expected);
-// The reply to a Hello or a probe, without this node's addresses and version. `is_continued` is
+// The reply to a Hello, without this node's addresses and version. `is_continued` is
 // TransportReceiver::continues() for the Hello's entry. A node is told that it was removed or
 // replaced only if the cluster has given up this very data directory.
 HelloReply reply_to_hello(const Hello& hello, const HandshakeExpectation& expected,
                           bool is_continued);
+
+// What a running node knows when a probe arrives.
+struct ProbedNode {
+    std::string http_address;
+    bool is_continued = false;      // as for reply_to_hello()
+    bool is_blank = false;          // it has no term and no log
+    bool has_heard_dialer = false;  // a node with the dialer's id has connected to this process
+};
+
+// The reply lacks the HTTP address if the probe was meant for another node of another cluster.
+HelloReply reply_to_probe(const Hello& probe, const HandshakeExpectation& expected,
+                          const ProbedNode& node);
 // Whether a node that is refused for this reason lacks the data of this cluster.
 bool means_other_data(HandshakeReason reason);
 std::string too_old_text(NodeId node, ClusterVersion supported, ClusterVersion needed);

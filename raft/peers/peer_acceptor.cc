@@ -338,8 +338,15 @@ HelloReply PeerAcceptor::judge(const Connection& connection) const {
 }
 
 void PeerAcceptor::note_other_data(const Hello& hello, HandshakeReason reason) {
-    transport_.on_peer_with_other_data(hello.from);
-    if (reason == HandshakeReason::other_founding && hello.expected_disk_id != 0 &&
+    if (means_other_data(reason)) {
+        transport_.on_peer_with_other_data(hello.from);
+    }
+    // A restored cluster has another id than the one that its first node creates on a new disk.
+    const bool is_second_cluster =
+        reason == HandshakeReason::other_founding ||
+        (reason == HandshakeReason::wrong_cluster && options_.is_founded_empty &&
+         members_.size() == 1 && hello.to == options_.node_id);
+    if (is_second_cluster && hello.expected_disk_id != 0 &&
         hello.expected_disk_id != options_.disk_id) {
         receiver_.on_claimed(hello.from);
     }
@@ -356,13 +363,15 @@ std::string PeerAcceptor::copy_fault(const Hello& hello) {
 
 HelloReply PeerAcceptor::reply_to_probe(const Connection& connection) {
     const Hello& hello = connection.hello;
+    const TcpTransport::Peer* const peer = transport_.find(hello.from);
     HelloReply reply =
-        reply_to_hello(hello, expectation(), receiver_.continues(hello.disk.committed));
-    reply.http_address = options_.http_address;
-    if (hello.cluster_id == options_.cluster_id && options_.is_empty()) {
-        reply.empty_node = options_.node_id;
-    } else if (hello_of(hello.from) == nullptr &&
-               hello.raft_address == recorded_address(hello.from)) {
+        raft::reply_to_probe(hello, expectation(),
+                             {.http_address = options_.http_address,
+                              .is_continued = receiver_.continues(hello.disk.committed),
+                              .is_blank = options_.is_empty(),
+                              .has_heard_dialer = peer != nullptr && peer->status.disk_id != 0});
+    if (reply.empty_node == 0 && !reply.awaits_founder && hello_of(hello.from) == nullptr &&
+        hello.raft_address == recorded_address(hello.from)) {
         transport_.on_peer_with_other_data(hello.from);
     }
     return reply;
@@ -412,9 +421,8 @@ net::awaitable<bool> PeerAcceptor::shake_hands(ConnectionPointer connection) {
         co_return false;
     }
     HelloReply reply = judge(*connection);
-    if (means_other_data(reply.reason)) {
-        note_other_data(connection->hello, reply.reason);
-    } else if (reply.reason == HandshakeReason::wrong_cluster) {
+    note_other_data(connection->hello, reply.reason);
+    if (reply.reason == HandshakeReason::wrong_cluster) {
         // As in PeerLink::shake_hands(), for a cluster whose initial members are gone.
         if (options_.may_rejoin && options_.is_empty() && connection->hello.founding_id != 0 &&
             connection->hello.to == options_.node_id) {

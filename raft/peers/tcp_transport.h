@@ -67,6 +67,8 @@ struct TcpTransportOptions {
     std::uint64_t rejoins = 0;  // Identity::rejoins
     // --rejoin: a replaced data directory counts as removed, and copies of members stay out.
     bool may_rejoin = false;
+    // Whether this node has created its cluster from nothing, and not by a restore or a recovery.
+    bool is_founded_empty = false;
     // Whether this node is an initial member without a term and a log.
     std::function<bool()> is_empty = [] { return false; };
     ClusterVersion supported_version = 1;

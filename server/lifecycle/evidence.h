@@ -80,6 +80,7 @@ enum class InitState : std::uint8_t {
 struct Presence {
     raft::NodeId node_id = 0;
     std::string status = "It is looking for the other nodes.";
+    bool is_starting = false;  // every first start has such a status, so it isn't worth a log line
     InitState init = InitState::blocked;
     std::string obstacles;  // why the node can't create a cluster, in sentences
     // The ids of the nodes that are in the way. It is empty if something else is, too.

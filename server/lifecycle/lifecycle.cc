@@ -13,10 +13,15 @@ namespace cairn::server {
 
 namespace {
 
+// An ordinary first start ends within this time. Until then, the node probes more often.
+constexpr std::int64_t first_start_ns = 2 * ns_per_s;
+constexpr std::int64_t first_probe_pause_ns = 20 * ns_per_ms;
 constexpr std::int64_t probe_pause_ns = 100 * ns_per_ms;
 constexpr std::int64_t join_pause_ns = 500 * ns_per_ms;
 // Members that aren't in --initial-cluster get this time to connect before a cluster is created.
 constexpr std::int64_t bootstrap_delay_ns = 1500 * ns_per_ms;
+// Members on the same machine fail to connect at once, and try again within 200 ms.
+constexpr std::int64_t local_bootstrap_delay_ns = 250 * ns_per_ms;
 // They need longer if they have to find this node's new address through a DNS cache.
 constexpr std::int64_t dns_bootstrap_delay_ns = 10 * ns_per_s;
 // `cairn init` repeats its request while it waits, so none outlives the command for long.
@@ -134,11 +139,15 @@ LifeStep Lifecycle::start(const std::optional<Retirement>& retirement) {
     if (settings_.rejoins) {
         return {LifeStep::Action::survey};
     }
-    if (settings_.join.empty()) {
+    if (!is_initial_member()) {
+        add_member(settings_.join);
+        return apply_or_survey();
+    }
+    if (!settings_.has_own_address) {
         return create();
     }
-    add_member(settings_.join);
-    return apply_or_survey();
+    is_starting_ = true;
+    return {LifeStep::Action::survey};
 }
 
 // The data directory takes precedence over the settings, unless they are for another node or
@@ -256,6 +265,7 @@ std::vector<PeerProbe> Lifecycle::probes() const {
     }
     std::vector<PeerProbe> probes;
     for (const InitialMember& target : targets_) {
+        hello.to = target.id;
         hello.expected_disk_id = orders_.contains(target.id) ? orders_.at(target.id) : 0;
         probes.push_back({target, hello});
     }
@@ -296,6 +306,25 @@ void Lifecycle::read_probe(const PeerProbe& probe) {
     }
 }
 
+// An address can pass from one cluster to another, so a call alone is no reason to join. The id of
+// the caller's cluster must be the one that this node's settings or data give.
+void Lifecycle::read_caller() {
+    RAFT_ASSERT(caller_.has_value());
+    enter(phase_ == NodePhase::empty ? NodePhase::joining : phase_);
+    const bool is_own = caller_->cluster_id == (disk_ ? disk_->cluster_id : settings_.cluster_id);
+    if (is_own && settings_.trusts_callers) {
+        add_targets(members_of({{caller_->from, caller_->raft_address}}));
+    } else if (members_.empty() && (!is_own || settings_.join.empty())) {
+        obstacles_.insert(
+            obstacles_.begin(),
+            fmt::format("Node {} at {} counts this node as a member of its cluster. Set --join to "
+                        "the HTTP address of a member to join that cluster. If this node doesn't "
+                        "belong there, remove member {} from it or choose another Raft address, "
+                        "and restart this node.",
+                        caller_->from, caller_->raft_address, settings_.id));
+    }
+}
+
 void Lifecycle::read_survey(const Survey& survey) {
     obstacles_.clear();
     awaited_nodes_.clear();
@@ -321,17 +350,9 @@ void Lifecycle::read_survey(const Survey& survey) {
                                          phase_ != NodePhase::empty || settings_.listed.empty())) {
         obstacles_.push_back("--join: " + join.failure + ".");
     }
-    if (const std::optional<raft::Hello>& caller = survey.inbox.caller) {
-        enter(phase_ == NodePhase::empty ? NodePhase::joining : phase_);
-        was_called_ = true;
-        if (settings_.trusts_callers) {
-            add_targets(members_of({{caller->from, caller->raft_address}}));
-        }
-    }
-    if (was_called_ && !settings_.trusts_callers && settings_.join.empty()) {
-        obstacles_.emplace(obstacles_.begin(),
-                           "Set --join to the HTTP address of a member. If the cluster is gone for "
-                           "good, restart this node.");
+    caller_ = survey.inbox.caller ? survey.inbox.caller : caller_;
+    if (caller_) {
+        read_caller();
     }
     if (phase_ != NodePhase::empty || obstacles_.size() > awaited_nodes_.size()) {
         awaited_nodes_.clear();
@@ -339,15 +360,45 @@ void Lifecycle::read_survey(const Survey& survey) {
 }
 
 LifeStep Lifecycle::on_survey(const Survey& survey, std::int64_t now_ns) {
+    listens_since_ns_ = listens_since_ns_.value_or(now_ns);
+    is_starting_ = is_starting_ && now_ns - *listens_since_ns_ < first_start_ns;
+    // The others can elect a leader before this node has seen that all of them are empty.
+    const bool is_awaited = std::ranges::any_of(survey.probes, [](const PeerProbe& probe) {
+        return probe.reply && probe.reply->awaits_founder;
+    });
+    if (is_awaited && !disk_ && is_initial_member()) {
+        return create();
+    }
     read_survey(survey);
     const bool are_all_empty = phase_ == NodePhase::empty && obstacles_.empty();
     init_ = disk_ || !members_.empty() ? InitState::exists
             : are_all_empty            ? InitState::empty
                                        : InitState::blocked;
+    if (!settings_.rejoins) {
+        members_.clear();  // only the operator knows whether this node may replace a member
+    }
     return may_create(survey, now_ns) && is_initial_member() ? create() : apply_or_survey();
 }
 
 // ---- creating the cluster
+
+// Whether the members of an earlier cluster have had the time to call. With --rejoin, lost disks
+// are routine, so the node waits longer.
+bool Lifecycle::has_listened(std::int64_t now_ns) const {
+    RAFT_ASSERT(listens_since_ns_.has_value() && all_empty_since_ns_.has_value());
+    if (settings_.rejoins) {
+        const bool uses_dns = std::ranges::any_of(targets_, [](const InitialMember& target) {
+            return !target.raft.is_ip() && !target.raft.is_loopback();
+        });
+        return now_ns - *all_empty_since_ns_ >=
+               (uses_dns ? dns_bootstrap_delay_ns : bootstrap_delay_ns);
+    }
+    const bool is_local =
+        std::ranges::all_of(settings_.initial_members,
+                            [](const InitialMember& member) { return member.raft.is_loopback(); });
+    return now_ns - *listens_since_ns_ >=
+           (is_local ? local_bootstrap_delay_ns : bootstrap_delay_ns);
+}
 
 // The node that has the operator's request first passes it on, so that a repeated request still
 // finds a node that waits.
@@ -366,15 +417,11 @@ bool Lifecycle::may_create(const Survey& survey, std::int64_t now_ns) {
         }
         return std::ranges::includes(sent_orders, orders_);
     }
-    const bool uses_dns = std::ranges::any_of(targets_, [](const InitialMember& target) {
-        return !target.raft.is_ip() && !target.raft.is_loopback();
-    });
-    return !waits_for_init_ && now_ns - *all_empty_since_ns_ >=
-                                   (uses_dns ? dns_bootstrap_delay_ns : bootstrap_delay_ns);
+    return !waits_for_init_ && has_listened(now_ns);
 }
 
 LifeStep Lifecycle::create() {
-    RAFT_ASSERT(phase_ == NodePhase::empty && !disk_);
+    RAFT_ASSERT(!disk_);
     raft::Identity identity{
         .cluster_id = settings_.cluster_id, .node_id = settings_.id, .disk_id = settings_.disk_id};
     for (const InitialMember& member : settings_.initial_members) {
@@ -437,7 +484,9 @@ LifeStep Lifecycle::apply_or_survey() {
     status_phase_ = phase_;
     status_ =
         fmt::format("{}{}{}", goal(), obstacles_.empty() ? "" : " ", fmt::join(obstacles_, " "));
-    return {LifeStep::Action::survey, phase_ == NodePhase::empty ? probe_pause_ns : join_pause_ns};
+    return {LifeStep::Action::survey, is_starting_                 ? first_probe_pause_ns
+                                      : phase_ == NodePhase::empty ? probe_pause_ns
+                                                                   : join_pause_ns};
 }
 
 std::string Lifecycle::goal() const {
@@ -445,6 +494,15 @@ std::string Lifecycle::goal() const {
         return "It keeps its data, which may be newer than the cluster's. To continue with that "
                "data, stop all nodes and run cairn recover here. To discard it, restart this node "
                "with an empty data directory.";
+    }
+    if (phase_ != NodePhase::empty && !settings_.rejoins && is_initial_member()) {
+        return fmt::format(
+            "Its data directory is empty, but it has found a cluster, so it creates no second one. "
+            "If node {} has lost its disk, start it with --rejoin --wait-for-init, or remove the "
+            "member and add a node with a new id. If most nodes have lost their data, first run "
+            "cairn recover on a node that still has it, or restore a backup. If that cluster is "
+            "gone for good, restart this node.",
+            settings_.id);
     }
     if (phase_ != NodePhase::empty) {
         return "It has found one, and waits until a majority of the voters admits it.";
@@ -461,6 +519,7 @@ Presence Lifecycle::presence() const {
     const bool would_create = phase_ == NodePhase::empty && is_initial_member();
     return {.node_id = settings_.id,
             .status = status_,
+            .is_starting = is_starting_,
             .init = init_,
             .obstacles = phase_ == NodePhase::empty ? fmt::format("{}", fmt::join(obstacles_, " "))
                                                     : "It has been in contact with a cluster. If "

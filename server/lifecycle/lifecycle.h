@@ -1,11 +1,13 @@
 // The life of a node: whether it creates a cluster, joins one, gives up its data, or stays out.
 //
-//   empty   -> member     it has data; or all initial members are empty (with --wait-for-init,
-//                         after `cairn init`)
+//   empty   -> member     it has data; or all initial members have said that they are empty, and no
+//                         cluster has called (with --wait-for-init, after `cairn init`)
 //   empty   -> joining    any sign of a cluster; or it was replaced, or removed before its start;
 //                         or it has taken part in nothing, and a peer has another cluster id
 //   empty   -> removed    it was removed while it ran
-//   joining -> member     the cluster has committed that it is a learner
+//   joining -> member     the cluster has committed that it is a learner; or it is an initial
+//                         member that the leader still awaits. Any other initial member needs
+//                         --rejoin to ask for admission
 //   member  -> repairing  its files are damaged, and a majority of others can replace them
 //   any     -> refused    it exits; or it has old data, and no member confirms that the cluster has
 //                         given it up
@@ -41,7 +43,9 @@ struct LifeSettings {
     std::string join;                // an HTTP address; empty: none
     bool rejoins = false;
     bool waits_for_init = false;
-    bool stays_learner = false;   // asks to be admitted as a member that never votes
+    bool stays_learner = false;  // asks to be admitted as a member that never votes
+    // Whether its Raft address was chosen, as that of a member of an earlier cluster would be.
+    bool has_own_address = false;
     bool trusts_callers = false;  // the node may send its token to an address that a caller names
     std::uint64_t disk_id = 0;    // random, for a new identity
 };
@@ -89,6 +93,10 @@ class Lifecycle {
     const std::optional<raft::Identity>& disk() const { return disk_; }
     std::vector<PeerProbe> probes() const;
     Presence presence() const;
+    // Whether the search has no deadline, and has taken longer than an ordinary first start.
+    bool may_wait_long() const {
+        return settings_.rejoins || (is_initial_member() && !is_starting_);
+    }
 
  private:
     bool is_initial_member() const { return has_member(settings_.initial_members, settings_.id); }
@@ -96,8 +104,10 @@ class Lifecycle {
     std::optional<std::string> objection_to_disk() const;
     void add_targets(const InitialCluster& members);
     void read_probe(const PeerProbe& probe);
+    void read_caller();
     void read_survey(const Survey& survey);
     void add_member(const std::string& http_address);
+    bool has_listened(std::int64_t now_ns) const;
     bool may_create(const Survey& survey, std::int64_t now_ns);
     LifeStep create();
     LifeStep apply_or_survey();
@@ -109,9 +119,11 @@ class Lifecycle {
     const std::int64_t started_ns_;
     NodePhase phase_ = NodePhase::empty;
     Retirement retirement_;
-    InitialCluster targets_;   // the nodes to probe
-    bool was_called_ = false;  // a cluster has connected to this node
-    bool waits_for_init_;      // this node or another initial member has --wait-for-init
+    InitialCluster targets_;             // the nodes to probe
+    std::optional<raft::Hello> caller_;  // the last one that had this node as a member
+    bool waits_for_init_;                // this node or another initial member has --wait-for-init
+    bool is_starting_ = false;           // see Presence
+    std::optional<std::int64_t> listens_since_ns_;
     std::optional<std::int64_t> all_empty_since_ns_;
     std::int64_t init_until_ns_ = 0;
     // The nodes that are told to create the cluster, with their disk ids.

@@ -177,6 +177,7 @@ RaftThreadOptions App::raft_options() {
             raft.core.election_timeout_ticks, std::int64_t{raft.tick_ms} * 1'000'000);
     }
     raft.core.refuse_votes_at_start = true;
+    raft.core.hastens_first_election = true;
     raft.transport.cluster_id = identity.cluster_id;
     raft.transport.node_id = options_.id;
     raft.transport.random_seed = random_number();
@@ -185,6 +186,8 @@ RaftThreadOptions App::raft_options() {
     raft.transport.replaced_disk_id = identity.replaced_disk_id;
     raft.transport.rejoins = raft.replica.records.rejoins = identity.rejoins;
     raft.transport.may_rejoin = may_rejoin();
+    raft.transport.is_founded_empty =
+        identity.cluster_id == cluster_id_of(members_of(identity.founders));
     raft.transport.supported_version = fsm::latest_version;
     raft.replica.upgrade_delay_ns = options_.upgrade_delay_ns;
     raft.transport.raft_address = node_data_.advertised_address(options_).text();
@@ -194,11 +197,6 @@ RaftThreadOptions App::raft_options() {
         std::max(raft.replica.membership.hear_ns, 2 * options_.election_timeout_ms * ns_per_ms);
     raft.replica.membership.first_request_id = random_number() >> 1U;
     raft.replica.lineage.founding_id = random_number();
-    // Otherwise no node on another machine can have joined it.
-    if (options_.raft_given && !options_.is_raft_port_picked) {
-        raft.replica.lineage.founding_wait_ns =
-            (raft.transport.reconnect_pause_ms + 50) * ns_per_ms;
-    }
     raft.replica.records.on_retired = std::bind_front(&App::end_as_removed, this);
     raft.replica.on_unsupported = [](const std::string& why) {
         spdlog::critical("{}; stopping", why);

@@ -31,8 +31,8 @@ class ClusterSearch {
         while (step.action != LifeStep::Action::run && step.action != LifeStep::Action::exit) {
             static_cast<void>(refresh());  // the status shows an error, and the search goes on
             between_steps();
-            // Without --rejoin the search ends soon, so `systemctl start` waits for its result.
-            notify_service_manager(options_.rejoin ? "READY=1\nWATCHDOG=1" : "WATCHDOG=1");
+            // `systemctl start` waits for the result of a search only if that will end soon.
+            notify_service_manager(life_.may_wait_long() ? "READY=1\nWATCHDOG=1" : "WATCHDOG=1");
             std::this_thread::sleep_for(std::chrono::nanoseconds(step.pause_ns));
             step = step.action == LifeStep::Action::survey ? survey()
                    : step.action == LifeStep::Action::apply

@@ -19,22 +19,24 @@ LifeSettings life_settings(const ServeOptions& options) {
     const InitialCluster listed = options.initial_cluster.value_or(options.seeds);
     const auto self = std::ranges::find(listed, options.id, &InitialMember::id);
     const InitialCluster initial = listed.empty() && !options.join ? options.founders() : listed;
-    return {.id = options.id,
-            .raft_address =
-                (self != listed.end() && !options.advertise_raft ? self->raft : options.own_raft())
-                    .text(),
-            .data_dir = options.data_dir,
-            .listed = listed,
-            .initial_members = initial,
-            .cluster_id = cluster_id_of(initial),
-            .join = options.join ? options.join->text() : "",
-            .rejoins = options.rejoin,
-            .waits_for_init = options.waits_for_init,
-            .stays_learner = options.stays_learner,
-            // Without TLS, anybody can connect and name an address to get the token.
-            .trusts_callers =
-                options.admin_token_file.empty() || (!options.peer_ca.empty() && !options.insecure),
-            .disk_id = random_number() | 1U};
+    return {
+        .id = options.id,
+        .raft_address =
+            (self != listed.end() && !options.advertise_raft ? self->raft : options.own_raft())
+                .text(),
+        .data_dir = options.data_dir,
+        .listed = listed,
+        .initial_members = initial,
+        .cluster_id = cluster_id_of(initial),
+        .join = options.join ? options.join->text() : "",
+        .rejoins = options.rejoin,
+        .waits_for_init = options.waits_for_init,
+        .stays_learner = options.stays_learner,
+        .has_own_address = !listed.empty() || (options.raft_given && !options.is_raft_port_picked),
+        // Without TLS, anybody can connect and name an address to get the token.
+        .trusts_callers =
+            options.admin_token_file.empty() || (!options.peer_ca.empty() && !options.insecure),
+        .disk_id = random_number() | 1U};
 }
 
 std::uint64_t rounded_up(std::uint64_t number, std::uint64_t multiple) {

@@ -254,7 +254,8 @@ Expected<> Standby::start() {
 
 void Standby::show(Presence presence, std::string admin_token_hash) {
     const std::lock_guard lock(server_->mutex);
-    if (presence.status != server_->presence.status) {
+    const Presence& shown = server_->presence;
+    if (!presence.is_starting && (shown.is_starting || presence.status != shown.status)) {
         spdlog::warn("{} {}", standby_status_prefix, presence.status);
     }
     server_->presence = std::move(presence);

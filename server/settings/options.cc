@@ -206,16 +206,16 @@ void add_cluster_options(OptionTable& table, ServeOptions& options) {
     add(table, "initial-cluster", "LIST", options.initial_cluster, parse_initial_cluster,
         Clients::ignore_it,
         "Ids and Raft addresses of all nodes that start a new cluster,\n"
-        "1=HOST:PORT,2=HOST:PORT,…, the same list on every node. Ignored\n"
+        "1=HOST:PORT,2=HOST:PORT,…, the same list on every node. The\n"
+        "cluster starts when all of them are running and empty. Ignored\n"
         "after the first start. The default is this node alone");
     add(table, "join", "HOST:PORT", options.join, parse_endpoint, Clients::ignore_it,
         "HTTP address of any member of the cluster to join, with https://\n"
-        "if it uses TLS; requires --raft. Ignored after the first start,\n"
-        "and by nodes that are in --initial-cluster, except with --rejoin");
+        "if it uses TLS; requires --raft. Ignored after the first start.\n"
+        "A node that is in --initial-cluster joins only with --rejoin");
     add_switch(table, "rejoin", options.rejoin, Clients::ignore_it,
                "If the data directory is empty or its member was removed, ask the\n"
-               "cluster to take this node back under its id. A new cluster starts\n"
-               "only when all nodes of --initial-cluster are running and empty");
+               "cluster to take this node back under its id");
     add_switch(table, "wait-for-init", options.waits_for_init, Clients::ignore_it,
                "With --rejoin: an empty node joins a cluster, but creates one only\n"
                "when you run cairn init");
@@ -427,8 +427,6 @@ std::string complete_options(ServeOptions& options) {
         options.seeds = *options.initial_cluster;
         if (!has_member(options.seeds, options.id)) {
             options.initial_cluster.reset();
-        } else if (!options.rejoin) {
-            options.join.reset();
         }
     }
     if (options.initial_cluster && !options.raft_given) {

@@ -17,10 +17,6 @@ namespace {
 // A leader that is refused tries again every second.
 constexpr std::int64_t claim_lasts_ns = 5'000'000'000;
 
-bool is_about_to_found_alone(const raft::Core& core) {
-    return core.log().last_index() == 0 && core.configuration().voters.size() == 1;
-}
-
 // Whether the other members are a quorum.
 bool has_quorum_without(const raft::Core& core, const std::vector<raft::NodeId>& ids) {
     return raft::has_quorum(core.configuration(), [&](raft::NodeId id) {
@@ -30,13 +26,8 @@ bool has_quorum_without(const raft::Core& core, const std::vector<raft::NodeId>&
 
 }  // namespace
 
-Lineage::Lineage(raft::Node& node, const raft::Transport& transport, LineageOptions options,
-                 std::int64_t steady_ns)
-    : node_(node),
-      transport_(transport),
-      options_(options),
-      waits_until_ns_(is_about_to_found_alone(node.core()) ? steady_ns + options_.founding_wait_ns
-                                                           : 0) {}
+Lineage::Lineage(raft::Node& node, const raft::Transport& transport, LineageOptions options)
+    : node_(node), transport_(transport), options_(options) {}
 
 // Only this release and later ones restore clusters that way, so those needn't wait for the
 // version.
@@ -53,7 +44,7 @@ void Lineage::turn(fsm::Version version, std::int64_t steady_ns) {
     (void)node_.change_configuration(next, steady_ns);  // or in the next turn
 }
 
-bool Lineage::tick(std::int64_t steady_ns, std::int64_t utc_ns) {
+void Lineage::tick(std::int64_t steady_ns, std::int64_t utc_ns) {
     if (node_.core().may_leap()) {
         node_.set_leap_index(leap_index(node_.core().configuration().inherited_index, utc_ns));
     }
@@ -63,7 +54,6 @@ bool Lineage::tick(std::int64_t steady_ns, std::int64_t utc_ns) {
     if (!may_lead()) {
         node_.resign();
     }
-    return steady_ns >= waits_until_ns_;
 }
 
 void Lineage::on_claimed(raft::NodeId by, std::int64_t steady_ns) {
@@ -84,11 +74,9 @@ std::string Lineage::refusal() const {
     if (claimed_by_ != 0) {
         return fmt::format(
             "Node {} leads a cluster that knows this node with a different data directory. This "
-            "node's "
-            "data was deleted or replaced, so it started a second cluster, which it doesn't serve. "
-            "Remove this member from the first cluster, and add a node with a new id and an empty "
-            "data "
-            "directory.",
+            "node's data was deleted or replaced, so it started a second cluster, which it doesn't "
+            "serve. To return to the first cluster, set this data aside and start the node with "
+            "--rejoin --wait-for-init. To keep both clusters, remove this member from the first.",
             claimed_by_);
     }
     const std::vector<raft::PeerStatus> peers = transport_.peers();

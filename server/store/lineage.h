@@ -23,20 +23,16 @@ inline constexpr fsm::Version founding_version = 7;
 struct LineageOptions {
     // Random. It becomes the cluster's if this node leads while there is none. 0: never (tests).
     std::uint64_t founding_id = 0;
-    // A node that is about to found a cluster on its own first gives the leader of an earlier one
-    // this time to connect: its data directory may have been deleted.
-    std::int64_t founding_wait_ns = 0;
 };
 
 class Lineage {
  public:
-    Lineage(raft::Node& node, const raft::Transport& transport, LineageOptions options,
-            std::int64_t steady_ns);
+    Lineage(raft::Node& node, const raft::Transport& transport, LineageOptions options);
 
     // After the turn's entries have been applied. `version` is the state machine's.
     void turn(fsm::Version version, std::int64_t steady_ns);
-    // Before the core's tick. Returns whether that may happen.
-    bool tick(std::int64_t steady_ns, std::int64_t utc_ns);
+    // Before the core's tick.
+    void tick(std::int64_t steady_ns, std::int64_t utc_ns);
     // See raft::TransportReceiver. This node then doesn't lead until the claims stop.
     void on_claimed(raft::NodeId by, std::int64_t steady_ns);
     bool may_lead() const { return claimed_by_ == 0; }
@@ -59,7 +55,6 @@ class Lineage {
     raft::Node& node_;
     const raft::Transport& transport_;
     const LineageOptions options_;
-    const std::int64_t waits_until_ns_;
     raft::NodeId claimed_by_ = 0;
     std::int64_t claimed_ns_ = 0;
     std::string reported_;

@@ -60,7 +60,7 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
                  options.cluster_id, std::bind_front(&Replica::install, this), host_.permits),
       log_sender_(node_, snapshot_dependencies_, host_.permits.log_reads, snapshots_.log_prefix),
       backups_(snapshots_, snapshot_dependencies_, options.cluster_id, host_.permits),
-      lineage_(node_, transport_, options.lineage, clock_.steady_ns()),
+      lineage_(node_, transport_, options.lineage),
       versions_(node_, transport_, state_, writes_, options.supported_version),
       clock_keeper_(node_, state_, writes_, clock_),
       applier_(node_.core(), history_keeper_, lender_, clock_, options.applied_per_turn_max),
@@ -382,11 +382,9 @@ void Replica::tick(std::int64_t steady_ns, std::int64_t utc_ns) {
     if (!host_.unhealthy.empty() || !idle_turns_.is_idle(steady_ns)) {
         leadership_.watch_disk(steady_ns);
     }
-    if (lineage_.tick(steady_ns, utc_ns)) {
-        node_.set_may_campaign(!host_.is_disk_stalled && lineage_.may_lead() &&
-                               !state_.is_discarded());
-        node_.on_tick(steady_ns);
-    }
+    lineage_.tick(steady_ns, utc_ns);
+    node_.set_may_campaign(!host_.is_disk_stalled && lineage_.may_lead() && !state_.is_discarded());
+    node_.on_tick(steady_ns);
     const raft::Core& core = node_.core();
     if (idle_turns_.is_idle(steady_ns) && !core.has_output() &&
         core.leader_id() == leadership_.leader()) {

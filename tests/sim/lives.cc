@@ -42,6 +42,53 @@ class LivesRun {
         settle();
     }
 
+    void wipe_disks(const WipedDisks& disks) {
+        are_founders_plain_ = true;
+        create(disks.initial_count, disks.size);
+        std::vector<Pod*> wiped;
+        bool has_listed_survivor = false;
+        for (const auto& [id, pod] : pods_) {
+            if (((disks.wiped >> (id - 1)) & 1U) != 0) {
+                wiped.push_back(pod.get());
+                pod->wipe();
+            } else {
+                has_listed_survivor = has_listed_survivor || id <= initial_count_;
+            }
+        }
+        // Only its calls show a member that isn't listed, so the network must work then.
+        has_listed_survivor ? stir([] {}) : heal();
+        pass(5 * second);
+        for (Pod* const pod : wiped) {
+            require(pod->settings().rejoins || pod->status().find("--rejoin") != std::string::npos,
+                    "node ", pod->settings().id, " doesn't say what to do: ", pod->status());
+        }
+        if (2 * wiped.size() < pods_.size()) {
+            for (Pod* const pod : wiped) {
+                pod->kill();
+                pod->set_rejoin(true);
+            }
+            settle();
+        }
+    }
+
+    // The cluster may not have recorded the disks yet.
+    void wipe_new_followers() {
+        are_founders_plain_ = true;
+        initial_count_ = 3;
+        while (pods_.size() < initial_count_) {
+            add_pod();
+        }
+        const raft::NodeId first = leader().id();
+        for (const auto& [id, pod] : pods_) {
+            if (id != first) {
+                pod->wipe();
+            }
+        }
+        heal();
+        stir([] {});
+        pass(5 * second);
+    }
+
     void start_copy_elsewhere() {
         create(3, 3 + random_.below(2));
         replace_disk(3);
@@ -168,6 +215,7 @@ class LivesRun {
         pods_[id] = std::make_unique<Pod>(
             Surroundings{queue_, trace_, swarm_, network_, observers_, random_}, pods_, id,
             initial_count_);
+        pods_[id]->set_rejoin(!are_founders_plain_ || id > initial_count_);
         pods_[id]->on_set_aside = [this, id](std::uint64_t disk_id) {
             const auto [index, digest] = applied_[disk_id];
             const SimNode* const leading = find_leader();
@@ -185,7 +233,11 @@ class LivesRun {
         while (pods_.size() < initial_count) {
             add_pod();
         }
-        const auto init = [this] { pods_[1 + random_.below(pods_.size())]->request_init(); };
+        const auto init = [this] {
+            if (!are_founders_plain_) {
+                pods_[1 + random_.below(pods_.size())]->request_init();
+            }
+        };
         stir(init);
         wait_until("there is a cluster", [&] {
             init();
@@ -351,7 +403,27 @@ class LivesRun {
     std::map<raft::Index, std::uint64_t> digests_;  // of the current history
     std::map<std::uint64_t, std::pair<raft::Index, std::uint64_t>> applied_;  // last, by disk id
     bool is_rolled_back_ = false;
+    bool are_founders_plain_ = false;  // the initial members begin without --rejoin
 };
+
+std::string violation_of(std::uint64_t seed, const std::function<void(LivesRun&)>& story) {
+    try {
+        LivesRun run(seed);
+        story(run);
+    } catch (const Violation& violation) {
+        return std::string("in the lives of nodes: ") + violation.what();
+    }
+    return {};
+}
+
+// At least one node keeps its disk.
+void wipe_random_disks(LivesRun& run, std::uint64_t seed) {
+    Random random = Random(seed).stream("wiped disks");
+    WipedDisks disks{.initial_count = 1 + random.below(5)};
+    disks.size = std::max<std::uint64_t>(disks.initial_count + random.below(3), 2);
+    disks.wiped = 1 + random.below((1U << disks.size) - 2);
+    run.wipe_disks(disks);
+}
 
 }  // namespace
 
@@ -362,14 +434,16 @@ std::string run_lives(std::uint64_t seed) {
                                     &LivesRun::crash_during_return,
                                     &LivesRun::bring_back_repaired_disk,
                                     &LivesRun::mix_faults,
-                                    &LivesRun::mix_faults};
-    try {
-        LivesRun run(seed);
-        (run.*stories.at(seed % stories.size()))();
-    } catch (const Violation& violation) {
-        return std::string("in the lives of nodes: ") + violation.what();
-    }
-    return {};
+                                    &LivesRun::mix_faults,
+                                    &LivesRun::wipe_new_followers};
+    return violation_of(seed, [&](LivesRun& run) {
+        const std::size_t story = seed % (stories.size() + 1);
+        story < stories.size() ? (run.*stories.at(story))() : wipe_random_disks(run, seed);
+    });
+}
+
+std::string run_wiped_disks(std::uint64_t seed, const WipedDisks& disks) {
+    return violation_of(seed, [&](LivesRun& run) { run.wipe_disks(disks); });
 }
 
 }  // namespace cairn::sim

@@ -15,4 +15,13 @@ namespace cairn::sim {
 // Returns the violation; empty: none.
 std::string run_lives(std::uint64_t seed);
 
+// The initial members have only --initial-cluster, and later ones join. Then the nodes whose bits
+// are set in `wiped`, with node 1 as the lowest, restart on empty disks.
+struct WipedDisks {
+    std::uint64_t initial_count = 3;
+    std::uint64_t size = 3;
+    std::uint64_t wiped = 0;
+};
+std::string run_wiped_disks(std::uint64_t seed, const WipedDisks& disks);
+
 }  // namespace cairn::sim

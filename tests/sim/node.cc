@@ -536,10 +536,7 @@ bool SimNode::submit(server::AnyRequest request) {
 }
 
 raft::HelloReply SimNode::reply_to_probe(const raft::Hello& hello) const {
-    raft::HelloReply reply = transport_->reply_to(hello);
-    reply.http_address = http_address_of(id_);
-    reply.empty_node = replica_->core().is_blank() ? id_ : 0;
-    return reply;
+    return transport_->reply_to_probe(hello, replica_->core().is_blank());
 }
 
 void SimNode::on_dialled(ConnectionId connection) {

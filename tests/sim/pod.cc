@@ -12,16 +12,20 @@ Pod::Pod(const Surroundings& world, Pods& pods, raft::NodeId id, raft::NodeId in
       settings_{.id = id,
                 .raft_address = raft_address_of(id),
                 .cluster_id = sim_cluster_id,
-                .join = "service:8000",
-                .rejoins = true,
-                .waits_for_init = true,
+                .has_own_address = true,
                 .trusts_callers = true},
       node_(world, id, {}, *this) {
     for (raft::NodeId member = 1; member <= initial_count; ++member) {
         settings_.listed.push_back(server::members_of({{member, raft_address_of(member)}}).at(0));
     }
     settings_.initial_members = settings_.listed;
+    set_rejoin(true);
     node_.on_open = std::bind_front(&Pod::check_settings, this);
+}
+
+void Pod::set_rejoin(bool rejoins) {
+    settings_.rejoins = settings_.waits_for_init = rejoins;
+    settings_.join = rejoins ? "service:8000" : "";
 }
 
 // The pod's own settings always fit its data. A list with as many strangers would make a second
@@ -125,7 +129,7 @@ void Pod::survey() {
             probe.failure = "no response";
         }
     }
-    joined_through_ = 1 + random_.below(pods_.size());
+    joined_through_ = settings_.join.empty() ? 0 : 1 + random_.below(pods_.size());
     if (Pod* const peer = reach(joined_through_);
         peer != nullptr && peer->node_.is_running() && peer->node_.status().ready) {
         found.join = {server::JoinStatus::Kind::cluster,

@@ -1,4 +1,4 @@
-// A process with --rejoin and --wait-for-init. It carries out the steps of the real
+// A process, at first with --rejoin and --wait-for-init. It carries out the steps of the real
 // server::Lifecycle, as server/program/cluster_search.h does, and runs a SimNode while it is a
 // member.
 //
@@ -31,6 +31,8 @@ class Pod final : public Host, public BatchListener {
     void put_back(const SimNode::DirectoryCopy& copy);
     // Often. It notices that the node has retired.
     void watch();
+    // Sets or removes --rejoin, --wait-for-init and --join, from the next start on.
+    void set_rejoin(bool rejoins);
     void request_init() { inbox_.is_init_requested = true; }
 
     SimNode& node() { return node_; }

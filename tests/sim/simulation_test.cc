@@ -141,9 +141,19 @@ TEST_CASE("sim: an operator's mistake never mixes two histories or reuses an ind
 }
 
 TEST_CASE("sim: lost, copied and returning disks make no second cluster and lose no write") {
-    for (std::uint64_t seed = 0; seed < seed_count(28, 140); ++seed) {
+    for (std::uint64_t seed = 0; seed < seed_count(36, 180); ++seed) {
         CAPTURE(seed);
         CHECK(run_lives(seed) == "");
+    }
+}
+
+TEST_CASE("sim: no combination of wiped disks makes a second cluster") {
+    for (WipedDisks disks : {WipedDisks{3, 3}, WipedDisks{1, 3}, WipedDisks{2, 4}}) {
+        for (disks.wiped = 1; disks.wiped + 1 < 1U << disks.size; ++disks.wiped) {
+            CAPTURE(disks.initial_count);
+            CAPTURE(disks.wiped);
+            CHECK(run_wiped_disks(disks.wiped, disks) == "");
+        }
     }
 }
 

@@ -269,6 +269,16 @@ raft::HelloReply SimTransport::reply_to(const raft::Hello& hello) const {
     return raft::reply_to_hello(hello, expectation(), receiver_->continues(hello.disk.committed));
 }
 
+raft::HelloReply SimTransport::reply_to_probe(const raft::Hello& probe, bool is_blank) const {
+    const auto link = links_.find(probe.from);
+    return raft::reply_to_probe(
+        probe, expectation(),
+        {.http_address = http_address_of(options_.node_id),
+         .is_continued = receiver_->continues(probe.disk.committed),
+         .is_blank = is_blank,
+         .has_heard_dialer = link != links_.end() && link->second.disk_id != 0});
+}
+
 void SimTransport::on_dialled(ConnectionId connection) {
     incoming_[connection];
 }

@@ -57,6 +57,7 @@ class SimTransport final : public raft::Transport {
     std::vector<raft::PeerStatus> peers() const override;
 
     raft::HelloReply reply_to(const raft::Hello& hello) const;
+    raft::HelloReply reply_to_probe(const raft::Hello& probe, bool is_blank) const;
     void on_dialled(ConnectionId connection);
     void on_bytes(ConnectionId connection, const std::string& bytes);
     void on_writable(ConnectionId connection);

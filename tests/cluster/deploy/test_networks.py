@@ -70,17 +70,27 @@ def test_silent_dns_leaves_time_for_the_next_endpoint(directory):
 
 
 def test_members_find_each_other_past_silent_names_and_addresses(directory):
+    def serve(node_id):
+        return host.serve("--id", str(node_id), "--data-dir", f"data-{node_id}", "--http", f"127.0.0.1:808{node_id}",
+                          "--raft", f"127.0.0.1:708{node_id}", "--initial-cluster", "1=one:7081,2=unknown:7082,3=three:7083",
+                          RES_OPTIONS="timeout:30 attempts:5")
+
     with Network(directory) as network:
         host = network.host("host")
-        host.know(*(f"{address} {name}" for name in ("one", "three") for address in (*SILENT, "127.0.0.2", "127.0.0.1")))
+        known = [f"{address} {name}" for name in ("one", "three") for address in (*SILENT, "127.0.0.2", "127.0.0.1")]
+        host.know(*known, "127.0.0.1 unknown")
+        founders = [serve(node_id) for node_id in (1, 2, 3)]
         for node_id in (1, 3):
-            host.serve("--id", str(node_id), "--data-dir", f"data-{node_id}", "--http", f"127.0.0.1:808{node_id}",
-                       "--raft", f"127.0.0.1:708{node_id}", "--initial-cluster", "1=one:7081,2=unknown:7082,3=three:7083",
-                       RES_OPTIONS="timeout:30 attempts:5")
+            host.wait_for("set", "a", "b", "--endpoint", f"127.0.0.1:808{node_id}")
+        for node in founders:
+            node.kill()
+            node.wait()
+        host.know(*known)
+        first, _ = serve(1), serve(3)
         host.wait_for("set", "a", "b", "--endpoint", "127.0.0.1:8081")
         host.wait_for_log("can't reach node 2 at unknown:7082: name lookup: timed out")
-        host.processes[0].terminate()
-        assert host.processes[0].wait(15 * harness.slowness) == 0, "it doesn't wait for its lookups"
+        first.terminate()
+        assert first.wait(15 * harness.slowness) == 0, "it doesn't wait for its lookups"
 
 
 @harness.long

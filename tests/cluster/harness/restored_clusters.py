@@ -1,11 +1,23 @@
 """Restores or recovers a cluster of rejoining.start() in place, as the manual does: the others join its first node."""
 import pathlib
+import shutil
 import tempfile
 
 from cluster_backups import cairn
-from rejoining import start, wait_for_voters, wipe
+from rejoining import eventually, start, wait_for_voters, wipe
 
 REJOIN = ("--rejoin", "--wait-for-init")
+
+
+def leave_blank_directories(cluster, nodes):
+    """Interrupts a first start before its election. These nodes keep their directories, which have no term and no log."""
+    for node in cluster.nodes:
+        node.start("--heartbeat-ms", "30000", "--election-timeout-ms", "60000")
+    eventually(lambda: all(node.status() for node in cluster.nodes), "all nodes have created their directories")
+    for node in cluster.nodes:
+        node.kill()
+        if node not in nodes:
+            shutil.rmtree(node.data_dir)
 
 
 def restore_first_node(cluster, directory):

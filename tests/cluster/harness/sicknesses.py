@@ -14,6 +14,7 @@ from audit_log import AuditLog
 from certificates import DAY, Certificate
 from disks import BIG, small_disk
 from relay import Relay
+from restored_clusters import leave_blank_directories
 from stores import eventually, expect
 
 PROBE = "probe"
@@ -152,12 +153,17 @@ def unheard(cluster, sick):
 
 @contextlib.contextmanager
 def wiped_data(cluster, sick):
+    """The nodes get directories without data. With no directory at all, they wouldn't run as members."""
+    leave_blank_directories(cluster, sick)
+    for node in sick:
+        os.rename(node.data_dir, f"{node.data_dir}-blank")
     start(cluster)
     eventually(lambda: all("disk_id" in member for member in cluster.leader().status()["members"]), "disks are recorded")
     cluster.wait_on_all_disks()
     for node in sick:
         node.terminate()
         shutil.rmtree(node.data_dir)
+        os.rename(f"{node.data_dir}-blank", node.data_dir)
         node.start()
         eventually(lambda n=node: n.status()["leader"], "it hears the leader")
         eventually(lambda n=node: "no_leader" in kinds_of(n), "it knows that the leader doesn't hear it")

@@ -4,7 +4,7 @@ import shutil
 
 import cluster as harness
 from cluster_backups import cairn
-from membership import remove, start_all, stop
+from membership import remove, stop
 from rejoining import check_data, start, wait_for_refusal, wait_for_voters, wipe
 from restored_clusters import REJOIN, join_first_node, restore_first_node, restored_cluster
 
@@ -30,10 +30,12 @@ def test_a_node_without_its_data_can_take_a_new_id(make_cluster):
 def test_a_node_with_another_list_is_set_up_again(make_cluster):
     cluster = make_cluster(3, start=False)
     *others, odd = cluster.nodes
-    start_all(cluster, others)
+    for node in others:
+        node.start()
     odd.start("--initial-cluster", f"{cluster.initial_cluster},4=127.0.0.1:{harness.free_port()}", told_the_cluster=False)
-    odd.wait_for_log("set it up again with the same --initial-cluster")
-    wipe(odd)
+    for node in cluster.nodes:
+        wait_for_refusal(node, "it has another --initial-cluster")
+    odd.terminate()
     odd.start()
     wait_for_voters(cluster.nodes)
 

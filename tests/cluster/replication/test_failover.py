@@ -245,8 +245,10 @@ def test_without_a_quorum_it_says_so_and_recovers(make_cluster, name):
 
 
 @harness.store_variant
-def test_two_of_three_are_enough_to_start(make_cluster, name):
-    cluster = make_cluster(start=False)
+def test_two_of_three_are_enough_to_restart(make_cluster, name):
+    cluster = make_cluster()
+    for node in cluster.nodes:
+        node.terminate()
     cluster.nodes[0].start()
     cluster.nodes[2].start()
     cluster.wait_ready([cluster.nodes[0], cluster.nodes[2]])

@@ -11,6 +11,7 @@ from backups import recover, restore, take_backup
 from client import Client, wait_until
 from membership import start_all, stop, wait_founded
 from program import refused, run
+from restored_clusters import leave_blank_directories
 
 NOBODY = 65534
 
@@ -49,12 +50,16 @@ def check_recovers(cluster, survivor, name, value):
 def test_a_survivor_never_joins_a_majority_that_was_deleted(make_cluster, name):
     cluster = cluster_with(make_cluster, name, "old")
     survivor, *others = cluster.nodes
+    # A second cluster needs three empty nodes, so the survivor's disk is away for a while.
+    stop(cluster.nodes)
+    os.rename(survivor.data_dir, f"{survivor.data_dir}-away")
     for node in others:
-        node.kill()
         shutil.rmtree(node.data_dir)
-    wait_until(lambda: survivor.status()["leader"] == 0, 15 * harness.slowness, "there is no leader")
+    leave_blank_directories(cluster, others)
+    os.rename(f"{survivor.data_dir}-away", survivor.data_dir)
     cluster.lacks_store = True
     start_all(cluster, others)
+    survivor.start()
     assert others[0].client().put(name, "new").status == 201
     check_stays_apart(survivor, name, "old")
     survivor.terminate()
@@ -92,7 +97,7 @@ def test_a_survivor_never_joins_a_majority_that_was_rolled_back(make_cluster, na
 def check_says(node, text):
     wait_until(lambda: text in node.client().request("GET", "/readyz").json.get("detail", ""), 15 * harness.slowness,
                f"node {node.id} says: {text}")
-    assert not node.default_client().request("GET", "/v1/cluster").json["ready"]  # it may have no other store
+    assert not node.default_client().request("GET", "/v1/cluster").json.get("ready")  # it may have no other store
 
 
 @harness.store_variant
@@ -137,7 +142,7 @@ def test_the_deleted_founder_of_a_grown_cluster_serves_no_second_one(make_cluste
     founder.terminate()
     shutil.rmtree(founder.data_dir)
     founder.start()
-    check_says(founder, "a new id")
+    check_says(founder, "--rejoin --wait-for-init")
 
 
 @harness.store_variant
@@ -273,9 +278,11 @@ def test_three_servers_are_restored_one_after_the_other(make_cluster, name, dire
 
 
 def test_a_new_cluster_has_every_feature_as_soon_as_it_is_ready(make_cluster, name):
-    """Also while one of its founders has never started, and after a first write."""
+    """Also while one of its founders has never connected, and after a first write."""
     for size, running in ((1, 1), (3, 3), (3, 3), (3, 2)):
         cluster = make_cluster(size=size, start=False)
+        if running < size:
+            leave_blank_directories(cluster, cluster.nodes[:running])
         for node in cluster.nodes[:running]:
             node.start()
         node = cluster.nodes[running - 1]

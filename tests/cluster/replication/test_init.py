@@ -12,6 +12,7 @@ import urllib.request
 import cluster as harness
 from program import run
 from rejoining import cairn, check_data, eventually, grow, wait_for_refusal, wait_for_voters, wipe
+from restored_clusters import leave_blank_directories
 
 WAITING = ["--rejoin", "--wait-for-init"]
 
@@ -73,8 +74,9 @@ def test_init_needs_the_current_token_and_every_endpoint(make_cluster, directory
 
 def test_an_interrupted_init_can_be_repeated(make_cluster):
     cluster = make_cluster(3, start=False)
+    leave_blank_directories(cluster, cluster.nodes[:1])  # node 1 has created its part
     for node in cluster.nodes:
-        node.start(*(WAITING if node.id > 1 else []))  # node 1 has created its part
+        node.start(*WAITING)
     assert "created the cluster" in init(cluster.nodes)
     wait_for_voters(cluster.nodes)
 

@@ -91,7 +91,7 @@ def test_a_node_removed_while_it_was_down_learns_it_and_can_not_disturb(make_clu
     # Neither with its data nor without, nor by being added again.
     shutil.rmtree(gone.data_dir)
     gone.start()
-    wait_until_ended(gone)
+    gone.wait_for_log("creates no second one")
     refused = add(leader, gone.id, gone.raft_port)
     assert (refused.status, refused.json["code"]) == (409, "CONFLICT"), refused
 
@@ -109,7 +109,7 @@ def test_an_id_does_not_return_with_an_empty_disk(make_cluster, name):
     wiped.kill()
     shutil.rmtree(wiped.data_dir)
     wiped.start()
-    wait_until(lambda: "with a different data directory" in wiped.log_tail(4000), 10.0 * harness.slowness,
+    wait_until(lambda: "has lost its disk" in wiped.log_tail(4000), 10.0 * harness.slowness,
                "the wiped node is told")
     # Without it there is no majority, and it must not make one.
     other.kill()

@@ -6,13 +6,14 @@ import cluster as harness
 from cluster_backups import cairn
 from membership import remove, stop, wait_for_members, wait_founded, wait_until_ended
 from rejoining import check_data, eventually, start, wait_for_refusal, wait_for_voters, wipe
-from restored_clusters import REJOIN, join_first_node, recover_first_node, restore_first_node, restored_cluster
+from restored_clusters import (REJOIN, join_first_node, leave_blank_directories, recover_first_node, restore_first_node,
+                               restored_cluster)
 
 
 def start_once_and_rejoin(node):
     """The supervisor starts the node on its new disk before the operator has set --rejoin."""
     node.start()
-    wait_for_refusal(node, "rejects this node")
+    wait_for_refusal(node, "creates no second one")
     advice = node.client().request("GET", "/readyz?timeout=1s").json["detail"]
     node.terminate()
     node.start(*REJOIN)
@@ -30,13 +31,17 @@ def test_a_node_that_started_once_on_its_new_disk_rejoins(make_cluster, director
 
 
 @harness.long
-def test_a_node_that_started_once_rejoins_before_and_after_a_recovery(make_cluster):
-    cluster = start(make_cluster(3, start=False))
+def test_a_node_that_started_once_rejoins_before_and_after_a_recovery(make_cluster, directory):
+    cluster = make_cluster(3, start=False)
     first, second, third = cluster.nodes
+    leave_blank_directories(cluster, [second])
+    blank = shutil.move(second.data_dir, directory)
+    start(cluster)
     wipe(second)
     start_once_and_rejoin(second)
     wait_for_voters(cluster.nodes)
     recover_first_node(cluster)
+    shutil.copytree(blank, second.data_dir)
     second.start()
     second.wait_for_log("if node 2 has lost its disk, start it with " + " ".join(REJOIN))
     second.terminate()
@@ -56,8 +61,9 @@ def test_a_node_that_has_joined_a_restored_cluster_exits_when_it_is_removed(make
     wait_until_ended(cluster.node(3))
 
 
-def replace_the_last_initial_member(cluster):
-    """Node 2 can't find the cluster at the addresses of its list, so it depends on the members that connect to it."""
+def replace_the_last_initial_member(cluster, is_restored):
+    """Node 2 can't find the cluster at the addresses of its list. It follows the members that connect to it only if
+    their cluster was created from that list."""
     first, second, third = cluster.nodes
     later = [cluster.join(4), cluster.join(5)]
     wait_for_voters(cluster.nodes)
@@ -69,14 +75,18 @@ def replace_the_last_initial_member(cluster):
     second.wait_for_log(" ".join(REJOIN))
     second.terminate()
     second.start(*REJOIN)
+    if is_restored:
+        wait_for_refusal(second, "Set --join")
+        second.terminate()
+        second.start(*REJOIN, "--join", f"{later[0].host}:{later[0].http_port}")
     wait_for_voters([second, *later])
     check_data(second)
 
 
 @harness.long
 def test_a_node_that_started_once_rejoins_the_successors_of_the_initial_members(make_cluster, directory):
-    replace_the_last_initial_member(start(make_cluster(3, start=False)))
-    replace_the_last_initial_member(restored_cluster(make_cluster, directory))
+    replace_the_last_initial_member(start(make_cluster(3, start=False)), is_restored=False)
+    replace_the_last_initial_member(restored_cluster(make_cluster, directory), is_restored=True)
 
 
 def test_a_node_with_the_data_of_another_cluster_keeps_it(make_cluster):
@@ -95,24 +105,6 @@ def test_a_node_with_the_data_of_another_cluster_keeps_it(make_cluster):
     survivor.start(*REJOIN)
     wait_for_voters(cluster.nodes)
     check_data(survivor)
-
-
-@harness.long
-def test_the_only_initial_member_rejoins_once_its_second_cluster_is_set_aside(make_cluster, directory):
-    cluster = start(make_cluster(1, start=False))
-    founder, *others = cluster.nodes[0], cluster.join(2), cluster.join(3)
-    restore_first_node(cluster, directory)
-    for node in others:
-        join_first_node(node)
-    wait_for_voters(cluster.nodes)
-    wipe(founder)
-    founder.start()
-    founder.wait_for_log("decide which data to keep")
-    assert founder.client().get("kept").status == 404
-    wipe(founder)
-    founder.start(*REJOIN)
-    wait_for_voters(cluster.nodes)
-    check_data(founder)
 
 
 def move(node):
