@@ -144,6 +144,7 @@ class StateMachine : public StateSummary {
     // The recent events. They aren't in digest().
     const History& history() const { return history_; }
     void limit_history(const HistoryOptions& options) { history_.limit(options); }
+    void drop_events_until(Index last) { history_.forget(last); }
 
     // Copies the next `count` values after the name `after` to new memory, so that the allocator
     // can close its holes. Changes nothing else. Returns the next `after`; empty: that was all.

@@ -41,6 +41,7 @@ settings_sources = files(
 history_sources = files(
   'history/archive.cc',
   'history/archive_reads.cc',
+  'history/archive_retention.cc',
   'history/change_file.cc',
   'history/file_writer.cc',
   'history/index_pages.cc',
@@ -65,6 +66,7 @@ store_sources = files(
   'store/history/history_copier.cc',
   'store/history/history_keeper.cc',
   'store/history/history_reads.cc',
+  'store/history/memory_expiry.cc',
   'store/history/moment_search.cc',
   'store/history/past_reads.cc',
   'store/read/etcd_reads.cc',

@@ -67,7 +67,7 @@ class Storage {
     // Continues the log in a new file, and deletes all present files once their entries are
     // released. Each check_log() does a step. `number` counts the calls, from 1.
     virtual void purge_log(std::uint64_t /*number*/) {}
-    // As it was at the last check_log().
+    // As it was at the last check_log(), or when the disk was last found full.
     virtual OldEntries old_entries() const { return {}; }
 
     // On a short disk, the log keeps few segments in reserve, from the next check_log() on.
@@ -75,6 +75,8 @@ class Storage {
     // Otherwise it keeps released segments of up to this size for reuse, if that is more than its
     // options say. It also counts from the next check_log() on.
     virtual void set_reusable_bytes(std::uint64_t /*bytes*/) {}
+    // The log adds no file that would take its files beyond this size. It is full instead.
+    virtual void set_log_bytes_max(std::uint64_t /*bytes*/) {}
     // Little space is left: reject writes that store anything, so that deletes can still be logged.
     virtual bool is_full() const { return false; }
     // Moving average of the time for a write with its sync; 0: unknown.

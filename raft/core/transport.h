@@ -43,6 +43,7 @@ struct Standing {
     bool leads = true;
     std::uint64_t rejoins = 0;  // of the committed configuration, like the next
     std::vector<RetiredDisk> retired_disks = {};
+    bool is_inherited = false;  // a restore or a recovery has created the group
     friend bool operator==(const Standing&, const Standing&) = default;
 };
 
@@ -108,7 +109,7 @@ class TransportReceiver {
     // until it may.
     virtual void on_disk_replaced(NodeId peer, std::uint64_t disk_id) = 0;
     // The leader of another group knows this node with another data directory: this group was
-    // founded by mistake. Repeated while that leader tries to connect.
+    // founded by mistake. Repeated while any member of that group tries to connect.
     virtual void on_claimed(NodeId /*by*/) {}
     // A good moment to act: everything from one read of a socket has been delivered, or a queue
     // that was full has room again.

@@ -148,6 +148,7 @@ bool DiskThread::fill_reserve(std::uint64_t bytes) {
     if (is_full() && now < reserve_retry_at_) {
         return false;
     }
+    wal_->set_file_bytes_max(log_bytes_max_);
     const IoResult<bool> made = wal_->prepare_reserve(bytes);
     if (wal_->failed()) {
         fail("can't create a segment of the Raft log: " + made.error().message());
@@ -231,6 +232,10 @@ void DiskThread::check() {
     }
     note_log();
     is_checking_ = false;
+    note_old_entries();
+}
+
+void DiskThread::note_old_entries() {
     OldEntries old = wal_->old_entries();
     const std::lock_guard lock(mutex_);
     std::swap(old_entries_, old);
@@ -239,6 +244,7 @@ void DiskThread::check() {
 // Appends parts_. Returns whether they are durable.
 bool DiskThread::append() {
     while (true) {
+        wal_->set_file_bytes_max(log_bytes_max_);  // no check runs while an append waits
         const auto start = steady_clock::now();
         const IoResult<void> appended = wal_->append(parts_);
         if (appended) {
@@ -264,6 +270,7 @@ bool DiskThread::append() {
         note_log();
         if (wal_->damage().empty()) {
             note_disk_full(true);
+            note_old_entries();  // the node must learn which snapshots would free space
         }
         if (!wait_for_disk() || std::ranges::any_of(taken_, is_rewrite) || !release_early()) {
             return false;

@@ -65,6 +65,7 @@ class DiskThread final : public Storage {
     bool is_checking_log() const override { return is_check_queued_ || is_checking_; }
     void set_disk_short(bool is_short) override { is_disk_short_ = is_short; }
     void set_reusable_bytes(std::uint64_t bytes) override { reusable_bytes_ = bytes; }
+    void set_log_bytes_max(std::uint64_t bytes) override { log_bytes_max_ = bytes; }
     void purge_log(std::uint64_t number) override { purge_number_ = number; }
     LogState log_state() const override { return log_state_.load(); }
     void rewrite_log(std::vector<GroupLog> content) override;
@@ -102,6 +103,7 @@ class DiskThread final : public Storage {
     bool fill_reserve(std::uint64_t bytes);
     void do_some();
     void check();
+    void note_old_entries();
     bool append();
     void rewrite();
     bool wait_for_disk();
@@ -135,6 +137,7 @@ class DiskThread final : public Storage {
     std::atomic<bool> disk_full_{false};
     std::atomic<bool> is_disk_short_{false};
     std::atomic<std::uint64_t> reusable_bytes_{0};
+    std::atomic<std::uint64_t> log_bytes_max_{UINT64_MAX};
     std::atomic<bool> is_checking_{false};
     std::atomic<bool> is_check_queued_{false};
     std::atomic<std::uint64_t> purge_number_{0};

@@ -53,6 +53,7 @@ class WalImpl final : public Wal {
 
     void set_disk_short(bool is_short) override { is_disk_short_ = is_short; }
     void set_reusable_bytes(std::uint64_t bytes) override { reusable_bytes_ = bytes; }
+    void set_file_bytes_max(std::uint64_t bytes) override { file_bytes_max_ = bytes; }
     bool failed() const override { return failed_; }
     const std::string& damage() const override { return damage_; }
 
@@ -409,6 +410,9 @@ class WalImpl final : public Wal {
 
     // On a short disk, snapshots need the space more.
     std::size_t reserves_max() const {
+        if (log_.segments.size() + 2 > file_bytes_max_ / segment_bytes_) {
+            return 1;
+        }
         return is_disk_short_
                    ? std::min<std::size_t>(options_.reserves_max, 2)
                    : std::max<std::size_t>(options_.reserves_max, reusable_bytes_ / segment_bytes_);
@@ -470,7 +474,9 @@ class WalImpl final : public Wal {
                                              : is_disk_short_ ? segment_bytes_ / 64
                                                               : 0;
             const bool fits = !room || *room >= segment_bytes_ + left_bytes;
-            if (!fits || !filling_name_.empty()) {
+            const bool is_allowed =
+                unpublished_ || figures().file_bytes + segment_bytes_ <= file_bytes_max_;
+            if (!fits || !is_allowed || !filling_name_.empty()) {
                 return {boost::system::in_place_error,
                         errc::make_error_code(errc::no_space_on_device)};
             }
@@ -541,6 +547,7 @@ class WalImpl final : public Wal {
     bool failed_ = false;
     bool is_disk_short_ = false;
     std::uint64_t reusable_bytes_ = 0;
+    std::uint64_t file_bytes_max_ = no_limit;
 
     Random salts_;
     WalState log_;

@@ -131,6 +131,8 @@ class Wal {
     virtual void set_disk_short(bool is_short) = 0;
     // See Storage::set_reusable_bytes(). Each check() deletes a few of the reserves beyond that.
     virtual void set_reusable_bytes(std::uint64_t bytes) = 0;
+    // See Storage::set_log_bytes_max(). It doesn't apply to rewrite().
+    virtual void set_file_bytes_max(std::uint64_t bytes) = 0;
 
     // Does a step of Storage::purge_log(), which writes about `bytes_max`. A new `number` begins a
     // purge; 0: none. old_entries() shows the progress. A purge ends when the log is closed.

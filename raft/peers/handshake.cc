@@ -107,6 +107,7 @@ std::string encode_hello(const Hello& hello) {
     wire.set_expected_disk_id(hello.expected_disk_id);
     wire.set_rejoins(hello.rejoins);
     wire.set_is_probe(hello.is_probe);
+    wire.set_is_inherited(hello.is_inherited);
     wire.set_committed_index(hello.disk.committed.index);
     wire.set_committed_term(hello.disk.committed.term);
     wire.set_committed_stamp_ns(hello.disk.committed.stamp_ns);
@@ -150,6 +151,7 @@ bool decode_hello(std::string_view body, Hello& hello) {
     hello.replaced_disk_id = wire.replaced_disk_id();
     hello.rejoins = wire.rejoins();
     hello.is_probe = wire.is_probe();
+    hello.is_inherited = wire.is_inherited();
     hello.disk = {{wire.committed_index(), wire.committed_term(), wire.committed_stamp_ns()},
                   wire.was_admitted(),
                   wire.would_be_listed()};
@@ -245,9 +247,13 @@ HelloReply reply_to_probe(const Hello& probe, const HandshakeExpectation& expect
                           const ProbedNode& node) {
     HelloReply reply{HandshakeReason::wrong_node, {}, {}};
     const bool is_same_cluster = probe.cluster_id == expected.cluster_id;
-    if (!is_same_cluster && probe.to != 0 && probe.to != expected.node_id) {
-        reply.text =
-            fmt::format("this address belongs to node {} of another cluster", expected.node_id);
+    // A restored cluster has another id than its members' settings give, but the same addresses.
+    const bool is_other_member =
+        !node.dialer_address.empty() && node.dialer_address != probe.raft_address;
+    if (!is_same_cluster && probe.to != 0 && (probe.to != expected.node_id || is_other_member)) {
+        reply.text = fmt::format(
+            "this address belongs to node {} of another cluster; to join that one, set --join",
+            expected.node_id);
         return reply;
     }
     reply.http_address = node.http_address;

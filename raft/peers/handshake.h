@@ -41,6 +41,7 @@ struct Hello {
     std::uint64_t rejoins = 0;             // Identity::rejoins
     bool is_probe = false;                 // the speaker has no data, and looks for its cluster
     DiskRecord disk = {};
+    bool is_inherited = false;  // see Standing
     friend bool operator==(const Hello&, const Hello&) = default;
 };
 
@@ -110,12 +111,13 @@ HelloReply reply_to_hello(const Hello& hello, const HandshakeExpectation& expect
 // What a running node knows when a probe arrives.
 struct ProbedNode {
     std::string http_address;
+    std::string dialer_address;     // of the member with the dialer's id; empty: there is none
     bool is_continued = false;      // as for reply_to_hello()
     bool is_blank = false;          // it has no term and no log
     bool has_heard_dialer = false;  // a node with the dialer's id has connected to this process
 };
 
-// The reply lacks the HTTP address if the probe was meant for another node of another cluster.
+// The reply lacks the HTTP address if the dialer's settings describe another cluster.
 HelloReply reply_to_probe(const Hello& probe, const HandshakeExpectation& expected,
                           const ProbedNode& node);
 // Whether a node that is refused for this reason lacks the data of this cluster.

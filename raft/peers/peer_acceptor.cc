@@ -345,9 +345,15 @@ void PeerAcceptor::note_other_data(const Hello& hello, HandshakeReason reason) {
     const bool is_second_cluster =
         reason == HandshakeReason::other_founding ||
         (reason == HandshakeReason::wrong_cluster && options_.is_founded_empty &&
-         members_.size() == 1 && hello.to == options_.node_id);
-    if (is_second_cluster && hello.expected_disk_id != 0 &&
-        hello.expected_disk_id != options_.disk_id) {
+         hello.is_inherited && members_.size() == 1 && hello.to == options_.node_id);
+    if (!is_second_cluster) {
+        return;
+    }
+    // Only a leader knows the disk, but its cluster still exists while it has none.
+    if (hello.expected_disk_id != 0 && hello.expected_disk_id != options_.disk_id) {
+        claiming_founding_id_ = hello.founding_id;
+    }
+    if (claiming_founding_id_ == hello.founding_id) {
         receiver_.on_claimed(hello.from);
     }
 }
@@ -367,6 +373,7 @@ HelloReply PeerAcceptor::reply_to_probe(const Connection& connection) {
     HelloReply reply =
         raft::reply_to_probe(hello, expectation(),
                              {.http_address = options_.http_address,
+                              .dialer_address = recorded_address(hello.from),
                               .is_continued = receiver_.continues(hello.disk.committed),
                               .is_blank = options_.is_empty(),
                               .has_heard_dialer = peer != nullptr && peer->status.disk_id != 0});

@@ -87,6 +87,7 @@ class PeerAcceptor : public std::enable_shared_from_this<PeerAcceptor> {
     std::vector<Member> members_;
     std::vector<NodeId> removed_;
     Standing standing_;
+    std::optional<std::uint64_t> claiming_founding_id_;  // see TransportReceiver::on_claimed()
     ClusterVersion cluster_version_ = 1;
     TcpTransport& transport_;
     TransportReceiver& receiver_;

@@ -316,7 +316,8 @@ net::awaitable<PeerLink::DialOutcome> PeerLink::shake_hands() {
                       .expected_disk_id = transport_.acceptor_->expected_disk_id(peer_.id),
                       .etcd_url = options_.etcd_url,
                       .rejoins = options_.rejoins,
-                      .disk = transport_.receiver_->disk_record()});
+                      .disk = transport_.receiver_->disk_record(),
+                      .is_inherited = transport_.is_inherited_});
     error_code error;  // if the write fails, the read below reports the error
     co_await write_peer(socket_, tls_.get(), bytes, error);
     HandshakeBuffer input(HandshakeKind::hello_reply);
@@ -394,15 +395,12 @@ net::awaitable<void> PeerLink::read_until_broken() {
 }
 
 // A connection that lasted is made again at once, and an attempt that timed out has waited enough.
-// After a refusal the pause is longer, but the right node may get this address later.
+// A refusal gets no longer pause: a node on a new disk listens only briefly for its old cluster.
 std::chrono::milliseconds PeerLink::pause_after(DialOutcome outcome) {
     const std::chrono::milliseconds pause(options_.reconnect_pause_ms);
     if (outcome == DialOutcome::connected && steady_clock::now() - up_since_ >= pause) {
         log_once_.clear();
         return {};
-    }
-    if (outcome == DialOutcome::refused) {
-        return 5 * pause;
     }
     const auto longest = static_cast<std::uint64_t>(pause.count());
     return std::chrono::milliseconds(timed_out_ ? 0 : random_.between(longest / 2, longest));

@@ -132,6 +132,7 @@ std::uint16_t TcpTransport::listen_port() const {
 void TcpTransport::set_members(std::span<const Member> members, std::span<const NodeId> removed,
                                const Standing& standing) {
     founding_id_ = standing.founding_id;
+    is_inherited_ = standing.is_inherited;
     if (acceptor_ == nullptr || stopped_) {
         return;
     }

@@ -152,6 +152,7 @@ class TcpTransport final : public Transport {
     std::vector<Peer> peers_;
     ClusterVersion cluster_version_ = 1;
     std::uint64_t founding_id_ = 0;
+    bool is_inherited_ = false;
     bool stopped_ = false;
 };
 

@@ -3,8 +3,11 @@
 #include <algorithm>
 #include <utility>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "fsm/state_editor.h"
 #include "raft/base/crc32c.h"
+#include "server/backup/stores.h"
 
 namespace cairn::server {
 namespace {
@@ -18,6 +21,32 @@ void drop_expired_tokens(LoadedSnapshot& backup, std::int64_t utc_ns) {
         backup.content.crc = raft::crc32c(tokens.encode(), backup.content.crc);
         fsm::StateEditor(backup.state).set_tokens(std::move(tokens));
     }
+}
+
+// Describes the tokens, the users and the list of stores after that entry. Returns nullopt if a
+// file has been rejected.
+Expected<std::optional<std::string>> describe_setup_at(BackupDirectory& directory,
+                                                       fsm::Index index) {
+    const Expected<MomentFiles> files = plan_moment(directory, Moment{index});
+    RAFT_RETURN_IF_FAILED(files);
+    const std::optional<LoadedSnapshot> backup = replay_moment(directory, *files);
+    if (!backup) {
+        return std::optional<std::string>();
+    }
+    std::string text = backup->state.tokens()->encode();
+    for (const std::string& name : store_names(*backup->state.catalog())) {
+        text += fmt::format(" {}", backup->state.catalog()->find(name)->id);
+    }
+    return std::optional(text);
+}
+
+// A store's index says nothing about the other stores, so a cluster needs another way out.
+std::string cluster_doubt_text(fsm::Index earlier, fsm::Index later) {
+    return fmt::format(
+        "That moment is in doubt, because the cluster's clock has jumped or showed the time twice. "
+        "In this store, it can mean index {} or index {}. Choose for all stores: add --in-doubt "
+        "earlier for a moment before the clock was set back, or --in-doubt later for one after it.",
+        earlier, later);
 }
 
 }  // namespace
@@ -36,6 +65,44 @@ Expected<RestorePlan> BackupReader::fetch(const RestoreRequest& request) {
     }
 }
 
+// Refuses a moment whose two meanings give different stores, or plans the meaning that the user has
+// chosen. Returns false if it has rejected a file, which needs another plan.
+Expected<bool> BackupReader::settle_doubt(const RestoreRequest& request, BackupDirectory& directory,
+                                          StorePlan& plan) const {
+    const auto found = find_meanings(directory, plan.files.value());
+    RAFT_RETURN_IF_FAILED(found);
+    const std::optional<MomentMeanings>& meanings = *found;
+    if (!meanings || meanings->stamped.last_entry == meanings->other.last_entry) {
+        return meanings.has_value();
+    }
+    const auto& [stamped, other] = *meanings;
+    const auto [earlier, later] = std::minmax(stamped.last_entry, other.last_entry);
+    if (in_doubt_ != InDoubt::refuse) {
+        Expected<MomentFiles> files =
+            plan_moment(directory, Moment{in_doubt_ == InDoubt::earlier ? earlier : later});
+        RAFT_RETURN_IF_FAILED(files);
+        plan.files = *std::move(files);
+        return true;
+    }
+    const bool has_same_values = stamped.last_change == other.last_change;
+    if (has_same_values) {
+        const auto one = describe_setup_at(directory, earlier);
+        RAFT_RETURN_IF_FAILED(one);
+        const auto two = one->has_value() ? describe_setup_at(directory, later) : one;
+        RAFT_RETURN_IF_FAILED(two);
+        if (!two->has_value() || *one == *two) {
+            return two->has_value();
+        }
+    }
+    const std::string text = request.is_for_cluster ? cluster_doubt_text(earlier, later)
+                             : has_same_values
+                                 ? doubtful_moment_text(stamped.last_entry, other.last_entry)
+                                 : doubtful_moment_text(stamped.last_change, other.last_change);
+    plan.verdict = StorePlan::Verdict::in_doubt;
+    plan.reason = Error::invalid(directory.path() + ": " + text);
+    return plan.reason;
+}
+
 // The request has one store.
 Expected<LoadedSnapshot> BackupReader::read(const RestoreRequest& request) {
     const std::string& name = request.stores.begin()->first;
@@ -47,15 +114,8 @@ Expected<LoadedSnapshot> BackupReader::read(const RestoreRequest& request) {
             return plan.reason;
         }
         BackupDirectory& directory = listing_.stores().at(name).at(plan.generation);
-        const Expected<bool> is_checked = check_moment(directory, *plan.files);
-        if (!is_checked) {
-            Error error = is_checked.error();
-            error.text += request.is_for_cluster
-                              ? " For that, restore the cluster to another time, and then this "
-                                "store with cairn store restore"
-                              : "";
-            return error;
-        }
+        const Expected<bool> is_checked = settle_doubt(request, directory, plan);
+        RAFT_RETURN_IF_FAILED(is_checked);
         std::optional<LoadedSnapshot> backup =
             *is_checked ? replay_moment(directory, *plan.files) : std::nullopt;
         if (!backup) {
@@ -105,9 +165,11 @@ Expected<RestoreRequest> BackupReader::request_stores(const fsm::Catalog& catalo
 
 Expected<RestoredCluster> BackupReader::read_cluster(const std::optional<Moment>& to,
                                                      bool keeps_stores) {
-    if (to && !to->utc_ns) {
-        return Error::invalid(
-            "--to: an index belongs to one store, so restoring all stores needs a time");
+    const bool is_index = to && !to->utc_ns;
+    Error needs_time =
+        Error::invalid("--to: an index belongs to one store, so restoring all stores needs a time");
+    if (is_index && listing_.stores().size() > 1) {
+        return needs_time;
     }
     const std::string advice = "; cairn store restore can still restore each intact store";
     Expected<LoadedSnapshot> first =
@@ -119,6 +181,9 @@ Expected<RestoredCluster> BackupReader::read_cluster(const std::optional<Moment>
     RestoredCluster cluster{*std::move(first), {}};
     const Expected<RestoreRequest> request = request_stores(*cluster.backup.state.catalog(), to);
     RAFT_RETURN_IF_FAILED(request);
+    if (is_index && !request->stores.empty()) {
+        return needs_time;
+    }
     RAFT_RETURN_IF_FAILED(fetch(*request));  // a remote is much faster with all files at once
     Error failed;
     std::string flags;
@@ -149,6 +214,11 @@ Expected<RestoredCluster> BackupReader::read_cluster(const std::optional<Moment>
         return failed;
     }
     return cluster;
+}
+
+bool BackupReader::has_stale_store() const {
+    return std::ranges::any_of(
+        plans_, [](const auto& each) { return each.second.verdict == StorePlan::Verdict::stale; });
 }
 
 std::vector<std::string> BackupReader::warnings() const {

@@ -21,8 +21,9 @@ struct RestoredCluster {
 class BackupReader {
  public:
     // The listing is open, and outlives the reader.
-    explicit BackupReader(BackupListing& listing, ShowProgress progress = nullptr)
-        : listing_(listing), progress_(progress) {}
+    explicit BackupReader(BackupListing& listing, ShowProgress progress = nullptr,
+                          InDoubt in_doubt = InDoubt::refuse)
+        : listing_(listing), progress_(progress), in_doubt_(in_doubt) {}
 
     // Without a moment, these read the newest. They drop the tokens that had expired when the
     // backup ended. The backup of one store ignores the name.
@@ -36,15 +37,19 @@ class BackupReader {
     const std::map<std::string, StorePlan>& plans() const { return plans_; }
     // Warnings for the user, which include the stale stores.
     std::vector<std::string> warnings() const;
+    bool has_stale_store() const;
 
  private:
     Expected<RestorePlan> fetch(const RestoreRequest& request);
+    Expected<bool> settle_doubt(const RestoreRequest& request, BackupDirectory& directory,
+                                StorePlan& plan) const;
     Expected<LoadedSnapshot> read(const RestoreRequest& request);
     Expected<RestoreRequest> request_stores(const fsm::Catalog& catalog,
                                             const std::optional<Moment>& to);
 
     BackupListing& listing_;
     const ShowProgress progress_;
+    const InDoubt in_doubt_;
     std::map<std::string, StorePlan> plans_;
     std::vector<std::string> warnings_;
 };

@@ -154,9 +154,17 @@ void report_periods(const BackupListing& listing, std::int64_t since_ns,
 }
 
 const char* verdict_name(const StorePlan& plan) {
-    return plan.verdict == StorePlan::Verdict::current ? "current"
-           : plan.verdict == StorePlan::Verdict::stale ? "stale"
-                                                       : "unreadable";
+    switch (plan.verdict) {
+        case StorePlan::Verdict::current:
+            return "current";
+        case StorePlan::Verdict::stale:
+            return "stale";
+        case StorePlan::Verdict::in_doubt:
+            return "in doubt";
+        case StorePlan::Verdict::unreadable:
+            break;
+    }
+    return "unreadable";
 }
 
 // Adds what a restore of the newest moment would say. `is_sound`: nothing else is a problem.
@@ -232,7 +240,7 @@ std::string report_checked_store(const BackupListing& listing, const std::string
     store = {{"store", name}, {"verdict", verdict_name(plan)}};
     const std::string label =
         fmt::format("{}: {}", name.empty() ? "the store" : "store " + name, verdict_name(plan));
-    if (!plan.files) {
+    if (!plan.files || plan.verdict == StorePlan::Verdict::in_doubt) {
         return label + "\n";
     }
     const BackupDirectory& directory = *listing.find(name, plan.generation);
@@ -315,8 +323,8 @@ BackupReport verify_all_files(BackupListing& listing, ShowProgress progress) {
 }
 
 BackupReport verify_one_moment(BackupListing& listing, const std::optional<Moment>& to,
-                               ShowProgress progress) {
-    BackupReader reader(listing, progress);
+                               ShowProgress progress, InDoubt in_doubt) {
+    BackupReader reader(listing, progress, in_doubt);
     const auto check = [&]() -> Expected<> {
         if (listing.has_all_stores()) {
             RAFT_RETURN_IF_FAILED(reader.read_cluster(to, false));

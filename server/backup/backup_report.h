@@ -23,6 +23,6 @@ BackupReport verify_all_files(BackupListing& listing, ShowProgress progress = nu
 // Checks only what a restore of that moment reads, which is the newest by default. To list the
 // periods, it may read more of the default store (store_lifetimes.h).
 BackupReport verify_one_moment(BackupListing& listing, const std::optional<Moment>& to,
-                               ShowProgress progress = nullptr);
+                               ShowProgress progress = nullptr, InDoubt in_doubt = InDoubt::refuse);
 
 }  // namespace cairn::server

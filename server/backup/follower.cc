@@ -66,7 +66,7 @@ class BackupFollower {
     SavedTimes saved_times() const;
     void copy_directory();
     void confirm(bool is_urgent);
-    void warn_of_stores();
+    void check_other_stores();
 
     const FollowOptions& options_;
     BackupSource& source_;
@@ -79,8 +79,9 @@ class BackupFollower {
     std::vector<std::string> failures_;  // the last round's errors
     bool is_list_failing_ = false;
     bool is_check_failing_ = false;
-    std::size_t refusals_ = 0;  // nodes in a row that belong to another cluster
-    bool has_warned_ = false;   // about stores that the backup leaves out
+    std::size_t refusals_ = 0;         // nodes in a row that belong to another cluster
+    bool began_alone_ = false;         // the cluster had no other store at first
+    bool has_checked_stores_ = false;  // whether the backup leaves some out
     bool shows_progress_ = true;
     bool has_freed_space_ = false;
     BackupTime end_at_ = BackupTime::max();
@@ -117,7 +118,8 @@ Expected<FollowResult> BackupFollower::run() {
 Expected<> BackupFollower::check_layout() const {
     const std::string& path = options_.directory;
     if (!options_.all_stores && is_cluster_backup(state_.files(), path)) {
-        return Error::refused(path + ": has a backup of all stores; add --all-stores");
+        return Error::refused(
+            path + ": has a backup of all stores; choose no store, or use a new directory");
     }
     if (options_.all_stores && !list_generations(state_.files(), path).empty()) {
         return Error::refused(
@@ -189,7 +191,7 @@ void BackupFollower::follow() {
             copy_directory();
         }
         confirm(has_copied);
-        warn_of_stores();
+        check_other_stores();
         if (!is_behind && goes_on()) {
             source_.pause(next_at - state_.now());
         }
@@ -549,21 +551,30 @@ void BackupFollower::confirm(bool is_urgent) {
     confirmed_ = warning ? confirmed_ : times;
 }
 
-void BackupFollower::warn_of_stores() {
-    if (options_.all_stores || !state_.has_stores || !state_.result ||
-        std::exchange(has_warned_, true)) {
+// A backup of one store can't take in others, and only --store may leave them out. The catalog is
+// empty if the token selects a store other than the default one.
+void BackupFollower::check_other_stores() {
+    began_alone_ = began_alone_ || state_.has_stores == false;
+    if (options_.all_stores || state_.has_stores != true || !goes_on() || has_checked_stores_) {
         return;
     }
     std::optional<fsm::Catalog> catalog;
-    const bool is_known =
-        source_.read_catalog(catalog).kind == BackupAttempt::Kind::done && catalog;
+    has_checked_stores_ = source_.read_catalog(catalog).kind == BackupAttempt::Kind::done;
     const std::vector<std::string> names = store_names(catalog.value_or(fsm::Catalog()));
-    if (!is_known || !names.empty()) {
-        state_.log.write(fmt::format(
-            "warning: this backup has only one store and leaves out {}; use --all-stores, or "
-            "choose one with --store NAME",
-            is_known ? fmt::format("{} and all that are created later", fmt::join(names, ", "))
-                     : "all others"));
+    if (!has_checked_stores_ || (catalog && names.empty())) {
+        return;
+    }
+    const std::string text = fmt::format(
+        "{}: this backup has only the store default, and leaves out {}. To save all stores, "
+        "use a new directory, and a token with --backup --all-stores. To go on with only this "
+        "store, add --store default",
+        options_.directory, catalog ? fmt::to_string(fmt::join(names, ", ")) : "the others");
+    // Nobody watches a running service, and its end would only lose the changes of `default` too.
+    // The alert for missing backups names the new store.
+    if (began_alone_) {
+        state_.log.write("warning: " + text);
+    } else {
+        state_.record(Error::refused(text));
     }
 }
 

@@ -113,25 +113,26 @@ history::StampedTime locate_in_backup(const BackupDirectory& directory, const Mo
     return meanings_in_backup(directory, moment).time;
 }
 
-// Returns the index of the last change up to that time, or else of the first full backup. Returns
-// nullopt if a file has been rejected.
-std::optional<fsm::Index> last_change_at(BackupDirectory& directory,
-                                         const history::StampedTime& time) {
+// Without a record up to that time, the indexes are that of the first full backup. Returns nullopt
+// if a file has been rejected.
+std::optional<MomentMeanings::Meaning> meaning_of(BackupDirectory& directory,
+                                                  const history::StampedTime& time) {
     const std::vector<BackupRange> ranges = directory.ranges();
     BackupRange range = ranges.front();
     for (const BackupRange& each : ranges) {
         range = time.includes(each.first_index, each.first_ns) ? each : range;
     }
-    fsm::Index index = range.first_index;
+    MomentMeanings::Meaning found{range.first_index, range.first_index};
     const auto take = [&](const history::Record& record) {
-        if (record.is_event() && time.includes(record.end.index, record.time_ns)) {
-            index = record.end.index;
+        if (time.includes(record.end.index, record.time_ns)) {
+            found.last_entry = record.end.index;
+            found.last_change = record.is_event() ? record.end.index : found.last_change;
         }
         return true;
     };
-    return visit_backup_records(directory, index, std::min(time.last, range.last_index()), take)
-               ? std::optional(index)
-               : std::nullopt;
+    const fsm::Index last = std::min(time.last, range.last_index());
+    return visit_backup_records(directory, range.first_index, last, take) ? std::optional(found)
+                                                                          : std::nullopt;
 }
 
 bool is_before_range(const BackupDirectory& directory, const Moment& moment,
@@ -393,22 +394,29 @@ Expected<MomentFiles> plan_moment(const BackupDirectory& directory,
     return MomentFiles{wanted, *range, base, changes_up_to(directory, base, wanted)};
 }
 
-Expected<bool> check_moment(BackupDirectory& directory, const MomentFiles& files) {
-    const auto [time, other] = meanings_in_backup(directory, files.moment);
-    if (!other) {
-        return true;
+Expected<InDoubt> parse_in_doubt(const std::string& text) {
+    if (text != "earlier" && text != "later") {
+        return Error::invalid(in_quotes(text) + " is neither earlier nor later");
+    }
+    return text == "earlier" ? InDoubt::earlier : InDoubt::later;
+}
+
+Expected<std::optional<MomentMeanings>> find_meanings(BackupDirectory& directory,
+                                                      const MomentFiles& files) {
+    const auto [time, other_time] = meanings_in_backup(directory, files.moment);
+    if (!other_time) {
+        return std::optional(MomentMeanings());
     }
     const std::size_t damaged_files = directory.damage().size();
-    const std::optional<fsm::Index> index = last_change_at(directory, time);
-    const std::optional<fsm::Index> other_index =
-        index ? last_change_at(directory, *other) : std::nullopt;
-    if (index && other_index && index != other_index) {
-        return Error::invalid(directory.path() + ": " + doubtful_moment_text(*index, *other_index));
+    const auto stamped = meaning_of(directory, time);
+    const auto other = stamped ? meaning_of(directory, *other_time) : std::nullopt;
+    if (stamped && other) {
+        return std::optional(MomentMeanings{*stamped, *other});
     }
-    if (!other_index && directory.damage().size() == damaged_files) {
+    if (directory.damage().size() == damaged_files) {
         return refuse_backup_moment(directory, files.moment);
     }
-    return other_index.has_value();
+    return std::optional<MomentMeanings>();
 }
 
 std::optional<LoadedSnapshot> replay_moment(BackupDirectory& directory, const MomentFiles& files) {

@@ -3,6 +3,7 @@
 // For one thread; blocks. The directory has been listed. Needs memory for one state.
 #pragma once
 
+#include <cstdint>
 #include <map>
 #include <optional>
 #include <string>
@@ -39,9 +40,24 @@ std::optional<BackupGap> gap_with(const BackupDirectory& directory, const Moment
 
 // Whether the names, or the changes that were read, show that a clock may have been wrong.
 bool has_doubtful_times(const BackupDirectory& directory);
-// Refuses a moment that is in doubt (history::LocatedTime). Returns false if it has rejected a
-// file, which needs another plan.
-Expected<bool> check_moment(BackupDirectory& directory, const MomentFiles& files);
+// Which meaning to take of a moment that is in doubt (history::LocatedTime).
+enum class InDoubt : std::uint8_t { refuse, earlier, later };
+// Parses "earlier" or "later".
+Expected<InDoubt> parse_in_doubt(const std::string& text);
+
+// The two meanings of a moment. `other` equals `stamped` unless a clock was wrong.
+struct MomentMeanings {
+    struct Meaning {
+        fsm::Index last_change = 0;  // of a value
+        fsm::Index last_entry = 0;   // which may have changed only tokens or the list of stores
+    };
+    Meaning stamped;  // what the times of the changes say
+    Meaning other;
+};
+
+// Returns nullopt if it has rejected a file, which needs another plan.
+Expected<std::optional<MomentMeanings>> find_meanings(BackupDirectory& directory,
+                                                      const MomentFiles& files);
 // The result depends only on the files and on its last_included_index: reading that index gives the
 // same state. Returns nullopt if it has rejected a file, which needs another plan.
 std::optional<LoadedSnapshot> replay_moment(BackupDirectory& directory, const MomentFiles& files);

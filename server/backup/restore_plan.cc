@@ -40,7 +40,9 @@ class StorePlanner {
             !chosen && (uses_mark || !choose_intact_end(chosen.error()))) {
             return {StorePlan::Verdict::unreadable, chosen.error()};
         }
-        warn_of_lost_generation();
+        if (const Expected<> checked = check_lost_generation(); !checked) {
+            return {StorePlan::Verdict::unreadable, checked.error()};
+        }
         if (!to_ && !listing_.has_all_stores()) {
             request_end(plan_.generation, plan_.files->range);
         }
@@ -178,16 +180,17 @@ class StorePlanner {
     }
 
     // Without any of its files, nothing shows at which index the newest generation began.
-    void warn_of_lost_generation() {
+    Expected<> check_lost_generation() const {
         const StoreMark newest = newest_mark();
         if (to_ && !to_->utc_ns && to_->index <= newest.index &&
             newest.generation > plan_.generation &&
             listing_.find(name_, newest.generation) == nullptr) {
-            plan_.warnings.push_back(fmt::format(
-                "index {} is taken from {}, but the store's newest generation is missing, and may "
-                "have had other data at that index; a time in --to is unambiguous",
-                to_->index, listing_.find(name_, plan_.generation)->path()));
+            return Error::damaged(fmt::format(
+                "{} has index {}, but the store's newest generation is missing, and may have had "
+                "other data at that index; give --to a time instead",
+                listing_.find(name_, plan_.generation)->path(), to_->index));
         }
+        return {};
     }
 
     StoreMark newest_mark() const {

@@ -26,6 +26,7 @@ struct StorePlan {
         current,     // the files give the moment that was requested
         stale,       // they may lack the last changes, or the store has no backup yet
         unreadable,  // the store can't be restored
+        in_doubt,    // the moment has two meanings; only a BackupReader finds that
     };
 
     Verdict verdict = Verdict::current;

@@ -41,7 +41,7 @@ struct FollowerState : BackupDependencies {
     std::uint64_t written_files = 0;
     bool may_delete = true;
     bool may_renew_base = true;  // cleared by a store that renews, so that others wait for only one
-    bool has_stores = false;     // see BackupSource::Changes
+    std::optional<bool> has_stores = {};  // see BackupSource::Changes; none: no response yet
 };
 
 class StoreFollower {

@@ -65,8 +65,11 @@ bool needs_confirmation(const ApiRequest& request) {
 }
 
 std::string_view audited_name(const ApiRequest& request) {
-    return is_harmless_path(request.context.route, request.path) ? request.name
-                                                                 : std::string_view();
+    if (!is_harmless_path(request.context.route, request.path)) {
+        return {};
+    }
+    const std::string_view name = request.name;
+    return request.context.caller.is_admitted() ? name : without_stray_parameters(name);
 }
 
 }  // namespace

@@ -1,7 +1,6 @@
 #include "server/history/archive.h"
 
 #include <algorithm>
-#include <cstdlib>
 #include <utility>
 
 #include <spdlog/spdlog.h>
@@ -12,12 +11,8 @@
 namespace cairn::history {
 namespace {
 
-// This empty file keeps ArchiveStatus::short_ns across a restart.
-constexpr std::string_view short_marker_name = "short";
-constexpr std::uint64_t small_file_bytes = std::uint64_t{64} << 10;
 // Each snapshot ends a file, however small. This bounds their number.
 constexpr std::uint64_t counted_bytes_min = 4096;
-constexpr std::size_t sealed_files_max = 50'000;
 
 Archive::Span span_of(const ChangeFile& file, std::uint64_t bytes) {
     Archive::Span span{file.after(), file.last(), INT64_MAX, std::max(bytes, counted_bytes_min),
@@ -42,7 +37,8 @@ Archive::Archive(ArchiveOptions options) : options_(std::move(options)) {
 }
 
 std::int64_t Archive::file_span_ns() const {
-    return std::max<std::int64_t>(options_.keep_ns / 24, 1'000'000'000);
+    return std::clamp<std::int64_t>(options_.keep_ns / 24, 1'000'000'000,
+                                    ArchiveOptions::old_ns / 4);
 }
 
 std::string Archive::path_of(const Span& span) const {
@@ -169,6 +165,7 @@ void Archive::insert(const Span& span) {
         sealed_, [&](const Span& each) { return each.after.place < span.after.place; });
     sealed_.insert(next, span);
     sealed_bytes_ += span.bytes;
+    expired_.next = expiring_.next = std::nullopt;  // a copied file has earlier records
 }
 
 void Archive::remove(const Span& span) {
@@ -325,87 +322,6 @@ bool Archive::fill(const server::v1::HistoryPart& part, const fsm::Cursor& until
 
 // ---- deleting
 
-void Archive::retain(const Retention& retention) {
-    utc_ns_ = retention.utc_ns;
-    allowance_ = retention.allowance;
-    erase_until({retention.erased_index});
-    if (newest_->section_count() > 0 &&
-        (newest_->index_bytes() > allowance_.index_bytes ||
-         std::abs(utc_ns_ - newest_->footer().sections(0).earliest_ns()) > file_span_ns())) {
-        note_write(seal(newest_));
-    }
-    if (filler_ && filler_->index_bytes() > allowance_.index_bytes) {
-        note_write(seal(filler_));
-    }
-    while (!sealed_.empty()) {
-        const bool is_too_much = sealed_bytes_ + options_.file.file_bytes > options_.bytes_max ||
-                                 sealed_.size() > sealed_files_max;
-        if (!is_too_much && age_ns(sealed_.front().last) <= options_.keep_ns) {
-            break;
-        }
-        if (is_too_much) {
-            gave_way_until_ = floor_ = std::max(floor_, sealed_.front().last.place);
-        }
-        remove_unreadable_before(sealed_.front().after.place);
-        remove(sealed_.front());
-    }
-    give_way();
-    const fsm::TimedCursor first = oldest();
-    set_short((is_short_ || first.place <= gave_way_until_) &&
-              first.place > fsm::Cursor{retention.erased_index} &&
-              age_ns(first) < options_.keep_ns / 2);
-}
-
-void Archive::give_way() {
-    const std::uint64_t limit = allowance_.disk_bytes;
-    if (bytes() <= limit) {
-        return;
-    }
-    filler_.reset();
-    if (newest_->bytes() > limit && limit < small_file_bytes) {
-        begin_newest(end());
-    } else if (newest_->bytes() > limit) {
-        note_write(seal(newest_));
-    }
-    while (bytes() > limit && !sealed_.empty()) {
-        // A file that was written under a higher limit can be most of the history.
-        if (limit >= small_file_bytes && bytes() - sealed_.front().bytes < limit / 2) {
-            cut_oldest(bytes() - limit / 8 * 7);
-        } else {
-            remove(sealed_.front());
-        }
-    }
-    gave_way_until_ = oldest().place;
-}
-
-void Archive::cut_oldest(std::uint64_t bytes) {
-    const Span span = sealed_.front();
-    // A file that can't be read is deleted whole.
-    if (const auto file = ChangeFile::open(*options_.file.files, path_of(span))) {
-        const server::v1::HistoryFooter& footer = (*file)->footer();
-        for (const auto& section : footer.sections()) {
-            // The index shrinks in proportion to the records.
-            if (section.offset() > bytes * footer.records_bytes() / span.bytes) {
-                return cut(span, decode_place(section.after()).place, span.last);
-            }
-        }
-    }
-    remove(span);
-}
-
-void Archive::set_short(bool is_short) {
-    if (std::exchange(is_short_, is_short) == is_short) {
-        return;
-    }
-    raft::FileSystem& files = *options_.file.files;
-    const std::string path = options_.file.directory + "/" + std::string(short_marker_name);
-    if (!is_short) {
-        remove_file(files, path);
-    } else if (const auto made = files.open(path, raft::FileSystem::OpenMode::create_new); !made) {
-        spdlog::warn("can't create {}: {}", path, made.error().message());
-    }
-}
-
 void Archive::erase_until(const fsm::Cursor& place) {
     floor_ = std::max(floor_, place);
     remove_unreadable_before(place);
@@ -487,6 +403,11 @@ fsm::TimedCursor Archive::oldest() const {
     return oldest;
 }
 
+fsm::TimedCursor Archive::oldest_readable() const {
+    const fsm::TimedCursor first = oldest();
+    return first.place < expired_.last.place ? expired_.last : first;
+}
+
 std::uint64_t Archive::bytes() const {
     return sealed_bytes_ + newest_->bytes() + (filler_ ? filler_->bytes() : 0);
 }
@@ -494,7 +415,10 @@ std::uint64_t Archive::bytes() const {
 ArchiveStatus Archive::status() const {
     ArchiveStatus status{
         .oldest = oldest(),
+        .oldest_readable = oldest_readable(),
+        .expiring_index = expiring_.last.place.index,
         .bytes = bytes(),
+        .old_bytes = old_bytes(),
         .index_bytes = newest_->index_bytes() + (filler_ ? filler_->index_bytes() : 0),
         .refused_writes = refused_writes_,
         .retries_erasure = orphans_.has_failed(),
@@ -506,10 +430,12 @@ ArchiveStatus Archive::status() const {
         sealed_, [&](const Span& each) { return each.last.place <= status.oldest.place; });
     const fsm::Cursor floor =
         next == sealed_.begin() ? floor_ : std::max(floor_, std::prev(next)->last.place);
-    const bool is_recent = status.oldest.time_ns == 0 || age_ns(status.oldest) < options_.keep_ns;
+    const bool is_wanted =
+        status.oldest.time_ns == 0 ||
+        age_ns(status.oldest) < (allowance_.may_copy_old ? options_.keep_ns : options_.recent_ns());
     const bool has_space = status.bytes < allowance_.disk_bytes &&
                            (allowance_.may_refill || status.oldest.place > gave_way_until_);
-    if (floor < status.oldest.place && is_recent && !is_failing_ && has_space) {
+    if (floor < status.oldest.place && is_wanted && !is_failing_ && has_space) {
         status.missing_after = floor;
     }
     return status;

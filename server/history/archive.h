@@ -9,6 +9,7 @@
 // For one thread at a time. It blocks, and is told the time. No file stays open between calls.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
 #include <deque>
@@ -26,8 +27,18 @@
 namespace cairn::history {
 
 struct ArchiveOptions {
+    // Older changes are *old*: they are kept only in spare space, and their loss is no problem.
+    static constexpr std::int64_t old_ns = std::int64_t{86'400} * 1'000'000'000;
+
+    // How far the history reaches back if the disk isn't too small.
+    std::int64_t recent_ns() const { return std::min(keep_ns, old_ns); }
+    // Changes up to this age stay readable for long enough that a client can come back for them.
+    std::int64_t lasting_ns() const;
+
     FileOptions file;
     std::int64_t keep_ns = 0;  // 0: nothing is kept
+    // Clients get no older change, whether it is in a file or in memory. 0: there is no limit.
+    std::int64_t readable_ns = 0;
     std::uint64_t bytes_max = UINT64_MAX;
     // Copies of the options share the cache, so their archives must be on one thread.
     std::shared_ptr<ReadCache> cache = std::make_shared<ReadCache>();
@@ -51,6 +62,8 @@ struct Allowance {
     // Whether the archive may copy changes back from other nodes after it deleted them to free
     // space. The node sets it only with much free space, or the copies would be deleted again.
     bool may_refill = false;
+    std::uint64_t old_bytes = UINT64_MAX;  // the part of `disk_bytes` for old changes
+    bool may_copy_old = true;              // from other nodes
 };
 
 // What decides how much is kept, besides the options.
@@ -62,13 +75,17 @@ struct Retention {
 
 struct ArchiveStatus {
     fsm::TimedCursor oldest;  // from here on it has everything
+    // These two are as of the last expire().
+    fsm::TimedCursor oldest_readable = {};
+    fsm::Index expiring_index = 0;  // the last entry that is older than lasting_ns()
     // It would take the changes from here up to `oldest`.
     std::optional<fsm::Cursor> missing_after = {};
     std::uint64_t bytes = 0;
+    std::uint64_t old_bytes = 0;       // of the files that have only old changes
     std::uint64_t index_bytes = 0;     // in memory; sealing the newest file frees them
     std::uint64_t refused_writes = 0;  // counts those that found the disk full
     bool retries_erasure = false;      // forgotten changes may remain until a later retain()
-    // How far it reaches back, if a lack of space has made that less than half of `keep_ns`.
+    // How far it reaches back, if a lack of space has made that less than half of recent_ns().
     std::optional<std::int64_t> short_ns = {};
     Timeline timeline = {};
 };
@@ -95,6 +112,8 @@ class Archive {
     // If it doesn't follow the last one, there is a hole before it.
     void append(const Applied& applied);
     void retain(const Retention& retention);
+    // Hides the changes that are too old for clients at this time. Call this before reading.
+    void expire(std::int64_t utc_ns);
     // Adds another node's records, which are still to be checked, to the hole that ends at `until`.
     // Returns false if it can't use them.
     bool fill(const server::v1::HistoryPart& part, const fsm::Cursor& until);
@@ -105,6 +124,10 @@ class Archive {
     // ---- reading
     const fsm::TimedCursor& end() const { return newest_->end(); }
     fsm::TimedCursor oldest() const;
+    // Clients must get no change up to this place.
+    const fsm::Cursor& expired() const { return expired_.last.place; }
+    // The later one of oldest() and expired().
+    fsm::TimedCursor oldest_readable() const;
     // The file with the records right after or before a place, also beyond a hole.
     std::optional<Span> span_after(const fsm::Cursor& place) const;
     std::optional<Span> span_before(const fsm::Cursor& place) const;
@@ -114,6 +137,11 @@ class Archive {
 
  private:
     using Writer = std::unique_ptr<FileWriter>;
+    // Where the records that have reached some age end.
+    struct AgeBoundary {
+        fsm::TimedCursor last = {{0}};
+        std::optional<fsm::TimedCursor> next;  // the record after it, if that is known
+    };
 
     std::string path_of(const Span& span) const;
     IoResult<void> open_sealed(const Span& span, ReadCache::File& cached) const;
@@ -134,6 +162,7 @@ class Archive {
     void remove_unreadable_before(const fsm::Cursor& place);
     void add_clock_steps(const ChangeFile& file);
     std::int64_t age_ns(const fsm::TimedCursor& place) const;
+    void advance(AgeBoundary& boundary, std::int64_t age_ns_max, std::int64_t utc_ns);
     // Keeps only the records of this file between two places.
     void cut(const Span& span, const fsm::Cursor& after, const fsm::TimedCursor& last);
     void erase_until(const fsm::Cursor& place);
@@ -143,6 +172,7 @@ class Archive {
     void cut_oldest(std::uint64_t bytes);
     void set_short(bool is_short);
     std::uint64_t bytes() const;
+    std::uint64_t old_bytes() const;
     void note_write(const IoResult<void>& written);
     std::int64_t file_span_ns() const;
 
@@ -156,6 +186,8 @@ class Archive {
     Writer newest_;
     Writer filler_;           // null unless a hole is being filled
     fsm::Cursor floor_ = {};  // nothing up to here is wanted
+    AgeBoundary expired_;     // by ArchiveOptions::readable_ns
+    AgeBoundary expiring_;    // by lasting_ns()
     OrphanFiles orphans_;
     std::int64_t utc_ns_ = 0;
     Allowance allowance_;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <charconv>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -15,6 +16,9 @@ namespace cairn::history {
 inline constexpr std::string_view sealed_ending = ".changes";
 inline constexpr std::string_view newest_name = "newest.part";
 inline constexpr std::string_view filler_name = "copied.part";
+// This empty file keeps ArchiveStatus::short_ns across a restart.
+inline constexpr std::string_view short_marker_name = "short";
+inline constexpr std::uint64_t small_file_bytes = std::uint64_t{64} << 10;
 
 inline std::string sealed_name(const fsm::Cursor& after) {
     return fmt::format("{:020}-{:010}{}", after.index, after.position, sealed_ending);

@@ -31,7 +31,8 @@ Progress progress_after(const Archive& archive, const Archive::Span& span,
 // advances `place`.
 Progress read_files(Archive& archive, const fsm::Cursor& place, const auto& read_file,
                     const auto& has_enough) {
-    Progress progress = place < archive.oldest().place ? Progress::too_old : Progress::more;
+    Progress progress =
+        place < archive.oldest_readable().place ? Progress::too_old : Progress::more;
     for (std::uint64_t cost = 0; progress == Progress::more && cost < read_cost_per_call.get();) {
         const std::optional<Archive::Span> span = archive.span_after(place);
         if (!span) {
@@ -188,7 +189,9 @@ SectionMask sections_by_author_and_time(const ChangeFile& file, const fsm::Chang
     return allowed;
 }
 
-IoResult<void> scan_file(ChangeFile& file, RecordIndex& index, fsm::ChangeScan& scan) {
+// It takes no change up to `floor`, but may move the scan's place beyond it.
+IoResult<void> scan_file(ChangeFile& file, RecordIndex& index, const fsm::Cursor& floor,
+                         fsm::ChangeScan& scan) {
     const std::vector<fsm::NameRange> ranges = fsm::ranges_of(scan.ranges);
     const IoResult<SectionMask> sections =
         sections_for(file, index, {ranges}, sections_by_author_and_time(file, scan));
@@ -204,7 +207,8 @@ IoResult<void> scan_file(ChangeFile& file, RecordIndex& index, fsm::ChangeScan& 
             RAFT_RETURN_IF_FAILED(records);
             for (auto record = records->rbegin(); record != records->rend() && !scan.is_done();
                  ++record) {
-                if (record->end <= scan.place && scan.wants(record->by, record->time_ns)) {
+                if (record->end > floor && record->end <= scan.place &&
+                    scan.wants(record->by, record->time_ns)) {
                     std::optional<fsm::Event> event = event_of(*record);
                     if (!event) {
                         return damage_error();
@@ -281,11 +285,12 @@ Progress follow(Archive& archive, fsm::EndedValues& ended) {
 }
 
 Progress scan_changes(Archive& archive, fsm::ChangeScan& scan) {
-    const fsm::TimedCursor oldest = archive.oldest();
+    const fsm::TimedCursor oldest = archive.oldest_readable();
+    const fsm::Cursor floor = std::min(oldest.place, scan.place);
     std::optional<Archive::Span> span;
     while (!scan.is_done() && scan.place > oldest.place &&
            (span = archive.span_before(scan.place)) && span->earliest_ns > scan.latest_ns) {
-        scan.place = span->after.place;
+        scan.place = std::max(span->after.place, floor);
     }
     if (scan.is_done()) {
         return Progress::done;
@@ -294,8 +299,10 @@ Progress scan_changes(Archive& archive, fsm::ChangeScan& scan) {
         scan.run_out(oldest);
         return Progress::too_old;
     }
-    const IoResult<void> read = archive.read(
-        *span, [&](ChangeFile& file, RecordIndex& index) { return scan_file(file, index, scan); });
+    const IoResult<void> read = archive.read(*span, [&](ChangeFile& file, RecordIndex& index) {
+        return scan_file(file, index, floor, scan);
+    });
+    scan.place = std::max(scan.place, floor);
     if (read && scan.place <= oldest.place) {
         scan.run_out(oldest);
     }

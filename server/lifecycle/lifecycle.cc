@@ -498,11 +498,12 @@ std::string Lifecycle::goal() const {
     if (phase_ != NodePhase::empty && !settings_.rejoins && is_initial_member()) {
         return fmt::format(
             "Its data directory is empty, but it has found a cluster, so it creates no second one. "
-            "If node {} has lost its disk, start it with --rejoin --wait-for-init, or remove the "
+            "If node {} has lost its disk, start it with --rejoin --wait-for-init{}, or remove the "
             "member and add a node with a new id. If most nodes have lost their data, first run "
             "cairn recover on a node that still has it, or restore a backup. If that cluster is "
             "gone for good, restart this node.",
-            settings_.id);
+            settings_.id,
+            settings_.initial_members.size() == 1 && settings_.join.empty() ? " and --join" : "");
     }
     if (phase_ != NodePhase::empty) {
         return "It has found one, and waits until a majority of the voters admits it.";

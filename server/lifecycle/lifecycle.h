@@ -44,7 +44,7 @@ struct LifeSettings {
     bool rejoins = false;
     bool waits_for_init = false;
     bool stays_learner = false;  // asks to be admitted as a member that never votes
-    // Whether its Raft address was chosen, as that of a member of an earlier cluster would be.
+    // Whether the operator has set its Raft address. Only then can an earlier cluster know it.
     bool has_own_address = false;
     bool trusts_callers = false;  // the node may send its token to an address that a caller names
     std::uint64_t disk_id = 0;    // random, for a new identity

@@ -193,7 +193,7 @@ void NodeHealth::add_other_stores(bool is_catching_up, NodeProblems& problems) c
     if (const std::uint64_t count = node_.state.used.short_histories; count > 0) {
         problems.add_warning(
             ProblemKind::history_short,
-            "This node keeps less than half of --history for " + stores_text(count) + ".");
+            "This node lacks the space for the recent history of " + stores_text(count) + ".");
     }
     if (lag_entries() > lag_entries_max) {
         problems.add_warning(ProblemKind::behind);

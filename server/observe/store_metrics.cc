@@ -65,7 +65,7 @@ void add_metrics_of_store(const MeasuredStore& store, MetricsBuilder& out) {
     out.gauge("cairn_store_history_disk_bytes", "Size of the store's history on disk.");
     out.add(replica.disk_history().status().bytes, labels);
     out.gauge("cairn_store_history_short",
-              "1 if the store keeps less than half of --history for lack of space, otherwise 0.");
+              "1 if the store lacks the space for its recent history, otherwise 0.");
     out.add(store.status.short_history_ns.has_value(), labels);
     out.gauge("cairn_store_backup_age_seconds",
               "Age of the store's newest confirmed backup; missing if it has none.");
@@ -98,10 +98,10 @@ void add_store_summary(const NodeHost& node, MetricsBuilder& out) {
               std::ranges::count_if(stores, &MeasuredStore::is_damaged));
     out.gauge("cairn_full_stores", "Stores that refuse writes for lack of space.",
               std::ranges::count_if(stores, [](const auto& each) { return each.status.is_full; }));
-    out.gauge(
-        "cairn_short_histories", "Stores that keep less than half of --history for lack of space.",
-        std::ranges::count_if(
-            stores, [](const auto& each) { return each.status.short_history_ns.has_value(); }));
+    out.gauge("cairn_short_histories", "Stores that lack the space for their recent history.",
+              std::ranges::count_if(stores, [](const auto& each) {
+                  return each.status.short_history_ns.has_value();
+              }));
     add_backup_summary(stores, out);
     double ratio = 0;
     for (const MeasuredStore& store : stores) {

@@ -86,6 +86,10 @@ Awaitable<Result<PlanResult>> PlanRun::run() {
             !call_.is_dry_run && !result.has_conflicts && collector_.change_count != 0;
         problem = writes ? co_await write() : reads_.charge(response_bytes());
     }
+    if (problem && problem->cause == Cause::overloaded && reads_.exceeds_memory()) {
+        co_return too_many_changes(call_.request,
+                                   "The changes are too large for this node's memory.");
+    }
     if (problem) {
         co_return std::move(*problem);
     }

@@ -88,7 +88,8 @@ std::optional<Problem> ServiceReads::check_limits(std::size_t more_bytes) {
 
 std::optional<Problem> ServiceReads::charge(std::size_t more_bytes) {
     // The planner compares two lists, and keeps a page of each.
-    if (charge_.try_set(held_bytes_() + 2 * page_bytes_ + more_bytes)) {
+    wanted_bytes_ = held_bytes_() + 2 * page_bytes_ + more_bytes;
+    if (charge_.try_set(wanted_bytes_)) {
         return std::nullopt;
     }
     return server::passing(Cause::overloaded, server::too_much_buffered);

@@ -30,7 +30,11 @@ class ServiceReads final : public Reads {
     }
     // Charges the held memory, and this much more. A step of the planner can call it too.
     [[nodiscard]] std::optional<Problem> charge(std::size_t more_bytes = 0);
-    // The same, but it also returns a problem if the client has left or its time is over.
+    // Whether the last charge is so large that the node would refuse it again, even if it is idle.
+    bool exceeds_memory() const {
+        return wanted_bytes_ > charge_.account()->pool->limits.bytes_max / 2;
+    }
+    // Like charge(), but it also returns a problem if the client has left or its time is over.
     [[nodiscard]] std::optional<Problem> check_limits(std::size_t more_bytes = 0);
 
     Procedure<Result<ValuesPage>> list(ValuesQuery query) override;
@@ -57,6 +61,7 @@ class ServiceReads final : public Reads {
     const std::function<std::size_t()> held_bytes_;
     const std::chrono::steady_clock::time_point deadline_;
     server::Charge charge_;
+    std::size_t wanted_bytes_ = 0;
     std::size_t page_bytes_ = 0;  // of the names in the largest list so far
     server::Procedures procedures_{[] {}};
     std::function<server::Task()> pending_call_;

@@ -4,6 +4,7 @@
 #include <filesystem>
 
 #include "fsm/types.h"
+#include "server/base/duration.h"
 
 namespace cairn::server {
 
@@ -46,8 +47,14 @@ void fit_disk(const ServeOptions& options, const MemoryPlan& plan, NodeOptions& 
     std::error_code unknown;
     const std::uint64_t disk_bytes = std::filesystem::space(options.data_dir, unknown).capacity;
     history.archive.keep_ns = options.history_ns;
-    history.archive.bytes_max = options.history_bytes.value_or(
-        std::min(std::uint64_t{4} << 30U, disk_bytes == 0 ? UINT64_MAX : disk_bytes / 10));
+    // Streams that reconnect and reads in several pages need the last changes in any case.
+    constexpr std::int64_t readable_without_disk_ns = 60 * ns_per_s;
+    history.archive.readable_ns =
+        options.history_ns != 0 ? options.history_ns : readable_without_disk_ns;
+    const std::uint64_t tenth_bytes = disk_bytes == 0 ? UINT64_MAX : disk_bytes / 10;
+    history.archive.bytes_max =
+        options.history_bytes.value_or(std::min(std::uint64_t{4} << 30U, tenth_bytes));
+    history.old_bytes_max = std::max(tenth_bytes, history.archive.bytes_max);
     history.archive.file.sync = !options.unsafe_no_fsync;
     lower(history.backlog_bytes_max, plan.transit_bytes / 4);
     lower(history.index_bytes_max, plan.memory_bytes / 64);

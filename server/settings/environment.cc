@@ -52,8 +52,9 @@ std::vector<std::string> unknown_variables(const CLI::App& program,
 }
 
 // What to do about the variable, or an empty string if it resembles nothing that `command` takes.
+// Only with `allows_suffix` does CAIRN_ETCD_VERSION resemble CAIRN_ETCD.
 std::string advice_for(const std::string& name, const CLI::App& command,
-                       const Environment& environment) {
+                       const Environment& environment, bool allows_suffix = true) {
     std::vector<std::string> endings;
     if (command.get_option_no_throw("--token-file") != nullptr) {
         endings.emplace_back("TOKEN");
@@ -66,13 +67,15 @@ std::string advice_for(const std::string& name, const CLI::App& command,
         }
     }
     const std::string typed = name.substr(variable_prefix.size());
+    const bool is_admin = typed.starts_with("ADMIN_");  // a node without its token is open
     // Short names differ from each other by few letters.
     std::string meant =
         nearest_word(typed, endings, std::min<std::size_t>((typed.size() + 1) / 3, 2));
     if (meant.empty()) {  // such as CAIRN_CA_FILE, CAIRN_CACERT and CAIRN_DATA
         for (const std::string& ending : endings) {
-            if (typed.starts_with(ending + "_") || typed == ending + "CERT" ||
-                ending.starts_with(typed + "_")) {
+            if ((allows_suffix && typed.starts_with(ending + "_")) || typed == ending + "_FILE" ||
+                typed == ending + "CERT" || ending.starts_with(typed + "_") ||
+                (is_admin && ending == "ADMIN_TOKEN_FILE")) {
                 meant = ending;
                 break;
             }
@@ -159,7 +162,8 @@ void reject_misspelled_variables(const CLI::App& program, const CLI::App& comman
         }
     }
     for (const std::string& name : unknown_variables(program, environment)) {
-        if (const std::string advice = advice_for(name, command, set_options); !advice.empty()) {
+        if (const std::string advice = advice_for(name, command, set_options, false);
+            !advice.empty()) {
             throw CLI::ValidationError(printable(name),
                                        "correct or unset this unknown variable; " + advice);
         }

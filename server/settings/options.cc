@@ -284,9 +284,9 @@ void add_node_options(OptionTable& table, ServeOptions& options) {
         "smallest of all voters counts. The default is up to half of\n"
         "the memory that this process may use");
     add_option(table.app, "--history", "DURATION", options.history_ns, parse_duration_or_zero,
-               help("How long changes stay on disk, such as 2h or 7d. 0 keeps only\n"
-                    "what memory holds",
-                    "history", std::string("24h")));
+               help("How long past changes stay readable, such as 2h or 7d. 0 writes\n"
+                    "none to disk, and serves the last minute from memory",
+                    "history", std::string("30d")));
     add(table, "history-bytes", "BYTES", options.history_bytes, parse_byte_size, Clients::ignore_it,
         "Limit for each store's history on disk. The default is\n"
         "4GiB or a tenth of the disk, whichever is less");

@@ -63,7 +63,7 @@ struct ServeOptions {
     std::optional<std::uint64_t> max_data_bytes;  // none: what fits into the memory
     // nullopt: never
     std::optional<std::int64_t> upgrade_delay_ns = std::int64_t{24} * 3600 * 1'000'000'000;
-    std::int64_t history_ns = std::int64_t{24} * 3600 * 1'000'000'000;  // 0: only in memory
+    std::int64_t history_ns = std::int64_t{30} * 86'400 * 1'000'000'000;  // 0: nothing on disk
     std::optional<std::uint64_t> history_bytes;  // none: by the size of the disk
     bool lease_reads = false;
     bool unsafe_no_fsync = false;

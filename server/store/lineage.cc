@@ -14,7 +14,7 @@ namespace cairn::server {
 
 namespace {
 
-// A leader that is refused tries again every second.
+// A member that is refused tries again at least every second.
 constexpr std::int64_t claim_lasts_ns = 5'000'000'000;
 
 // Whether the other members are a quorum.
@@ -73,10 +73,10 @@ raft::CommittedEntry Lineage::committed() const {
 std::string Lineage::refusal() const {
     if (claimed_by_ != 0) {
         return fmt::format(
-            "Node {} leads a cluster that knows this node with a different data directory. This "
-            "node's data was deleted or replaced, so it started a second cluster, which it doesn't "
-            "serve. To return to the first cluster, set this data aside and start the node with "
-            "--rejoin --wait-for-init. To keep both clusters, remove this member from the first.",
+            "Node {} is in a cluster that knows this node with a different data directory. So this "
+            "node has started a second cluster, which it doesn't serve. To keep both clusters, "
+            "remove this member from the first. To return to the first cluster, set this data "
+            "aside, and start the node with --rejoin --wait-for-init and --join.",
             claimed_by_);
     }
     const std::vector<raft::PeerStatus> peers = transport_.peers();

@@ -54,7 +54,7 @@ constexpr ProblemTexts problem_texts[] = {
     {ProblemKind::store_no_leader, "store_no_leader", "This node knows no leader of a store.",
      "Find the store with cairn store list, and read the logs of the nodes."},
     {ProblemKind::history_short, "history_short",
-     "This node keeps less than half of --history for a store.",
+     "This node lacks the space for the recent history of a store.",
      "Enlarge its disk or raise --history-bytes."},
     {ProblemKind::behind, "behind", "This node lags behind the leader.", ""},
 };

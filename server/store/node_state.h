@@ -65,6 +65,7 @@ struct DiskPlan {
     std::uint64_t past_bytes_max = UINT64_MAX;  // for the fsm::StateSizes::past_bytes() of a store
     std::uint64_t versions_bytes_max = UINT64_MAX;    // of a store, if a quorum has no more space
     std::uint64_t log_growth_bytes_max = UINT64_MAX;  // while a store writes a snapshot
+    std::uint64_t log_bytes_max = UINT64_MAX;  // of its files; the next snapshots need the rest
 };
 
 struct NodeState {

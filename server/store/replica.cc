@@ -132,6 +132,9 @@ void Replica::admit(std::shared_ptr<SomeRequest> request, ReplyChannel& channel)
     }
     if (stopped_) {
         answer(request, Failure::draining);
+    } else if (!lineage_.may_lead() && !std::is_same_v<SomeRequest, Asked<GetStatus>>) {
+        request->error = lineage_.refusal();  // even a local read would be of the wrong cluster
+        answer(request, Failure::no_leader);
     } else {
         start(std::move(request));
     }

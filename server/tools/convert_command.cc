@@ -73,6 +73,14 @@ Expected<int> run_convert(const ConvertOptions& options) {
         return Error::refused("--from: the backup has only " + origin.text());
     }
     const fsm::StateMachine& state = source.backup.state;
+    const bool has_users = state.tokens()->users().is_enabled();
+    const bool has_tokens = count_access_tokens(state) > 0;
+    if (!has_users && has_tokens && !options.allows_open) {
+        return Error::refused(
+            "etcd would serve this data to everybody, because it can't hold the access tokens that "
+            "protect it. Enable users and take a new backup. Or add --allow-open, and protect etcd "
+            "with client certificates");
+    }
     auto summary = save_etcd_snapshot(state, options.output);
     if (!summary) {
         return Error::refused("can't write " + in_quotes(options.output, 1000) + ": " +
@@ -82,12 +90,11 @@ Expected<int> run_convert(const ConvertOptions& options) {
         summary->warnings.emplace_back(
             "the backup has no store name, so Cairn couldn't check --from");
     }
-    const bool has_users = state.tokens()->users().is_enabled();
-    if (count_access_tokens(state) > 0 || (state.tokens()->is_of_store() && !has_users)) {
+    if (has_users && has_tokens) {
+        summary->warnings.emplace_back("etcd can't hold access tokens; give their programs users");
+    } else if (!has_users && !has_tokens && state.tokens()->is_of_store()) {
         summary->warnings.emplace_back(
-            has_users
-                ? "etcd can't hold access tokens; give their programs users"
-                : "etcd can't hold access tokens; protect it with client certificates or users");
+            "etcd serves every client until you give it client certificates or users");
     }
     if (const auto others = store_names(*state.catalog());
         !others.empty() && options.store.empty()) {

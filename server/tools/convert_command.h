@@ -16,6 +16,7 @@ struct ConvertOptions {
     std::string output;
     std::string store;  // empty: the backup's only store, or else the default one
     std::optional<Moment> to;
+    bool allows_open = false;  // allows a snapshot with which etcd serves everybody
 };
 
 Expected<int> run_convert(const ConvertOptions& options);

@@ -23,6 +23,8 @@ struct EtcdUsers {
     // Describes the first record that Cairn can't store, and how to fix it. If it is set, `table`
     // is incomplete.
     std::optional<std::string> fault;
+
+    bool empty() const { return user_names.empty() && table.empty() && !fault; }
 };
 
 // Fails only if the file is damaged. The result depends only on the file.

@@ -40,9 +40,46 @@ std::string other_nodes_text(const RestoreOptions& options, const RestoreSource&
     if (source.has_all_stores && options.founders.size() == 1) {
         return "Start this node, and let the others join it with empty data directories.\n";
     }
-    return fmt::format("On the other nodes, restore the same files {}{}.\n",
+    return fmt::format("On the other nodes, restore the same files {}{}{}.\n",
                        to ? "with --to " + to->text() : "without --to",
+                       options.in_doubt == InDoubt::refuse ? "" : " and the same --in-doubt",
                        options.skipped_stores.empty() ? "" : ", and skip the same stores");
+}
+
+// Dropping the tokens opens the cluster, and keeping them revives those that were revoked since.
+// Neither may happen unless the operator has chosen it.
+Expected<> check_token_choice(const RestoreOptions& options, const RestoreSource& source) {
+    if (options.drop_tokens) {
+        return {};
+    }
+    const auto refuse = [](const std::string& text) {
+        return Error::refused(text +
+                              " --drop-tokens: anybody can then use the cluster, unless its nodes "
+                              "have --admin-token-file");
+    };
+    const fsm::TokenTable& tokens = *source.backup.state.tokens();
+    if (tokens.is_of_store()) {
+        return refuse(
+            "this is the backup of a store, whose tokens can't protect a cluster. Use cairn store "
+            "restore, or add");
+    }
+    if (!source.etcd_users.empty() && !options.prefix.empty()) {
+        return refuse(
+            "--prefix can't carry etcd's users. Restore all keys with --keep-tokens, or add");
+    }
+    const auto has_tokens = [](const auto& each) { return !each.second.state.tokens()->empty(); };
+    if (!options.keep_tokens && (!tokens.empty() || !source.etcd_users.empty() ||
+                                 std::ranges::any_of(source.stores, has_tokens))) {
+        return refuse(
+            "the backup has tokens or users. Add --keep-tokens to restore them, including any "
+            "that were revoked later. Or add");
+    }
+    if (source.may_be_closed_later) {
+        return refuse(
+            "the cluster got its first token only after that moment, or the end of the backup "
+            "can't be read to rule that out. Choose a later moment, or add");
+    }
+    return {};
 }
 
 // Keeps or removes the tokens, users and roles of all stores. Returns what to tell the operator.
@@ -50,7 +87,11 @@ std::string restore_access(RestoreSource& source, bool keeps_tokens) {
     std::ptrdiff_t tokens = 0;
     std::size_t users = 0;
     std::size_t roles = 0;
-    const auto restore = [&](fsm::StateMachine& state, const std::string& name) {
+    const auto restore = [&](LoadedSnapshot& backup, const std::string& name) {
+        fsm::StateMachine& state = backup.state;
+        if (keeps_tokens) {
+            drop_tokens_expired_since(backup, name);
+        }
         report_access(name, *state.tokens(), keeps_tokens,
                       source.newest_tokens.empty() ? nullptr : &source.newest_tokens[name]);
         source.newest_tokens.erase(name);
@@ -63,16 +104,15 @@ std::string restore_access(RestoreSource& source, bool keeps_tokens) {
         if (!keeps_tokens && name != fsm::default_store_name) {
             fsm::StateEditor(state).set_tokens(state.tokens()->for_store(0, 0, 0));
         }
-        warn_of_revived_tokens(state);
     };
     if (keeps_tokens) {
         settle_certificate_owners(source);
     }
     for (auto& [id, store] : source.stores) {
-        restore(store.state, source.backup.state.catalog()->find(id)->name);
+        restore(store, source.backup.state.catalog()->find(id)->name);
     }
     source.backup.content = content_with_stores(source.backup.content, source.stores);
-    restore(source.backup.state, "default");
+    restore(source.backup, "default");
     for (const auto& [later_store, table] : source.newest_tokens) {
         report_access(later_store, {}, keeps_tokens, &table);
     }
@@ -99,7 +139,7 @@ std::string restore_access(RestoreSource& source, bool keeps_tokens) {
 
 // Only the catalog has the quotas, and knows which files are those of deleted stores.
 std::string left_stores_text(const fsm::Catalog& catalog, const std::string& path,
-                             const RestoreOptions& options) {
+                             bool is_protected) {
     std::string commands;
     for (const std::string& name : store_names(catalog)) {
         const std::uint64_t max_bytes = catalog.find(name)->max_bytes;
@@ -107,7 +147,7 @@ std::string left_stores_text(const fsm::Catalog& catalog, const std::string& pat
             fmt::format("{}.stores/{}.backup", is_piped(path) ? "FILE" : path, name);
         commands += fmt::format("    cairn store restore {} {}{}{}\n", name, shell_word(file),
                                 max_bytes == 0 ? "" : fmt::format(" --max-bytes {}", max_bytes),
-                                options.keep_tokens ? " --keep-tokens" : "");
+                                is_protected ? " --keep-tokens" : "");
     }
     return commands.empty() ? ""
                             : "This backup has only the default store. Once the cluster runs, "
@@ -153,17 +193,13 @@ Expected<int> run_restore(const RestoreOptions& options) {
     }
     Expected<RestoreSource> read =
         read_restore_source({options.file, options.to, "", options.skipped_stores, options.prefix,
-                             options.keep_tokens});
+                             !options.drop_tokens, options.in_doubt});
     RAFT_RETURN_IF_FAILED(read);
     RestoreSource& source = *read;
     LoadedSnapshot& backup = source.backup;
     source.files.reset();
+    RAFT_RETURN_IF_FAILED(check_token_choice(options, source));
     RAFT_RETURN_IF_FAILED(take_etcd_users(source, options.keep_tokens, options.prefix));
-    if (options.keep_tokens && backup.state.tokens()->is_of_store()) {
-        return Error::refused(
-            "--keep-tokens: this is the backup of a store, whose tokens can't be those of a "
-            "cluster; restore without this option, or use cairn store restore");
-    }
     std::string text = source.text;
     if (source.is_continuous || options.readmits_members) {
         text += other_nodes_text(options, source);
@@ -187,8 +223,10 @@ Expected<int> run_restore(const RestoreOptions& options) {
         "The data takes {} ({} bytes); it can grow up to the new cluster's --max-data-bytes.\n",
         byte_size_text(data_bytes), data_bytes);
     text += access_text;
-    text += source.has_all_stores ? ""
-                                  : left_stores_text(*backup.state.catalog(), source.path, options);
+    if (!source.has_all_stores) {
+        text += left_stores_text(*backup.state.catalog(), source.path,
+                                 backup.state.tokens()->requires_credentials());
+    }
     const std::vector<raft::NodeId> rejoining = rejoining_ids(options, backup.meta.configuration);
     const Expected<> filled = fill_restore_target(**directory, [&](const std::string& path) {
         const std::string error =

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "raft/core/types.h"
+#include "server/backup/point_in_time.h"
 #include "server/base/endpoint.h"
 #include "server/base/expected.h"
 #include "server/base/moment.h"
@@ -21,9 +22,12 @@ struct RestoreOptions {
     std::string data_dir = "./cairn-data";
     std::uint64_t id = 1;
     InitialCluster founders;  // contains id
+    // A backup that may have been protected needs one of these two.
     bool keep_tokens = false;
+    bool drop_tokens = false;
     std::optional<Moment> to = {};  // of a continuous backup; none: the newest
-    std::string prefix = {};        // selects keys of an etcd snapshot
+    InDoubt in_doubt = InDoubt::refuse;
+    std::string prefix = {};  // selects keys of an etcd snapshot
     // The other ids of the --initial-cluster with which the node will start. They need --rejoin.
     std::vector<raft::NodeId> rejoining = {};
     bool readmits_members = false;  // the members of the backup's cluster also count as `rejoining`

@@ -98,12 +98,21 @@ std::map<std::string, std::string> describe_access(const fsm::TokenTable& table)
 }
 
 Error skip_refusal(const std::string& file) {
-    return Error::invalid("--skip-store: needs the directory of cairn backup --all-stores, but " +
+    return Error::invalid("--skip-store: needs the directory of a backup of all stores, but " +
                           backup_name(file) + " is not one");
 }
 
+bool may_be_closed_at_end(const RestoreSource& source, BackupListing listing) {
+    if (const auto known = source.newest_tokens.find(saved_default_store);
+        known != source.newest_tokens.end()) {
+        return known->second.requires_credentials();
+    }
+    const Expected<LoadedSnapshot> end = BackupReader(listing).read_store(saved_default_store, {});
+    return !end || end->state.tokens()->requires_credentials();
+}
+
 Expected<RestoreSource> read_continuous_backup(const SourceOptions& options, RemoteBackup* remote) {
-    const auto& [path, to, store, skipped, prefix, compares_access] = options;
+    const auto& [path, to, store, skipped, prefix, compares_access, in_doubt] = options;
     BackupListing listing = remote != nullptr ? BackupListing(remote->files())
                                               : BackupListing(raft::posix_file_system());
     listing.set_running(remote == nullptr && has_running_backup(path));
@@ -134,10 +143,15 @@ Expected<RestoreSource> read_continuous_backup(const SourceOptions& options, Rem
             }
         }
     }
-    BackupReader reader(listing, show_progress_line);
+    BackupReader reader(listing, show_progress_line, in_doubt);
     Expected<RestoredCluster> cluster = read(reader, to);
     RAFT_RETURN_IF_FAILED(cluster);
     static_cast<RestoredCluster&>(source) = *std::move(cluster);
+    if (compares_access && to && store.empty() &&
+        !source.backup.state.tokens()->requires_credentials()) {
+        source.may_be_closed_later = may_be_closed_at_end(source, listing);
+    }
+    source.is_stale = reader.has_stale_store();
     source.is_continuous = true;
     source.has_all_stores = listing.has_all_stores();
     source.has_one_history = list_generations(listing.files(), path).size() == 1;
@@ -221,7 +235,7 @@ Expected<std::string> parse_key_prefix(const std::string& text) {
 
 Expected<> take_etcd_users(RestoreSource& source, bool keeps_tokens, const std::string& prefix) {
     const EtcdUsers& users = source.etcd_users;
-    if (users.user_names.empty() && users.table.empty() && !users.fault) {
+    if (users.empty()) {
         return {};
     }
     if (!keeps_tokens || !prefix.empty()) {
@@ -269,17 +283,27 @@ void report_access(const std::string& store, const fsm::TokenTable& tokens, bool
     }
 }
 
-void warn_of_revived_tokens(const fsm::StateMachine& state) {
-    for (const fsm::Token* const token : state.tokens()->tokens()) {
+bool drop_tokens_expired_since(LoadedSnapshot& backup, const std::string& store) {
+    const std::int64_t now_ns = system_clock().utc_ns();
+    fsm::TokenTable kept = *backup.state.tokens();
+    std::string names;
+    // Sessions stay, so that nodes which are restored a minute apart still get the same state.
+    for (const fsm::Token* const token : backup.state.tokens()->tokens()) {
         if (token->kind == fsm::Token::Kind::token && token->deadline_ns != 0 &&
-            fsm::utc_of(token->deadline_ns, state.utc_offset_ns()) <= system_clock().utc_ns()) {
-            print_warning(
-                fmt::format("the token {} has expired since the backup, but gets back the "
-                            "time it had left; run cairn token revoke {:016x}{}",
-                            in_quotes(token->name), token->id,
-                            state.store_name().empty() ? "" : " --store " + state.store_name()));
+            fsm::utc_of(token->deadline_ns, backup.state.utc_offset_ns()) <= now_ns) {
+            names += fmt::format(", token {} ({:016x})", in_quotes(token->name), token->id);
+            kept.remove(token->id);
         }
     }
+    if (names.empty()) {
+        return false;
+    }
+    // Nodes that have kept different tokens must get different cluster ids.
+    backup.content.crc = raft::crc32c(kept.encode(), backup.content.crc);
+    fsm::StateEditor(backup.state).set_tokens(std::move(kept));
+    print_refusal(fmt::format("store {}: these have expired since the backup, and are left out: {}",
+                              store, names.substr(2)));
+    return true;
 }
 
 Expected<RestoreSource> read_restore_source(SourceOptions options) {

@@ -28,7 +28,9 @@ struct RestoreSource : RestoredCluster {
     std::shared_ptr<raft::FileSystem> files;  // has the file if it came from a pipe or a remote
     std::string path;                         // without secrets
     std::map<std::string, fsm::TokenTable> newest_tokens;  // by store; empty: unknown
-    std::string text;                                      // lines that say what was read
+    bool may_be_closed_later = false;  // with `to`: the cluster may need tokens at the backup's end
+    bool is_stale = false;             // the backup may lack the last changes of a store
+    std::string text;                  // lines that say what was read
 };
 
 struct SourceOptions {
@@ -41,8 +43,9 @@ struct SourceOptions {
     std::vector<std::string> skipped_stores = {};
     std::string prefix = {};  // needs a snapshot of etcd
     // With `to`, also reads the newest state of a local continuous backup, to fill
-    // RestoreSource::newest_tokens.
+    // RestoreSource::newest_tokens. It also sets RestoreSource::may_be_closed_later.
     bool compares_access = false;
+    InDoubt in_doubt = InDoubt::refuse;
 };
 
 // Prints warnings.
@@ -56,9 +59,9 @@ Expected<> take_etcd_users(RestoreSource& source, bool keeps_tokens, const std::
 void report_access(const std::string& store, const fsm::TokenTable& tokens, bool is_kept,
                    const fsm::TokenTable* newest);
 
-// Prints a warning for each token whose time has passed since the backup ended. Dropping them by
-// this machine's clock would give the nodes of a cluster different states.
-void warn_of_revived_tokens(const fsm::StateMachine& state);
+// Removes the tokens that have expired since the backup, by this machine's clock, and names them.
+// They would otherwise get back the time that they had left. Returns whether there were any.
+bool drop_tokens_expired_since(LoadedSnapshot& backup, const std::string& store);
 
 // Returns null for a local path. Otherwise, it replaces `path` with shown_remote(path).
 Expected<std::shared_ptr<RemoteBackup>> open_if_remote(std::string& path);

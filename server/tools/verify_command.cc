@@ -58,8 +58,8 @@ Expected<int> verify_backup(const VerifyOptions& options,
             etcd_users.user_names.size() + backup.state.tokens()->users().user_count();
         users > 0) {
         report["users"] = users;
-        text += fmt::format("It has {} user{}, which a restore keeps only with --keep-tokens.\n",
-                            users, users == 1 ? "" : "s");
+        text += fmt::format("It has {} user{}, which a restore keeps with --keep-tokens.\n", users,
+                            users == 1 ? "" : "s");
     }
     if (!others.empty()) {
         report["other_stores"] = others;
@@ -81,9 +81,9 @@ Expected<int> verify_continuous_backup(const std::string& path, const VerifyOpti
     listing.set_running(remote == nullptr && has_running_backup(path));
     RAFT_RETURN_IF_FAILED(
         listing.open(path, {options.skipped_stores.begin(), options.skipped_stores.end()}));
-    const BackupReport report = is_quick
-                                    ? verify_one_moment(listing, options.to, show_progress_line)
-                                    : verify_all_files(listing, show_progress_line);
+    const BackupReport report =
+        is_quick ? verify_one_moment(listing, options.to, show_progress_line, options.in_doubt)
+                 : verify_all_files(listing, show_progress_line);
     if (remote != nullptr && !remote->status() && !report.has_estimated_periods) {
         return remote->status().error();
     }

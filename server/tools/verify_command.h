@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "server/backup/point_in_time.h"
 #include "server/base/expected.h"
 #include "server/base/moment.h"
 
@@ -19,6 +20,7 @@ struct VerifyOptions {
     bool is_quick = false;          // checks only what a restore of one moment reads
     std::optional<Moment> to = {};  // that moment; none: the newest
     std::vector<std::string> skipped_stores = {};
+    InDoubt in_doubt = InDoubt::refuse;
 };
 
 Expected<int> run_verify(VerifyOptions options);

@@ -75,6 +75,7 @@ class SimStorage final : public raft::Storage {
     void check_log() override;
     void set_disk_short(bool is_short) override { wal_->set_disk_short(is_short); }
     void set_reusable_bytes(std::uint64_t bytes) override { wal_->set_reusable_bytes(bytes); }
+    void set_log_bytes_max(std::uint64_t bytes) override { wal_->set_file_bytes_max(bytes); }
     void purge_log(std::uint64_t number) override { purge_number_ = number; }
     raft::LogState log_state() const override { return log_state_; }
     void rewrite_log(std::vector<raft::GroupLog> logs) override;

@@ -9,7 +9,7 @@ void HistoryCheck::on_step(const server::Replica& replica, std::int64_t now_ns) 
     if (!keeper.is_on()) {
         return excuse_until(reference_.last_index());
     }
-    const raft::Index oldest = keeper.status().oldest.place.index;
+    const raft::Index oldest = keeper.status().oldest_readable.place.index;
     if (!keeper.is_status_current() || std::max(oldest, refused_) <= excused_) {
         return;
     }

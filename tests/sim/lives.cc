@@ -58,10 +58,13 @@ class LivesRun {
         // Only its calls show a member that isn't listed, so the network must work then.
         has_listed_survivor ? stir([] {}) : heal();
         pass(5 * second);
-        for (Pod* const pod : wiped) {
-            require(pod->settings().rejoins || pod->status().find("--rejoin") != std::string::npos,
-                    "node ", pod->settings().id, " doesn't say what to do: ", pod->status());
-        }
+        // A node that has created a cluster has no status.
+        wait_until("each wiped node says what to do", [&wiped] {
+            return std::ranges::all_of(wiped, [](const Pod* pod) {
+                return pod->settings().rejoins ||
+                       pod->status().find("--rejoin") != std::string::npos;
+            });
+        });
         if (2 * wiped.size() < pods_.size()) {
             for (Pod* const pod : wiped) {
                 pod->kill();

@@ -168,13 +168,23 @@ void Pod::apply(raft::NodeId member) {
           [this] { take(life_->on_admission({}, world_.queue.now_ns())); });
 }
 
-// A handshake that arrives in pieces is lost, and its sender dials again.
 void Pod::on_bytes(ConnectionId connection, const std::string& bytes) {
+    raft::HandshakeBuffer& buffer =
+        handshakes_.try_emplace(connection, raft::HandshakeKind::hello).first->second;
+    raft::HandshakeStatus status = raft::HandshakeStatus::incomplete;
+    for (std::size_t at = 0; at < bytes.size() && status == raft::HandshakeStatus::incomplete;) {
+        const std::size_t part = bytes.copy(buffer.space().data(), buffer.space().size(), at);
+        at += part;
+        status = buffer.commit(part);
+    }
+    if (status == raft::HandshakeStatus::incomplete) {
+        return;
+    }
     if (raft::Hello hello;
-        bytes.starts_with("CAIRNHLO") && bytes.size() > raft::handshake_prefix_bytes &&
-        raft::decode_hello(std::string_view(bytes).substr(raft::handshake_prefix_bytes), hello)) {
+        status == raft::HandshakeStatus::complete && raft::decode_hello(buffer.body(), hello)) {
         life_->presence().reply_to(hello, inbox_);
     }
+    handshakes_.erase(connection);
     world_.network.close(connection, settings_.id);
 }
 

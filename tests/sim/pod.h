@@ -46,7 +46,7 @@ class Pod final : public Host, public BatchListener {
     void on_dialled(ConnectionId /*connection*/) override {}
     void on_bytes(ConnectionId connection, const std::string& bytes) override;
     void on_writable(ConnectionId /*connection*/) override {}
-    void on_closed(ConnectionId /*connection*/) override {}
+    void on_closed(ConnectionId connection) override { handshakes_.erase(connection); }
     void on_batch(raft::NodeId, const std::shared_ptr<const server::EventBatch>&) override {}
     void on_down(raft::NodeId) override {}
 
@@ -67,8 +67,9 @@ class Pod final : public Host, public BatchListener {
     bool has_data_ = false;
     std::unique_ptr<server::Lifecycle> life_;  // null: it is down
     server::Inbox inbox_;
-    raft::NodeId joined_through_ = 0;  // where --join led last
-    std::uint64_t step_ = 0;           // what was scheduled in an earlier one is dropped
+    std::map<ConnectionId, raft::HandshakeBuffer> handshakes_;  // those that are incomplete
+    raft::NodeId joined_through_ = 0;                           // where --join led last
+    std::uint64_t step_ = 0;  // what was scheduled in an earlier one is dropped
 };
 
 }  // namespace cairn::sim

@@ -274,6 +274,7 @@ raft::HelloReply SimTransport::reply_to_probe(const raft::Hello& probe, bool is_
     return raft::reply_to_probe(
         probe, expectation(),
         {.http_address = http_address_of(options_.node_id),
+         .dialer_address = raft_address_of(probe.from),
          .is_continued = receiver_->continues(probe.disk.committed),
          .is_blank = is_blank,
          .has_heard_dialer = link != links_.end() && link->second.disk_id != 0});

@@ -136,6 +136,11 @@ restore:
   enabled: false
   # A time such as 2026-12-26T14:05:00Z. The default is the newest.
   to: ""
+  # Required with `to`. `keep` restores the tokens and users of that time, including any that were revoked later.
+  # With `drop`, only the administrator's token works.
+  tokens: ""
+  # `earlier` or `later`: which moment to take if a wrong clock gives `to` two meanings.
+  inDoubt: ""
   # Names of stores to leave out, because their backup can't be read.
   skipStores: []
 

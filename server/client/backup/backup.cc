@@ -205,9 +205,9 @@ int report_backup(const BackupOptions& options, const Session& session, std::uin
 }
 
 // Returns the size of the backup in bytes.
-std::uint64_t write_etcd_backup(const server::Endpoint& etcd, const Session& session,
-                                BackupTarget& target) {
-    EtcdState state = read_etcd(etcd, session.connection);
+std::uint64_t write_etcd_backup(const server::Endpoint& etcd, bool may_drop_users,
+                                const Session& session, BackupTarget& target) {
+    EtcdState state = read_etcd(etcd, session.connection, may_drop_users);
     const auto file =
         make_backup(state.machine, state.cluster_id, target.is_stream() ? "" : target.path());
     constexpr std::size_t piece_bytes = std::size_t{1} << 20U;
@@ -242,7 +242,8 @@ int save_one_store(const BackupOptions& options, Session& session, Downloaded& g
         return exit_usage;
     }
     if (options.from_etcd) {
-        const std::uint64_t bytes = write_etcd_backup(*options.from_etcd, session, target);
+        const std::uint64_t bytes =
+            write_etcd_backup(*options.from_etcd, options.allows_open, session, target);
         return report_backup(options, session, bytes, target.is_stream());
     }
     session.endpoints.begin();

@@ -22,6 +22,7 @@ struct BackupOptions {
     std::string output;  // a file, or "-" for standard output
     GetBackup request;
     std::optional<server::Endpoint> from_etcd;
+    bool allows_open = false;  // with `from_etcd`: its users may be left out
 };
 
 struct Downloaded {

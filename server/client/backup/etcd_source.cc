@@ -31,8 +31,7 @@ class EtcdSource {
           timeout_(connection.has_timeout ? connection.timeout : std::chrono::seconds(60)) {}
 
     // Returns etcd's revision after everything was read. Throws Failure.
-    fsm::Index read(EtcdState& state);
-    void warn_of_users();
+    fsm::Index read(EtcdState& state, bool may_drop_users);
 
  private:
     Failure failure(const std::string& reason) const {
@@ -47,6 +46,7 @@ class EtcdSource {
     void call(const std::string& path, const google::protobuf::Message& request,
               google::protobuf::Message& response);
     void sign_in();
+    void check_users(bool may_drop_users);
     void read_leases(EtcdState& state);
     void read_keys(EtcdState& state);
 
@@ -123,7 +123,7 @@ void EtcdSource::sign_in() {
     }
 }
 
-void EtcdSource::warn_of_users() {
+void EtcdSource::check_users(bool may_drop_users) {
     server::HttpQuestion question = question_for("/auth/user/list");
     question.body = "{}";
     const Json list = parse_json(client_.ask(endpoint_, question, {.timeout = timeout_}).body);
@@ -131,20 +131,28 @@ void EtcdSource::warn_of_users() {
     for (const Json& user : member_of(list, "users")) {
         users.push_back(user.is_string() ? user.get<std::string>() : "");
     }
-    if (!users.empty() || !token_.empty()) {
-        complain("warning: " +
-                 server::lost_users_warning(std::move(users),
-                                            "--from-etcd can't carry them, but a snapshot can"));
+    if (users.empty() && token_.empty()) {
+        return;
     }
+    if (!may_drop_users) {
+        throw failure(
+            "etcd has users, which --from-etcd can't carry. Restore a snapshot of etcd with "
+            "--keep-tokens instead. Or add --allow-open: a cluster without tokens then serves "
+            "the keys to everybody");
+    }
+    complain("warning: " +
+             server::lost_users_warning(std::move(users),
+                                        "--from-etcd can't carry them, but a snapshot can"));
 }
 
-fsm::Index EtcdSource::read(EtcdState& state) {
+fsm::Index EtcdSource::read(EtcdState& state, bool may_drop_users) {
     sign_in();
     etcdserverpb::RangeRequest probe;  // only the header of its response matters
     probe.set_key(std::string(1, '\0'));
     probe.set_count_only(true);
     etcdserverpb::RangeResponse response;
     call("/kv/range", probe, response);
+    check_users(may_drop_users);
     state.cluster_id = std::max<std::uint64_t>(response.header().cluster_id(), 1);
     require(state.begin(response.header().revision()));
     read_leases(state);
@@ -202,16 +210,16 @@ void EtcdSource::read_keys(EtcdState& state) {
 
 }  // namespace
 
-EtcdState read_etcd(const server::Endpoint& etcd, const Connection& connection) {
+EtcdState read_etcd(const server::Endpoint& etcd, const Connection& connection,
+                    bool may_drop_users) {
     EtcdSource source(etcd, connection);
     EtcdState state;
-    const fsm::Index later_revision = source.read(state);
+    const fsm::Index later_revision = source.read(state, may_drop_users);
     const fsm::Index revision = state.machine.applied_index();
     std::fputs(fmt::format("read {} keys and {} leases at revision {}\n", state.keys, state.leases,
                            revision)
                    .c_str(),
                stderr);
-    source.warn_of_users();
     if (later_revision != revision) {
         complain(
             fmt::format("warning: etcd has gone on to revision {}; the backup lacks those "

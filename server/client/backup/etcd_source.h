@@ -17,7 +17,9 @@ struct EtcdState : server::EtcdImport {
 };
 
 // Uses the TLS files and the timeout of `connection`, and the user in ETCDCTL_USER. Says on
-// standard error what it has read. Throws Failure.
-EtcdState read_etcd(const server::Endpoint& etcd, const Connection& connection);
+// standard error what it has read. It can't read etcd's users, so it refuses an etcd that has some,
+// unless `may_drop_users`. Throws Failure.
+EtcdState read_etcd(const server::Endpoint& etcd, const Connection& connection,
+                    bool may_drop_users);
 
 }  // namespace cairn::client

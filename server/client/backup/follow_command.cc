@@ -2,19 +2,24 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <chrono>
 #include <csignal>
 #include <future>
 #include <system_error>
 #include <thread>
+#include <utility>
 
 #include <spdlog/fmt/fmt.h>
 #include <spdlog/fmt/ranges.h>
 
 #include "raft/base/descriptor.h"
+#include "server/backup/backup_layout.h"
 #include "server/backup/copy_scheduler.h"
 #include "server/backup/follower.h"
 #include "server/base/printable.h"
 #include "server/base/progress_line.h"
+#include "server/client/api/call.h"
+#include "server/client/api/cluster_requests.h"
 #include "server/client/backup/confirmation.h"
 #include "server/client/backup/http_source.h"
 #include "server/client/backup/local_disk.h"
@@ -95,7 +100,33 @@ server::CopyRunner::Job after_command_job(const FollowOptions& options) {
     };
 }
 
-server::FollowResult run_real_follower(const FollowOptions& options, Session& session) {
+// Without --store, a backup has all stores, so that it also gets those that are created later. A
+// directory with one store, or a token for only one, goes on with that store; the follower refuses
+// if that leaves out others. This waits for a node, because only the cluster knows the token.
+bool follows_all_stores(const std::string& path, raft::FileSystem& files, Session& session) {
+    if (!session.connection.store.empty() || !server::list_generations(files, path).empty()) {
+        return false;
+    }
+    if (server::is_cluster_backup(files, path)) {
+        return true;
+    }
+    // A stop doesn't end a request, because it must still save the last changes.
+    constexpr std::chrono::milliseconds timeout_max = std::chrono::seconds(5);
+    Endpoints nodes = session.endpoints.copy(std::min(session.connection.timeout, timeout_max), {});
+    for (bool has_warned = false;;) {
+        const auto list = call(nodes, ListPositions());
+        if (list.status() != exit_unavailable || session.endpoints.stop().stop_requested()) {
+            return list.status() == exit_done || list.status() == exit_unavailable;
+        }
+        if (!std::exchange(has_warned, true)) {
+            complain("warning: the backup is waiting for a node: " + list.asked.endpoint.text() +
+                     ": " + list.asked.verdict.reason);
+        }
+        std::this_thread::sleep_for(std::chrono::milliseconds(250));
+    }
+}
+
+server::FollowResult run_real_follower(FollowOptions options, Session& session) {
     const std::string& path = options.directory;
     LocalDisk disk;
     value_or_throw(disk.create_folder(path));
@@ -105,6 +136,7 @@ server::FollowResult run_real_follower(const FollowOptions& options, Session& se
             errno == EWOULDBLOCK ? path + ": another cairn backup --follow uses this directory"
                                  : system_error(path)));
     }
+    options.all_stores = options.all_stores || follows_all_stores(path, disk.files(), session);
     HttpSource source(session);
     CopyThread runner;
     PrintedBackupLog log(options, session.json);
@@ -130,12 +162,6 @@ int follow_backup(const FollowOptions& options, Session& session) {
         throw Failure(fmt::format("{}: needs a directory, not standard output",
                                   options.follows ? "--follow" : "--all-stores"),
                       exit_usage);
-    }
-    if (!options.copy_to.empty() && options.copy_to.find_first_of(":/") == std::string::npos) {
-        complain(
-            fmt::format("warning: --copy-to: {0} is a local folder, and isn't encrypted; for a "
-                        "remote, write {0}:",
-                        server::printable(options.copy_to)));
     }
     sigset_t signals;
     ::sigemptyset(&signals);

@@ -40,13 +40,16 @@ struct PlainBackup {
     std::optional<server::BackupOrigin> origin;  // none for etcd
     server::SavedStore saved;                    // empty for etcd
     fsm::TokenTable tokens;
+    bool has_etcd_users = false;                    // they were enabled, even if they are left out
+    bool is_stale = false;                          // as in RestoreSource
     std::map<std::string, fsm::TokenTable> newest;  // as in RestoreSource; at most one
 };
 
 std::unique_ptr<raft::File> open_backup(const StoreRestoreOptions& options,
-                                        const Connection& connection, PlainBackup& backup) {
+                                        const Connection& connection, bool may_drop_users,
+                                        PlainBackup& backup) {
     if (options.from_etcd) {
-        EtcdState state = read_etcd(*options.from_etcd, connection);
+        EtcdState state = read_etcd(*options.from_etcd, connection, may_drop_users);
         return make_backup(state.machine, state.cluster_id, "");
     }
     server::RestoreSource source = value_or_throw(server::read_restore_source(
@@ -59,6 +62,7 @@ std::unique_ptr<raft::File> open_backup(const StoreRestoreOptions& options,
         if (!options.from_store.empty()) {
             throw Failure("--from: a snapshot of etcd has no stores; use --prefix");
         }
+        backup.has_etcd_users = source.etcd_users.table.is_enabled() || source.etcd_users.fault;
         value_or_throw(
             server::take_etcd_users(source, options.request.keep_tokens, options.prefix));
         backup.tokens = *source.backup.state.tokens();
@@ -70,25 +74,28 @@ std::unique_ptr<raft::File> open_backup(const StoreRestoreOptions& options,
         origin.store != options.from_store) {
         throw Failure("--from: the backup has only " + server::printable(origin.text()));
     }
-    if (origin.store.empty() && !source.has_all_stores &&
-        (options.request.replace || !options.from_store.empty())) {
-        complain("warning: the backup has no store name, so Cairn couldn't check that it is from " +
-                 (options.from_store.empty() ? options.request.name : options.from_store));
+    if (origin.store.empty() && source.has_all_stores) {  // its folder has the name
+        origin.store = options.from_store.empty() ? options.request.name : options.from_store;
     }
+    if (origin.store.empty() && !options.from_store.empty()) {
+        complain("warning: the backup has no store name, so Cairn couldn't check that it is from " +
+                 options.from_store);
+    }
+    const bool has_dropped_tokens =
+        options.request.keep_tokens &&
+        server::drop_tokens_expired_since(source.backup, options.request.name);
     fsm::StateMachine& state = source.backup.state;
     backup.tokens = *state.tokens();
     backup.saved = server::SavedStore::of(source);
     backup.newest = std::move(source.newest_tokens);
-    if (options.request.keep_tokens) {
-        server::warn_of_revived_tokens(state);
-    }
+    backup.is_stale = source.is_stale;
     if (const auto names = server::store_names(*state.catalog());
         !names.empty() && !source.has_all_stores) {
         complain(
             fmt::format("this is a backup of the default store; it doesn't contain the stores {}",
                         fmt::join(names, ", ")));
     }
-    if (source.is_continuous) {
+    if (source.is_continuous || has_dropped_tokens) {
         std::fputs(source.text.c_str(), stderr);
         fsm::StateEditor(state).forget_history();
         return make_backup(state, source.backup.meta.cluster_id, "");
@@ -102,9 +109,10 @@ std::unique_ptr<raft::File> open_backup(const StoreRestoreOptions& options,
     return *std::move(file);
 }
 
-PlainBackup read_plain_backup(const StoreRestoreOptions& options, const Connection& connection) {
+PlainBackup read_plain_backup(const StoreRestoreOptions& options, const Connection& connection,
+                              bool may_drop_users) {
     PlainBackup backup;
-    backup.file = open_backup(options, connection, backup);
+    backup.file = open_backup(options, connection, may_drop_users, backup);
     const raft::IoResult<std::uint64_t> size = backup.file->size();
     if (!size) {
         throw Failure("can't read the backup: " + size.error().message());
@@ -193,18 +201,36 @@ Response<StoreInfo> restore_on_node(CreateStore request, raft::File& file, std::
     return store;
 }
 
-// Warns before a store is replaced with the backup of another, and throws if the user declines.
-void check_origin(const StoreRestoreOptions& options, const server::BackupOrigin& origin,
-                  Session& session) {
-    const auto cluster = call_or_throw(session, GetCluster());
-    const std::string cluster_id = string_of(cluster->all, "cluster_id");
-    const bool is_meant =
-        !options.from_store.empty() || origin.store.empty() || origin.store == options.request.name;
-    if (is_meant && cluster_id == server::hexadecimal(origin.cluster_id)) {
-        return;
+// Whether the cluster serves clients without a token.
+bool is_open_cluster(Session session) {
+    session.endpoints.client().choose_store(std::string(fsm::default_store_name));
+    return call_or_throw(session, ListTokens())->tokens.empty() &&
+           !call_or_throw(session, ListUsers())->is_enabled;
+}
+
+// Returns why the user may not have meant to replace the store with this backup; empty: no doubt.
+std::string doubt_of_replacement(const StoreRestoreOptions& options, const PlainBackup& backup,
+                                 Session& session) {
+    const std::string& name = options.request.name;
+    if (!backup.origin) {
+        return "the keys of etcd would replace the store " + name;
     }
-    complain(fmt::format("warning: the backup has {}, but replaces the store {} of cluster {}",
-                         origin.text(), options.request.name, server::printable(cluster_id)));
+    const std::string cluster_id =
+        string_of(call_or_throw(session, GetCluster())->all, "cluster_id");
+    if ((options.from_store.empty() && backup.origin->store != name) ||
+        cluster_id != server::hexadecimal(backup.origin->cluster_id)) {
+        return fmt::format("the backup has {}, but would replace the store {} of cluster {}",
+                           backup.origin->text(), name, server::printable(cluster_id));
+    }
+    return backup.is_stale ? "the backup may lack the last changes of the store " + name : "";
+}
+
+// Throws unless the user confirms.
+void confirm_replacement(const std::string& doubt) {
+    if (!can_prompt()) {
+        throw Failure(doubt + "; nothing was changed. If you mean that, add --yes");
+    }
+    complain("warning: " + doubt);
     if (!confirm_at_terminal("Replace it?")) {
         throw Failure::reported(exit_refused);
     }
@@ -262,9 +288,17 @@ int restore_store(const StoreRestoreOptions& options, Session& session) {
         throw Failure("the store " + request.name +
                       " exists; choose another name, or add --replace");
     }
-    const PlainBackup backup = read_plain_backup(options, session.connection);
-    if (exists && backup.origin) {
-        check_origin(options, *backup.origin, session);
+    const bool would_expose = !options.allows_open && is_open_cluster(session);
+    const PlainBackup backup = read_plain_backup(options, session.connection, !would_expose);
+    if (would_expose && (backup.tokens.requires_credentials() || backup.has_etcd_users)) {
+        throw Failure(
+            "the backup has tokens or users, but this cluster needs no token, so anybody could use "
+            "the store. Create a token for an administrator first, or add --allow-open");
+    }
+    if (exists && !options.is_confirmed) {
+        if (const auto doubt = doubt_of_replacement(options, backup, session); !doubt.empty()) {
+            confirm_replacement(doubt);
+        }
     }
     const auto store = restore_from_file(request, *backup.file, backup.bytes, session.endpoints);
     if (store) {

@@ -20,6 +20,8 @@ struct StoreRestoreOptions {
     std::string from_store;            // empty: the name in the request
     std::string prefix;                // selects keys of an etcd snapshot
     std::optional<server::Endpoint> from_etcd;
+    bool allows_open = false;   // protected data may go into a cluster that needs no tokens
+    bool is_confirmed = false;  // a foreign or stale backup may replace the store
 };
 
 // Returns the exit status, or throws Failure or RequestFailure.

@@ -82,7 +82,7 @@ class BackupCommand final : public ClusterCommand {
             "A file that has another store, or a later state, stays as FILE.ID-INDEX.\n"
             "The age in cairn status counts files and directories, but no pipes.\n\n"
             "A directory can be copied while it is written, within an hour or a shorter --keep.\n"
-            "With --all-stores, a store is covered from its first full backup to about a second\n"
+            "Among all stores, a store is covered from its first full backup to about a second\n"
             "before its deletion. While all stores are idle, the newest time to restore lags by "
             "up\n"
             "to a minute. Full backups are taken one by one, and are checked in memory.\n\n");
@@ -90,9 +90,14 @@ class BackupCommand final : public ClusterCommand {
         add_option(app, "--from-etcd", "URL", options_.from_etcd, server::parse_endpoint,
                    "Make the backup from the keys and leases of this etcd, to move to\n"
                    "Cairn. Uses --ca, --client-cert, --client-key and\nETCDCTL_USER=NAME:PASSWORD");
+        app.add_flag("--allow-open", options_.allows_open,
+                     "With --from-etcd: make the backup although etcd has users, which\n"
+                     "it can't carry")
+            ->needs("--from-etcd");
         app.add_flag("--follow", directory_.follows,
                      "Keep saving all changes in the directory until stopped, so that\n"
-                     "cairn restore can return to any moment")
+                     "cairn restore can return to any moment. It saves all stores,\n"
+                     "unless --store or the token selects one")
             ->excludes("--from-etcd", "--consistency", "--min-index", "--curl");
         add_option(app, "--keep", "AGE", directory_.keep_ns, parse_backup_duration,
                    "Delete the files that only older moments need, such as 7d\n[default keep all]")
@@ -138,6 +143,12 @@ class BackupCommand final : public ClusterCommand {
             refuse_remote_name(
                 "--copy-to", path, name,
                 "Write " + name + ":" + path.substr(std::min(name.size() + 1, path.size())));
+            if (!path.empty() && name == path && name != "." && name != "..") {
+                throw CLI::ValidationError(
+                    "--copy-to", fmt::format("write {0}: for a remote of rclone, or ./{0} for a "
+                                             "local folder, which isn't encrypted",
+                                             server::printable(path)));
+            }
         }
         if (const std::string& path = options_.output; server::is_remote_path(path)) {
             refuse_remote_name("FILE", server::shown_remote(path),

@@ -113,9 +113,6 @@ class ExportCommand final : public ClusterCommand {
     }
 
     int run(Session& session) override {
-        if (!folder_.uses_umask && folder_.directory.empty() && settings_.output.empty()) {
-            make_created_output_private();
-        }
         if (!is_folder()) {
             for_each_page(request_, session,
                           [](const Json& values, bool) { print_or_throw(json_lines(values)); });

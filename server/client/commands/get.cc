@@ -83,9 +83,6 @@ class GetCommand final : public ClusterCommand {
             }
             return exit_done;
         }
-        if (!uses_umask_) {
-            make_created_output_private();
-        }
         if (is_json() || !is_terminal()) {
             return printed(bytes);
         }

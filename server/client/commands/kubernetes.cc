@@ -60,6 +60,12 @@ class ChartRestoreStep final : public BootstrapStep {
             .required();
         add_option(app, "--to", "TIME", options_.moment, any_text,
                    "Time to restore [default the newest]");
+        add_option(app, "--in-doubt", "earlier|later", options_.restore.in_doubt,
+                   server::parse_in_doubt, "Which moment to take if --to has two meanings");
+        app.add_flag("--keep-tokens", options_.restore.keep_tokens,
+                     "Keep the backup's tokens and users [default without --to]");
+        app.add_flag("--drop-tokens", options_.restore.drop_tokens, "Leave them out")
+            ->excludes("--keep-tokens");
         server::add_list(app, "--skip-store", "NAME", options_.restore.skipped_stores, any_text,
                          "Leave out this store");
         add_option(app, "--data-dir", "DIR", options_.restore.data_dir, server::parse_path,

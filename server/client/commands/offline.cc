@@ -83,6 +83,12 @@ void add_data_dir(CLI::App& app, std::string& data_dir) {
                "Data directory\n[CAIRN_DATA_DIR, default ./cairn-data]");
 }
 
+void add_in_doubt(CLI::App& app, server::InDoubt& in_doubt) {
+    add_option(app, "--in-doubt", "earlier|later", in_doubt, server::parse_in_doubt,
+               "Which moment to take if a wrong clock gives --to two meanings\n[default refuse it]")
+        .needs("--to");
+}
+
 class VerifyCommand final : public OfflineCommand<server::VerifyOptions> {
  public:
     void declare(CLI::App& app) override {
@@ -99,6 +105,7 @@ class VerifyCommand final : public OfflineCommand<server::VerifyOptions> {
                      "moment reads");
         add_option(app, "--to", "MOMENT", options_.to, parse_restored_moment,
                    "Like --quick, for this moment of cairn restore");
+        add_in_doubt(app, options_.in_doubt);
         server::add_list(app, "--skip-store", "NAME", options_.skipped_stores, parse_skipped_store,
                          "Like --quick, without this store; can be repeated");
         app.add_flag("--json", options_.json, "Print JSON");
@@ -168,8 +175,8 @@ class RestoreCommand final : public OfflineCommand<server::RestoreOptions> {
         app.footer(
             "The data directory must have no node's data. If interrupted, run it again.\n"
             "Restore one node with --config, and run this command with --join on the others.\n"
-            "Or restore the same file with the same --initial-cluster and --keep-tokens on each\n"
-            "node before you start any.\n"
+            "Or restore the same file with the same options on each node before you start any.\n"
+            "A backup with tokens or users needs --keep-tokens or --drop-tokens.\n"
             "Exit status: 0 done, 1 the backup is corrupt or has a hole, 2 not done.");
         add_option(app, "FILE", "", options_.file, server::parse_path,
                    "Backup file, directory with one store or all, or snapshot of etcd;\n"
@@ -177,11 +184,11 @@ class RestoreCommand final : public OfflineCommand<server::RestoreOptions> {
         add_option(app, "--config", "FILE", config_, server::parse_path,
                    "The node's settings file. It gives the data directory, the id and\n"
                    "the address, and the node then starts with it unchanged");
-        add_option(
-            app, "--to", "MOMENT", options_.to, parse_restored_moment,
-            "For a directory: an index, a time such as 14:05 or\n"
-            "'2026-12-26 14:05', or a duration ago such as 10m. A backup of\nall stores takes "
-            "no index\n[default the newest]");
+        add_option(app, "--to", "MOMENT", options_.to, parse_restored_moment,
+                   "For a directory: an index, a time such as 14:05 or\n"
+                   "'2026-12-26 14:05', or a duration ago such as 10m. A backup of\nseveral stores "
+                   "takes no index\n[default the newest]");
+        add_in_doubt(app, options_.in_doubt);
         server::add_list(app, "--skip-store", "NAME", options_.skipped_stores, parse_skipped_store,
                          "Leave this store out of a backup of all stores; can be repeated");
         add_option(app, "--prefix", "TEXT", options_.prefix, server::parse_key_prefix,
@@ -199,13 +206,17 @@ class RestoreCommand final : public OfflineCommand<server::RestoreOptions> {
             .excludes(&raft)
             ->excludes("--config");
         app.add_flag("--keep-tokens", options_.keep_tokens,
-                     "Keep the access tokens, users and roles of the backup. Without this,\n"
-                     "clients need no credentials until you create the first token");
+                     "Keep the access tokens, users and roles of the backup, including\n"
+                     "any that were revoked later");
+        app.add_flag("--drop-tokens", options_.drop_tokens,
+                     "Leave them out. Anybody can then use the cluster, unless its\n"
+                     "nodes have --admin-token-file")
+            ->excludes("--keep-tokens");
         add_option(app, "--join", "URL", options_.join, server::parse_endpoint,
                    "In place of FILE: the node's next start joins the restored node at\n"
                    "this URL under its old id, and never creates a cluster")
             .excludes("FILE", "--to", "--skip-store", "--prefix", "--initial-cluster",
-                      "--keep-tokens");
+                      "--keep-tokens", "--drop-tokens");
         app.add_flag("--learner", options_.stays_learner,
                      "With --join: the node never becomes a voter of the restored cluster.\n"
                      "If it is a voter already, remove that member first")
@@ -295,6 +306,9 @@ class ConvertCommand final : public OfflineCommand<server::ConvertOptions> {
         add_option(app, "--to", "MOMENT", options_.to, parse_restored_moment,
                    "For a directory: an index, a time such as 14:05, or a duration ago\n"
                    "such as 10m\n[default the newest]");
+        app.add_flag("--allow-open", options_.allows_open,
+                     "Convert it although etcd, which has no access tokens, then serves\n"
+                     "every client");
     }
 
     int execute() override { return server::exit_status_of(server::run_convert(options_)); }

@@ -246,14 +246,21 @@ class RestoreStoreCommand final : public StoreCommand {
             add_moment(app, "--to", moment_,
                        "For a directory: an index, a time such as 14:05, or a duration "
                        "ago\nsuch as 10m\n[default the newest]");
-        app.add_flag(
-            "--replace", options_.request.replace,
-            "Replace the store if it exists. It keeps its tokens and its quota.\nThe backup of "
-            "another store or cluster gets a warning, and at a\nterminal a question");
+        app.add_flag("--replace", options_.request.replace,
+                     "Replace the store if it exists. It keeps its tokens and its quota");
+        app.add_flag("--yes", options_.is_confirmed,
+                     "Replace it even with a stale backup, or that of another store,\n"
+                     "another cluster or etcd. Without this, a terminal asks, and a\n"
+                     "script is refused")
+            ->needs("--replace");
         CLI::Option* const keep =
             app.add_flag("--keep-tokens", options_.request.keep_tokens,
                          "Give the store the access tokens, users and roles of the backup.\n"
                          "With --replace, it loses its own");
+        app.add_flag("--allow-open", options_.allows_open,
+                     "Restore data that tokens or users have protected, although\n"
+                     "this cluster serves everybody")
+            ->excludes(keep);
         add_option(app, "--from-etcd", "URL", options_.from_etcd, server::parse_endpoint,
                    "Copy the keys and leases of this etcd instead. Uses --ca,\n"
                    "--client-cert, --client-key and ETCDCTL_USER=NAME:PASSWORD")

@@ -68,7 +68,8 @@ RestoreAction wait_for_decision(std::uint64_t own_id, Session& session, RestoreE
 
 void restore_volume(const PodRestoreOptions& options) {
     server::RestoreOptions restore = options.restore;
-    restore.keep_tokens = true;
+    // The newest moment knows which tokens were revoked. An earlier one needs a choice.
+    restore.keep_tokens = restore.keep_tokens || (!restore.drop_tokens && !restore.to);
     restore.founders = {{restore.id, options.raft}};
     for (const server::InitialMember& member : options.initial) {
         if (member.id != restore.id) {
@@ -78,7 +79,8 @@ void restore_volume(const PodRestoreOptions& options) {
     if (server::exit_status_of(server::run_restore(restore)) != 0) {
         throw Failure(
             "nothing was restored; check bucket.existingSecret, bucket.remote, restore.to and "
-            "restore.skipStores, or set restore.enabled=false");
+            "restore.skipStores, or set restore.enabled=false. For --keep-tokens or --drop-tokens, "
+            "set restore.tokens to keep or drop. For --in-doubt, set restore.inDoubt");
     }
 }
 

@@ -86,17 +86,6 @@ void make_new_output_private() {
     }
 }
 
-void make_created_output_private() {
-    // Emptying an existing file sets the time of its last change, but not that of its creation.
-    struct statx status{};
-    if (::statx(STDOUT_FILENO, "", AT_EMPTY_PATH, STATX_BTIME | STATX_CTIME, &status) == 0 &&
-        (status.stx_mask & STATX_BTIME) != 0 &&
-        status.stx_btime.tv_sec == status.stx_ctime.tv_sec &&
-        status.stx_btime.tv_nsec == status.stx_ctime.tv_nsec) {
-        make_new_output_private();
-    }
-}
-
 bool is_standard_output(const std::string& path) {
     struct stat named{};
     struct stat standard{};
@@ -203,10 +192,8 @@ std::optional<std::string> prompt(std::string_view question) {
 }
 
 bool confirm_at_terminal(std::string_view question) {
-    if (!can_prompt()) {
-        return true;
-    }
-    const std::optional<std::string> reply = prompt(std::string(question) + " [y/N]");
+    const std::optional<std::string> reply =
+        can_prompt() ? prompt(std::string(question) + " [y/N]") : std::nullopt;
     if (reply == "y" || reply == "Y" || reply == "yes") {
         return true;
     }

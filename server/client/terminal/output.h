@@ -28,8 +28,6 @@ bool is_screen(int stream);
 // If standard output is an empty file, as after `> FILE`, only its owner can read it from now on.
 // Complains if that fails.
 void make_new_output_private();
-// The same, but only if the redirection has created the file. An existing file keeps its mode.
-void make_created_output_private();
 
 // "-", or another name for it, such as /dev/stdout.
 bool is_standard_output(const std::string& path);
@@ -84,7 +82,7 @@ bool can_prompt();
 // Returns the user's line, or nullopt at the end of the input.
 std::optional<std::string> prompt(std::string_view question);
 
-// Asks a yes-or-no question, and reports a refusal. Without a terminal, it returns true.
+// Asks a yes-or-no question, and reports a refusal. Without a terminal, the answer is no.
 bool confirm_at_terminal(std::string_view question);
 
 }  // namespace cairn::client

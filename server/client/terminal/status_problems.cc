@@ -53,7 +53,7 @@ StatusProblems problems_of_earlier_release(const Json& member) {
     }
     if (number_of(member, "short_histories") > 0) {
         problems.push_back(
-            {"It keeps less than half of --history; enlarge its disk or raise --history-bytes."});
+            {"It lacks space for recent history; enlarge its disk or raise --history-bytes."});
     }
     return problems;
 }

@@ -38,10 +38,18 @@ bool is_harmless_path(std::string_view route, std::string_view path) {
            id.find_first_not_of("0123456789abcdefABCDEF") == std::string_view::npos;
 }
 
+std::string_view without_stray_parameters(std::string_view path) {
+    const std::size_t end = path.find_first_of("&;");
+    return path.find('=', end) == path.npos ? path : path.substr(0, end + 1);
+}
+
 std::string logged_target(std::string_view route, std::string_view target) {
     auto [path, query] = split_target(target);
     if (!is_harmless_path(route, path)) {
         return std::string(target.empty() ? target : hidden_part);
+    }
+    if (const std::string_view kept = without_stray_parameters(path); kept != path) {
+        return fmt::format("{}{}", kept, hidden_part);
     }
     std::string logged(path);
     char separator = '?';

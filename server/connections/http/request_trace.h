@@ -30,6 +30,10 @@ std::string_view trace_id_of(std::string_view traceparent);
 // can contain anything, and people send a token in the place of its id.
 bool is_harmless_path(std::string_view route, std::string_view path);
 
+// Cuts the path where a parameter starts. Some clients append "&access_token=" to a URL that has no
+// query.
+std::string_view without_stray_parameters(std::string_view path);
+
 // Returns the parts of a target that are known to contain no secret. "..." stands for the others.
 std::string logged_target(std::string_view route, std::string_view target);
 

@@ -82,6 +82,11 @@ Awaitable<HttpResponse> post_forget(ApiRequest& request) {
         if (!found) {
             Problem problem = found.error();
             problem.outcome = Outcome::not_applied;
+            if (problem.cause == Cause::too_old) {
+                problem.detail +=
+                    " Nothing was erased, and snapshots can still have older values. To erase "
+                    "them, repeat the request with that index.";
+            }
             request.context.receipt.discard_preparation(problem.cause);
             co_return problem;
         }

@@ -179,9 +179,9 @@ void MemberRecords::update_transport() {
             gone.push_back(id);
         }
     }
-    transport_.set_members(
-        members, gone,
-        {committed.founding_id, core.is_leader(), committed.rejoins, committed.retired_disks});
+    transport_.set_members(members, gone,
+                           {committed.founding_id, core.is_leader(), committed.rejoins,
+                            committed.retired_disks, committed.inherited_index != 0});
     // A node that rejoined replays configurations from before that, maybe with its own removal.
     if (!has_settled_members(core) || current.rejoins < options_.rejoins) {
         return;

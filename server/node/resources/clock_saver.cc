@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdlib>
 #include <memory>
+#include <utility>
 
 #include <spdlog/spdlog.h>
 
@@ -17,6 +18,7 @@ namespace {
 // A crash of the process loses up to one interval between writes. That interval is a fraction of
 // the time until the nearest deadline, so that even four crashes delay an expiry by only 1 %.
 constexpr std::int64_t clock_writes_until_deadline = 400;
+constexpr std::int64_t clock_writes_per_history = 24;
 constexpr std::int64_t clock_interval_ns_min = 250 * ns_per_ms;
 // Each write costs about 8 KB with the file system's journal, and an idle node may write 1 MB a
 // day.
@@ -129,8 +131,12 @@ std::int64_t ClockSaver::write_interval_ns(std::int64_t steady_ns) const {
     }
     const std::int64_t remaining_ns =
         deadlines_.empty() ? INT64_MAX : *deadlines_.begin() - steady_ns;
-    return std::clamp(remaining_ns / clock_writes_until_deadline, clock_interval_ns_min,
-                      clock_interval_ns_max);
+    // A crash makes changes younger too, which must not bring back those that are long hidden.
+    const std::int64_t readable_ns = node_.options.disk_history.archive.readable_ns;
+    const bool do_changes_age = (steady_ns - changed_ns_) / 2 < readable_ns;
+    return std::clamp(std::min(remaining_ns / clock_writes_until_deadline,
+                               do_changes_age ? readable_ns / clock_writes_per_history : INT64_MAX),
+                      clock_interval_ns_min, clock_interval_ns_max);
 }
 
 void ClockSaver::update_all(std::int64_t steady_ns) {
@@ -150,6 +156,9 @@ void ClockSaver::tick(std::int64_t steady_ns) {
     }
     if (stores_version_ != node_.stores.version()) {
         update_all(steady_ns);
+    }
+    if (std::exchange(changed_bytes_, node_.state.used.changed_bytes) != changed_bytes_) {
+        changed_ns_ = steady_ns;
     }
     node_.stores.for_each_awake([&](const Replica& replica) { update(replica, steady_ns); });
     interval_ns_ = std::min(interval_ns_, write_interval_ns(steady_ns));

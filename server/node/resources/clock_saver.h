@@ -1,6 +1,6 @@
 // Saves the log time of all stores in the file `clock`, so that a restart doesn't return to the
 // time of a store's last entry. It writes when the node stops, and more often the nearer the next
-// deadline of any store is.
+// deadline of any store is, or the shorter --history is.
 //
 // The file has one record with the node's uptime, summed over its restarts, and one for each store
 // with its log time at some uptime. So idle stores need no writes of their own. Records are
@@ -68,7 +68,9 @@ class ClockSaver {
     std::int64_t uptime_offset_ns_ = 0;                  // uptime minus steady time
     std::int64_t written_ns_ = node_.clock.steady_ns();  // steady, like the next one
     std::int64_t synced_ns_ = 0;
-    std::int64_t interval_ns_ = INT64_MAX;  // at most what the last write has announced
+    std::int64_t changed_ns_ = written_ns_;  // steady; when a value last changed in any store
+    std::uint64_t changed_bytes_ = 0;        // MemoryUse::changed_bytes then
+    std::int64_t interval_ns_ = INT64_MAX;   // at most what the last write has announced
     // The first write doesn't wait for a TTL. Old records may be from before a restore, and would
     // fit once their term comes again.
     bool has_old_records_ = false;

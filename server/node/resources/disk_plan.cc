@@ -8,6 +8,9 @@
 namespace cairn::server {
 namespace {
 
+// A log has two partly used segments, and two in reserve.
+constexpr std::uint64_t log_segments_min = 4;
+
 std::uint64_t bytes_beyond(std::uint64_t bytes, std::uint64_t taken_bytes) {
     return bytes - std::min(bytes, taken_bytes);
 }
@@ -39,6 +42,40 @@ bool do_writes_need_snapshot(const DiskUse& disk, std::uint64_t past_bytes_max,
     return disk.has_blocked_write ||
            (disk.available_bytes >= segment_bytes &&
             disk.changed_while_failing_bytes > std::max(past_bytes_max / 8, segment_bytes / 16));
+}
+
+// Returns the free space that it takes to replace the snapshots of all stores.
+std::uint64_t next_snapshots_bytes(const DiskUse& disk, std::span<const StoreOnDisk> stores,
+                                   const auto& past_bytes_of) {
+    std::vector<StoreOnDisk> next;
+    std::uint64_t sum = 0;
+    for (const StoreOnDisk& store : stores) {
+        next.push_back({{.usage = store.sizes.usage,
+                         .versions_bytes = past_bytes_of(store.sizes),
+                         .outcome_bytes = store.sizes.outcome_bytes}});
+        sum += next.back().sizes.snapshot_bytes();
+    }
+    const std::uint64_t newest_bytes = bytes_beyond(disk.replaceable_bytes, disk.log_bytes);
+    return std::min(sum, snapshot_reserve_bytes(next) + bytes_beyond(sum, newest_bytes));
+}
+
+std::uint64_t log_limit_bytes(const DiskUse& disk, std::span<const StoreOnDisk> stores,
+                              std::uint64_t past_bytes_max, std::uint64_t segment_bytes) {
+    // The log's files can take this much more, which may all end up in a snapshot.
+    const std::uint64_t unwritten_bytes = 2 * segment_bytes;
+    // If not even the values fit, stopping the log would only stop the writes sooner.
+    const auto no_past = [](const fsm::StateSizes& /*sizes*/) { return std::uint64_t{0}; };
+    if (next_snapshots_bytes(disk, stores, no_past) > disk.available_bytes + unwritten_bytes) {
+        return UINT64_MAX;
+    }
+    const auto next_past = [&](const fsm::StateSizes& sizes) {
+        return std::max(
+            sizes.versions_bytes,
+            std::min(sizes.past_bytes() + unwritten_bytes / stores.size(), past_bytes_max));
+    };
+    return std::max(bytes_beyond(disk.available_bytes + disk.log_bytes,
+                                 next_snapshots_bytes(disk, stores, next_past)),
+                    log_segments_min * segment_bytes);
 }
 
 }  // namespace
@@ -76,9 +113,8 @@ DiskPlan plan_short_disk(const DiskUse& disk, std::span<const StoreOnDisk> store
     }
     DiskPlan plan{.is_short = true};
     const std::uint64_t capacity_bytes = disk.available_bytes + disk.replaceable_bytes;
-    // A snapshot begins before the log has half the size of the data. The log also has two partly
-    // used segments, and two in reserve.
-    const std::uint64_t log_bytes = present_bytes / 2 + 4 * segment_bytes;
+    // A snapshot begins before the log has half the size of the data.
+    const std::uint64_t log_bytes = present_bytes / 2 + log_segments_min * segment_bytes;
     const std::uint64_t spare_bytes =
         bytes_beyond(capacity_bytes, present_bytes + snapshot_reserve_bytes(presents) + log_bytes);
     // The past is in two snapshots at a time.
@@ -86,7 +122,7 @@ DiskPlan plan_short_disk(const DiskUse& disk, std::span<const StoreOnDisk> store
     const std::uint64_t budget_bytes = bytes_beyond(spare_bytes, segment_bytes) / 2;
     // Dropping versions can't be undone, and affects all nodes. So they stay on a disk that is too
     // small even without them, and a past that weighs little stays in any case.
-    if (!stores.empty() && capacity_bytes > content_bytes + 4 * segment_bytes) {
+    if (!stores.empty() && capacity_bytes > content_bytes + log_segments_min * segment_bytes) {
         const std::uint64_t level = past_bytes <= budget_bytes
                                         ? std::ranges::max(pasts) + budget_bytes - past_bytes
                                         : fair_level(pasts, budget_bytes);
@@ -103,6 +139,7 @@ DiskPlan plan_short_disk(const DiskUse& disk, std::span<const StoreOnDisk> store
     if (do_writes_need_snapshot(disk, plan.past_bytes_max, segment_bytes)) {
         plan.versions_bytes_max = plan.past_bytes_max;
     }
+    plan.log_bytes_max = log_limit_bytes(disk, stores, plan.past_bytes_max, segment_bytes);
     return plan;
 }
 

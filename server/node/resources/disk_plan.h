@@ -4,6 +4,9 @@
 // that, these give way in this order: older snapshots, a long log and its reserves; the history's
 // files (history_space.h); the recent events in snapshots; old versions of values.
 //
+// Only a snapshot shortens the log, so the log must not take the space for it while snapshots fail.
+// At that limit the node's disk counts as full.
+//
 // All nodes have the same old versions, and dropping them can't be undone. So a plan only says how
 // many this disk has space for, and a leader keeps as many as a quorum has space for. They give way
 // only to writes: as fast as those come, or at once if a snapshot fails and the writes need it.
@@ -31,6 +34,7 @@ struct DiskUse {
     std::uint64_t changed_bytes = 0;  // what the stores have written or deleted since the last plan
     std::uint64_t changed_while_failing_bytes = 0;  // the same since snapshots began to fail
     bool has_blocked_write = false;  // some member has recently held back or refused a write
+    std::uint64_t log_bytes = 0;     // the log's part of `replaceable_bytes`
 };
 
 // `log_bytes_max` is the size of a long log.

@@ -30,8 +30,9 @@ std::optional<DiskUse> measure_disk(const raft::DataDirectory& directory,
         if (!bytes) {
             return std::nullopt;
         }
-        use.replaceable_bytes += *bytes;
+        use.log_bytes += *bytes;
     }
+    use.replaceable_bytes = use.log_bytes;
     for (const std::shared_ptr<raft::SnapshotStore>& store : stores) {
         use.available_bytes += store->other_bytes();
         use.replaceable_bytes += store->latest() != nullptr ? store->latest()->content.bytes : 0;
@@ -58,6 +59,7 @@ void DiskSpace::on_measured(std::uint64_t free_bytes) {
     if (is_short != node_.state.disk_plan.is_short) {
         node_.state.disk_plan = {.is_short = is_short};
         node_.storage.set_disk_short(is_short);
+        node_.storage.set_log_bytes_max(UINT64_MAX);
         if (is_short) {
             node_.stores.for_each([](Replica& replica) { replica.request_turn(); });
         }
@@ -108,6 +110,9 @@ void DiskSpace::make_plan(DiskUse disk) {
             store.has_failed && now_ns - since_ns >= node_.options.snapshots.retry_ns / 2;
     }
     node_.state.disk_plan = plan_short_disk(disk, stores, node_.options.disk_history.log_bytes / 2);
+    // While snapshots succeed, writes wait for them, and a burst must not count as a full disk.
+    node_.storage.set_log_bytes_max(failing_since_ns_ ? node_.state.disk_plan.log_bytes_max
+                                                      : UINT64_MAX);
 }
 
 }  // namespace cairn::server

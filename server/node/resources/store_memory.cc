@@ -184,13 +184,17 @@ void StoreMemory::release_old_entries() {
         node_.stores.for_each(
             [&](const Replica& each) { disk_bytes_max += each.snapshots().long_log_bytes(); });
     }
-    has_old_entries_ = old.log_bytes > disk_bytes_max;
+    // A log must get shorter before it lacks the space for its next segments, whatever that costs.
+    const bool nears_limit =
+        old.log_bytes + node_.options.disk_history.log_bytes > node_.state.disk_plan.log_bytes_max;
+    has_old_entries_ = nears_limit || old.log_bytes > disk_bytes_max;
     if (has_old_entries_) {
         for (const auto& [group, last_index] : old.last_index) {
             if (Replica* const replica = node_.stores.replica_of(group)) {
                 SnapshotService& snapshots = replica->snapshots();
-                snapshots.release_log_until(is_alone ? std::min(last_index, snapshots.last_index())
-                                                     : last_index);
+                snapshots.release_log_until(is_alone && !nears_limit
+                                                ? std::min(last_index, snapshots.last_index())
+                                                : last_index);
             }
         }
     }

@@ -9,6 +9,7 @@
 #include "cairn/server/v1/command.pb.h"
 #include "fsm/history/redo.h"
 #include "server/base/duration.h"
+#include "server/store/history/memory_expiry.h"
 
 namespace cairn::server {
 
@@ -31,7 +32,7 @@ fsm::TimedCursor beginning_at(fsm::Index index, std::int64_t utc_ns) {
 
 }  // namespace
 
-HistoryKeeper::HistoryKeeper(const StoreState& state, DiskHistoryOptions options, Clock& clock,
+HistoryKeeper::HistoryKeeper(StoreState& state, DiskHistoryOptions options, Clock& clock,
                              std::function<void()> request_turn, Start start)
     : state_(state),
       options_(std::move(options)),
@@ -42,7 +43,7 @@ HistoryKeeper::HistoryKeeper(const StoreState& state, DiskHistoryOptions options
       now_ns_(clock.steady_ns()) {
     const fsm::TimedCursor first =
         beginning_at(state.summary().applied_index(), state.summary().utc_ns());
-    status_.oldest = pending_.after = pending_.last = first;
+    status_.oldest = status_.oldest_readable = pending_.after = pending_.last = first;
     retention_.erased_index = state.summary().forgotten_index();
     if (is_on()) {
         ++unreported_holes_;
@@ -174,6 +175,36 @@ void HistoryKeeper::turn(std::int64_t now_ns, fsm::Index inherited_index) {
     }
 }
 
+std::int64_t HistoryKeeper::log_time_ns() const {
+    return std::max(state_.summary().time_ns(), log_offset_ns_ ? now_ns_ + *log_offset_ns_ : 0);
+}
+
+std::int64_t HistoryKeeper::present_utc_ns() const {
+    return fsm::utc_of(log_time_ns(), state_.summary().utc_offset_ns());
+}
+
+void HistoryKeeper::expire(std::int64_t present_ns) {
+    log_offset_ns_ = present_ns - now_ns_;
+    const history::ArchiveOptions& ages = options_.archive;
+    fsm::StateMachine* const data = state_.data();
+    if (ages.readable_ns == 0 || data == nullptr) {
+        return;
+    }
+    if (const fsm::Index last = last_too_old(*data, {timeline_, log_time_ns(), ages.readable_ns})) {
+        data->drop_events_until(last);
+    }
+    if (present_ns >= next_expiring_ns_) {
+        next_expiring_ns_ = present_ns + (ages.readable_ns - ages.lasting_ns()) / 4;
+        expiring_index_ = last_too_old(*data, {timeline_, log_time_ns(), ages.lasting_ns()});
+    }
+}
+
+void HistoryKeeper::hide_expired(std::vector<fsm::PastValue>& versions) const {
+    if (const std::int64_t readable_ns = options_.archive.readable_ns; readable_ns != 0) {
+        remove_too_old(state_.summary(), {timeline_, log_time_ns(), readable_ns}, versions);
+    }
+}
+
 std::int64_t HistoryKeeper::next_turn_ns() const {
     if (!is_on()) {
         return next_turn::never;
@@ -184,13 +215,14 @@ std::int64_t HistoryKeeper::next_turn_ns() const {
     if (status_.index_bytes > idle_index_bytes_max || status_.retries_erasure) {
         return flushed_ns_ + options_.idle_interval_ns;
     }
-    return flushed_ns_ + std::max(options_.idle_interval_ns, options_.archive.keep_ns / 100);
+    return flushed_ns_ + std::max(options_.idle_interval_ns, options_.archive.recent_ns() / 100);
 }
 
 void HistoryKeeper::set_allowance(const history::Allowance& allowance) {
     allowance_ = allowance;
     const bool resumes = retention_.allowance.disk_bytes == 0 && allowance.disk_bytes > 0;
     is_allowance_urgent_ = resumes || status_.bytes > allowance.disk_bytes ||
+                           status_.old_bytes > allowance.old_bytes ||
                            status_.index_bytes > allowance.index_bytes;
     if (is_allowance_urgent_) {
         request_turn_();
@@ -208,7 +240,12 @@ bool HistoryKeeper::run(std::function<void(history::Archive&)> work, std::functi
     if (pending_.last.place != pending_.after.place || has_dropped_) {
         flush();
     }
-    submit(std::move(work), std::move(done));
+    submit(
+        [work = std::move(work), utc_ns = present_utc_ns()](history::Archive& archive) {
+            archive.expire(utc_ns);
+            work(archive);
+        },
+        std::move(done));
     return true;
 }
 
@@ -227,13 +264,20 @@ void HistoryKeeper::flush(bool is_after_hole) {
     if (now_ns_ - changed_ns_ >= history_idle_ns) {
         retention_.allowance.index_bytes = std::min(allowance_.index_bytes, idle_index_bytes_max);
     }
+    // Reads do this themselves. Here it only keeps the status current, which can take a disk read.
+    const bool expires = now_ns_ - expired_ns_ >= options_.idle_interval_ns;
+    expired_ns_ = expires ? now_ns_ : expired_ns_;
     auto applied =
         std::make_shared<history::Applied>(std::exchange(pending_, {pending_.last, pending_.last}));
     submit(
-        [applied, retention = retention_, start = start_](history::Archive& archive) {
+        [applied, retention = retention_, start = start_, expires,
+         utc_ns = present_utc_ns()](history::Archive& archive) {
             archive.append(std::exchange(*applied, {}));  // this thread also frees the events
             if (start != Start::replaying) {  // it doesn't know the present, and may be refused
                 archive.retain(retention);
+                if (expires) {
+                    archive.expire(utc_ns);
+                }
             }
         },
         [this, holes, seals] {

@@ -3,13 +3,17 @@
 // Owned by the replica, on the Raft thread; the history thread reads and writes the files. If that
 // thread falls behind, applying waits for it. If it gets stuck, the node goes on without it, and
 // the history has a hole.
+//
+// It also keeps the changes that are too old from all readers, in memory and on the disk.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string_view>
 #include <vector>
 
@@ -27,6 +31,7 @@ struct DiskHistoryOptions {
     JobRunner runner;  // the history thread; without it, the disk isn't touched
     std::size_t backlog_bytes_max = std::size_t{16} << 20;  // of events that wait for that thread
     std::size_t index_bytes_max = std::size_t{16} << 20;    // in memory, for all stores together
+    std::uint64_t old_bytes_max = UINT64_MAX;  // for the old changes of all stores together
     std::uint64_t log_bytes = 0;  // what stays free on the disk, besides room for a snapshot
     // How soon the archive of an idle store notices that a file is too old.
     std::int64_t idle_interval_ns = 1'000'000'000;
@@ -41,7 +46,7 @@ class HistoryKeeper {
         without_data,  // they stay until skip_to(), because the snapshot may be put back
     };
 
-    HistoryKeeper(const StoreState& state, DiskHistoryOptions options, Clock& clock,
+    HistoryKeeper(StoreState& state, DiskHistoryOptions options, Clock& clock,
                   std::function<void()> request_turn, Start start = Start::from_state);
     void end_replay();
 
@@ -56,6 +61,13 @@ class HistoryKeeper {
     void skip_to(fsm::Index index, std::int64_t utc_ns);
     // `inherited_index`: that of the cluster's configuration.
     void turn(std::int64_t now_ns, fsm::Index inherited_index);
+    // Call this after turn() and before any read, with the present log time. It drops the events in
+    // memory that are too old for clients; the later jobs of run() don't see them either.
+    void expire(std::int64_t present_ns);
+    // Removes the versions that ended too long ago from the result of StateMachine::versions().
+    void hide_expired(std::vector<fsm::PastValue>& versions) const;
+    // The changes up to this entry are too old, or will be soon.
+    fsm::Index expiring_index() const { return std::max(expiring_index_, status_.expiring_index); }
     // The steady time at which it has changes to write, or files that may have become too old.
     std::int64_t next_turn_ns() const;
     // The node's other stores have a backlog, too.
@@ -94,8 +106,10 @@ class HistoryKeeper {
     void flush(bool is_after_hole = false);
     void submit(std::function<void(history::Archive&)> work, std::function<void()> done);
     bool is_stuck() const;
+    std::int64_t log_time_ns() const;
+    std::int64_t present_utc_ns() const;
 
-    const StoreState& state_;
+    StoreState& state_;
     const DiskHistoryOptions options_;
     Clock& clock_;
     std::function<void()> request_turn_;
@@ -119,10 +133,14 @@ class HistoryKeeper {
     bool has_deleted_files_ = false;
     bool has_dropped_ = false;  // events, since the last job
     std::uint64_t progress_ = 0;
+    std::optional<std::int64_t> log_offset_ns_;  // log time minus steady time
+    fsm::Index expiring_index_ = 0;              // in memory
+    std::int64_t next_expiring_ns_ = 0;          // the log time at which that is due again
     // Steady times.
     std::int64_t now_ns_ = 0;
     std::int64_t progress_ns_ = 0;
     std::int64_t flushed_ns_ = 0;
+    std::int64_t expired_ns_ = 0;        // of the last flush that let the archive expire changes
     std::int64_t changed_ns_ = now_ns_;  // of the last flush with changes
 };
 

@@ -94,13 +94,13 @@ std::optional<fsm::DiskReach> HistoryReads::disk_reach() const {
         return std::nullopt;
     }
     const bool may_grow = is_copying_ || !keeper_.is_status_current();
-    const fsm::Index oldest = may_grow ? 0 : keeper_.status().oldest.place.index;
+    const fsm::Index oldest = may_grow ? 0 : keeper_.status().oldest_readable.place.index;
     return fsm::DiskReach{std::max(keeper_.erased_index(), oldest), !may_grow};
 }
 
 fsm::TimedCursor HistoryReads::oldest() const {
     const fsm::TimedCursor in_memory = state_.oldest_in_memory();
-    const fsm::TimedCursor& on_disk = keeper_.status().oldest;
+    const fsm::TimedCursor& on_disk = keeper_.status().oldest_readable;
     return keeper_.timeline().with_valid_stamp(
         has_disk() && on_disk.place <= in_memory.place ? on_disk : in_memory);
 }

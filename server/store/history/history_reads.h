@@ -91,6 +91,7 @@ class HistoryReads {
     }
     const StoreState& state() const { return state_; }
     const HistoryKeeper& keeper() const { return keeper_; }
+    HistoryKeeper& keeper() { return keeper_; }
     bool has_disk() const { return keeper_.is_on(); }
     // None without a disk. It is uncertain while history is being copied, or a hole is reported.
     std::optional<fsm::DiskReach> disk_reach() const;

@@ -70,7 +70,7 @@ Procedure<FoundMoment> find_time(HistoryReader& reader, history::StampedTime tim
     const auto on_disk = [scan](history::Archive& archive) {
         const Progress progress = history::scan_changes(archive, *scan);
         if (scan->changes.empty() && scan->is_done() && scan->since.index == 0) {
-            scan->run_out(archive.oldest());
+            scan->run_out(archive.oldest_readable());
         }
         return index_found_by(*scan)        ? Progress::done
                : progress == Progress::done ? Progress::too_old
@@ -136,8 +136,8 @@ Procedure<FoundMoment> find_moment(HistoryReader& reader, Moment moment, Served 
     if (found.failure == Failure::none &&
         (!has_index || place < reader.reads().state().oldest_in_memory().place)) {
         found.failure = co_await reader.read_disk([has_index, place](history::Archive& archive) {
-            return has_index && place >= archive.oldest().place ? Progress::done
-                                                                : Progress::too_old;
+            return has_index && place >= archive.oldest_readable().place ? Progress::done
+                                                                         : Progress::too_old;
         });
     }
     const auto other = checks_doubt && located ? located->other : std::nullopt;

@@ -199,6 +199,9 @@ Procedure<Failure> read_backup_part(Asked<ReadHistory>& read, std::uint64_t foun
                           tokens = reader.reads().state().summary().tokens()](
                              history::Archive& archive) {
         constexpr std::size_t part_bytes = std::size_t{1} << 20;
+        if (query.after < archive.expired()) {
+            return Progress::too_old;
+        }
         v1::HistoryPart part;
         const Progress progress =
             history::read_part(archive, query.after, archive.end().place, part_bytes, part);

@@ -68,7 +68,12 @@ void EtcdReads::continue_on_disk(RangeRead read) {
 
 std::shared_ptr<fsm::TxnReader> EtcdReads::reader_for(const fsm::StateMachine& data,
                                                       const ReadRanges& query) const {
-    return std::make_shared<fsm::TxnReader>(*query.txn, data, history_.disk_reach(), query.is_page);
+    auto reader =
+        std::make_shared<fsm::TxnReader>(*query.txn, data, history_.disk_reach(), query.is_page);
+    // A watch must not restart at a revision that expires before its client is back.
+    fsm::Index& restart = reader->reading().restart_revision;
+    restart = std::max(restart, std::min(history_.keeper().expiring_index(), data.revision()) + 1);
+    return reader;
 }
 
 bool EtcdReads::is_long(const fsm::StateMachine& data, const GetLease& query) const {

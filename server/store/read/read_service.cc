@@ -262,6 +262,7 @@ void ReadService::show_freshness() {
 
 void ReadService::serve(std::int64_t now_ns) {
     now_ns_ = now_ns;
+    history_.keeper().expire(node_.log_time_ns(now_ns));
     if (etcd_.turn(now_ns)) {
         request_turn_();
     }
@@ -385,6 +386,7 @@ void ReadService::serve(const fsm::StateMachine& data, AskedPointer<List>& list)
 
 void ReadService::serve(const fsm::StateMachine& data, AskedPointer<ListVersions>& list) {
     list->answer = data.versions(list->query.name);
+    history_.keeper().hide_expired(list->answer);
     answer(list);
 }
 

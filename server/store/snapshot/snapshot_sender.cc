@@ -40,6 +40,13 @@ bool SnapshotSender::is_wanted(const Transfer& transfer) const {
            member->state == raft::Progress::State::snapshot;
 }
 
+// A member that was down would install this snapshot, only to need the newest one next.
+bool SnapshotSender::is_outdated(const Transfer& transfer) const {
+    return transfer.furthest_offset == 0 &&
+           transfer.meta.last_included_index <
+               std::min(source_.last_index, node_.core().log().first_stored_index() - 1);
+}
+
 Procedure<> SnapshotSender::run(std::list<Transfer>::iterator transfer) {
     const auto is_over = [&] { return !is_wanted(*transfer); };
     Semaphore::Permit permit;
@@ -50,14 +57,13 @@ Procedure<> SnapshotSender::run(std::list<Transfer>::iterator transfer) {
     if (co_await open(*transfer)) {
         co_await send(*transfer);
     }
+    // An open file keeps its space on the disk, even after a newer snapshot has replaced it.
+    co_await context_.procedures.offload(context_.runner, [file = transfer->file] { *file = {}; });
     // The core asks again after a failure. Without the pause, a bad file would be read in a loop.
     if (!co_await context_.procedures.until(is_over, transfer->resent_ns + limits_.resend_ns + 1)) {
         node_.snapshot_failed(transfer->peer);
     }
-    const auto close = [file = transfer->file] { *file = {}; };
     transfers_.erase(transfer);
-    permit.reset();
-    co_await context_.procedures.offload(context_.runner, close);
 }
 
 Procedure<bool> SnapshotSender::open(Transfer& transfer) {
@@ -97,13 +103,14 @@ Procedure<> SnapshotSender::send(Transfer& transfer) {
         return context_.procedures.now_ns() - transfer.resent_ns > limits_.resend_ns;
     };
     const File& file = *transfer.file;
-    for (bool goes_on = true; goes_on && is_wanted(transfer);) {
+    const auto is_over = [&] { return !is_wanted(transfer) || is_outdated(transfer); };
+    for (bool goes_on = true; goes_on && !is_over();) {
         const std::uint64_t offset = transfer.sent_offset;
         if (!may_send() && is_silent()) {
             goes_on = resend(transfer);
         } else if (!may_send()) {
             co_await context_.procedures.until(
-                [&] { return may_send() || is_silent() || !is_wanted(transfer); });
+                [&] { return may_send() || is_silent() || is_over(); });
         } else if (offset < file.buffer_offset ||
                    offset >= file.buffer_offset + file.buffer.size()) {
             goes_on = co_await read_ahead(transfer);
@@ -142,12 +149,7 @@ Procedure<bool> SnapshotSender::read_ahead(Transfer& transfer) {
 bool SnapshotSender::resend(Transfer& transfer) {
     const bool is_stuck = context_.procedures.now_ns() - transfer.progress_ns >
                           (transfer.sent_all ? limits_.install_ns : limits_.give_up_ns);
-    // A member that was down would install this snapshot, only to need the newest one next.
-    const bool is_outdated =
-        transfer.furthest_offset == 0 &&
-        transfer.meta.last_included_index <
-            std::min(source_.last_index, node_.core().log().first_stored_index() - 1);
-    if (is_stuck || is_outdated) {
+    if (is_stuck) {
         return false;
     }
     transfer.resent_ns = context_.procedures.now_ns();

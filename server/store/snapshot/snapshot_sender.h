@@ -81,6 +81,7 @@ class SnapshotSender {
     bool resend(Transfer& transfer);
 
     bool is_wanted(const Transfer& transfer) const;
+    bool is_outdated(const Transfer& transfer) const;
     void send_chunk(const Transfer& transfer, std::uint64_t offset, std::string_view data);
 
     raft::Node& node_;

@@ -66,7 +66,8 @@ def test_a_continuous_backup_restores_both_sides(make_cluster, directory: str) -
     client = node.client()
     written = client.put("app/a", "1").json["index"]
     backup = pathlib.Path(directory, "backup")
-    command = [harness.binary, "backup", "--follow", str(backup), "--endpoint", f"127.0.0.1:{node.http_port}"]
+    command = [harness.binary, "backup", "--follow", str(backup), "--store", harness.store or "default",
+               "--endpoint", f"127.0.0.1:{node.http_port}"]
     with subprocess.Popen(command, env=harness.clean_environment(), stdout=subprocess.DEVNULL,
                           stderr=subprocess.DEVNULL) as follower:
         try:

@@ -137,9 +137,10 @@ def test_a_final_slash_lists_the_folder_and_never_deletes_it(cluster, name):
         assert client.request("GET", f"/v1/{target}").status == 400, target
     assert client.request("GET", f"/v1/values/?name={name}/").status == 404
     for command, advice in ((["get"], "list"), (["get", "--json"], "list"), (["history"], "changes"),
-                            (["delete"], "delete --prefix --dry-run"), (["watch", "--count", "1"], "watch --prefix")):
+                            (["delete"], "delete --prefix --dry-run")):
         result = cairn(ports_of(cluster), *command, f"{name}/")
         assert f"cairn {advice} {name}/" in result.stderr.decode() and f"{name}/a" not in result.stdout.decode(), result
+    assert f"{name}/a" in cairn(ports_of(cluster), "watch", "--count", "1", f"{name}/").stdout.decode()
 
 
 def test_a_folder_in_the_path_needs_the_right_to_list_it(make_cluster):

@@ -400,7 +400,7 @@ def test_the_times_in_a_backup_of_an_earlier_release_stay(make_cluster):
     for _ in range(2):  # the same backup, restored at different times
         cluster = make_cluster(1, start=False)
         node = cluster.nodes[0]
-        restore(recorded("6", "backup"), node, "--initial-cluster", cluster.initial_cluster)
+        restore(recorded("6", "backup"), node, "--initial-cluster", cluster.initial_cluster, "--drop-tokens")
         client = cluster.start().nodes[0].client()
         ok(client.put("tied", "new", keep_expiry=True))  # so the upgrade is done
         newest, old = client.request("GET", "/v1/history/tied").json["versions"][:2]

@@ -119,7 +119,7 @@ def test_a_stop_that_reaches_no_node_is_recorded_until_the_backup_catches_up(mak
     options = ("--all-stores", "--copy-to", str(copy))
     needs("rclone")
     new_store(cluster, "red")
-    with service(node.http_port, every, *options) as first, service(node.http_port, one) as second:
+    with service(node.http_port, every, *options) as first, service(node.http_port, one, "--store", "default") as second:
         wait_saved(cluster)
         eventually(lambda: any(one.glob("*.backup")), "both backups run")
         node.kill()
@@ -138,7 +138,7 @@ def test_a_stop_that_reaches_no_node_is_recorded_until_the_backup_catches_up(mak
     assert [count_warnings(path) for path in (every, copy, one)] == [[2] * 3, [2] * 3, [1] * 3]
     node.start()
     cluster.wait_ready()
-    with following(cluster, every, *options), following(cluster, one):
+    with following(cluster, every, *options), following(cluster, one, "--store", "default"):
         pass
     assert [count_warnings(path) for path in (every, copy, one)] == [[0] * 3] * 3
 
@@ -203,7 +203,7 @@ def test_an_upload_that_was_cut_short_hides_no_intact_file(make_cluster, directo
         for options in ((), ("--to", renewal.name.split("-")[1])):
             result = bucket.run("store", "restore", "idle", source, "--replace", *options)
             assert "1 value" in result.stdout and "has the same data" in result.stderr and "stale" not in result.stderr
-        result = bucket.run("store", "restore", "red", source, "--replace")
+        result = bucket.run("store", "restore", "red", source, "--replace", "--yes")
         assert "2 values" in result.stdout and "red is stale" in result.stderr
     (bucket.local / bucket.names("stores/red/*/*.changes")[-1]).unlink()
     assert "has the same data" in cairn(cluster, "verify", bucket.local).stdout

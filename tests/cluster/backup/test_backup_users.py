@@ -46,7 +46,7 @@ def test_full_backups_carry_users(make_cluster, directory):
         assert read_status(copy.nodes[0], token) == 404, "the token from before the backup is refused"
         check_samples(copy.nodes[0])
     copy = make_cluster(1, start=False)
-    assert "users and roles of the backup were not restored" in restore_nodes(copy, own)
+    assert "users and roles of the backup were not restored" in restore_nodes(copy, own, "--drop-tokens")
     check_has_no_users(copy.nodes[0])
 
 
@@ -62,7 +62,7 @@ def test_a_backup_of_all_stores_carries_the_users_of_each(make_cluster, director
     kept, dropped = make_cluster(1, start=False, etcd=True), make_cluster(1, start=False)
     assert "Users kept: 8." in restore_nodes(kept, path, "--keep-tokens")
     assert expect(StoreClient(kept.nodes[0], token).request("GET", "/v1/whoami"), 200).json["store"] == "shop"
-    restore_nodes(dropped, path)
+    restore_nodes(dropped, path, "--drop-tokens")
     for store in ("default", "shop"):
         check_samples(kept.nodes[0], store)
         check_has_no_users(dropped.nodes[0], store=store)
@@ -77,7 +77,7 @@ def observed(node, tokens):
 def test_a_continuous_backup_has_every_change_of_users(make_cluster, directory):
     cluster, path = make_cluster(1, etcd=True), pathlib.Path(directory, "backup")
     node, tokens, moments = cluster.nodes[0], {}, []
-    with following(cluster, path):
+    with following(cluster, path, "--store", "default"):
         eventually(lambda: any(path.glob("*.backup")), "the backup begins before the first user")
         moments.append(("start", node.applied(), observed(node, tokens), {}))
         for method, request in CHANGES[:6]:

@@ -49,10 +49,10 @@ def test_all_stores_come_back_as_they_were(make_cluster, directory):
     Store(copy, "red").write("a", "restored")
     cairn(copy, "backup", "--all-stores", path, token=token)
     cairn(copy, "verify", path)
-    without_tokens = restore(make_cluster, copy, path)
+    without_tokens = restore(make_cluster, copy, path, "--drop-tokens")
     assert Store(without_tokens, "red").contents()["a"] == "restored"
     assert Store(without_tokens, "red").client().request("GET", "/v1/tokens").json["tokens"] == []
-    cairn(without_tokens, "store", "restore", "red", path, "--replace", "--to", then)
+    cairn(without_tokens, "store", "restore", "red", path, "--replace", "--to", then, "--allow-open", "--yes")
     assert Store(without_tokens, "red").contents()["a"] == "then"
 
 
@@ -108,7 +108,7 @@ def test_the_age_waits_for_the_after_command(make_cluster, directory):
     for options in (("--after", "true"), ("--follow", "--after", " "), ("--follow", "--after-interval", "1s"),
                     ("--all-stores", "--store", "red")):
         cairn(cluster, "backup", path, *options, status=2)
-    assert "add --all-stores" in cairn(cluster, "backup", "--follow", path, status=1).stderr
+    assert "backup of all stores" in cairn(cluster, "backup", "--follow", path, "--store", "red", status=1).stderr
 
 
 def check_rollback(make_cluster, directory, lost, written, *options, has_changes=True):
@@ -117,7 +117,7 @@ def check_rollback(make_cluster, directory, lost, written, *options, has_changes
     path = pathlib.Path(tempfile.mkdtemp(dir=directory), "backup")
 
     def save():
-        with following(cluster, path, *options) as log:
+        with following(cluster, path, *(options or ("--store", "default"))) as log:
             return log
 
     store.write("both", "1")
@@ -208,7 +208,7 @@ def test_a_backup_names_its_store(make_cluster, directory):
         while b"END" not in shown:  # a terminal delivers its output in parts
             shown += screen.read(4096)
         assert b"[y/N]" in shown and target.contents() == {"name": "tenant-2"}
-    assert "warning: the backup has the store tenant-20" in cairn(cluster, *replace).stderr
+    assert "the backup has the store tenant-20" in cairn(cluster, *replace, status=1).stderr
     assert "warning" not in cairn(cluster, *replace, "--from", "tenant-20").stderr
     cairn(cluster, *replace, "--from", "other", status=1)
 
@@ -277,12 +277,12 @@ def test_what_a_restore_would_lose_or_revive_is_reported(make_cluster, directory
     file = pathlib.Path(directory, "file")
     file.write_bytes(Store(cluster, "default").backup())
     eventually(lambda: cluster.nodes[0].client().get("a", headers=bearer(token)).status == 401, "the token expires")
-    assert f"cairn token revoke {token_id}" in try_restore(cluster, file, "--keep-tokens").stderr
+    assert re.search(f"have expired since the backup.*{token_id}", try_restore(cluster, file, "--keep-tokens").stderr)
 
 
 def test_the_backup_of_one_store_is_not_mixed_with_others(make_cluster, directory):
     cluster, path = make_cluster(1), pathlib.Path(directory, "one")
-    with following(cluster, path):
+    with following(cluster, path, "--store", "default"):
         wait_saved(cluster)
     files = sorted(path.rglob("*"))
     assert "has the backup of one store" in cairn(cluster, "backup", "--all-stores", path, status=1).stderr

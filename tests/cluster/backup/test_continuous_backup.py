@@ -27,7 +27,8 @@ def verify(path, status=0):
 
 def restore(directory, backup, *options):
     target = tempfile.mkdtemp(dir=directory)
-    tokens = [] if harness.store else ["--keep-tokens"]  # a store's tokens can't be those of a cluster
+    choice = "--drop-tokens" if harness.store else "--keep-tokens"  # a store's tokens can't be those of a cluster
+    tokens = [] if "--drop-tokens" in options else [choice]
     return run("restore", backup, "--data-dir", target, *tokens, *options), target
 
 
@@ -180,7 +181,9 @@ def test_holes_and_damage_are_reported(make_cluster, directory):
         assert [each["file"] for each in report["damage"]] == ([] if bad is None else [str(middle)]), report
         for options in ((), ("--to", str(third))):
             assert f"(index {first})" in not_restored(directory, copy, 1, "has a hole", *options)
-        assert restored(directory, copy, "--to", str(first))[0] == first
+        if not harness.store:
+            not_restored(directory, copy, 2, "can't be read to rule that out", "--to", str(first))
+        assert restored(directory, copy, "--to", str(first), "--drop-tokens")[0] == first
     [base] = copy.glob("*.backup")
     base.write_bytes(base.read_bytes()[:-1])
     not_restored(directory, copy, 1, "no intact .backup file", "--to", str(first))

@@ -46,7 +46,7 @@ def test_a_restore_fetches_only_what_it_needs(make_cluster, directory):
     assert bucket.names("stores/red/*/*.changes")[-1] not in bucket.logged("fetched")
     assert cairn(bucket.cluster, "get", "a", "--store", "copy").stdout.strip() == "1"
     assert "3 values" in bucket.run("store", "restore", "from-file", f"offsite:{new_base}").stdout
-    assert "4 keys" in bucket.run("convert", "offsite:stores/red", "etcd.db", "--format", "etcd").stdout
+    assert "4 keys" in bucket.run("convert", "offsite:stores/red", "etcd.db", "--format", "etcd", "--allow-open").stdout
     assert bucket.run("verify", "offsite:").stdout == bucket.run("verify", "backup").stdout.replace("backup:", "offsite::")
     assert files_in(bucket.objects) == before
     (bucket.home / "single").rename(bucket.home / "offsite:")

@@ -34,7 +34,7 @@ def test_a_restore_says_only_what_differs(make_cluster, directory):
     assert said(try_restore(cluster, path)) == usual
     copy = restore(make_cluster, cluster, path)
     assert listed(copy.nodes[0], "max_bytes")["shop"] == 2_000_000 and listed(copy.nodes[0], "suspended")["shop"] is True
-    assert said(try_restore(cluster, file)) == usual | {"was suspended"}
+    assert said(try_restore(cluster, file, "--drop-tokens")) == usual | {"was suspended"}
 
     for name, source in (("first", file), ("second", path)):
         result = cairn(cluster, "store", "restore", name, source, "--from", "shop")
@@ -50,7 +50,8 @@ def test_a_restore_says_only_what_differs(make_cluster, directory):
 
 
 def test_a_restore_says_that_it_finishes_an_upgrade(make_cluster, directory):
-    result = cairn(make_cluster(1, start=False), "restore", recorded("22", "backup"), "--data-dir", directory)
+    result = cairn(make_cluster(1, start=False), "restore", recorded("22", "backup"), "--data-dir", directory,
+                   "--keep-tokens")
     assert int(re.search(r"the cluster version is (\d+), even if", result.stderr)[1]) >= int(VERSIONS[-1]), result
 
 

@@ -92,7 +92,8 @@ def test_a_store_whose_backup_has_stopped_is_named(make_cluster, directory):
     later = now()
     write_checkpoint(bucket.local, later_s=5, stopped={"red"})
     for source in sources(bucket):
-        for result in (bucket.restore(source=source), bucket.run("store", "restore", "red", source, "--replace")):
+        replace = ("store", "restore", "red", source, "--replace", "--yes")
+        for result in (bucket.restore(source=source), bucket.run(*replace)):
             assert result.stderr.count("is stale") == 1 and "the store red is stale, with its data of 20" in result.stderr
         for options in ((), ("--quick",)):
             assert verdicts(bucket, source, *options) == {"default": "current", "red": "stale", "blue": "current"}
@@ -177,7 +178,7 @@ def test_the_name_of_a_remote_is_no_local_path(make_cluster, directory):
         assert "--copy-to" in bucket.run("backup", "offsite:", *options, status=2).stderr
     assert not any(bucket.home.glob("offsite*")) and not bucket.local.exists()
     assert "warning" not in bucket.run("backup", "--all-stores", "backup", "--copy-to", "./offsite").stderr
-    assert "write folder:" in bucket.run("backup", "--all-stores", "backup", "--copy-to", "folder").stderr
+    assert "write folder:" in bucket.run("backup", "--all-stores", "backup", "--copy-to", "folder", status=2).stderr
     bucket.run("verify", "offsite")
     assert "remote" in bucket.run("convert", "backup", "offsite:etcd.db", "--format", "etcd", status=2).stderr
     bucket.run("backup", "at-12:30")

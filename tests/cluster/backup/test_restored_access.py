@@ -38,7 +38,7 @@ def test_a_restore_names_those_whose_access_changes(make_cluster, directory):
     assert named(result, "old password") == {"user careless", "user demoted", "user narrowed"}, result
     assert named(result, "lose access") == {"user hired", "token newer"}, result
     assert "user hired" in named(try_restore(cluster, path, "--keep-tokens"), "as in the backup")
-    result = try_restore(cluster, path)
+    result = try_restore(cluster, path, "--drop-tokens")
     assert "user hired" in named(result, "aren't restored") and "anybody can use" in result.stderr, result
 
     replace = ("store", "restore", "shop", path, "--to", then, "--replace")

@@ -67,7 +67,7 @@ def test_the_history_on_disk_has_them(make_cluster):
 def test_full_and_continuous_backups(make_cluster, directory):
     cluster, full, continuous = make_cluster(1), pathlib.Path(directory, "full"), pathlib.Path(directory, "continuous")
     client = ready(cluster)
-    with following(cluster, continuous):
+    with following(cluster, continuous, "--store", "default"):
         eventually(lambda: any(continuous.glob("*.backup")), "the full backup is older than the comments")
         write_samples(client)
     cairn(cluster, "backup", full)

@@ -69,6 +69,12 @@ def test_undos_and_reverts_of_long_names(make_cluster):
                         ("revert", {"prefix": folder, "to": first, "dry_run": True}, 200)))
 
 
+def test_a_copy_that_never_fits_is_not_worth_a_retry(make_cluster):
+    _, client = small_node(make_cluster)
+    write(client, numbered("a/", 1400, "x"))
+    assert expect(send(client, "copy", source="a/", to="\x01" * 4000 + "/"), 409).json["reason"] == "too_many_changes"
+
+
 def test_a_small_node_lists_all_ordinary_names(make_cluster):
     _, client = small_node(make_cluster)
     write(client, numbered("staging/" + "n" * 80, 10_000, "x"))

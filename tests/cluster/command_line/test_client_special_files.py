@@ -36,7 +36,8 @@ def test_a_backup_is_streamed_and_replaces_only_regular_files(cluster, directory
                      **dict.fromkeys(backups, stat.S_IFREG)}
     for name in backups:
         path = os.path.join(directory, name)
-        subprocess.run([harness.binary, "restore", path, "--data-dir", path + "-data"], capture_output=True, check=True)
+        subprocess.run([harness.binary, "restore", path, "--data-dir", path + "-data", "--drop-tokens"],
+                       capture_output=True, check=True)
     for line in ("cairn backup - > /dev/full", "cairn backup - >&-", "cairn backup ."):
         assert script(cluster, directory, line).returncode == 1, line
     os.symlink("/dev/tty", os.path.join(directory, "tty"))

@@ -15,17 +15,20 @@ from stand_in import StandIn
 def test_a_node_warns_of_variables_that_it_ignores(make_cluster):
     node = make_cluster(1, ("--log-format", "json"), start=False).nodes[0]
     node.environment = {"CAIRN_DATADIR": "x", "CAIRN_LOG_LEVLE": "x", "CAIRN_FLAVOUR": "secret", "CAIRN_ENDPOINT": "a:1",
-                        "CAIRN_SERVICE_HOST": "10.0.0.1", "CAIRN_PORT_8080_TCP": "x", "CAIRN_EMPTY": ""}
+                        "CAIRN_SERVICE_HOST": "10.0.0.1", "CAIRN_PORT_8080_TCP": "x", "CAIRN_EMPTY": "",
+                        "CAIRN_ETCD_VERSION": "3"}
     node.start("--log-level", "info")
     node.wait_for_log("started node 1")
     messages = [json.loads(line)["message"] for line in node.log_tail().splitlines()[1:]]
     assert [text.removeprefix("ignoring the unknown variable ") for text in messages if "CAIRN_" in text] == [
-        "CAIRN_DATADIR; did you mean CAIRN_DATA_DIR?", "CAIRN_FLAVOUR", "CAIRN_LOG_LEVLE; did you mean CAIRN_LOG_LEVEL?"]
+        "CAIRN_DATADIR; did you mean CAIRN_DATA_DIR?", "CAIRN_ETCD_VERSION; did you mean CAIRN_ETCD?", "CAIRN_FLAVOUR",
+        "CAIRN_LOG_LEVLE; did you mean CAIRN_LOG_LEVEL?"]
 
 
 def test_a_node_does_not_start_without_the_option_that_a_variable_means(directory):
     data = pathlib.Path(directory, "data")
-    for variable, meant in (("CAIRN_ADMIN_TOKEN", "CAIRN_ADMIN_TOKEN_FILE"), ("CAIRN_AUDITLOG", "CAIRN_AUDIT_LOG")):
+    for variable, meant in (("CAIRN_ADMIN_TOKEN", "CAIRN_ADMIN_TOKEN_FILE"), ("CAIRN_AUDITLOG", "CAIRN_AUDIT_LOG"),
+                            ("CAIRN_ADMIN_PASSWORD", "CAIRN_ADMIN_TOKEN_FILE")):
         result = run("serve", "--data-dir", data, "--http", "127.0.0.1:0", "--raft", "127.0.0.1:0",
                      environment={variable: "secret"})
         refused(result, f"{variable}: correct or unset", f"did you mean {meant}?")

@@ -126,13 +126,11 @@ def test_new_files_are_private(cluster, directory, name):
                          "was": 0o755, "was/tls": 0o755}, modes
 
 
-def test_files_of_redirections_and_of_the_editor_are_private(cluster, directory, name):
+def test_the_file_of_the_editor_is_private(cluster, directory, name):
     done(cairn(ports_of(cluster), "set", f"{name}/key", "secret"))
     modes = modes_after(cluster, directory, f"""
-        "$0" get {name}/key > got; "$0" export {name} > all; "$0" export {name} --format env > env
-        "$0" get {name}/key --use-umask > shared; "$0" export {name} --use-umask > all-shared
         VISUAL='keep() {{ cp -p "$1" edited; }}; keep' "$0" edit {name}/key""")
-    assert modes == {"got": 0o600, "all": 0o600, "env": 0o600, "edited": 0o600, "shared": 0o644, "all-shared": 0o644}, modes
+    assert modes == {"edited": 0o600}, modes
 
 
 def test_existing_files_keep_their_modes(cluster, directory, name):
@@ -140,7 +138,6 @@ def test_existing_files_keep_their_modes(cluster, directory, name):
     files = ("got", "redirected", "a.env", "dir/key")
     modes = modes_after(cluster, directory, f"""
         mkdir dir; echo key=old | tee {' '.join(files)}
-        until [ "$(touch now; stat -c %y now)" != "$(stat -c %y dir/key)" ]; do :; done; rm now
         "$0" get {name}/key -o got; "$0" get {name}/key > redirected
         "$0" export {name} --output a.env; "$0" export {name} --dir dir""")
     assert modes == {**dict.fromkeys(files, 0o644), "dir": 0o755}, modes

@@ -19,6 +19,7 @@ EVERYTHING = ("backup.enabled=true,backup.tokenSecret=backup,bucket.existingSecr
               "antiAffinity=preferred,storage.className=fast,nodeSelector.disk=ssd,monitoring.dashboard=true")
 WRONG = {
     "image=": "image is required", "restore.enabled=true": "requires bucket",
+    "restore.enabled=true,bucket.existingSecret=b,restore.to=2001-01-01T00:00:00Z": "requires restore.tokens",
     "restore.enabled=true,backup.enabled=true,bucket.existingSecret=b": "must not change",
     "tls.existingSecret=a,tls.issuerRef.name=b": "either", "tls.perPod=true": "requires tls",
     "monitoring.serviceMonitor=true": "requires monitoring", "env.CAIRN_ID=1": "the chart sets CAIRN_ID",
@@ -55,10 +56,12 @@ def test_lint(directory):
         helm(directory, "lint", "--strict", CHART, "--set", f"image=cairn:1,{values}")
 
 
-def test_skipped_stores_reach_the_restore(directory):
-    pods = pods_among(render(directory, "restore.enabled=true,bucket.existingSecret=b,restore.skipStores={red,blue}"))
+def test_the_choices_reach_the_restore(directory):
+    pods = pods_among(render(directory, "restore.enabled=true,bucket.existingSecret=b,restore.skipStores={red,blue},"
+                                        "restore.tokens=drop,restore.inDoubt=later"))
     restores = [each for pod in pods.values() for each in pod["spec"].get("initContainers", ()) if each["name"] == "restore"]
-    assert restores and all({"--skip-store=red", "--skip-store=blue"} <= set(each["args"]) for each in restores)
+    expected = {"--skip-store=red", "--skip-store=blue", "--drop-tokens", "--in-doubt=later"}
+    assert restores and all(expected <= set(each["args"]) for each in restores)
 
 
 def test_schema_names_each_wrong_value(directory):

@@ -6,6 +6,8 @@ import subprocess
 
 import cluster as harness
 import rejoining
+from client import bearer
+from cluster_backups import now
 from program import needs, run
 from rejoining import cairn, check_data, eventually, wait_for_refusal, wait_for_voters, wipe
 
@@ -135,6 +137,22 @@ def test_a_pod_that_is_no_initial_member_restores(make_cluster, directory):
         wait_for_voters(pods.nodes)
         check_data(pods.others[0])
         pods.last.kill()
+
+
+def test_an_earlier_moment_revives_no_token_unasked(make_cluster, directory):
+    pods = Pods(make_cluster, directory, 1)
+    lost, path = make_cluster(1).require_tokens(), f"{directory}/backup"
+    leaked, leaked_id = lost.create_token("read kept")
+    cairn(lost.node(1), "backup", "--all-stores", path)
+    then = now()
+    cairn(lost.node(1), "token", "revoke", leaked_id)
+    cairn(lost.node(1), "backup", "--all-stores", path)
+    pods.rclone("copy", path, REMOTE)
+    assert "set restore.tokens" in pods.restore("--to", then, status=1)
+    pods.restore("--to", then, "--drop-tokens")
+    pods.last.start()
+    eventually(lambda: pods.last.client().get("kept").status == 404, "the administrator's token works")
+    assert pods.last.client().get("kept", headers=bearer(leaked)).status == 401
 
 
 def test_a_failed_restore_says_so_and_can_be_corrected(make_cluster, directory):

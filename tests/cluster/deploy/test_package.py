@@ -362,6 +362,17 @@ def test_unit():
     assert shown.returncode == 0, shown.stdout + shown.stderr
 
 
+def test_systemctl_start_returns_while_a_node_waits_for_the_other_initial_members(make_cluster, directory):
+    path = os.path.join(directory, "notify")
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.bind(path)
+        manager.settimeout(15 * harness.slowness)
+        node = make_cluster(3, start=False).nodes[0]
+        node.environment = {"NOTIFY_SOCKET": path}
+        node.start()
+        wait_until(lambda: b"READY=1" in manager.recv(100), 15 * harness.slowness, "it reports that it has started")
+
+
 def test_service_protocol(make_cluster, directory):
     """What systemd is told, and that `systemctl reload` ends nothing."""
     path = os.path.join(directory, "notify")
@@ -372,7 +383,8 @@ def test_service_protocol(make_cluster, directory):
         node = cluster.nodes[0]
         node.environment = {"NOTIFY_SOCKET": path, "WATCHDOG_USEC": "200000"}
         node.start()
-        assert {manager.recv(100), manager.recv(100)} == {b"READY=1", b"WATCHDOG=1"}
+        while (told := manager.recv(100)) != b"READY=1":
+            assert told == b"WATCHDOG=1"
         node.process.send_signal(signal.SIGHUP)
         for _ in range(3):
             assert manager.recv(100) == b"WATCHDOG=1"

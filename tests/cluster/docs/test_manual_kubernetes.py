@@ -161,14 +161,16 @@ def reinstall_beside_backup(kubernetes, release):
     kubernetes.wait_for_log("-l app=cairn-job", "has a backup")
     assert not release.ready()
     check_refused(kubernetes, f"{UPGRADE} --timeout 50s "
-                  "--set restore.enabled=true,backup.enabled=false,restore.to=2001-01-01T00:00:00Z", "UPGRADE FAILED")
+                  "--set restore.enabled=true,backup.enabled=false,restore.to=2001-01-01T00:00:00Z,restore.tokens=keep",
+                  "UPGRADE FAILED")
     kubernetes.wait_for_log("cairn-3 -c restore", "nothing was restored")
     kubernetes.run(f"{UPGRADE} --set restore.enabled=true,backup.enabled=false,restore.to=")
     drill = Release(kubernetes)  # its writes don't reach the bucket
     drill.acknowledged = copy.deepcopy(release.acknowledged)
     drill.connect()
     drill.check()
-    check_refused(kubernetes, f"{UPGRADE} --set restore.to=2001-01-01T00:00:00Z", "already have a cluster")
+    check_refused(kubernetes, f"{UPGRADE} --set restore.to=2001-01-01T00:00:00Z,restore.tokens=keep",
+                  "already have a cluster")
     kubernetes.run("helm uninstall cairn --cascade foreground --wait\n"
                    f"{INSTALL},restore.enabled=true,bucket.existingSecret=cairn-bucket")
     kubernetes.wait_for_log("cairn-3 -c restore", "already has other data")

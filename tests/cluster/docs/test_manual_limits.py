@@ -43,7 +43,7 @@ def test_the_manual_has_the_limits_of_the_help_and_the_openapi_document(cluster)
             ("etcd.md", "raises the default of `--max-value-bytes` to", in_help("With --etcd, the default is")),
             ("etcd.md", "By default, a transaction can have", in_help("CAIRN_MAX_TXN_OPS, default")),
             ("etcd.md", "times out after `--default-timeout-ms`,", in_help("CAIRN_DEFAULT_TIMEOUT_MS, default")),
-            ("history.md", "limits the size on disk, by default to", in_help("history on disk. The default is")),
+            ("history.md", "(`--history-bytes`) | by default", in_help("history on disk. The default is")),
             ("upgrade.md", "`--upgrade-delay`. The default is", in_help("CAIRN_UPGRADE_DELAY, default"))):
         assert numbers_after(words, manual.read(page))[0] == reported, (page, words, reported)
 

@@ -20,8 +20,9 @@ MAPS, EVENTS = "namespaces/default/configmaps", "namespaces/default/events"
 EVENT_TTL_S = 10
 
 
-def read_etcd(reference, file, **environment):
-    return run("backup", file, "--from-etcd", f"http://{reference.etcd_address}", environment=environment, timeout=60.0)
+def read_etcd(reference, file, *options, **environment):
+    return run("backup", file, "--from-etcd", f"http://{reference.etcd_address}", *options, environment=environment,
+               timeout=60.0)
 
 
 def moved_cluster(make_cluster, file, size):
@@ -96,7 +97,8 @@ def test_what_cannot_move_leaves_the_file_alone(directory):
         source.call("auth/enable")
         fails(read_etcd(reference, file), "ETCDCTL_USER")
         fails(read_etcd(reference, file, ETCDCTL_USER="root:wrong"), "authentication failed")
-        read = read_etcd(reference, os.devnull, ETCDCTL_USER="root", ETCDCTL_PASSWORD="secret")
+        fails(read_etcd(reference, file, ETCDCTL_USER="root:secret"), "--allow-open")
+        read = read_etcd(reference, os.devnull, "--allow-open", ETCDCTL_USER="root", ETCDCTL_PASSWORD="secret")
         assert read.returncode == 0 and "read 1 keys" in read.stderr, read
     fails(read_etcd(reference, file), "refused")
 
@@ -161,7 +163,7 @@ def test_kubernetes_moves_to_a_store_and_back(make_cluster, directory):
     node, (certificate, key) = secure.cluster.nodes[0], secure.files("kube")
     as_admin = [f"--endpoint=https://127.0.0.1:{node.http_port}", "--ca", secure.ca,
                 "--token-file", f"{secure.certs}/admin.token"]
-    etcd_snapshots.cairn("store", "restore", "kube", snapshot, "--replace", *as_admin)
+    etcd_snapshots.cairn("store", "restore", "kube", snapshot, "--replace", "--yes", *as_admin)
     assert stored_objects(etcd.client(node, tls=secure.tls("kube"))) == objects
     with api_server(directory, f"--etcd-servers=https://{node.etcd_address}", f"--etcd-cafile={secure.ca}",
                     f"--etcd-certfile={certificate}", f"--etcd-keyfile={key}") as request:
@@ -169,7 +171,7 @@ def test_kubernetes_moves_to_a_store_and_back(make_cluster, directory):
     objects = stored_objects(etcd.client(node, tls=secure.tls("kube")))
     etcd_snapshots.cairn("backup", backup, "--store", "kube", *as_admin)
 
-    etcd_snapshots.cairn("convert", backup, snapshot, "--format", "etcd")
+    etcd_snapshots.cairn("convert", backup, snapshot, "--format", "etcd", "--allow-open")
     with etcd_snapshots.restored(snapshot) as second:
         assert stored_objects(etcd.Json(second.etcd_port)) == objects
         with api_server(directory, f"--etcd-servers=http://{second.etcd_address}") as request:

@@ -96,7 +96,7 @@ def test_watch_audit_backup_and_undo_of_the_largest_transaction(make_cluster, di
     with subprocess.Popen([harness.binary, "backup", "--follow", backup], env=environment, stdout=subprocess.DEVNULL,
                           stderr=subprocess.DEVNULL) as follower:
         try:
-            wait_until(lambda: list(backup.glob("*.backup")), 10 * harness.slowness, "the first backup")
+            wait_until(lambda: list(backup.rglob("*.backup")), 10 * harness.slowness, "the first backup")
             with etcd.client(node) as client, client.watch(**prefix("k/")) as watch:
                 revision = client.call("Txn", success=operations("put", 10_000, value="v"))["header"]["revision"]
                 events = watch.receive()["events"]
@@ -105,7 +105,7 @@ def test_watch_audit_backup_and_undo_of_the_largest_transaction(make_cluster, di
     assert [event["kv"]["mod_revision"] for event in events] == [revision] * 10_000
     lines = map(json.loads, audit.read_text().splitlines())
     assert [len(line["operations"]) for line in lines if line.get("index") == revision] == [10_000]
-    cairn("store", "restore", "copy", backup)
+    cairn("store", "restore", "copy", backup, "--from", "default")
     assert cairn("export", "--store", "copy").count(b'"k/') == 10_000
 
     node.kill()

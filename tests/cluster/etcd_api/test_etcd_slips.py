@@ -20,7 +20,9 @@ def test_each_port_points_to_the_other(etcd_cluster):
 
 
 def test_a_node_without_a_leader_is_alive(make_cluster):
-    node = make_cluster(start=False, etcd=True).nodes[0]
+    node, *others = make_cluster(etcd=True).nodes
+    for each in (node, *others):
+        each.kill()
     node.start()
     with etcd.client(node) as client:
         status, body = wait_until(lambda: client.request("GET", "/health?exclude=NOSPACE&serializable=true"),

@@ -117,16 +117,20 @@ def test_users_that_are_not_enabled_stay_so(make_cluster, directory):
             check_samples(node)
 
 
-def test_users_are_left_out_with_a_warning(make_cluster, directory):
+def test_users_are_left_out_only_on_request(make_cluster, directory):
     def check_warning(printed, advice):
         assert all(text in printed for text in ("left out", '"alice"', '"root"', advice)), printed
 
     snapshot = sample_snapshot(directory)
-    for options, advice in (((), "add --keep-tokens"), (("--prefix", "/app/", "--keep-tokens"), "--prefix can't")):
+    for options, advice in (((), "add --keep-tokens"), (("--prefix", "/app/"), "--prefix can't")):
         cluster = make_cluster(1, start=False, etcd=True)
         node = cluster.nodes[0]
-        check_warning(restore_nodes(cluster, snapshot, *options), advice)
+        for unsafe in (options, ("--prefix", "/app/", "--keep-tokens")):
+            refused = cairn(cluster, "restore", snapshot, "--data-dir", node.data_dir, *unsafe, status=2)
+            assert "--drop-tokens" in refused.stderr
+        check_warning(restore_nodes(cluster, snapshot, *options, "--drop-tokens"), advice)
         check_has_no_users(node)
+        assert "--allow-open" in cairn(cluster, "store", "restore", "red", snapshot, *options, status=1).stderr
         protect(cluster)
         check_warning(cairn(cluster, "store", "restore", "red", snapshot, *options).stderr, advice)
         check_has_no_users(node, cluster.token, "red")
@@ -136,6 +140,8 @@ def test_users_are_left_out_with_a_warning(make_cluster, directory):
             add_user(client, name, PASSWORDS[name])
         source = ("--from-etcd", f"http://{reference.etcd_address}")
         assert "excludes" in cairn(cluster, "store", "restore", "live", *source, "--keep-tokens", status=2).stderr
+        assert "--allow-open" in cairn(make_cluster(1), "store", "restore", "live", *source, status=1).stderr
+        assert "--allow-open" in cairn(cluster, "backup", f"{directory}/live", *source, status=1).stderr
         check_warning(cairn(cluster, "store", "restore", "live", *source).stderr, "--from-etcd can't")
     check_has_no_users(node, cluster.token, "live")
 

@@ -122,7 +122,8 @@ def test_a_prefix_becomes_a_store_and_goes_back(make_cluster, directory):
 
     assert "only the default store" in convert()
     warnings = convert("--from", "red")
-    assert all(text in warnings for text in ('had left: "session"', 'deleted with it: "tied"', "tokens")), warnings
+    assert "etcd serves every client" in warnings
+    assert all(text in warnings for text in ('had left: "session"', 'deleted with it: "tied"')), warnings
     assert "no store blue" in convert("--from", "blue", status=2)
     assert convert("--from", "red", "--to", "1", status=2)
     assert "not a regular file" in convert(out=directory, status=2)
@@ -139,7 +140,7 @@ def test_convert_takes_an_index_or_a_time(make_cluster, directory):
     cluster = make_cluster(size=1, etcd=True)
     with etcd.client(cluster.nodes[0]) as client:
         client.put("a", "first")
-        with running([harness.binary, "backup", "--follow", str(backups), endpoint(cluster)], directory):
+        with running([harness.binary, "backup", "--follow", str(backups), "--store=default", endpoint(cluster)], directory):
             stores.eventually(lambda: list(backups.glob("*.backup")), "the first backup")
             lease = client.grant(600)
             client.put("a", "second", lease=lease)
@@ -200,11 +201,12 @@ def test_migrated_keys_users_and_archives(make_cluster, directory):
             client.put("migrated", value)
         assert client.request("POST", "/v3/auth/user/add", '{"name":"deployer","password":"x"}')[0] == 200
         save(reference, file)
-        assert '"deployer"' in cairn("backup", f"{file}.live", "--from-etcd", f"http://{reference.etcd_address}").stderr
+        assert '"deployer"' in cairn("backup", f"{file}.live", "--from-etcd", f"http://{reference.etcd_address}",
+                                     "--allow-open").stderr
     file.write_bytes(file.read_bytes()[:-32].replace(b"migrated\x10\2\x18\3\x20\2", b"migrated\x10\2\x18\3\x20\1"))
     cluster = make_cluster(1, start=False, etcd=True)
     node = cluster.nodes[0]
-    warnings = cairn("restore", file, "--data-dir", node.data_dir, "--raft", node.raft_address).stderr
+    warnings = cairn("restore", file, "--data-dir", node.data_dir, "--raft", node.raft_address, "--drop-tokens").stderr
     assert all(text in warnings for text in ('"deployer"', "cairn token create", "etcdctl migrate")), warnings
     with etcd.client(cluster.start().nodes[0]) as client:
         assert client.get("migrated").items() >= {"value": b"new", "create_revision": 2, "mod_revision": 3}.items()

@@ -43,7 +43,7 @@ def take_backup(node, path, query=""):
 def restore(file, node, *where, status=0):
     if harness.store and status == 0:
         # As in backup.md: `default` comes first, and the store when the cluster runs.
-        node.cluster.lacks_store, node.cluster.store_backup = True, [file]
+        node.cluster.lacks_store, node.cluster.store_backup = True, [file, "--allow-open"]
         file = f"{file}.default"
     result = run("restore", file, "--data-dir", node.data_dir, "--id", str(node.id), *where, timeout=60.0)
     assert result.returncode == status, result
@@ -61,21 +61,24 @@ def sound(node):
     assert result.returncode == 0, result
 
 
-def new_cluster(make_cluster, file, size):
+def new_cluster(make_cluster, file, size, *options):
     """A cluster of its own, every node restored from the file, running."""
     cluster = make_cluster(size=size, start=False)
     for node in cluster.nodes:
-        result = restore(file, node, "--initial-cluster", cluster.initial_cluster)
+        result = restore(file, node, "--initial-cluster", cluster.initial_cluster, *options)
         assert f"Restored as node {node.id}" in result.stdout, result
         sound(node)
     return cluster.start()
 
 
 class Follower:
+    """The continuous backup of one store."""
+
     def __init__(self, directory, nodes, *options, token=""):
         self.path = pathlib.Path(directory, "backup")
         self.log = pathlib.Path(directory, "follower.log")
-        self.arguments = ["backup", "--follow", str(self.path), *options,
+        chosen = [] if harness.store or "--store" in options else ["--store", "default"]
+        self.arguments = ["backup", "--follow", str(self.path), *options, *chosen,
                           "--endpoint", ",".join(f"{node.host}:{node.http_port}" for node in nodes)]
         self.token = token
         self.process = None

@@ -146,6 +146,7 @@ def free_port():
 def clean_environment(**more):
     """This environment without CAIRN_… variables, which are options of the program, but with the test's store."""
     kept = {k: v for k, v in os.environ.items() if not k.startswith("CAIRN_")}
+    kept.pop("CI", None)  # it hides values at a terminal
     kept["XDG_CONFIG_HOME"] = "/nonexistent"  # the developer's context must not lead a test to a real cluster
     return {**kept, **({"CAIRN_STORE": store} if store else {}), **more}
 

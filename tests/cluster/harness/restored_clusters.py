@@ -11,9 +11,12 @@ REJOIN = ("--rejoin", "--wait-for-init")
 
 def leave_blank_directories(cluster, nodes):
     """Interrupts a first start before its election. These nodes keep their directories, which have no term and no log."""
+    def is_member(node):
+        return node.default_client().request("GET", "/v1/cluster").status == 200
+
     for node in cluster.nodes:
         node.start("--heartbeat-ms", "30000", "--election-timeout-ms", "60000")
-    eventually(lambda: all(node.status() for node in cluster.nodes), "all nodes have created their directories")
+    eventually(lambda: all(is_member(node) for node in cluster.nodes), "all nodes have created their directories")
     for node in cluster.nodes:
         node.kill()
         if node not in nodes:

@@ -97,7 +97,8 @@ def continuous_backup(node, path, *options):
         wait_until(lambda: any(float(file.name.split("-")[-2]) >= index for file in path.glob("*-*")
                                if file.suffix != ".tmp"), 30, f"the backup has index {index}")
 
-    command = [harness.binary, "backup", "--follow", str(path), "--endpoint", f"127.0.0.1:{node.http_port}", *options]
+    command = [harness.binary, "backup", "--follow", str(path), "--endpoint", f"127.0.0.1:{node.http_port}",
+               "--store", harness.store or "default", *options]
     with subprocess.Popen(harness.dying_with_parent(command), env=harness.clean_environment(),
                           stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
         try:

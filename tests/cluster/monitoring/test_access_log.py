@@ -50,6 +50,7 @@ def test_only_harmless_parts_of_a_target_are_logged(make_cluster, directory):
     assert "search" in parameters and "prefix=1" in documented
     for number, (port, line, headers, logged) in enumerate((
             (http, f"GET /v1/values/a?access_token={secret}", "", "/v1/values/a?..."),
+            (http, f"GET /v1/values/a&access_token={secret}", "", "/v1/values/a&..."),
             (http, f"GET /v1/values?prefix=a/&search={secret}&limit=5", token, "/v1/values?prefix=a/&limit=5&..."),
             (http, f"GET /v1/values?%73earch={secret}&{secret}", token, "/v1/values?..."),
             (http, f"GET /v1/values?limit=5?token={secret};key={secret}", token, "/v1/values?limit=5&..."),

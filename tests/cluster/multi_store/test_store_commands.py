@@ -172,11 +172,8 @@ def test_a_backup_leaves_no_store_out_in_silence(make_cluster, directory):
     cluster = make_cluster(1).require_tokens()
     shell, file = Shell(cluster), pathlib.Path(directory, "all")
     limited = shell("token", "create", "backup", "--backup").strip()
-    with Follower(directory, cluster.nodes, token=limited) as follower:
-        shell("backup", file, token=limited)
-        shell.fill("a")
-        wait_until(lambda: "leaves out a and" in follower.log.read_text(), 20 * harness.slowness, "the follower warns")
-    shell.fill("b")
+    shell("backup", file, token=limited)
+    shell.fill("a", "b")
     refused(shell.run("backup", file, token=limited), "leaves out these stores: a, b", "--store NAME")
     piped = shell.run("backup", "-")
     refused(piped, "leaves out these stores: a, b")
@@ -262,7 +259,7 @@ def test_the_backup_of_a_store_becomes_a_cluster(make_cluster, directory):
     [node] = new.nodes
     words = ["restore", file, "--data-dir", node.data_dir, "--raft", node.raft_address]
     refused(shell.run(*words, "--keep-tokens"), "backup of a store", status=2)
-    offline(*words)
+    offline(*words, "--drop-tokens")
     node.start(told_the_cluster=False)
     new.wait_ready()
     restored = Shell(new)
@@ -379,7 +376,7 @@ def test_recover_loses_only_the_damaged_stores(make_cluster, directory):
 
     cluster.start()
     assert shell.stores() == ["default", "kept"] and shell("get", "who", "--store", "kept") == "kept"
-    shell("store", "restore", "cut", f"{directory}/all.stores/cut.backup")
+    shell("store", "restore", "cut", f"{directory}/all.stores/cut.backup", "--allow-open")
     assert shell("get", "who", "--store", "cut") == "cut"
 
 

@@ -97,7 +97,7 @@ def check_largest_give_way(make_cluster, mebibytes, busy_count):
         names = {store.name for store in busy}
         eventually(lambda: short_histories(cluster) == names, "the busy stores have short histories", 5)
         status = command(node, "status")
-        assert "history of the store s0 reaches back only" in status and f"--history for {busy_count} stores" in status
+        assert "history of the store s0 reaches back only" in status and f"recent history of {busy_count} stores" in status
         assert "short_histories" not in quiet.on(node).status()
         eventually(lambda: is_restored(cluster, quiet.backup()), "the histories have made space for a restore")
 

@@ -7,6 +7,7 @@ import shutil
 
 import cluster as harness
 import stores
+from restored_clusters import leave_blank_directories
 from stores import Store, admin, create, create_many, directories, eventually, expect, flip_bit, listed, member, run
 
 JSON_LOG = ("--log-format", "json")
@@ -79,10 +80,12 @@ def test_a_local_backup_accepts_a_token_that_is_newer_than_the_snapshot(make_clu
 def test_a_store_that_is_older_than_the_first_start_of_a_node_elects_a_leader(make_cluster):
     cluster = make_cluster(start=False)
     first, second, third = cluster.nodes
+    leave_blank_directories(cluster, [first, second])
     start([first, second])
     cluster.wait_ready([first, second])
     store = create(cluster, "early")
     store.write("before", "x")
+    Store(cluster, "default").move_leader(second)  # only a leader can tell the third node that it has never voted
     first.kill()
     start([third])
     Store(cluster, "default").write("after", "x")

@@ -234,7 +234,7 @@ def test_a_store_that_may_have_moved_is_guarded(make_cluster, directory):
         both.kill_move("shop", is_step("leaving"))
         cairn(both.a, "backup", f"{directory}/all", "--all-stores")
         both.move("shop")
-        copy = restore(make_cluster, both.a, f"{directory}/all")
+        copy = restore(make_cluster, both.a, f"{directory}/all", "--keep-tokens")
         both.run("context", "add", "c", "--endpoint", f"127.0.0.1:{copy.nodes[0].http_port}",
                  "--token-file", both.a.token_path)
         for words in (["resume"], ["delete"], ["delete", "--force"], ["delete", "--if-moved"]):

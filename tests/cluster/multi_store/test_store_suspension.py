@@ -180,7 +180,7 @@ def test_it_survives_restarts_and_restores(make_cluster, directory):
     assert "stays suspended" in cairn(cluster, "store", "restore", "early", file, "--replace").stdout
     cairn(cluster, "store", "restore", "copy", file)
     assert Store(cluster, "copy").contents() == {"name": "early"}
-    expect(restore(make_cluster, cluster, file).nodes[0].client().get("name"), 200)
+    expect(restore(make_cluster, cluster, file, "--drop-tokens").nodes[0].client().get("name"), 200)
     node.kill()
     cluster.start()
     check_suspended(early)

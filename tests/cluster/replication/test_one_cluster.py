@@ -1,11 +1,12 @@
 """Empty nodes with their usual options create no second cluster, and join none that their settings don't lead to."""
 import os
+import time
 
 import cluster as harness
 from cluster_backups import cairn
 from membership import stop
 from program import run
-from rejoining import check_data, eventually, start, wait_for_refusal, wait_for_voters, wipe
+from rejoining import check_data, start, wait_for_refusal, wait_for_voters, wipe
 from restored_clusters import REJOIN, join_first_node, leave_blank_directories, restore_first_node
 
 
@@ -84,16 +85,40 @@ def test_the_first_node_of_a_restored_cluster_creates_no_second_one(make_cluster
     for node in others:
         node.start()
     wait_for_refusal(first, "started a second cluster")
-    eventually(lambda: first.client().get("kept", "?timeout=300ms").status in (503, 504), "it stops serving")
+    assert first.client().get("kept", "?consistency=local").status == 503
+    others[0].terminate()  # the first cluster then has no leader
+    until = time.monotonic() + 6
+    while time.monotonic() < until:
+        assert first.client().put("lock", "second holder").status == 503
+        time.sleep(0.2)
+    others[0].start()
     wipe(first)
     first.start()
-    wait_for_refusal(first, " ".join(REJOIN))
+    check_serves_nothing(first, " ".join(REJOIN) + " and --join")
     endpoints = ",".join(f"{node.host}:{node.http_port}" for node in cluster.nodes)
     assert run("get", "kept", "--endpoint", endpoints).stdout.strip() == "default"
     wipe(first)
     first.start(*REJOIN, "--join", f"{others[0].host}:{others[0].http_port}")
     wait_for_voters(cluster.nodes)
     check_data(first)
+
+
+def test_a_lone_node_serves_although_a_cluster_has_a_dead_member_at_its_address(make_cluster):
+    old = start(make_cluster(3, start=False))
+    stop(old.nodes)
+    lone = make_cluster(1, start=False)
+    node = lone.node(1)
+    node.raft_port = old.node(1).raft_port
+    lone.initial_cluster = f"1={node.raft_address}"
+    start(lone)
+    for member in old.nodes[1:]:
+        member.start()
+    leader = old.leader(old.nodes[1:])
+    assert leader.client().put("a", "old").status == 201
+    until = time.monotonic() + 1.5
+    while time.monotonic() < until:
+        assert node.client().put("a", "new").status in (200, 201)
+        time.sleep(0.1)
 
 
 def disks_of(node):
@@ -133,6 +158,7 @@ def test_a_node_at_the_address_of_a_dead_member_stays_out_of_that_cluster(make_c
 def test_a_listed_address_with_a_node_of_another_cluster_leads_nowhere(make_cluster):
     production = make_cluster(3)
     production.node(1).terminate()
-    staging = staging_with(make_cluster, production.node(2).raft_port)
-    staging.node(1).start()
-    check_serves_nothing(staging.node(1), "this address belongs to node 2 of another cluster")
+    for member in production.nodes[1:]:  # the list has the wrong id for the first, and the right one for the second
+        staging = staging_with(make_cluster, member.raft_port)
+        staging.node(1).start()
+        check_serves_nothing(staging.node(1), f"this address belongs to node {member.id} of another cluster")

@@ -64,9 +64,9 @@ def test_the_token_of_the_file_stays_revoked(make_cluster, directory):
     recover(survivor, "--yes")
     survivor.start()
     kept, dropped = (make_cluster(1, options, start=False) for _ in range(2))
-    for restored, flags in ((kept, ["--keep-tokens"]), (dropped, [])):
+    for restored, flags in ((kept, ["--keep-tokens"]), (dropped, ["--drop-tokens"])):
         result = restore(backup, restored.nodes[0], "--initial-cluster", restored.initial_cluster, *flags)
-        assert ("Access tokens kept: 1." in result.stdout) == bool(flags), result  # a session is no token
+        assert ("Access tokens kept: 1." in result.stdout) == (restored is kept), result  # a session is no token
         restored.nodes[0].start("--insecure")
     check_revoked([survivor, kept.nodes[0]], revoked, session)
     assert status_with(successor, kept.nodes[0]) == 200

@@ -14,6 +14,7 @@ from client import bearer, wait_until
 from membership import start_all, stop, wait_founded
 from plans import version_comments
 from recordings import VERSIONS, recorded, recorded_token, recorded_values, unpack, values_of
+from restored_clusters import leave_blank_directories
 from sample_users import listed_users, restore_nodes, sign_in
 
 PORT = 7080
@@ -228,8 +229,8 @@ def test_a_backup(make_cluster):
     for version in VERSIONS:
         cluster = make_cluster(1, start=False)
         node = cluster.nodes[0]
-        restored = subprocess.run([harness.binary, "restore", recorded(version, "backup"), "--data-dir", node.data_dir],
-                                  capture_output=True, text=True, check=False)
+        restored = subprocess.run([harness.binary, "restore", recorded(version, "backup"), "--data-dir", node.data_dir,
+                                   "--drop-tokens"], capture_output=True, text=True, check=False)
         assert restored.returncode == 0, restored
         node.start("--raft", node.raft_address, told_the_cluster=False)
         cluster.wait_ready()
@@ -278,8 +279,11 @@ def test_an_upgraded_cluster_knows_a_majority_that_was_deleted(make_cluster):
             start(cluster, cluster.nodes)
             wait_founded(cluster)
             stop(cluster.nodes)
+        kept = pathlib.Path(survivor.data_dir).rename(survivor.data_dir + ".kept")
         for node in others:
             shutil.rmtree(node.data_dir)
+        leave_blank_directories(cluster, others)
+        kept.rename(survivor.data_dir)
         start_all(cluster, others)
         start(cluster, [survivor])
         wait_until(lambda node=survivor: "cairn recover" in node.client().request("GET", "/readyz").json["detail"],

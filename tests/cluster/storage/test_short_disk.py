@@ -5,6 +5,7 @@ import json
 import os
 import pathlib
 import resource
+import subprocess
 
 import cluster as harness
 import greedy
@@ -239,3 +240,41 @@ def test_a_node_starts_in_little_memory_after_its_values_were_deleted(make_clust
     node.kill()
     start(cluster, 256)
     assert greedy.peak_bytes(node) < 200 * greedy.MIB
+
+
+def test_the_log_leaves_the_space_for_a_snapshot_while_snapshots_fail(make_cluster):
+    cluster = unstarted(make_cluster)
+    node = cluster.nodes[0]
+    with small_disk(node, "tmpfs", 200), contextlib.ExitStack() as obstacle:
+        start(cluster, 4096)
+        write(node, range(100), 0)
+        node.take_snapshot()
+        folder = os.path.join(node.data_dir, "snapshot")
+        subprocess.run(["mount", "--bind", "-o", "ro", folder, folder], check=True)
+        obstacle.callback(subprocess.run, ["umount", "-l", folder], check=True)
+        client = node.client()
+        assert any(client.request("PUT", f"/v1/raw/v/{i % 100}?timeout=2s", value(i, 1)).status > 500 for i in range(3000))
+        obstacle.close()
+        eventually(lambda: node.client().request("POST", "/v1/cluster/snapshot").status == 200, "a snapshot fits", 40)
+        eventually(lambda: node.ready() and node.client().put("a", "x").status == 201, "writes go on", 40)
+
+
+def test_overwrites_fill_no_small_disk_while_a_member_is_down(make_cluster):
+    cluster = unstarted(make_cluster, 3)
+    with contextlib.ExitStack() as stack:
+        for node in cluster.nodes:
+            stack.enter_context(small_disk(node, "tmpfs", 200))
+        start(cluster, 4096)
+        cluster.nodes[2].kill()
+        cluster.leader(cluster.nodes[:2])
+
+        def overwrite(numbers):
+            with contextlib.closing(cluster.nodes[0].client(60)) as client:
+                for number in numbers:
+                    target = f"/v1/raw/v/{number % 100}?timeout=30s"
+                    eventually(lambda t=target: client.request("PUT", t, value(0, 0)).status in (200, 201), "it writes", 40)
+
+        for finish in [harness.in_background(lambda first=first: overwrite(range(first, 2200, 4))) for first in range(4)]:
+            finish(240)
+        cluster.nodes[2].start()
+        cluster.wait_ready(timeout=60)

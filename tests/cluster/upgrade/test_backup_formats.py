@@ -35,7 +35,7 @@ def test_every_format_has_all_data(make_cluster, directory):
         assert version == expected
         file.write_bytes(body)
         assert "shop" in cairn(cluster, "verify", file).stdout
-        copy = new_cluster(make_cluster, file, 1).nodes[0]
+        copy = new_cluster(make_cluster, file, 1, "--drop-tokens").nodes[0]
         assert values_of(copy) == values_of(cluster.nodes[0])
         for path in ("/v1/history/large/0", "/v1/history/large/3"):
             assert copy.client().request("GET", path).json["versions"] == client.request("GET", path).json["versions"]
@@ -71,7 +71,8 @@ def test_the_oldest_format_keeps_the_name_of_its_store(make_cluster, directory):
         expect(client.request("POST", "/v1/stores", request), status)
     assert blue.contents() == {"name": "blue"}
     assert "warning" not in cairn(cluster, *replace, "red", file).stderr and blue.contents() == {"name": "red"}
-    assert "couldn't check" in cairn(cluster, *replace, "blue", recorded("14", "store-backup")).stderr
+    assert "couldn't check" in cairn(cluster, *replace, "blue", recorded("14", "store-backup"), "--yes",
+                                     "--allow-open").stderr
 
 
 def test_a_client_that_cannot_read_users_is_told_to_upgrade(make_cluster):

@@ -170,7 +170,7 @@ def use_newer_features(cluster, directory):
     cairn(cluster, "backup", pathlib.Path(directory, "confirmed"))
     cairn(cluster, "token", "create", "app", "--read", "", "--certificate", "app", "--store", "shop")
     cairn(cluster, "store", "restore", "brief", pathlib.Path(directory, "confirmed"))
-    cairn(cluster, "store", "restore", "brief", pathlib.Path(directory, "confirmed"), "--replace")
+    cairn(cluster, "store", "restore", "brief", pathlib.Path(directory, "confirmed"), "--replace", "--from", "default")
     cairn(cluster, "store", "delete", "brief", "--force")
     for store in (Store(cluster, "default"), Store(cluster, "shop")):
         store.write("a", "permanent")
@@ -217,7 +217,7 @@ def test_an_old_continuous_backup_goes_on(make_cluster, directory):
             assert values_of(copy.nodes[0]) == values_of(Store(cluster, name).nodes[0])
             assert "expire" in copy.client().get("a").json
     # Today's command continues the old directory, with changes in a newer format than its full backup.
-    with following(cluster, paths["default"]):
+    with following(cluster, paths["default"], "--store=default"):
         new_store(cluster, "later")
         expect(cluster.nodes[0].client().request("PATCH", "/v1/values/c", {"ttl": "1h"}), 200)
     cairn(cluster, "verify", paths["default"])
@@ -398,7 +398,8 @@ def test_users_wait_for_the_last_old_node(make_cluster):
 def test_an_old_program_continues_a_backup_with_a_failed_stop_and_an_erased_period(make_cluster, directory):
     old, cluster = old_program(22), make_cluster(1)
     node, default = cluster.nodes[0], Store(cluster, "default")
-    for path, options in ((pathlib.Path(directory, "all"), ["--all-stores"]), (pathlib.Path(directory, "one"), [])):
+    for path, options in ((pathlib.Path(directory, "all"), ["--all-stores"]),
+                          (pathlib.Path(directory, "one"), ["--store=default"])):
         with following(cluster, path, *options):
             pass
         default.write("a", "secret")

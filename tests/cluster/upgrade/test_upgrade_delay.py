@@ -121,7 +121,7 @@ def test_the_longest_delay_counts(make_cluster):
 def test_new_and_restored_clusters_have_the_newest_version(make_cluster):
     assert versions(make_cluster(3, ["--upgrade-delay", "never"])) == {NEW}
     for version in ("1", str(OLD)):
-        assert versions(new_cluster(make_cluster, recorded(version, "backup"), 3)) == {NEW}
+        assert versions(new_cluster(make_cluster, recorded(version, "backup"), 3, "--drop-tokens")) == {NEW}
 
 
 def test_an_invalid_delay_is_refused(directory):

@@ -185,11 +185,11 @@ TEST_CASE("restore: an index whose files are lost isn't taken from an abandoned 
             CHECK_MESSAGE(!machine.read(each), "index ", each.to->index);
         }
     }
-    SUBCASE("all, so that it can only warn") {
+    SUBCASE("all, so that it asks for a time") {
         lose([](const server::BackupFile&) { return true; });
-        const Restored restored = Restorer(content, scene.run.clock, false).read(request).value();
-        REQUIRE(!restored.warnings.empty());
-        CHECK(restored.warnings.back().find("newest generation is missing") != std::string::npos);
+        const auto restored = Restorer(content, scene.run.clock, false).read(request);
+        REQUIRE(!restored);
+        CHECK(restored.error().text.find("newest generation is missing") != std::string::npos);
     }
 }
 

@@ -286,6 +286,26 @@ TEST_CASE("wal: it keeps more reserves for more data, and gives them back") {
     log.reopen();
 }
 
+TEST_CASE("wal: it adds no file beyond its limit, and goes on after a release") {
+    MemoryFileSystem files;
+    Logged log(files);
+    Wal& wal = *log.opened.wal;
+    wal.set_file_bytes_max(4 * log.options.segment_bytes);
+    const auto append = [&wal](Index index) {
+        const auto entries = entries_of(index, 1, 1, 1000);
+        const WalAppend part{.group = 1, .entries = entries};
+        return wal.append({&part, 1});
+    };
+    Index index = 1;
+    while (index < 100 && append(index)) {
+        ++index;
+    }
+    CHECK(is_disk_full(append(index).error()));
+    CHECK(wal.figures().file_bytes == 4 * log.options.segment_bytes);
+    REQUIRE(wal.release(1, index));
+    CHECK(append(index));
+}
+
 TEST_CASE("wal: in the steady state an append is one write and one sync") {
     MemoryFileSystem files;
     Logged log(files);

@@ -52,6 +52,12 @@ topologySpreadConstraints:
     {{- with .Values.restore.to }}
     - --to={{ . }}
     {{- end }}
+    {{- with .Values.restore.inDoubt }}
+    - --in-doubt={{ . }}
+    {{- end }}
+    {{- with .Values.restore.tokens }}
+    - --{{ . }}-tokens
+    {{- end }}
     {{- range .Values.restore.skipStores }}
     - --skip-store={{ . }}
     {{- end }}

@@ -15,6 +15,9 @@
 {{- if and .Values.restore.enabled (not .Values.bucket.existingSecret) }}
   {{- fail "restore.enabled requires bucket.existingSecret" }}
 {{- end }}
+{{- if and .Values.restore.enabled .Values.restore.to (not .Values.restore.tokens) }}
+  {{- fail "restore.to requires restore.tokens: keep restores the tokens of that time, including any that were revoked later, and drop leaves them out" }}
+{{- end }}
 {{- if and .Values.restore.enabled .Values.backup.enabled }}
   {{- fail "the bucket must not change during a restore; set backup.enabled=false until you turn restore.enabled off" }}
 {{- end }}

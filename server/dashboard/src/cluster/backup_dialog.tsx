@@ -59,7 +59,7 @@ export function BackupDialog({ base, cluster, onClose }: Common) {
       <p>
         Node {asked.node} sends all current values in one file. Protect the file as you protect the values.{" "}
         {store ? "To restore it" : "To start a new cluster from it"}, run{" "}
-        <code>{store ? `cairn store restore ${store} FILE --replace${endpointOption(base)}` : "cairn restore FILE --data-dir DIR"}</code>.
+        <code>{store ? `cairn store restore ${store} FILE --replace${endpointOption(base)}` : "cairn restore FILE --data-dir DIR --keep-tokens"}</code>.
       </p>
       {has_others && (
         <p>

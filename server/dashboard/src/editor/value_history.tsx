@@ -125,7 +125,7 @@ export function Timeline({ history, shown, exists, has_draft, onShow }: Timeline
       </ol>
       {!loading && !failure && (
         <p class="note">
-          {truncated ? "Older versions are no longer kept." : versions.length > 0 ? "This is the whole history." : "This value has never existed."}
+          {truncated ? "Older versions are no longer kept." : versions.length > 0 ? "This is the whole history." : "The history has no version of this value."}
         </p>
       )}
     </section>

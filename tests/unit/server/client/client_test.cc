@@ -153,7 +153,7 @@ TEST_CASE("client: values are taken as they are") {
     CHECK(file.request.input_file == "-");
     check_refused({"set", "a"}, "VALUE: is missing");
     check_refused({"set", "a", "x", "--file", "f"}, "excludes");
-    check_refused({"set", "a", "-x"}, "-x");
+    check_refused({"set", "a", "-x"}, "-- before one that starts with a dash");
 }
 
 TEST_CASE("client: what makes no sense is refused before anybody is asked") {

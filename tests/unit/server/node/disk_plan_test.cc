@@ -103,6 +103,20 @@ TEST_CASE("blocked writes: a refusal counts for a minute, even if the log has ro
     CHECK_FALSE(blocked.has_any(71 * ns_per_s));
 }
 
+TEST_CASE("disk plan: the log leaves the space for the next snapshots, if that can help") {
+    const auto log_mib_max = [](std::uint64_t available_mib, const std::vector<StoreOnDisk>& all) {
+        const DiskUse disk{.available_bytes = available_mib * mib,
+                           .replaceable_bytes = 600 * mib,
+                           .log_bytes = 100 * mib};
+        return plan_short_disk(disk, all, 16 * mib).log_bytes_max / mib;
+    };
+    CHECK(log_mib_max(700, {store_of(500, 0)}) <= 300);
+    CHECK(log_mib_max(700, {store_of(500, 0)}) >= 250);
+    CHECK(log_mib_max(700, {store_of(250, 0), store_of(250, 50)}) <= 250);
+    CHECK(log_mib_max(500, {store_of(500, 60)}) == 64);
+    CHECK(log_mib_max(400, {store_of(500, 0)}) == UINT64_MAX / mib);
+}
+
 TEST_CASE("log reuse: it follows the data and the recent writes, up to a limit") {
     LogReuse reuse;
     CHECK(reuse.update(400 * mib, 0, 0) == 0);

@@ -51,7 +51,20 @@ struct Rig {
         node.reset();
         node = std::make_unique<NodeData>();
         RAFT_RETURN_IF_FAILED(node->claim(options));
+        find_all_empty();
         return node->open(options);
+    }
+    // Responds to the probes of a first start as empty nodes do.
+    void find_all_empty() {
+        for (std::int64_t now_ns = 0; node->step().action == LifeStep::Action::survey;
+             now_ns += ns_per_s) {
+            REQUIRE(now_ns < 10 * ns_per_s);
+            Survey survey{node->lifecycle().probes(), {}, {}};
+            for (PeerProbe& probe : survey.probes) {
+                probe.reply.emplace().empty_node = probe.target.id;
+            }
+            node->step() = node->lifecycle().on_survey(survey, now_ns);
+        }
     }
     void must_open() {
         const Expected<> opened = open();

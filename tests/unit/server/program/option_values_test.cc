@@ -51,10 +51,11 @@ TEST_CASE("a node joins a cluster or founds one, and says where it can be reache
     REQUIRE(options.join.has_value());
     CHECK(options.join->text() == "node-1:8080");
     CHECK(serve({"--raft", "a:1"}, {{"CAIRN_JOIN", "https://b:2"}}).join->text() == "https://b:2");
-    // With both options, which all nodes of a cluster can have, the list decides.
+    // All nodes of a cluster can have both options. A listed node looks for its cluster there too.
     Arguments listed = join;
     listed.insert(listed.end(), {"--initial-cluster", "4=10.0.0.4:7080"});
-    CHECK_FALSE(serve(listed).join.has_value());
+    CHECK(serve(listed).initial_cluster.has_value());
+    CHECK(serve(listed).join.has_value());
     Arguments unlisted = join;
     unlisted.insert(unlisted.end(), {"--initial-cluster", "1=10.0.0.1:7080"});
     CHECK(serve(unlisted).join.has_value());

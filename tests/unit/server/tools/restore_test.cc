@@ -117,7 +117,7 @@ TEST_CASE("restore: the cluster's id depends only on the file, the list and the 
     }
 }
 
-TEST_CASE("restore: access tokens stay behind without --keep-tokens") {
+TEST_CASE("restore: access tokens stay behind with --drop-tokens") {
     namespace fs = std::filesystem;
     fsm::Token token;
     token.hash.assign(fsm::token_hash_bytes, 'a');
@@ -140,6 +140,7 @@ TEST_CASE("restore: access tokens stay behind without --keep-tokens") {
     std::ofstream(options.file, std::ios::binary) << data.files->content(sample_snapshot(3, 1));
     for (const bool keep : {false, true}) {
         options.keep_tokens = keep;
+        options.drop_tokens = !keep;
         options.data_dir = directory + (keep ? "/with" : "/without");
         REQUIRE(run_restore(options).value() == 0);
         const auto verified = verify_data_directory(raft::posix_file_system(), options.data_dir);
